@@ -1,4 +1,4 @@
-/** A command that says what to type instead, where its arguments are wrong. */
+/** A commander command that adds a hint to usage errors. */
 import { Command, type ErrorOptions } from "commander";
 import { commandHint, optionHint } from "./hints.ts";
 
@@ -23,7 +23,7 @@ export class AdvisingCommand extends Command {
     if (code === "commander.unknownCommand") return commandHint([...names, ...this.args]);
     if (code !== "commander.unknownOption") return undefined;
     const [, option = ""] = /'([^'=]*)/.exec(message) ?? [];
-    // Commands that do not connect to a cluster have no equivalent.
+    // The hints name client commands, so they do not apply to commands that do not connect.
     const isClient = this.commands.length > 0 || hasOption(this, "--endpoints");
     const isMisplaced = this.commands.some((inner) => hasOption(inner, option));
     const hint = isClient ? optionHint(names, option) : undefined;

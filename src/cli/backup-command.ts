@@ -1,6 +1,6 @@
 /**
- * `quorate backup`: copies the whole state into a file, which exists only if the copy is complete,
- * or to standard output, where only the exit code says whether the copy is complete.
+ * `quorate backup`: saves the whole state to a file or to standard output. The file appears only if
+ * the backup is complete. On standard output, only the exit code reports completeness.
  */
 import type { Command } from "commander";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
@@ -45,16 +45,16 @@ export function addBackupCommand(program: Command): void {
     });
 }
 
-/** Writes the copy to standard output. Rejects as `backUp` does. */
+/** Writes the backup to standard output. Rejects with CommandError or QuorateError. */
 async function print({ client, output }: Session, signal: AbortSignal): Promise<void> {
-  // If this fails, the session ends the process.
+  // Write errors are handled by `withSession`, which exits the process.
   const write = (piece: Uint8Array) => {
     return new Promise<void>((resolve) => process.stdout.write(piece, () => resolve()));
   };
   await receive(await client.backup({ signal }), { write, output });
 }
 
-/** Rejects with CommandError, or as the client does. */
+/** Writes the backup to a file. Rejects with CommandError or QuorateError. */
 async function backUp(
   { client, output }: Session,
   file: string,
@@ -77,7 +77,7 @@ interface Target {
   readonly output: Output;
 }
 
-/** Writes and checks the copy. Returns its size in bytes. */
+/** Writes the backup while verifying its format and checksums. Returns its size in bytes. */
 async function receive(
   { bytes: pieces, node }: Backup,
   { write, output }: Target,

@@ -1,4 +1,4 @@
-/** `quorate certs …`: certificates for nodes and users, for those who have no authority. */
+/** `quorate certs …`: a built-in certificate authority that issues node and user certificates. */
 import { existsSync, mkdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
@@ -24,10 +24,10 @@ type Work = (folder: CertsFolder, output: Output) => Promise<void>;
 const DAYS = 365;
 /** A hundred years. */
 const DAYS_MAX = 36_525;
-/** Every node is also reached from its own machine. */
+/** Added to every node certificate, so that local clients can connect. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
 
-/** Adds `certs` with its commands. */
+/** Adds `certs` and its subcommands. */
 export function addCertsCommands(program: Command): void {
   const certs = program
     .command("certs")
@@ -79,7 +79,7 @@ async function withFolder(flags: CertsFlags, work: Work, mayMakeIt = false): Pro
   const folders = await import("../tls/certs/folder.ts");
   try {
     if (mayMakeIt) mkdirSync(dir, { recursive: true, mode: 0o700 });
-    // Of two commands at once, one would forget what the other has signed.
+    // Concurrent commands would overwrite each other's record of issued certificates.
     const lock = existsSync(dir) ? await lockDirectory(dir) : null;
     try {
       await work(new folders.CertsFolder(dir, days), new Output(process.stdout, format));
@@ -95,7 +95,7 @@ async function withFolder(flags: CertsFlags, work: Work, mayMakeIt = false): Pro
   }
 }
 
-/** Commander calls it for each argument, with what came before. */
+/** Parses one `name` or `name=host,…` argument, and appends it to the earlier ones. */
 function readSubjects(text: string, before: readonly Subject[] | undefined): readonly Subject[] {
   const [name = "", ...rest] = text.split("=");
   readMember(name);
@@ -123,7 +123,7 @@ async function create(folder: CertsFolder, who: readonly Subject[], output: Outp
   output.say([`created ${files.join(", ")}`, ...nextSteps(folder, who)].join("\n"), { files });
 }
 
-/** What to do with the files. */
+/** Returns instructions for using the new certificates. */
 function nextSteps({ path, subjects }: CertsFolder, who: readonly Subject[]): readonly string[] {
   const isNode = ({ hosts }: Subject) => hosts.length > 0;
   const node = who.find(isNode);

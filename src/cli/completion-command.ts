@@ -1,6 +1,6 @@
 /**
- * `quorate completion`: prints what a shell needs to complete commands and options by Tab. The
- * shell then asks `quorate complete`, so that it always knows the options of this very version.
+ * `quorate completion`: prints a shell script for tab completion. The script calls the hidden
+ * command `quorate complete`, so completions always match the installed version.
  */
 import { Argument, type Command, type Option } from "commander";
 import { globalOptions, subcommand } from "./global-options.ts";
@@ -64,7 +64,7 @@ interface Completion {
   readonly about: string;
 }
 
-/** What the last of the words may become. None: it is a value, or a file. */
+/** Returns the completions of the last word. If there are none, the shell completes file names. */
 function completions(program: Command, words: readonly string[]): readonly Completion[] {
   const current = words.at(-1) ?? "";
   let command = program;

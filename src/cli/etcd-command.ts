@@ -15,7 +15,7 @@ Examples:
   quorate etcd --listen-client-urls http://127.0.0.1:2379 \\
     --advertise-client-urls http://127.0.0.1:2379`;
 
-/** Adds `etcd` to the help. `etcdArguments` takes its arguments before commander sees them. */
+/** Adds `etcd` to the help only. `etcdArguments` intercepts the command before commander runs. */
 export function addEtcdCommand(program: Command): void {
   program
     .command("etcd")
@@ -23,7 +23,7 @@ export function addEtcdCommand(program: Command): void {
     .addHelpText("after", NOTES);
 }
 
-/** The arguments for `runAsEtcd`. Null: the program was not invoked as etcd. */
+/** Returns the arguments for `runAsEtcd`, or null if the program was not invoked as etcd. */
 export function etcdArguments(invocation: Invocation) {
   const args = invocation.argv.slice(2);
   if (isNamedEtcd(invocation)) return args;
@@ -32,7 +32,7 @@ export function etcdArguments(invocation: Invocation) {
 
 type Invocation = Pick<NodeJS.Process, "argv" | "argv0">;
 
-/** The single executable has its name in `argv0`. */
+/** Checks `argv0` too, because the single-executable build has no script name. */
 function isNamedEtcd({ argv: [, script = ""], argv0 }: Invocation): boolean {
   return [script, argv0].some((path) => /^etcd(\.js|\.exe)?$/.test(basename(path)));
 }

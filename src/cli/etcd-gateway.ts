@@ -1,4 +1,4 @@
-/** A client of the JSON gateway that etcd and Quorate both have. Bytes are base64 texts there. */
+/** A client for the etcd v3 JSON gateway, which etcd and Quorate both serve. Bytes are base64. */
 import { Buffer } from "node:buffer";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, fetch, type Response } from "undici";
@@ -9,7 +9,7 @@ import { byteString, endOfPrefix } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
-/** A key as the gateway shows it. Numbers are texts, and what is zero is left out. */
+/** A key-value pair in the gateway's JSON. Integers are strings, and zero values are omitted. */
 export interface GatewayKey {
   readonly key: string;
   readonly value?: string;
@@ -17,24 +17,24 @@ export interface GatewayKey {
   readonly lease?: string;
 }
 
-/** From `key` on, until `range_end`. */
+/** The keys from `key` up to, but not including, `range_end`. */
 export interface KeyRange {
   readonly key: string;
   readonly range_end: string;
 }
 
-/** All keys with this prefix. For etcd, a zero byte is the first key, and no end. */
+/** Returns the range of a prefix. In etcd, `\0` means the first key, or no upper bound. */
 export function rangeOf(prefix: string): KeyRange {
   const key = byteString(Buffer.from(prefix));
   return { key: btoa(key || "\0"), range_end: btoa(endOfPrefix(key) ?? "\0") };
 }
 
-/** Where the next page begins. */
+/** Returns the smallest key after this one, where the next page starts. */
 export function keyAfter({ key }: GatewayKey): string {
   return btoa(`${atob(key)}\0`);
 }
 
-/** A page of keys, in the order that was asked for. */
+/** One page of a range response. */
 export interface KeysPage {
   readonly header: { readonly revision: string };
   readonly kvs?: readonly GatewayKey[];
@@ -42,7 +42,7 @@ export interface KeysPage {
 }
 
 export interface GatewayEvent {
-  /** Left out: a put. */
+  /** Omitted for a put. */
   readonly type?: "DELETE";
   readonly kv: GatewayKey;
 }
@@ -57,13 +57,13 @@ export interface WatchMessage {
 
 type Body = Readonly<Record<string, unknown>>;
 
-/** How often a request is sent, to one endpoint after the other. */
+/** The maximum number of attempts per request. Endpoints are tried in rotation. */
 const ATTEMPTS = 20;
 const PAUSE_MS = 250;
-/** A proxy's error can be a whole page. */
+/** Error bodies are truncated, because a proxy may return a whole HTML page. */
 const EXCERPT_CHARS_MAX = 300;
 
-/** The gateway of the cluster that a command is connected to. */
+/** Returns a gateway client for the cluster that the command is connected to. */
 export function gatewayOf(access: CallerOptions): EtcdGateway {
   const endpoints = access.endpoints.map((url) => endpointOf(url, access));
   return new EtcdGateway(endpoints, access);
@@ -79,7 +79,7 @@ export class EtcdGateway {
     this.#dispatcher = new Agent({ connect: { ca, cert, key } });
   }
 
-  /** Rejects with CommandError. A request may be carried out twice, if its answer was lost. */
+  /** Rejects with CommandError. A request may be applied twice if its response is lost. */
   async call<Answer>(path: string, body: Body): Promise<Answer> {
     let problem = "";
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
@@ -109,8 +109,8 @@ export class EtcdGateway {
   }
 
   /**
-   * The messages of one watch, until its connection closes or the signal fires. Throws CommandError
-   * if the server refuses the watch, and other errors if another attempt may succeed.
+   * Yields the messages of one watch until the connection closes or the signal aborts. Throws
+   * CommandError if the server rejects the watch. Any other error is retryable.
    */
   async *watch(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
     const body = { create_request: create };

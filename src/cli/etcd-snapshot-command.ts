@@ -73,7 +73,7 @@ interface Target {
   readonly signal: AbortSignal;
 }
 
-/** Returns the number of bytes. */
+/** Writes the snapshot and shows progress. Returns the number of bytes written. */
 async function copy(pieces: Iterable<Uint8Array>, target: Target): Promise<number> {
   const progress = new Progress(target.output);
   let bytes = 0;

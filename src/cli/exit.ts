@@ -1,4 +1,4 @@
-/** How commands end: exit codes, the errors that stand for them, and signals. */
+/** Exit codes, the errors that map to them, and interruption by signals. */
 import { ENDING_SIGNALS, exitCodeOf } from "../process/signals.ts";
 
 export const EXIT = {
@@ -6,13 +6,13 @@ export const EXIT = {
   /** The key, lease or member does not exist, a condition does not hold, or the lock is held. */
   no: 1,
   usage: 2,
-  /** Certainly nothing was changed. */
+  /** The command failed, and definitely changed nothing. */
   failed: 3,
   /** The write may have been applied. */
   unknown: 4,
   /** The lock was lost while the command ran. */
   lockLost: 5,
-  /** Some nodes do not answer, or some keys are left out. */
+  /** Partial success: some nodes did not respond, or some keys were skipped. */
   partly: 6,
   /** As in shells: the program exists, but cannot be run. */
   cannotRun: 126,
@@ -20,7 +20,7 @@ export const EXIT = {
   noProgram: 127,
 } as const;
 
-/** Ends the help of most commands. */
+/** The last section of most commands' help. */
 export const EXIT_CODES = `
 Exit codes: 0 success; 1 not found, or a condition failed; 2 usage error; 3 failed, not applied;
 4 outcome unknown, may have been applied.`;
@@ -47,7 +47,7 @@ export class Interrupted extends Error {
   }
 }
 
-/** Does `work`, which gets an AbortSignal. Ctrl-C and the like abort it, with Interrupted. */
+/** Runs `work` with an AbortSignal. A termination signal aborts it with an Interrupted error. */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const ending = new AbortController();
   const end = (name: NodeJS.Signals) => ending.abort(new Interrupted(name));

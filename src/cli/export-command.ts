@@ -1,4 +1,4 @@
-/** `quorate export`: prints keys for `quorate import json`, all of one revision. */
+/** `quorate export`: prints the keys at one revision, in the format of `quorate import json`. */
 import { Buffer } from "node:buffer";
 import type { Command } from "commander";
 import type { QuorateClient } from "../client/index.ts";
@@ -17,10 +17,10 @@ import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 import { counted } from "./units.ts";
 
-/** Keys of one request, unless their values are large. */
+/** The maximum number of keys per request. Pages have fewer keys if the values are large. */
 const PAGE_KEYS = 1_000;
 const PAGE_BYTES = 8 * 1024 * 1024;
-/** Before the first keys are known, they may be as large as this. */
+/** The assumed size of an entry, for choosing the size of the first page. */
 const FIRST_KEY_BYTES = 1024 * 1024;
 
 const NOTES = `
@@ -46,13 +46,13 @@ export function addExportCommand(program: Command): void {
     });
 }
 
-/** Rejects with CommandError, or as the client does. */
+/** Prints the keys with a prefix. Rejects with CommandError or QuorateError. */
 async function exportKeys(
   { access, client, output: { format } }: Session,
   prefix: string,
   signal: AbortSignal,
 ): Promise<void> {
-  // Only this API says for each key of a list which lease it has.
+  // Uses the etcd gateway, because only its range responses include each key's lease.
   const pages = pagesOf(gatewayOf(access), prefix);
   const progress = new Progress(new Output(process.stderr));
   let leases: ReadonlyMap<string, number> | null = null;
@@ -60,19 +60,19 @@ async function exportKeys(
   for await (const keys of pages) {
     signal.throwIfAborted();
     if (keys.some(({ lease }) => lease !== undefined)) leases ??= await timesLeft(client);
-    // One write for each page, to wait for a slow reader.
+    // Each page is one awaited write, so that a slow reader applies back pressure.
     let text = "";
     const page = { isTTY: process.stdout.isTTY, write: (part: unknown) => (text += String(part)) };
     new Output(page, format).lines(keys.flatMap((key) => lineOf(key, leases) ?? []));
     await new Promise<void>((resolve) => process.stdout.write(text, () => resolve()));
     count += keys.length;
-    // A terminal that shows the keys needs no count between them.
+    // The progress line would garble keys that are printed to the same terminal.
     if (!process.stdout.isTTY) progress.show(counted(count, "key"));
   }
   progress.end();
 }
 
-/** All keys with this prefix at one revision, in pages of about as many bytes. */
+/** Yields all keys with a prefix at one revision, in pages of about `PAGE_BYTES`. */
 async function* pagesOf(
   gateway: EtcdGateway,
   prefix: string,
@@ -96,14 +96,14 @@ async function* pagesOf(
   }
 }
 
-/** The milliseconds that each lease has left, by its id in digits: large ones come as text. */
+/** Returns each lease's remaining milliseconds by decimal ID, as large IDs arrive as strings. */
 async function timesLeft(client: QuorateClient): Promise<ReadonlyMap<string, number>> {
   const left = new Map<string, number>();
   for await (const { id, leftMs } of client.leases.list()) left.set(String(id), leftMs);
   return left;
 }
 
-/** Null: the lease of the key has ended since. */
+/** Formats one key. Returns null if its lease has expired since the key was read. */
 function lineOf(
   { key, value = "", lease }: GatewayKey,
   leases: ReadonlyMap<string, number> | null,
@@ -111,7 +111,7 @@ function lineOf(
   const name = valueData(Buffer.from(key, "base64"));
   const encoding = name.encoding === undefined ? {} : { key_encoding: name.encoding };
   const content = valueData(Buffer.from(value, "base64"));
-  // Ids are signed in this API.
+  // Lease IDs are signed in the etcd API, and unsigned in the HTTP API.
   const ttlMs = lease === undefined ? null : leases?.get(String(BigInt.asUintN(64, BigInt(lease))));
   if (ttlMs === undefined) return null;
   return {

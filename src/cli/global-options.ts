@@ -5,19 +5,19 @@ import { FORMATS } from "./output.ts";
 import { endpointsOption, timeoutOption } from "./readers.ts";
 import { tlsOptions } from "./tls-flags.ts";
 
-/** Groups that run one of their commands if none is named. */
+/** Command groups that have a default subcommand. */
 const HAS_DEFAULT: ReadonlySet<string> = new Set(["leader"]);
 
 export function outputOption(about = "table at a terminal, json otherwise"): Option {
   return new Option("-o, --output <format>", `output format; by default ${about}`).choices(FORMATS);
 }
 
-/** Each of them takes a value. */
+/** Returns the shared options. `withCommandFirst` relies on each of them taking a value. */
 export function globalOptions(output = outputOption()): readonly Option[] {
   return [endpointsOption(), userOption(), ...tlsOptions(), timeoutOption(), output];
 }
 
-/** The section of the program's help that lists them. */
+/** Returns the help section that lists the global options. */
 export function globalOptionsHelp(program: Command): string {
   const help = program.createHelp();
   help.prepareContext({});
@@ -57,12 +57,13 @@ export function withCommandFirst(program: Command, args: readonly string[]): str
     }
     moved.push(...rest.splice(0, count));
   }
-  // Without a command to run, they would hide the help, or the error about an unknown command.
+  // Without a runnable command, the options are dropped. They would hide the help text or the error
+  // about an unknown command.
   const isComplete = command.commands.length === 0 || HAS_DEFAULT.has(command.name());
   return [...names, ...(isComplete ? moved : []), ...rest];
 }
 
-/** `--endpoints`, `--endpoints=x`, `-e` or `-ex`. */
+/** Whether `word` is the option in any form, such as `--endpoints`, `--endpoints=x` or `-ex`. */
 function isSpelling(word: string, { long, short }: Option): boolean {
   return word.split("=")[0] === long || (short !== undefined && word.startsWith(short));
 }

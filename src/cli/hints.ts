@@ -1,6 +1,6 @@
-/** What to type here instead of the commands and options of etcdctl and similar tools. */
+/** Hints that map the commands and options of etcdctl and similar tools to Quorate's. */
 
-/** By the words of a command that does not exist. The longest match counts. */
+/** Hints for unknown commands, keyed by their first one or two words. The longest match wins. */
 const COMMANDS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     alarm: "use quorate status, which shows quota use, low disk space and quarantined nodes",
@@ -33,7 +33,7 @@ const COMMANDS: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-/** By an unknown option, alone or after the command to which the hint is limited. */
+/** Hints for unknown options, keyed by `option` or by `command option`. */
 const OPTIONS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     "--command-timeout": "use --timeout",
@@ -62,12 +62,12 @@ const OPTIONS: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-/** `words` are those after `quorate`. */
+/** Returns the hint for an unknown command. `words` are the arguments after `quorate`. */
 export function commandHint(words: readonly string[]): string | undefined {
   return COMMANDS.get(words.slice(0, 2).join(" ")) ?? COMMANDS.get(words[0] ?? "");
 }
 
-/** `names` are those of the command, after `quorate`. */
+/** Returns the hint for an unknown option. `names` is the command path after `quorate`. */
 export function optionHint(names: readonly string[], option: string): string | undefined {
   return OPTIONS.get([...names, option].join(" ")) ?? OPTIONS.get(option);
 }

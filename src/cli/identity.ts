@@ -1,4 +1,4 @@
-/** Who the user of a command is, where a cluster has users. */
+/** Reads the credentials of a command from its flags and environment variables. */
 import { Option } from "commander";
 import type { ClientOptions } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -8,7 +8,7 @@ export interface IdentityFlags {
   readonly user?: string;
 }
 
-/** There is no flag for a token: others could see it in the list of processes. */
+/** Tokens have no flag, because arguments are visible in the process list. */
 const TOKEN = "QUORATE_TOKEN";
 const USER = "QUORATE_USER";
 
@@ -29,7 +29,7 @@ export async function identityOf(
   return accountOf(user, passwords);
 }
 
-/** Reads `name[:password]`, and asks for a password that is left out. */
+/** Parses `name[:password]`, and prompts for the password if it is omitted. */
 export async function accountOf(
   user: string,
   passwords: Passwords,
@@ -39,7 +39,7 @@ export async function accountOf(
   return { user, password: await passwords.read(`the password of ${user}`) };
 }
 
-/** The same for a program that the command runs. It has the token of the environment anyway. */
+/** Returns the variables that pass the credentials to a child process. A token is inherited. */
 export function identityEnvironment({ user }: IdentityFlags): Readonly<Record<string, string>> {
   return user?.includes(":") ? { [USER]: user, [TOKEN]: "" } : {};
 }

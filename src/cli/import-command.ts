@@ -1,4 +1,4 @@
-/** `quorate import`: brings keys from a file, or from an etcd that goes on serving. */
+/** `quorate import`: imports keys from a file or from a running etcd. */
 import type { Command } from "commander";
 import { keysOfConsul } from "./dumps/consul.ts";
 import { checkedDump } from "./dumps/dump-file.ts";

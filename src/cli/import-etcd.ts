@@ -1,4 +1,4 @@
-/** `quorate import etcd`: copies the data of an etcd that goes on serving. */
+/** `quorate import etcd`: copies the data of a running etcd cluster. */
 import { type Command, Option } from "commander";
 import { endpointOf } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/tls-options.ts";
@@ -73,7 +73,7 @@ async function run(session: Session, flags: ImportFlags): Promise<void> {
   });
 }
 
-/** Throws CommandError or InputError. */
+/** Reads the TLS files for etcd; `shared` has the defaults. Throws CommandError or InputError. */
 function sourceTls(flags: ImportFlags, shared: TlsOptions): TlsOptions {
   const { fromCacert: cacert = "", fromCert: cert = "", fromKey: key = "" } = flags;
   try {

@@ -1,4 +1,4 @@
-/** Sets the keys of a file, many in one transaction, and says what was left out. */
+/** Writes the keys of an import file in batched transactions, and reports skipped entries. */
 import { Buffer } from "node:buffer";
 import { QuorateError } from "../client/error.ts";
 import { bufferOf } from "../lib/node-text.ts";
@@ -9,12 +9,12 @@ import { TTL_MIN_MS } from "./readers.ts";
 import type { Session } from "./session.ts";
 import { counted } from "./units.ts";
 
-/** Fewer than a transaction may have, so that other writes do not wait for long. */
+/** Below the server's limit, to keep the latency low for other writes. */
 const KEYS_PER_TXN = 100;
 const BYTES_PER_TXN = 1024 * 1024;
-/** Warnings of each kind that are printed. Further keys that are left out are only counted. */
+/** The maximum number of warnings printed per kind. Further skipped keys are only counted. */
 const LINES_MAX = 20;
-/** The cluster refuses what is in the transaction. */
+/** HTTP statuses with which the cluster rejects the content of a transaction. */
 const REFUSALS = [400, 413, 414];
 
 type ImportSession = Pick<Session, "caller" | "output" | "warn">;
@@ -49,7 +49,7 @@ class Import {
   readonly #session: ImportSession;
   readonly #signal: AbortSignal;
   readonly #progress: Progress;
-  /** By the key in base64, as a transaction can set each key once. */
+  /** Keyed by the base64 key, because a transaction may write each key only once. */
   readonly #batch = new Map<string, FoundKey>();
   #bytes = 0;
   #warnings = 0;
@@ -71,14 +71,14 @@ class Import {
     this.#bytes += size;
   }
 
-  /** Sets what was taken since the last call. */
+  /** Writes the current batch. */
   async send(): Promise<void> {
     const keys = [...this.#batch.values()];
     this.#batch.clear();
     this.#bytes = 0;
     if (keys.length === 0) return;
     const refusal = await this.#set(keys);
-    // One of them is to blame, and the others can be set.
+    // Retries the keys one by one, so that only the invalid ones are skipped.
     if (refusal !== null) for (const key of keys) await this.#setAlone(key);
     this.#progress.show(counted(this.imported, "key"));
   }
@@ -92,7 +92,7 @@ class Import {
     if (refusal !== null) this.#leaveOut(`${Buffer.from(key.key).toString()}: ${refusal}`);
   }
 
-  /** Returns why the cluster refuses these keys. Null: they are set. */
+  /** Writes the keys in one transaction. Returns the rejection message, or null on success. */
   async #set(keys: readonly FoundKey[]): Promise<string | null> {
     const call = { kind: "write", method: "POST", path: "/v1/txn" } as const;
     try {
@@ -111,7 +111,7 @@ class Import {
     this.#warn(`skipped: ${why}`, ++this.leftOut);
   }
 
-  /** `count` numbers the warnings of this kind. */
+  /** Prints a warning, unless `count` warnings of this kind exceed the limit. */
   #warn(text: string, count: number): void {
     if (count > LINES_MAX) return;
     this.#progress.end();

@@ -11,9 +11,9 @@ import { CommandError, EXIT } from "./exit.ts";
 
 const STDIN = 0;
 const STDERR = 2;
-/** More than any value or transaction can have. */
+/** The limit for standard input. It exceeds the size of any valid value or transaction. */
 const BYTES_MAX = 64 * 1024 * 1024;
-/** More than the passwords of one command can have. */
+/** The limit for all passwords that one command reads from standard input. */
 const PASSWORD_BYTES_MAX = 16 * 1024;
 /** How long to wait if a non-blocking standard input has no data yet. */
 const RETRY_MS = 20;
@@ -52,7 +52,7 @@ export async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Uint8A
   return Buffer.concat(chunks);
 }
 
-/** Asks the user. Any other answer than yes, and the end of the input, is a no. */
+/** Prompts for confirmation. Only "y" and "yes" confirm; end of input counts as no. */
 export async function isConfirmed(
   question: string,
   streams: { readonly input: NodeJS.ReadableStream; readonly output: NodeJS.WritableStream },
@@ -76,7 +76,7 @@ export class Passwords {
     this.#hasDataOnStdin = hasDataOnStdin;
   }
 
-  /** Asks at the terminal without echo, or takes the next line of a piped standard input. */
+  /** Prompts at the terminal without echo, or reads the next line of a piped standard input. */
   async read(what: string): Promise<string> {
     let password: string;
     if (process.stdin.isTTY) password = await askWithoutEcho(what, process.stdin, STDERR);
@@ -86,14 +86,14 @@ export class Passwords {
     throw new CommandError(`enter ${what} at the terminal or on standard input`, EXIT.usage);
   }
 
-  /** As `read`, but asks twice at a terminal, where a typing error cannot be seen. */
+  /** Like `read`, but prompts twice at a terminal to catch typos. */
   async readNew(what: string): Promise<string> {
     const password = await this.read(what);
     if (!process.stdin.isTTY || (await this.read("repeat it")) === password) return password;
     throw new CommandError("the passwords do not match: try again", EXIT.usage);
   }
 
-  /** Reads byte by byte, so that the rest is left for a program that the command runs. */
+  /** Reads one byte at a time, so that the remaining input is left for a child process. */
   async #nextLine(): Promise<string> {
     const soFar = () => this.#piped.subarray(0, this.#pipedLength);
     for (let byte = await readByte(); byte !== null; byte = await readByte()) {
@@ -107,7 +107,7 @@ export class Passwords {
   }
 }
 
-/** Null: standard input has ended. */
+/** Returns null at the end of standard input. */
 async function readByte(): Promise<number | null> {
   for (;;) {
     try {

@@ -54,7 +54,7 @@ export function show(
   }
 }
 
-/** The content for a person: `put key=a value=1`. */
+/** Formats the content of an entry for a table, such as `put key=a value=1`. */
 function inWords({ type, ...fields }: Readonly<Record<string, unknown>>): string {
   const words = Object.entries(fields).flatMap(([name, value]) => {
     if (value === false || (Array.isArray(value) && value.length === 0)) return [];
@@ -75,7 +75,7 @@ function contentOf({ kind, data }: Entry): Readonly<Record<string, unknown>> {
   }
 }
 
-/** The values of all other fields are hidden, so a new kind of secret is hidden too. */
+/** An allowlist. All other values are hidden, so that new secret fields are hidden by default. */
 const SHOWN_FIELDS: ReadonlySet<string> = new Set(
   [
     // Commands, keys and leases
@@ -95,7 +95,7 @@ const SHOWN_FIELDS: ReadonlySet<string> = new Set(
   ].flatMap((names) => names.split(" ")),
 );
 
-/** Names as in all JSON of this program, and values that JSON can hold. */
+/** Converts fields to snake_case names and JSON values, and hides those not in the allowlist. */
 function plain(fields: object): Record<string, unknown> {
   const named = Object.entries(fields).map(([name, value]) => {
     const shown = SHOWN_FIELDS.has(name) || value === null ? plainValue(value) : "(hidden)";

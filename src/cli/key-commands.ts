@@ -99,7 +99,6 @@ function addIncrement(program: Command): void {
   );
 }
 
-/** Prints the value of a key. */
 async function get(
   { client, output }: Session,
   key: string,
@@ -115,7 +114,6 @@ async function get(
   else output.say(shownValue(found.bytes), entryData(found));
 }
 
-/** Sets a key. */
 async function put(
   { client, output }: Session,
   { key, value }: { readonly key: string; readonly value: Value },
@@ -137,13 +135,12 @@ async function put(
   output.say(text, data, before ? [revision, shownValue(before.bytes)] : [revision]);
 }
 
-/** Adds to a counter. */
 async function increment({ client, output }: Session, key: string, by?: number): Promise<void> {
   const { value, version, revision } = await client.increment(key, by);
   output.say(String(value), { key, value, version, revision }, [value]);
 }
 
-/** Null: the key did not exist; undefined: not asked for. */
+/** Describes the previous value: null if the key did not exist, undefined without --prev. */
 function textBefore(before: Entry | null | undefined): string {
   if (before === undefined) return "";
   return before === null ? "; it did not exist" : `; it was ${oneLine(shownValue(before.bytes))}`;

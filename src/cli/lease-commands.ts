@@ -1,4 +1,4 @@
-/** `quorate lease …` */
+/** `quorate lease …`: grants, lists, renews and revokes leases. */
 import type { Command } from "commander";
 import type { LeaseState } from "../client/index.ts";
 import { interruptible } from "./exit.ts";
@@ -7,7 +7,7 @@ import { readLeaseId, readTtl, timeText } from "./readers.ts";
 import { inSession, type Session, withExamples } from "./session.ts";
 import { timeLeft } from "./units.ts";
 
-/** Adds `lease` with its commands. */
+/** Adds `lease` and its subcommands. */
 export function addLeaseCommands(program: Command): void {
   const lease = program
     .command("lease")
@@ -42,14 +42,14 @@ Examples:
   }
 }
 
-/** Prints the id of a new lease. */
+/** Grants a lease and prints its ID. */
 async function grant({ client, output }: Session, ttlMs: number): Promise<void> {
   const lease = await client.leases.grant(ttlMs);
   const said = `lease ${lease.id} is granted: it expires in ${timeText(lease.ttlMs)}`;
   output.say(said, { id: lease.id, ttl_ms: lease.ttlMs }, [lease.id]);
 }
 
-/** Prints a line for each lease as it comes, as there may be very many. */
+/** Streams one line per lease instead of a table, as there may be very many. */
 async function list({ client, output }: Session): Promise<void> {
   for await (const state of client.leases.list()) {
     const left = `${timeLeft(state.leftMs)} (TTL ${timeText(state.ttlMs)})`;
@@ -69,7 +69,7 @@ async function revoke({ client, output }: Session, id: number | string): Promise
   output.say(`lease ${id} is revoked; keys deleted: ${deleted}`, { id, deleted, revision });
 }
 
-/** Prints how long it still lives, and its keys. */
+/** Prints the remaining TTL and the keys of a lease. */
 async function show({ client, output }: Session, id: number | string): Promise<void> {
   const lease = await client.leases.find(id);
   const { keys, ...state } = await lease.get();
@@ -78,7 +78,7 @@ async function show({ client, output }: Session, id: number | string): Promise<v
   output.say(lines.join("\n"), { ...dataOf(state), keys });
 }
 
-/** Renews it until this process is ended, and then rejects with Interrupted. */
+/** Renews a lease until a signal arrives, and then rejects with Interrupted. */
 async function keepAlive({ client, output }: Session, id: number | string): Promise<void> {
   return interruptible(async (signal) => {
     const lease = await client.leases.find(id, { signal });

@@ -1,4 +1,4 @@
-/** `quorate list`: keys in the order of their bytes. */
+/** `quorate list`: lists keys in byte order. */
 import { Buffer } from "node:buffer";
 import { type Command, Option } from "commander";
 import type { ListOptions, Page } from "../client/index.ts";
@@ -49,7 +49,7 @@ export function addListCommand(program: Command): void {
   ).action(inSession("read", list));
 }
 
-/** Prints the number of keys, or keys and the groups that a delimiter makes, page by page. */
+/** Prints the key count, or the keys and delimiter groups page by page. */
 async function list(
   { client, output }: Session,
   prefix: string | undefined,
@@ -72,7 +72,7 @@ async function list(
   } while (cursor !== undefined);
 }
 
-/** The keys and groups of a page in one order. */
+/** Merges the keys and delimiter groups of a page into one sorted list. */
 function linesOf(
   { items, prefixes }: Page,
   { reverse, ...shown }: Readonly<Record<"keysOnly" | "reverse" | "ttl", boolean>>,

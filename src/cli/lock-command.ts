@@ -118,7 +118,7 @@ async function runHolding(
   };
   const code = await runProgram(words, { env, ending: lock.signal });
   try {
-    // If this process was stopped, the signal may not have come yet.
+    // If this process was suspended, the lock may have expired without its signal aborting yet.
     lock.throwIfLost();
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
@@ -128,7 +128,7 @@ async function runHolding(
   return code;
 }
 
-/** A failure only delays others, as the program has ended. */
+/** Releases the lock. A failure is only a warning, because the lock then expires by its TTL. */
 async function release(lock: Lock, { warn }: Pick<Session, "warn">): Promise<void> {
   try {
     await lock.release();

@@ -1,4 +1,4 @@
-/** `quorate man`: prints the manual page, made of the help of all commands. */
+/** `quorate man`: generates the manual page from the help of all commands. */
 import { type Command, Help, type Option } from "commander";
 import { EXIT_CODES } from "./exit.ts";
 
@@ -23,7 +23,7 @@ function manualPage(program: Command): string {
     `.TH QUORATE 1 "" "quorate ${program.version()}"`,
     `.SH NAME\nquorate \\- ${escaped(program.description())}`,
     ".SH SYNOPSIS\n.B quorate\n[\\fIcommon option\\fR ...]\n.I command\n[\\fIoption\\fR ...]",
-    // Neither hyphens nor spaces are added to what may be copied.
+    // Disables hyphenation and justification, so that commands can be copied from the page.
     ".nh\n.ad l",
     ".SH COMMANDS",
     ...commands.map((command) => sectionOf(command, optionsOf(command).filter(isOwn))),
@@ -35,7 +35,7 @@ function manualPage(program: Command): string {
   ].join("\n");
 }
 
-/** The commands that do something, such as `lease grant`, but not `lease`. */
+/** Returns the commands without subcommands, such as `lease grant` but not `lease`. */
 function leavesOf(command: Command): readonly Command[] {
   const inner = command.createHelp().visibleCommands(command);
   const own = inner.filter((each) => each.name() !== "help");
@@ -71,7 +71,7 @@ function sectionOf(command: Command, options: readonly Option[]): string {
   ].join("\n");
 }
 
-/** What stands below the options in the help of a command. */
+/** Returns the text that follows the options in a command's help. */
 function notesOf(command: Command): string {
   const written: string[] = [];
   const before = command.configureOutput();
@@ -85,12 +85,12 @@ function entryOf(option: Option): string {
   return `.TP\n.B ${escaped(option.flags)}\n${escaped(new Help().optionDescription(option))}`;
 }
 
-/** Text as it is: a dash is no hyphen, and a dot or quote that begins a line is no request. */
+/** Escapes text for roff: backslashes, dashes, and a dot or quote at the start of a line. */
 function escaped(text: string): string {
   return text
     .trim()
     .replaceAll("\\", "\\e")
-    .replaceAll("…", "...") // Terminals without UTF-8 would drop it.
+    .replaceAll("…", "...") // Terminals without UTF-8 would drop the ellipsis.
     .replaceAll("-", "\\-")
     .replace(/^(?=[.'])/gm, "\\&");
 }

@@ -7,15 +7,15 @@ import { readMember, readUrl } from "./readers.ts";
 import { inSession, type Session, withExamples } from "./session.ts";
 import { span } from "./units.ts";
 
-/** A command that changes the members, without options of its own. */
+/** A subcommand that changes the membership and has no options of its own. */
 interface Change {
   readonly name: string;
   readonly about: string;
   readonly args: readonly Argument[];
   readonly example: string;
-  /** Changes the members by the arguments. */
+  /** Performs the change, given the positional arguments. */
   readonly work: (session: Session, first: string, second: string) => Promise<ClusterStatus>;
-  /** What was done then. */
+  /** Returns the success message. */
   readonly said: (first: string, second: string) => string;
 }
 
@@ -24,7 +24,7 @@ const PEER_URL = new Argument("<peer-url>", "the URL where the other nodes reach
   readUrl,
 );
 
-/** Adds `member` with its commands. */
+/** Adds `member` and its subcommands. */
 export function addMemberCommands(program: Command): void {
   const member = program
     .command("member")

@@ -1,4 +1,4 @@
-/** `quorate member replace`: replaces a member by another one, as soon as that keeps up. */
+/** `quorate member replace`: replaces a member as soon as the new one has caught up. */
 import type { ClusterStatus, Member, MemberChanges } from "../client/index.ts";
 import { QuorateError } from "../client/error.ts";
 import { pause } from "../client/retries.ts";
@@ -10,14 +10,14 @@ interface Replacement {
   readonly newName: string;
 }
 
-/** How often it asks how far the new member is. */
+/** How often the new member's progress is polled. */
 const POLL_MS = 500;
-/** The members have changed since they were read: read them again. */
+/** Error codes that indicate a concurrent membership change, after which polling continues. */
 const CHANGED = new Set(["CONFIG_CHANGE_IN_PROGRESS", "INVALID_REQUEST"]);
 
 /**
- * Waits until the new member keeps up, and prints what is missing whenever that changes. Then makes
- * it a voter and removes the old one in one step. Rejects with Interrupted after Ctrl-C.
+ * Waits until the new member has caught up, and prints its progress. Then promotes it and removes
+ * the old member atomically. Rejects with Interrupted after Ctrl-C.
  */
 export async function replace(session: Session, replacement: Replacement): Promise<ClusterStatus> {
   const { client, warn } = session;
@@ -42,7 +42,7 @@ export async function replace(session: Session, replacement: Replacement): Promi
   });
 }
 
-/** Null: the members have changed since they were read. */
+/** Submits the change. Returns null if the membership has changed since it was read. */
 async function tryOnce(
   { client }: Session,
   changes: MemberChanges,
@@ -56,7 +56,7 @@ async function tryOnce(
   }
 }
 
-/** What to change, or what to wait for. */
+/** Returns the change to submit, or a status message if the new member is not ready. */
 function nextStep(
   { members }: ClusterStatus,
   { oldName, newName }: Replacement,

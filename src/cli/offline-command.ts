@@ -5,7 +5,7 @@ import { endWithoutOutput } from "./session.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { StartError } from "../process/lifetime.ts";
 
-/** Does the work, which prints its result. Rejects with CommandError if it fails. */
+/** Runs `work`, and converts startup and storage errors to CommandError. */
 export async function offline(
   flags: OutputFlags,
   work: (output: Output) => Promise<void>,

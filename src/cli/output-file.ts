@@ -9,7 +9,7 @@ export type WritePiece = (piece: Uint8Array) => Promise<void>;
 
 /**
  * Writes a temporary file, and renames it. A pipe or a device is written directly, as the rename
- * would replace it. Rejects with CommandError, or as `produce` does.
+ * would replace it. Rejects with CommandError, or with the error of `produce`.
  */
 export async function writeOutputFile<Result>(
   file: string,
@@ -17,7 +17,7 @@ export async function writeOutputFile<Result>(
 ): Promise<Result> {
   const isDirect = (await stat(file).catch(() => null))?.isFile() === false;
   const temporary = `${file}.${process.pid}.tmp`;
-  // It contains all data, so only its owner may read it.
+  // The file contains all data, so only its owner may read it.
   const handle = await onDisk(file, () =>
     isDirect ? open(file, "w") : open(temporary, "wx", 0o600),
   );
@@ -36,7 +36,7 @@ export async function writeOutputFile<Result>(
   }
 }
 
-/** Rejects with a CommandError if the system refuses the work. */
+/** Runs a file operation, and converts its errors to CommandError. */
 async function onDisk<Result>(file: string, work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();

@@ -1,4 +1,4 @@
-/** What commands print: by default words at a terminal, and JSON in a pipe. */
+/** Formats the output of commands: by default, text at a terminal and JSON in a pipe. */
 import { Buffer } from "node:buffer";
 import { styleText } from "node:util";
 import type { Entry, NamedKey } from "../client/index.ts";
@@ -8,11 +8,11 @@ import { timeLeft } from "./units.ts";
 export interface Sink {
   readonly isTTY?: boolean;
   write(data: string | Uint8Array): unknown;
-  /** Whether it shows colours, and `NO_COLOR` is not set. */
+  /** Whether the stream supports colours, and `NO_COLOR` is not set. */
   hasColors?(): boolean;
 }
 
-/** A row of a table, by the names of its columns. Null is printed as `-`. */
+/** A table row, keyed by column name. Null is printed as `-`. */
 export type Row = Readonly<Record<string, string | number | null>>;
 
 /** `table` is for people. `json` is one document per line. `raw` is values, separated by tabs. */
@@ -29,14 +29,14 @@ type Data = Readonly<Record<string, unknown>>;
 export interface Line {
   readonly row: Row;
   readonly data: Data;
-  /** By default, the values of `data`. */
+  /** The fields for the raw format. Defaults to the values of `data`. */
   readonly raw?: readonly unknown[];
 }
 
 /** The colours of this program, by their names in `node:util`. */
 export type Colour = "bold" | "green" | "red" | "yellow";
 
-/** Longer values are cut in tables. */
+/** Longer values are truncated in tables. */
 const VALUE_CHARS_MAX = 60;
 
 export class Output {
@@ -57,7 +57,7 @@ export class Output {
     this.sayPainted(this.format === "table" ? forTerminal(text) : text, data, raw);
   }
 
-  /** As `say`, for text with colours from `paint`. The caller escapes the other parts. */
+  /** Like `say`, but does not escape `text`, which may have colours. The caller must escape it. */
   sayPainted(text: string, data: Data, raw?: readonly unknown[]): void {
     this.#sink.write(`${this.format === "table" ? text : this.#forPrograms(data, raw)}\n`);
   }
@@ -72,7 +72,7 @@ export class Output {
     this.lines(rows.map((row) => ({ row, data: row })));
   }
 
-  /** The same, if the other formats have more than the table. */
+  /** Like `table`, for items that have separate content for each format. */
   lines(lines: readonly Line[]): void {
     if (this.format !== "table") {
       for (const { data, raw } of lines) this.sayPainted("", data, raw);
@@ -86,7 +86,7 @@ export class Output {
     this.#sink.write(bytes);
   }
 
-  /** A text in a colour, if the terminal shows colours. */
+  /** Colours the text if the terminal supports colours. */
   paint(colour: Colour, text: string): string {
     const isColourful = this.isTerminal && this.#sink.hasColors?.() === true;
     return isColourful ? styleText(colour, text, { validateStream: false }) : text;
@@ -112,14 +112,14 @@ export class Output {
   }
 }
 
-/** Never contains a tab or a line feed. Null is empty, and a list is separated by commas. */
+/** Formats a raw field without tabs or line feeds. Null is empty; lists are comma-separated. */
 function rawField(value: unknown): string {
   if (Array.isArray(value)) return value.map(rawField).join(",");
   if (value === null || value === undefined) return "";
   return oneLine(typeof value === "string" ? value : JSON.stringify(value));
 }
 
-/** As `oneLine`, but keeps line feeds and tabs. */
+/** Escapes control characters like `oneLine`, but keeps line feeds and tabs. */
 export function forTerminal(text: string): string {
   return text.replace(/[^\n\t]+/g, oneLine);
 }
@@ -168,7 +168,7 @@ export function valueData(bytes: Uint8Array): { value: string; encoding?: "base6
   return { value: Buffer.from(bytes).toString("base64"), encoding: "base64" };
 }
 
-/** Null: the bytes are not UTF-8. */
+/** Decodes UTF-8. Returns null if the bytes are invalid. */
 export function textIn(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder("utf8", { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -177,7 +177,7 @@ export function textIn(bytes: Uint8Array): string | null {
   }
 }
 
-/** A key for a list. `ttl` adds the remaining time to live, which JSON always has. */
+/** Formats an entry as a list item. `ttl` adds the remaining TTL, which JSON always includes. */
 export function entryLine(entry: Entry, { keysOnly = false, ttl = false } = {}): Line {
   const { key, version, modRevision: revision, ttlMs = null } = entry;
   const value = shownValue(entry.bytes);

@@ -1,4 +1,4 @@
-/** All commands of `quorate`, and how their errors become a line of text and an exit code. */
+/** Builds and runs the `quorate` program, and maps errors to a message and an exit code. */
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
 import about from "../../package.json" with { type: "json" };
 import { AdvisingCommand } from "./advising-command.ts";
@@ -84,7 +84,7 @@ export async function runCommandLine(): Promise<void> {
   normalizeVariables(process.env);
   const warnings = variableWarnings(program, process.env);
   program.hook("preAction", (_program, command) => {
-    // A node writes them to its log, and completion must not print into the line being typed.
+    // `serve` logs the warnings instead, and completion must not print into the line being typed.
     if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
   });
   try {
@@ -104,7 +104,7 @@ function exitCodeOf(error: unknown): number {
     return fail(error.message, EXIT.usage);
   }
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.done : EXIT.usage;
-  // Exits at once: output that nobody reads would keep the process alive.
+  // Exits immediately, because unread output would keep the process alive.
   if (error instanceof Interrupted) process.exit(error.exitCode);
   if (error instanceof CommandError) return fail(error.message, error.exitCode);
   throw error;
@@ -121,7 +121,9 @@ function printHelp(text: string): void {
   process.stdout.write(text);
 }
 
-/** In the form of the other errors of this program. A bare complaint gets something to do. */
+/**
+ * Reformats an error of commander as one `quorate:` line, and adds "see --help" if it has no hint.
+ */
 function inOneLine(text: string): string {
   const line = text
     .replace(/^error: /, "quorate: ")

@@ -1,4 +1,4 @@
-/** A line at a terminal that shows how far a command is. */
+/** A progress line that is redrawn in place at a terminal. */
 import { Buffer } from "node:buffer";
 import type { Output } from "./output.ts";
 
@@ -13,7 +13,7 @@ export class Progress {
     this.#output = output;
   }
 
-  /** Replaces the line, unless it is very new. */
+  /** Redraws the line. Calls are throttled. */
   show(text: string): void {
     const now = performance.now();
     if (!this.#isShown || now - this.#shownAt < PAUSE_MS) return;
@@ -26,7 +26,7 @@ export class Progress {
     if (this.#isShown) this.#write(CLEAR_LINE);
   }
 
-  /** Formats for programs stay free of it, also at a terminal. */
+  /** Progress is hidden in the JSON and raw formats, even at a terminal. */
   get #isShown(): boolean {
     return this.#output.isTerminal && this.#output.format === "table";
   }

@@ -1,4 +1,4 @@
-/** Parses arguments and options. Commander prints what is wrong with them. */
+/** Parsers for arguments and options. They throw InvalidArgumentError, which commander prints. */
 import { Argument, InvalidArgumentError, Option } from "commander";
 import { endpointOf } from "../client/endpoint.ts";
 import type { WatchEventKind } from "../client/index.ts";
@@ -9,31 +9,31 @@ import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts"
 /** The shortest time to live that the servers accept. */
 export const TTL_MIN_MS = 100;
 
-/** A time to live, for a hundred years at most. */
+/** Parses a TTL of at most a hundred years. */
 export const readTtl = duration({ minMs: TTL_MIN_MS, maxMs: 100 * 366 * 86_400_000 });
 
 const KINDS: readonly WatchEventKind[] = ["put", "delete", "expire"];
 
-/** A key, or the name of a lock. */
+/** Parses a key or a lock name, which must not be empty. */
 export function readName(text: string): string {
   if (text !== "") return text;
   throw new InvalidArgumentError("It must not be empty.");
 }
 
-/** The name of a member. */
+/** Parses a member name. */
 export function readMember(text: string): string {
   if (/^[A-Za-z0-9._-]{1,128}$/.test(text)) return text;
   throw new InvalidArgumentError("Use 1-128 characters of A-Z a-z 0-9 . _ -");
 }
 
-/** The peer URL of a member. */
+/** Parses a peer URL. */
 export function readUrl(text: string): string {
   const url = normalizeOrigin(text);
   if (url !== null) return url;
   throw new InvalidArgumentError("Use a URL such as http://10.0.0.4:5001.");
 }
 
-/** A whole number from `min` to `max`. */
+/** Returns a parser for integers from `min` to `max`. */
 export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const number = /^-?\d+$/.test(text) ? Number(text) : Number.NaN;
@@ -44,7 +44,7 @@ export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: 
   };
 }
 
-/** From 2^53 on it stays a string, as the IDs of etcd's leases are too large for a number. */
+/** Parses a lease ID. IDs from 2^53 on, such as etcd's, stay strings to avoid rounding. */
 export function readLeaseId(text: string): number | string {
   try {
     return leaseIdOf("id", text);
@@ -54,7 +54,7 @@ export function readLeaseId(text: string): number | string {
   }
 }
 
-/** A time such as `30s`, in milliseconds. A bare number counts seconds. */
+/** Returns a parser from a duration such as `30s` to milliseconds. The default unit is seconds. */
 export function duration(bounds: {
   readonly minMs: number;
   readonly maxMs: number;
@@ -69,7 +69,7 @@ export function duration(bounds: {
   };
 }
 
-/** A time in the largest unit without a fraction. */
+/** Formats a duration in the largest unit that divides it evenly. */
 export function timeText(ms: number): string {
   if (ms === 0) return "0s";
   const units = Object.entries(UNIT_MS).toReversed();
@@ -77,7 +77,7 @@ export function timeText(ms: number): string {
   return `${ms / size}${unit}`;
 }
 
-/** Kinds of events, separated by commas. */
+/** Parses a comma-separated list of event types. */
 export function readKinds(text: string): readonly WatchEventKind[] {
   const kinds = parseList(text, (item) => parseChoice(item, KINDS));
   if (kinds !== null) return kinds;
@@ -102,7 +102,7 @@ export function timeoutOption(): Option {
     .argParser(duration({ minMs: 1, maxMs: 300_000 }));
 }
 
-/** The endpoints as they were written: see `withScheme`. */
+/** Validates comma-separated endpoints, and returns them unchanged. The scheme is added later. */
 export function readEndpoints(text: string): readonly string[] {
   const urls = parseList(text, (url) => url) ?? [text];
   try {

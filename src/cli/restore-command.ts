@@ -1,4 +1,4 @@
-/** `quorate restore`: makes the members of a new cluster from a backup, one after the other. */
+/** `quorate restore`: creates the data directory of one member of a new cluster from a backup. */
 import type { Command } from "commander";
 import { outputOption } from "./global-options.ts";
 import { Output, type OutputFlags } from "./output.ts";

@@ -1,4 +1,4 @@
-/** Runs the program that the user gives behind `--`, as a shell would. */
+/** Runs the program after `--` as a child process, with the exit codes of a shell. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { isatty } from "node:tty";
@@ -8,18 +8,18 @@ import { CommandError, EXIT } from "./exit.ts";
 export interface ProgramOptions {
   /** Added to the environment of this process. Undefined values are removed from it. */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Ends the program by SIGTERM and, 5 seconds later, by SIGKILL. */
+  /** On abort, the program gets SIGTERM, and SIGKILL 5 seconds later. */
   readonly ending?: AbortSignal | undefined;
 }
 
 type Ended = [number | null, NodeJS.Signals | null];
 
-/** Between SIGTERM and SIGKILL. */
+/** The grace period between SIGTERM and SIGKILL. */
 const END_WITHIN_MS = 5_000;
 
 /**
- * Splits the arguments of a command into those before and those behind `--`, which commander has
- * left out. `line` is the whole command line.
+ * Splits a command's arguments at `--`. Commander removes that separator, so its position is taken
+ * from `line`, the whole command line.
  */
 export function splitAtDashes(args: readonly string[], line: readonly string[]) {
   const dashes = line.indexOf("--");
@@ -29,8 +29,8 @@ export function splitAtDashes(args: readonly string[], line: readonly string[]) 
 }
 
 /**
- * Runs it on the terminal of this process, passes signals on to it, and returns its exit code.
- * Rejects with CommandError if there is no such program.
+ * Runs a program with inherited stdio, forwards signals to it, and returns its exit code. Rejects
+ * with CommandError if the program cannot be started.
  */
 export async function runProgram(
   [name = "", ...args]: readonly string[],
@@ -44,7 +44,7 @@ export async function runProgram(
   const end = () => {
     if (child !== undefined) killing = endSoon(child);
   };
-  // Before the program starts: a signal that comes at once must not end only this process.
+  // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
   for (const signal of ENDING_SIGNALS) process.on(signal, passOn);
   ending?.addEventListener("abort", end);
   try {
@@ -61,7 +61,7 @@ export async function runProgram(
   }
 }
 
-/** A terminal sends Ctrl-C to all its programs, so the program would get it twice. */
+/** A terminal sends SIGINT to the whole process group, so forwarding would deliver it twice. */
 function hasTerminal(): boolean {
   return [0, 1, 2].some((fd) => isatty(fd));
 }

@@ -49,9 +49,9 @@ export async function start(
 ): Promise<never> {
   const { clients, peers } = portsWithTls(config);
   const hasTls = clients || peers;
-  // Systemd sends SIGHUP to reload, and there is no terminal that could hang up.
+  // Under systemd, SIGHUP means reload rather than a terminal hangup.
   const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
-  // SIGHUP must not end a node that is still starting. It has not read its certificates yet.
+  // Ignores SIGHUP during startup, when there are no certificates to reload yet.
   if (hasTls || isService) process.on("SIGHUP", () => {});
   // Imported here, as the client commands start faster without it.
   const [
@@ -77,7 +77,7 @@ export async function start(
   const isPretty = logFormat === "pretty" || (logFormat === "auto" && isColourful);
   const [fd = process.stdout.fd, ...moreFds] = fds;
   const log = openLog({ name, level, isPretty, isColourful, fd, moreFds });
-  // All the settings in force are many lines of a terminal.
+  // The pretty format omits the effective settings, which would fill many lines of a terminal.
   log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${flagsOf(config)}`}`);
   for (const warning of warnings) log.warn(warning);
   const begin = (signal: AbortSignal) => {

@@ -12,7 +12,7 @@ import { globalOptions } from "./global-options.ts";
 import { type IdentityFlags, identityEnvironment, identityOf } from "./identity.ts";
 import { readTlsFiles, type TlsFlags, tlsEnvironment } from "./tls-flags.ts";
 
-/** The options that all commands have. */
+/** The options that all client commands have. */
 export interface CommonOptions extends TlsFlags, IdentityFlags, OutputFlags {
   readonly endpoints: readonly string[];
   readonly timeout: number;
@@ -24,9 +24,9 @@ export interface Session {
   readonly client: QuorateClient;
   /** For requests that the client has no method for. */
   readonly caller: Caller;
-  /** Where the cluster is, and who the client is there. */
+  /** The endpoints, TLS options and credentials, for creating further clients. */
   readonly access: CallerOptions;
-  /** Tells programs that the command runs how to reach the same cluster. */
+  /** The variables that let a child process connect to the same cluster. */
   readonly environment: Readonly<Record<string, string>>;
   readonly output: Output;
   readonly passwords: Passwords;
@@ -35,12 +35,12 @@ export interface Session {
 }
 
 /**
- * What a command does. This decides what an unknown outcome means. `copy` is a read that fails if
- * its output is cut off.
+ * The kind of a command, which determines how an unknown outcome is reported. `copy` is a read that
+ * fails if its output is closed early.
  */
 export type Purpose = "read" | "copy" | "write" | "members";
 
-/** Refusals that scripts expect, with an exit code of their own. */
+/** Error codes for a missing object or a failed condition. They map to exit code 1. */
 const EXPECTED = new Set([
   "KEY_NOT_FOUND",
   "LEASE_NOT_FOUND",
@@ -54,7 +54,7 @@ const EXPECTED = new Set([
   "VERSION_MISMATCH",
 ]);
 
-/** What the user can do about an error. */
+/** The hint that is appended to an error message, by error code. */
 const ADVICE: Readonly<Record<string, string>> = {
   UNREACHABLE: "check that a node is running there, or set --endpoints",
   BAD_ANSWER: "check --endpoints: they must be the client URLs of Quorate nodes",
@@ -74,25 +74,25 @@ const ADVICE: Readonly<Record<string, string>> = {
   PRECONDITION_FAILED: "read the key again before you retry",
   VERSION_MISMATCH: "read the key again before you retry",
 };
-/** What the user can do about an unknown outcome. */
+/** The hint that is appended to an error with an unknown outcome. */
 const UNKNOWN: Readonly<Partial<Record<Purpose, string>>> = {
   write: "the write may have been applied: check the result before you retry",
   members: "the change may have been applied: check quorate member list before you retry",
 };
 
-/** Adds the options that all commands have. */
+/** Adds the options that all client commands have. */
 export function withCommonOptions(command: Command, output?: Option): Command {
   for (const option of globalOptions(output)) command.addOption(option);
   return command;
 }
 
-/** Adds these options, and examples for the help. */
+/** Adds the common options, and examples for the help. */
 export function withExamples(command: Command, ...examples: readonly string[]): Command {
   const lines = examples.map((example) => `  ${example}\n`).join("");
   return withCommonOptions(command).addHelpText("after", `\nExamples:\n${lines}${EXIT_CODES}`);
 }
 
-/** Adds a command to a group such as `user`, with these options and one example. */
+/** Adds a subcommand to a group such as `user`, with the common options and one example. */
 export function addSubcommand(
   group: Command,
   usage: string,
@@ -103,8 +103,8 @@ export function addSubcommand(
 }
 
 /**
- * Does `work` with a client, and closes that afterwards. The work returns an exit code unless all
- * is done. Rejects with CommandError if the cluster refuses it, or does not answer.
+ * Runs `work` with a client, and closes the client afterwards. `work` may return an exit code,
+ * which defaults to 0. Rejects with CommandError if a request fails.
  */
 export async function withSession(
   { timeout: timeoutMs, ...flags }: CommonOptions,
@@ -118,7 +118,7 @@ export async function withSession(
   checkArguments();
   const passwords = new Passwords(flags);
   const tls = readTlsFiles(flags);
-  // As in etcdctl, a user who names certificates expects TLS.
+  // As in etcdctl, certificate flags make https the default scheme.
   const scheme = flags.cacert || flags.cert ? "https" : "http";
   const endpoints = flags.endpoints.map((endpoint) => withScheme(endpoint, scheme));
   const access = { endpoints, timeoutMs, ...tls, ...(await identityOf(flags, passwords)) };
@@ -140,7 +140,7 @@ export async function withSession(
   }
 }
 
-/** The action of a command. After the session, `work` gets the arguments and then the options. */
+/** Wraps `work` as a commander action. `work` gets the session, the arguments and the options. */
 export function inSession<Args extends unknown[]>(
   purpose: Purpose,
   work: (session: Session, ...args: Args) => Promise<number | void>,
@@ -150,14 +150,14 @@ export function inSession<Args extends unknown[]>(
   };
 }
 
-/** The error in one line, with what to do about it. */
+/** Converts a client error to a one-line CommandError with a hint. */
 function commandError(error: QuorateError, purpose: Purpose): CommandError {
   const isUnknown = error.outcome === "unknown" && purpose in UNKNOWN;
   const text = isUnknown ? `${error.message}; ${UNKNOWN[purpose]}` : withAdvice(error);
   return new CommandError(oneLine(text), exitCodeFor(error, isUnknown));
 }
 
-/** What is wrong, and what to do about it. */
+/** Returns the error's message, followed by its hint if there is one. */
 export function withAdvice(error: QuorateError): string {
   const advice = adviceOn(error);
   return advice === undefined ? error.message : `${error.message}; ${advice}`;
@@ -165,7 +165,7 @@ export function withAdvice(error: QuorateError): string {
 
 function adviceOn({ code, details }: QuorateError): string | undefined {
   if (!("tls" in details)) return ADVICE[code];
-  // What else is wrong with TLS already says what to do.
+  // The messages of the other TLS errors already include a hint.
   return isForeign(details["tls"]) ? "specify the right CA with --cacert" : undefined;
 }
 
@@ -179,7 +179,7 @@ export function warn(text: string): void {
   process.stderr.write(`quorate: ${oneLine(text)}\n`);
 }
 
-/** EPIPE: the reader, such as `head`, has all that it wants. */
+/** Exits after a write error on standard output. EPIPE, as from `head`, fails only a `copy`. */
 export function endWithoutOutput({ code, message }: NodeJS.ErrnoException, purpose: Purpose): void {
   if (code === "EPIPE" && purpose !== "copy") process.exit(EXIT.done);
   const isWrite = purpose === "write";

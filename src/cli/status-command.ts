@@ -1,4 +1,4 @@
-/** `quorate status` */
+/** `quorate status`: shows the status of each endpoint. */
 import type { Command } from "commander";
 import type { EndpointStatus, NodeStatus } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -20,11 +20,11 @@ Exit codes: 0 all endpoints respond; 6 some do not; 3 none does; 2 usage error.`
     .action(inSession("read", status));
 }
 
-/** Prints a row for each endpoint. Returns another exit code if one does not answer. */
+/** Prints a row for each endpoint. Returns a nonzero exit code if any does not respond. */
 async function status({ client, output, warn }: Session): Promise<number> {
   const all = await client.status();
   const refusals = all.flatMap(({ error }) => (error !== null && error.status > 0 ? [error] : []));
-  // The nodes answer, and all say what is wrong with the request.
+  // If every node rejected the request, as for a wrong password, reports that error only once.
   if (refusals[0] !== undefined && refusals.length === all.length) throw refusals[0];
   output.table(all.map(rowOf));
   for (const { error } of all) if (error !== null) warn(withAdvice(error));
@@ -55,7 +55,7 @@ function spaceOf({ used, quota, diskLow }: NodeStatus["space"]): string | null {
   return quota === null ? null : `${Math.floor((100 * used) / quota)}%`;
 }
 
-/** The role in Raft means nothing if the node is out of the cluster. */
+/** A removed or quarantined state is shown instead of the Raft role. */
 function roleOf({ role, removed, quarantined }: NodeStatus): string {
   if (removed) return "removed";
   return quarantined ? "quarantined" : role;

@@ -1,18 +1,18 @@
-/** The options for TLS that all commands have, by the names of etcdctl. */
+/** The TLS options of client commands. They have the same names as in etcdctl. */
 import { resolve } from "node:path";
 import { Option } from "commander";
 import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
 import { type PemKind, readPemFile } from "../lib/node-pem.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
-/** Names of files. */
+/** Paths of PEM files. */
 export interface TlsFlags {
   readonly cacert?: string;
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** `quorate watch` tells programs the key of an event by QUORATE_KEY. */
+/** The variable for --key is not QUORATE_KEY, which `quorate watch` sets to an event's key. */
 const VARIABLES = {
   cacert: "QUORATE_CACERT",
   cert: "QUORATE_CERT",
@@ -27,7 +27,7 @@ export function tlsOptions(): readonly Option[] {
   ].map((option) => option.env(VARIABLES[option.name() as keyof typeof VARIABLES]));
 }
 
-/** Throws CommandError or InputError. */
+/** Reads and validates the PEM files. Throws CommandError or InputError. */
 export function readTlsFiles({ cacert, cert, key }: TlsFlags): TlsOptions {
   if (Boolean(cert) !== Boolean(key)) {
     const missing = cert ? "--cert needs its private key: add --key" : "--key needs --cert";
@@ -43,7 +43,7 @@ export function readTlsFiles({ cacert, cert, key }: TlsFlags): TlsOptions {
   return options;
 }
 
-/** The same for a program that the command runs. */
+/** Returns the variables that pass the TLS flags to a child process. */
 export function tlsEnvironment({ cacert, cert, key }: TlsFlags): Readonly<Record<string, string>> {
   const given = Object.entries({ cacert, cert, key }).filter(([, file]) => file);
   return Object.fromEntries(

@@ -1,4 +1,4 @@
-/** `quorate top` */
+/** `quorate top`: shows a live view of the cluster. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { Caller } from "../client/caller.ts";
@@ -9,12 +9,12 @@ import { inSession, type Session, withCommonOptions } from "./session.ts";
 import { type Overview, printOverview } from "./top-screen.ts";
 
 const REDRAW_MS = 1_000;
-/** For all endpoints together: one that hangs must not stop the picture for long. */
+/** The timeout across all endpoints, so that a hanging node does not freeze the screen for long. */
 const PATIENCE_MS = 3_000;
 const ROWS_DEFAULT = 24;
 const REQUEST = { method: "GET", path: "/v1/overview" } as const;
 
-/** Another screen without a cursor, where long lines are cut; and back. */
+/** Escape sequences that enter and leave the alternate screen, without cursor and line wrap. */
 const BEGIN = "\u001b[?1049h\u001b[?25l\u001b[?7l";
 const END = "\u001b[?7h\u001b[?25h\u001b[?1049l";
 const HOME = "\u001b[H";
@@ -50,7 +50,7 @@ async function top({ caller, output }: Session): Promise<void> {
   else printOverview(first, output, ROWS_DEFAULT);
 }
 
-/** Asks the endpoints, and if none answers, the nodes that they have told of. */
+/** Fetches overviews from the endpoints. Falls back to the members from the last overview. */
 class OverviewReader {
   readonly #caller: Caller;
   #known: readonly string[] = [];
@@ -59,7 +59,7 @@ class OverviewReader {
     this.#caller = caller;
   }
 
-  /** Rejects with QuorateError. */
+  /** Rejects with QuorateError if no node returns an overview. */
   async read(signal?: AbortSignal): Promise<Overview> {
     const options = { timeoutMs: PATIENCE_MS, signal };
     try {
@@ -100,7 +100,7 @@ async function show(first: Overview, overviews: OverviewReader, signal: AbortSig
   }
 }
 
-/** While nobody answers, it says so, and tries again. */
+/** Fetches and draws an overview. After a transient error, draws the error instead. */
 async function redraw(overviews: OverviewReader, signal: AbortSignal): Promise<void> {
   try {
     const found = await overviews.read(signal);
@@ -132,10 +132,10 @@ function draw(print: (output: Output, rows: number) => void): void {
   stdout.write(`${HOME}${lines}${CLEAR_LINE}${CLEAR_REST}`);
 }
 
-/** Calls `end` when `q` is pressed. Returns how to stop that. */
+/** Calls `end` when `q` or Ctrl-C is pressed. Returns a function that stops listening. */
 function readKeys(end: () => void): () => void {
   const { stdin } = process;
-  // Without it, the terminal would wait for a line, and show it.
+  // Raw mode disables line buffering and echo.
   if (stdin.isTTY) stdin.setRawMode(true);
   const onKey = (keys: Buffer) => {
     const text = keys.toString();

@@ -1,4 +1,4 @@
-/** What `quorate top` shows: an overview of the cluster in words and tables. */
+/** Renders the screen of `quorate top` from a cluster overview. */
 import type { Colour, Output, Row } from "./output.ts";
 import { oneLine } from "./output.ts";
 import { counted, size, span } from "./units.ts";
@@ -21,7 +21,7 @@ interface MemberOverview {
   readonly reads_per_s: Maybe<number>;
 }
 
-/** The answer to `GET /v1/overview`, as far as it is shown. */
+/** The displayed fields of the response to `GET /v1/overview`. */
 export interface Overview {
   readonly answered_by: string;
   readonly health: {
@@ -54,11 +54,11 @@ const STATES: Readonly<Record<Overview["health"]["state"], readonly [string, Col
   degraded: ["DEGRADED", "yellow"],
   no_majority: ["NO MAJORITY", "red"],
 };
-/** The lines above and below the members and the events. */
+/** The number of screen lines that are neither member rows nor events. */
 const OTHER_LINES = 9;
 const EVENTS_MIN = 3;
 
-/** Prints all of it, in at most `rows` lines if there are enough for the members. */
+/** Prints the overview, and limits the events so that it fits into `rows` lines if possible. */
 export function printOverview(found: Overview, output: Output, rows: number): void {
   const { health, cluster, rates, store, members, events } = found;
   const [word, colour] = STATES[health.state];

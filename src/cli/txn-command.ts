@@ -1,4 +1,4 @@
-/** `quorate txn`: compares and operations, all or nothing. */
+/** `quorate txn`: runs an atomic transaction that is given as JSON. */
 import type { Command } from "commander";
 import { QuorateError } from "../client/error.ts";
 import { readFileBytes, toUtf8 } from "../lib/node-text.ts";
@@ -10,7 +10,7 @@ interface TxnFlags extends CommonOptions {
   readonly file?: string;
 }
 
-/** The nodes refuse what cannot be a transaction with this status. */
+/** The status with which a node rejects an invalid transaction. */
 const STATUS_BAD_REQUEST = 400;
 
 const NOTES = `
@@ -52,8 +52,8 @@ export function addTxnCommand(program: Command): void {
 }
 
 /**
- * Sends the transaction as it is, and prints the result. The nodes check it: a second check here
- * could only differ from theirs. Returns EXIT.no if a compare did not hold.
+ * Sends the transaction unchanged, and prints the result. Validation is left to the server. Returns
+ * exit code 1 if a comparison failed.
  */
 async function txn(
   { caller, output }: Session,

@@ -1,4 +1,4 @@
-/** Numbers, sizes and times as people read them. */
+/** Human-readable formatting of counts, sizes and durations. */
 const UNITS = [
   ["d", 86_400_000],
   ["h", 3_600_000],
@@ -6,7 +6,7 @@ const UNITS = [
   ["s", 1_000],
 ] as const;
 
-/** A time in its largest unit: `3 d`. */
+/** Formats a duration in its largest unit, rounded down: `3 d`. */
 export function span(ms: number): string {
   const [unit, size] = UNITS.find(([, each]) => ms >= each) ?? ["ms", 1];
   return `${Math.floor(ms / size)} ${unit}`;
@@ -23,7 +23,7 @@ export function timeLeft(ms: number): string {
   return text || "0s";
 }
 
-/** `1 key`, or `2 keys`. */
+/** Formats a count with a singular or plural noun: `1 key`, `2 keys`. */
 export function counted(count: number, one: string, several = `${one}s`): string {
   return `${count} ${count === 1 ? one : several}`;
 }

@@ -1,4 +1,4 @@
-/** `quorate user …` and `role …` */
+/** `quorate user …` and `quorate role …`: manage users, roles and permissions. */
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import type { Permission, PermissionRange, Role, User } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -180,7 +180,9 @@ function several(text: string, before: readonly string[] = []): readonly string[
   return [...before, text];
 }
 
-/** Keys may contain commas, so these options are never split. A list may have been intended. */
+/**
+ * Warns about values with commas. Keys may contain commas, so values are never split into lists.
+ */
 function commaWarnings(flag: string, values: readonly string[] = []): string[] {
   return values
     .filter((value) => value.includes(","))

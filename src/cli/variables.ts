@@ -1,4 +1,4 @@
-/** The `QUORATE_*` environment variables: prepares those of the client, and finds unknown ones. */
+/** Normalizes the client's `QUORATE_*` environment variables, and warns about unknown ones. */
 import type { Command } from "commander";
 import { trimEnvValue } from "../lib/node-text.ts";
 import { nearestName } from "../lib/parse.ts";
@@ -21,7 +21,7 @@ const OF_PROGRAMS = /^QUORATE_(LOCK_KEY|LOCK_TOKEN|EVENT|KEY|VALUE|REVISION)$/;
 /** Kubernetes sets these for a service named `quorate` or `quorate-…`. */
 const OF_KUBERNETES = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_[A-Z]+)?)$/;
 
-/** Removes line endings, and unsets what is empty. config.ts does the same for settings. */
+/** Trims line endings, and unsets empty variables, as is done for the server's settings. */
 export function normalizeVariables(env: Environment): void {
   for (const name of NORMALIZED) {
     const text = trimEnvValue(env[name] ?? "");

@@ -33,7 +33,7 @@ interface WatchFlags extends CommonOptions {
 
 type Change = PutEvent | GoneEvent;
 
-/** Linux allows 128 KiB for a variable with its name. */
+/** Linux limits an environment variable, including its name, to 128 KiB. */
 const VARIABLE_BYTES_MAX = 100_000;
 const REVISION_WIDTH = 8;
 const EVENT_WIDTH = 6;
@@ -104,7 +104,8 @@ async function watch(
       const code = await runProgram(words, { env: environmentOf(event, session) });
       options.signal.throwIfAborted();
       if (code === EXIT.done) continue;
-      // The keys that exist come in the order of keys, so no revision says where to resume.
+      // Initial keys arrive in key order, not revision order, so there is no revision to resume
+      // from.
       const again = isInitial
         ? "start again with --initial"
         : `resume with --since ${event.revision - 1}`;
@@ -113,7 +114,7 @@ async function watch(
   }
 }
 
-/** Throws CommandError. */
+/** Validates the arguments and converts them to watch options. Throws CommandError. */
 function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions {
   const { prefix, since, initial, events, prev: previous } = flags;
   const [key, ...rest] = before;
@@ -129,7 +130,7 @@ function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions
   return { key, prefix, since, initial, events, previous };
 }
 
-/** Leaves out `progress`, which only says from where a watch can be resumed. */
+/** Prints one event. Omits `progress` events, which only mark a resume point. */
 function print(event: WatchEvent, output: Output, { previous = false }: WatchOptions): void {
   if ("key" in event) {
     const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];

@@ -1,11 +1,11 @@
 /**
- * Requests to a cluster: any node can answer, and a failed request is repeated where that is safe.
+ * Sends requests to a cluster, with failover between endpoints and retries where they are safe.
  *
- * A read can always be repeated. A write is repeated with its idempotency key, so that the cluster
- * applies it once. The client does not look for the leader: every node forwards writes, in one hop.
+ * Reads are always retried. Writes are retried with the same idempotency key, so the cluster
+ * applies them at most once. The client does not track the leader, as every node forwards writes.
  */
 import { randomUUID } from "node:crypto";
-// The global one would load a second copy of undici, at each start of a command.
+// The global `Headers` would load a second copy of undici, which slows down every command.
 import { Headers } from "undici";
 import { type Endpoint, endpointOf, type Identity } from "./endpoint.ts";
 import { badAnswer, isTransient, type Outcome, QuorateError } from "./error.ts";
@@ -17,30 +17,30 @@ export interface CallerOptions extends TlsOptions, Identity {
   /** The client URLs of nodes. */
   readonly endpoints: readonly string[];
   readonly headers?: Readonly<Record<string, string>> | undefined;
-  /** For a request with all its retries. */
+  /** The timeout of a request, including all retries. */
   readonly timeoutMs: number;
 }
 
 /** Options of every call. */
 export interface CallOptions {
-  /** For this request with all its retries, instead of the client's own. At most five minutes. */
+  /** Overrides the client's timeout for this request, including retries. At most five minutes. */
   readonly timeoutMs?: number | undefined;
-  /** Ends it early; it rejects with the signal's reason. A write may still be applied. */
+  /** Aborts the request, which rejects with the signal's reason. A write may still be applied. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A request, and whether it may be repeated. */
+/** A request with its retry policy. */
 export interface Call extends HttpRequest {
   /**
    * `read`: changes nothing. `write`: gets an idempotency key. `idempotent`: has the same effect
    * when it is done twice, such as a renewal. `once`: must not reach a node twice.
    */
   readonly kind: "read" | "write" | "idempotent" | "once";
-  /** How long the node may wait before it works on the request, such as for a lock. */
+  /** How long the node may block before it responds, as for a lock. Extends the timeout. */
   readonly waitMs?: number;
 }
 
-/** An attempt gets half of the time that is left, but not less than this. */
+/** The minimum timeout of an attempt. Normally an attempt gets half of the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
 /** A retry with less time would time out, and turn a clear refusal into an unknown outcome. */
 const RETRY_MIN_MS = 100;
@@ -48,19 +48,19 @@ const RETRY_MIN_MS = 100;
 const SERVER_TIMEOUT_MAX_MS = 60_000;
 const TIMEOUT_MAX_MS = 300_000;
 /**
- * A write is not repeated later than this after an attempt with an unknown outcome. It is half of
- * the time for which a cluster certainly remembers idempotency keys.
+ * How long a write is retried after an attempt with an unknown outcome. This is half of the minimum
+ * time for which the cluster retains idempotency keys.
  */
 export const REPEAT_MAX_MS = 30_000;
-/** Of a write, so that there is time for another attempt. */
+/** The maximum timeout of one write attempt, which leaves time for a retry. */
 const WRITE_ATTEMPT_MAX_MS = REPEAT_MAX_MS / 2;
 
 /** A call that has no response yet. */
 interface PendingCall {
   readonly call: Call;
-  /** No attempt takes longer. */
+  /** The deadline of the call, by `performance.now()`. */
   endsAt: number;
-  /** No retry starts with less time left. */
+  /** The minimum remaining time for starting a retry. */
   readonly retryMinMs: number;
   readonly signal: AbortSignal | undefined;
   readonly failures: QuorateError[];
@@ -73,10 +73,10 @@ export class Caller {
   readonly #http: HttpClient;
   readonly #budget = new RetryBudget();
   readonly #closing = new AbortController();
-  /** Counts up. Its remainder is the index of the endpoint that is asked first. */
+  /** Incremented on failover. Modulo the number of endpoints, it selects the current one. */
   #turn = 0;
 
-  /** Throws TypeError. */
+  /** Throws TypeError if an option is invalid. */
   constructor({ endpoints, headers, timeoutMs, ...options }: CallerOptions) {
     const { user, password, token, ...tls } = options;
     this.#identity = { user, password, token };
@@ -90,7 +90,7 @@ export class Caller {
     this.#http = new HttpClient(tls, this.#timeoutMs);
   }
 
-  /** Their URLs, without passwords. */
+  /** The endpoint URLs, without credentials. */
   get endpoints(): readonly string[] {
     return this.#endpoints.map(({ url }) => url);
   }
@@ -100,8 +100,8 @@ export class Caller {
   }
 
   /**
-   * Resolves with the JSON in the response. Rejects with QuorateError; its outcome is `unknown` if
-   * that of an attempt was, and no later attempt settled it.
+   * Sends a request with retries, and returns the JSON response. Rejects with QuorateError, whose
+   * outcome is `unknown` if an attempt may have been applied and no later attempt ruled that out.
    */
   async call<Body>(call: Call, options: CallOptions = {}): Promise<Body> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
@@ -134,7 +134,7 @@ export class Caller {
     }
   }
 
-  /** Resolves with the JSON in the response of one endpoint, after one attempt. */
+  /** Sends a request to one endpoint without retries, and returns the JSON response. */
   async callOne<Body>(url: string, request: HttpRequest, options: CallOptions): Promise<Body> {
     const endpoint = this.#endpointAt(url);
     const ms = checkedTimeout(options.timeoutMs ?? this.#timeoutMs);
@@ -143,8 +143,8 @@ export class Caller {
   }
 
   /**
-   * A long response of the first endpoint that gives one. Each is asked once, and has `timeoutMs`
-   * to begin. Rejects with QuorateError, and so do the chunks if they break off.
+   * Opens a streaming response. Each endpoint is tried once, and has `timeoutMs` to send headers.
+   * Rejects with QuorateError. Reading the chunks also rejects with it if the stream breaks.
    */
   async open(request: HttpRequest, { timeoutMs, signal }: CallOptions = {}): Promise<HttpStream> {
     signal?.throwIfAborted();
@@ -164,7 +164,7 @@ export class Caller {
     }
   }
 
-  /** Ends all requests: they reject with the code CLOSED. */
+  /** Aborts all requests, which reject with the code CLOSED. */
   async close(): Promise<void> {
     this.#closing.abort(closed("unknown"));
     await this.#http.close();
@@ -177,9 +177,9 @@ export class Caller {
   }
 
   /**
-   * URLs from nodes have no password: this adds the headers of the same server's endpoint. Other
-   * servers are told who the client is only if every endpoint has TLS, and they have it, too: then
-   * nodes have named them, and certificates prove that they are those.
+   * Resolves a URL that a node reported. A configured endpoint with the same origin supplies its
+   * headers and credentials. Other servers get credentials only if they and all endpoints use TLS,
+   * because then both the reporting node and the reported server are authenticated.
    */
   #endpointAt(text: string): Endpoint {
     const asked = endpointOf(text);
@@ -193,12 +193,14 @@ export class Caller {
     return isProven ? endpointOf(text, this.#identity) : asked;
   }
 
-  /** Goes on to the next endpoint, once for all calls that find that this one fails. */
+  /** Switches to the next endpoint. Concurrent calls that saw the same failure switch only once. */
   #turnFrom(turn: number): void {
     if (this.#turn === turn) this.#turn += 1;
   }
 
-  /** The node may have ended the stream because it is cut off, so the next call asks another. */
+  /**
+   * Switches endpoints when the stream ends, because its node may be partitioned from the cluster.
+   */
   async *#turningAfter(
     chunks: HttpStream["chunks"],
     { turn, signal }: { readonly turn: number; readonly signal: AbortSignal | undefined },
@@ -217,7 +219,7 @@ export class Caller {
     const limit = waitMs + Math.max((left - waitMs) / 2, ATTEMPT_MIN_MS);
     const most = kind === "write" ? WRITE_ATTEMPT_MAX_MS : Number.POSITIVE_INFINITY;
     const ms = Math.ceil(Math.min(left, limit, most));
-    // A little less, so that the node's own error arrives in time.
+    // The server's timeout is slightly shorter, so that its error arrives before the client's.
     const serverMs = Math.max(1, Math.min(Math.floor(ms * 0.9), SERVER_TIMEOUT_MAX_MS));
     const headers = { ...call.headers, "quorate-timeout-ms": String(serverMs) };
     return this.#within(ms, { endpoint, signal }, (whole) => {
@@ -225,7 +227,7 @@ export class Caller {
     });
   }
 
-  /** Does `work`, which is aborted after `ms`, by the caller's signal, or with this client. */
+  /** Runs `work` with a signal that aborts after `ms`, on the caller's signal, or on close. */
   async #within<T>(
     ms: number,
     { endpoint, signal }: { readonly endpoint: Endpoint; readonly signal: AbortSignal | undefined },
@@ -242,7 +244,7 @@ export class Caller {
     }
   }
 
-  /** Waits until it is time for the next attempt. Throws if there should be none. */
+  /** Backs off before the next attempt. Throws the final error if the call must not be retried. */
   async #beforeNext(pending: PendingCall, error: QuorateError) {
     const { failures, call, endsAt, retryMinMs, signal } = pending;
     const isUnsent = error.code === "UNREACHABLE";
@@ -252,7 +254,7 @@ export class Caller {
       lastRound.length === this.#endpoints.length &&
       lastRound.every(({ code }) => code === "UNREACHABLE");
     if (!mayRepeat || isNobodyThere) throw summary(failures, call);
-    if (isUnsent) return; // That cost the cluster nothing.
+    if (isUnsent) return; // An unsent request adds no load, so it needs no backoff.
     const ms = backoffMs(failures.length);
     const isLate = performance.now() + ms + retryMinMs >= endsAt;
     if (isLate || !this.#budget.spend()) throw summary(failures, call);
@@ -261,15 +263,15 @@ export class Caller {
 }
 
 /**
- * The cluster refuses requests with these before it looks for the idempotency key, so an earlier
- * attempt may have been applied. They are about the user, its rights, the host name, and space.
+ * Statuses that the cluster returns before it checks the idempotency key, so an earlier attempt may
+ * have been applied: authentication, permission, host name and quota errors.
  */
 const UNSETTLING_STATUSES = new Set([401, 403, 421, 507]);
 
 /**
- * The error for all attempts together. If the last failure is transient, an earlier attempt with an
- * unknown outcome may have been applied. Most others settle the outcome: the cluster refuses the
- * same idempotency key permanently.
+ * Combines the failures of all attempts into one error. If the last failure is transient, an
+ * earlier attempt with an unknown outcome may have been applied. Most other failures are
+ * definitive, because the cluster returns the same result for the same idempotency key.
  */
 function summary(failures: readonly QuorateError[], { kind }: Call): QuorateError {
   const last = failures.at(-1);
@@ -290,7 +292,7 @@ function jsonIn<Body>({ status, body }: HttpResponse): Body {
   try {
     return JSON.parse(body) as Body;
   } catch (error) {
-    throw badAnswer(status, error); // Something between the node and the client has changed it.
+    throw badAnswer(status, error); // The body was probably altered in transit, as by a proxy.
   }
 }
 
@@ -303,7 +305,7 @@ function closed(outcome: Outcome): QuorateError {
   return new QuorateError("the client is closed", { code: "CLOSED", outcome, retryable: false });
 }
 
-/** With names in lower case, as those of the client. Throws TypeError. */
+/** Lowercases header names to match the client's own. Throws TypeError for an invalid header. */
 function checkedHeaders(headers: CallerOptions["headers"] = {}): Record<string, string> {
   return Object.fromEntries(new Headers(headers));
 }

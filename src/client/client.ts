@@ -1,4 +1,4 @@
-/** The client of a cluster, with all its methods in one place. */
+/** `QuorateClient`, the entry point of the client library. */
 import { Caller, type CallOptions } from "./caller.ts";
 import type { Identity } from "./endpoint.ts";
 import { Cluster } from "./cluster.ts";
@@ -50,24 +50,24 @@ import type { WatchEvent } from "./watch-stream.ts";
 
 export interface ClientOptions extends TlsOptions, Identity {
   /**
-   * The client URLs of the nodes. The client does not look for others. Behind a proxy, they may
-   * have a path, a name and a password.
+   * The client URLs of the nodes. The client does not discover other nodes. A URL may include a
+   * path prefix and credentials, for use behind a proxy.
    */
   readonly endpoints: readonly string[];
-  /** Sent to each endpoint with each request, such as for a proxy. */
+  /** Extra headers for every request, such as those that a proxy requires. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
-  /** For each request with all its retries: 5 seconds by default, five minutes at most. */
+  /** The timeout of each request, including retries. Default: 5 seconds. Maximum: 5 minutes. */
   readonly timeoutMs?: number | undefined;
 }
 
 /** A copy of the whole state at one revision. */
 export interface Backup {
   readonly revision: number;
-  /** The name of the node that sends it. */
+  /** The name of the node that sent the backup. */
   readonly node: string;
   /**
-   * The copy, which can be read once. It ends with a checksum, which `quorate restore` checks, or
-   * with an error if the connection breaks.
+   * The content, which can be read once. It ends with a checksum that `quorate restore` verifies.
+   * Iteration throws if the connection breaks.
    */
   readonly bytes: AsyncIterableIterator<Uint8Array>;
 }
@@ -82,21 +82,21 @@ export interface CompactResult {
 const TIMEOUT_DEFAULT_MS = 5_000;
 
 /**
- * A client of one cluster. One is enough for a whole program: it keeps connections, which do not
- * keep the process alive. After wrong use, a method throws or rejects with TypeError. Any other
- * error is a QuorateError, which says whether anything was changed. Each write is applied once,
- * however often the client has to send it.
+ * A client for one cluster. Share one instance in a program: it pools connections, and idle ones do
+ * not keep the process alive. Invalid arguments cause a TypeError. Any other error is a
+ * QuorateError, whose `outcome` says whether the request may have been applied. A write is applied
+ * at most once, even if it is retried.
  */
 export class QuorateClient {
   /** Leases, to which keys can be attached. */
   readonly leases: Leases;
   /** Members and leadership. */
   readonly cluster: Cluster;
-  /** Who may do what. */
+  /** Users, roles and tokens. */
   readonly users: Users;
   readonly #caller: Caller;
 
-  /** Does not connect yet. Throws TypeError if an endpoint is no URL, or a certificate no PEM. */
+  /** Connects lazily. Throws TypeError if an endpoint is not a URL, or a certificate is not PEM. */
   constructor({ timeoutMs = TIMEOUT_DEFAULT_MS, ...options }: ClientOptions) {
     this.#caller = new Caller({ ...options, timeoutMs });
     this.leases = new Leases(this.#caller);
@@ -109,12 +109,12 @@ export class QuorateClient {
     return this.#caller.endpoints;
   }
 
-  /** Reads a key; null: there is no such key. */
+  /** Reads a key. Returns null if it does not exist. */
   async get(key: string, options: ReadOptions = {}): Promise<Entry | null> {
     return getKey(this.#caller, key, options);
   }
 
-  /** Reads up to 1000 keys at one revision, in the order of `keys`; null: there is no such key. */
+  /** Reads up to 1000 keys at one revision, in the order given. Missing keys are null. */
   async getMany(keys: readonly string[], options: ReadOptions = {}): Promise<(Entry | null)[]> {
     return getMany(this.#caller, keys, options);
   }
@@ -124,7 +124,9 @@ export class QuorateClient {
     return putKey(this.#caller, { key, value }, options);
   }
 
-  /** Reads a value that is JSON; null: there is no such key. NOT_JSON if it is something else. */
+  /**
+   * Reads a JSON value, or null if the key does not exist. Rejects with NOT_JSON if it is invalid.
+   */
   async getJson<T = unknown>(key: string, options: ReadOptions = {}): Promise<T | null> {
     return (await getJson(this.#caller, key, options)) as T | null;
   }
@@ -139,70 +141,72 @@ export class QuorateClient {
     return deleteKey(this.#caller, key, options);
   }
 
-  /** Deletes all keys that begin with a prefix, under one revision. It must not be empty. */
+  /** Atomically deletes all keys with a prefix. The prefix must not be empty. */
   async deletePrefix(prefix: string, options: CallOptions = {}): Promise<DeleteResult> {
     return deleteMany(this.#caller, prefix, options);
   }
 
-  /** Deletes all keys, under one revision. */
+  /** Atomically deletes all keys. */
   async deleteAll(options: CallOptions = {}): Promise<DeleteResult> {
     return deleteMany(this.#caller, null, options);
   }
 
-  /** Adds to a key whose value is a whole number, as text. Else NOT_A_NUMBER. */
+  /** Adds `by` to a decimal integer value. Rejects with NOT_A_NUMBER for any other value. */
   async increment(key: string, by = 1, options: IncrementOptions = {}): Promise<IncrementResult> {
     return incrementKey(this.#caller, key, { ...options, by });
   }
 
-  /** A page of keys in the order of their bytes. */
+  /** Returns one page of keys in byte order. */
   async list(options: ListOptions = {}): Promise<Page> {
     return listPage(this.#caller, options);
   }
 
-  /** The number of keys. */
+  /** Counts the keys in a range, or all keys. */
   async count(options: CountOptions = {}): Promise<number> {
     return countKeys(this.#caller, options);
   }
 
-  /** All keys at one revision. Each page is read when it is needed. */
+  /** Iterates over the keys in a range at one revision. Pages are fetched on demand. */
   listAll(options: ListAllOptions = {}): AsyncIterableIterator<Entry> {
     return listAll(this.#caller, options);
   }
 
-  /** Does several operations under one revision, all or none, if all compares hold. */
+  /**
+   * Atomically runs the `success` operations if all comparisons hold, or else the `failure` ones.
+   */
   async txn(txn: Txn, options: CallOptions = {}): Promise<TxnResult> {
     return runTxn(this.#caller, txn, options);
   }
 
   /**
-   * Every change of one key, or of the keys with a prefix, in order and once, even if nodes fail.
-   * The client does not read ahead, so a slow reader needs no memory.
+   * Watches a key or a prefix. Each change is delivered once and in order, even if nodes fail. The
+   * client does not read ahead, so a slow consumer does not increase memory use.
    */
   watch(options: WatchOptions): AsyncIterableIterator<WatchEvent> {
     return watch(this.#caller, options);
   }
 
-  /** Keeps the text of a key at hand, and up to date; null: there is no such key. */
+  /** Keeps an up-to-date local copy of a key's value, which is null if the key does not exist. */
   async follow(key: string): Promise<Followed<string | null>> {
     return followKey(this.#caller, key);
   }
 
-  /** Keeps all keys with a prefix at hand, and up to date. */
+  /** Keeps an up-to-date local copy of all keys with a prefix. */
   async followPrefix(prefix: string): Promise<Followed<Entries>> {
     return followPrefix(this.#caller, prefix);
   }
 
-  /** An election in which one of several processes leads. */
+  /** Returns the leader election with this name. */
   election(name: string): Election {
     return new Election(this.#caller, name);
   }
 
-  /** Takes a lock, which must be released. Rejects with LOCK_HELD when the wait is over. */
+  /** Acquires a lock, which the caller must release. Rejects with LOCK_HELD after `waitMs`. */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     return acquireLock(this.#caller, name, options);
   }
 
-  /** All locks that are held or waited for. */
+  /** Lists all locks that have a holder or a waiter. */
   locks(options: CallOptions = {}): AsyncIterableIterator<LockState> {
     return listLocks(this.#caller, options);
   }
@@ -220,8 +224,8 @@ export class QuorateClient {
   }
 
   /**
-   * A copy of the whole state, from the first node that sends one. `timeoutMs` is the time until it
-   * starts. Read the bytes to their end, or end them by `return` or the signal.
+   * Streams a backup from the first node that responds. `timeoutMs` limits only the wait for the
+   * response to start. Read the bytes to the end, or cancel with `return` or the signal.
    */
   async backup(options: CallOptions = {}): Promise<Backup> {
     const request = { method: "GET", path: "/v1/admin/backup" } as const;
@@ -230,19 +234,21 @@ export class QuorateClient {
     if (Number.isSafeInteger(revision)) {
       return { revision, node: String(headers["quorate-node"]), bytes: chunks };
     }
-    await chunks.next(); // A generator that has not started would not close the connection.
+    await chunks.next(); // `return` closes the connection only once the generator has started.
     await chunks.return();
     throw badAnswer(200);
   }
 
-  /** Discards the history before a revision. Rejects with REVISION_COMPACTED if that is gone. */
+  /**
+   * Discards the history before a revision. Rejects with REVISION_COMPACTED if already discarded.
+   */
   async compact(revision: number, options: CallOptions = {}): Promise<CompactResult> {
     const json = { revision: wholeNumber("revision", revision, 1) };
     const call = { kind: "write", method: "POST", path: "/v1/admin/compact", json } as const;
     return camelCased(await this.#caller.call<object>(call, options)) as CompactResult;
   }
 
-  /** The status of each endpoint, or the reason why it has not answered. */
+  /** Returns the status or the error of each endpoint. */
   async status(options: CallOptions = {}): Promise<EndpointStatus[]> {
     return statusOfAll(this.#caller, options);
   }
@@ -252,7 +258,7 @@ export class QuorateClient {
     return statusOf(this.#caller, endpoint, options);
   }
 
-  /** Ends all requests, which reject with CLOSED. Does not release locks. */
+  /** Aborts all requests, which reject with CLOSED. Does not release locks. */
   async close(): Promise<void> {
     await this.#caller.close();
   }

@@ -1,34 +1,34 @@
-/** Members and leadership: reads and changes. */
+/** Reads and changes the membership and leadership of a cluster. */
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
 import { camelCased } from "./status.ts";
 import { keyOf } from "./values.ts";
 
-/** A member, as the node that answered sees it. */
+/** A member, as seen by the responding node. */
 export interface Member {
   readonly name: string;
   /** `leaving`: a voter until the current change is complete, and then no longer a member. */
   readonly role: "voter" | "learner" | "leaving";
-  /** It votes in the old configuration until the current change is complete. */
+  /** Whether the member votes in the outgoing half of a joint configuration. */
   readonly outgoing: boolean;
   /** A learner that becomes a voter as soon as it has caught up. */
   readonly joining: boolean;
-  /** The other nodes reach it there. */
+  /** The URL at which other nodes reach the member. */
   readonly peerUrl: string;
-  /** Clients reach it there; null: not known yet. */
+  /** The URL at which clients reach the member, or null if it is not known yet. */
   readonly clientUrl: string | null;
   readonly incarnation: string;
   readonly since: number;
-  /** Its match index. Only the leader knows this and the following: null at other nodes. */
+  /** The Raft match index. This and the following fields are null unless the leader responded. */
   readonly matched: number | null;
-  /** How many log entries it lacks. */
+  /** The number of log entries by which the member is behind the leader. */
   readonly lag: number | null;
-  /** How long ago the leader heard from it. */
+  /** The time since the leader last heard from the member. */
   readonly lastContactMs: number | null;
-  /** Whether it keeps up with the log. Then a learner can be promoted. */
+  /** Whether the member has caught up with the log, which a learner needs for promotion. */
   readonly keepsUp: boolean | null;
-  /** It has lost data, and does not vote until it has recovered that from the others. */
+  /** Whether the member has lost data, and does not vote until it has recovered from its peers. */
   readonly inDoubt: boolean | null;
 }
 
@@ -40,7 +40,7 @@ export interface ClusterStatus {
   readonly configurationIndex: number;
   /** The commit index. */
   readonly committed: number;
-  /** Whether a change of the members is not complete yet. */
+  /** Whether a membership change is in progress. */
   readonly changing: boolean;
   readonly members: readonly Member[];
 }
@@ -49,14 +49,14 @@ export interface ClusterStatus {
 export interface NewMember {
   readonly name: string;
   readonly peerUrl: string;
-  /** `voter` is the default. It stays a learner until it has caught up. */
+  /** Defaults to `voter`. A new voter is a learner until it has caught up. */
   readonly role?: "voter" | "learner" | undefined;
 }
 
-/** Changes that are made in one step, all or none. */
+/** Membership changes that are applied atomically. */
 export interface MemberChanges {
   readonly add?: readonly NewMember[] | undefined;
-  /** Learners that become voters. UNSAFE_CHANGE if one does not keep up. */
+  /** Learners to promote. The change fails with UNSAFE_CHANGE if one has not caught up. */
   readonly promote?: readonly string[] | undefined;
   /** Voters that become learners. */
   readonly demote?: readonly string[] | undefined;
@@ -67,7 +67,7 @@ export interface MemberChanges {
 
 export interface LeaderStatus {
   readonly leader: string;
-  /** Null: the node that answered does not know it. */
+  /** The leader's client URL, or null if the responding node does not know it. */
   readonly clientUrl: string | null;
   readonly term: number;
 }
@@ -86,7 +86,7 @@ export class Cluster {
     this.#caller = caller;
   }
 
-  /** The status at the leader if that answers at its client URL, and else at any other node. */
+  /** Returns the leader's view of the cluster, or another node's if the leader is unreachable. */
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
     const path = "/v1/cluster";
     const call = { kind: "read", method: "GET", path } as const;
@@ -102,7 +102,7 @@ export class Cluster {
     }
   }
 
-  /** The members of `status`, in the order of their names. */
+  /** Returns the members, sorted by name. */
   async members(options: CallOptions = {}): Promise<readonly Member[]> {
     return (await this.status(options)).members;
   }
@@ -112,17 +112,17 @@ export class Cluster {
     return this.#change({ method: "POST", path: MEMBERS, json: memberJson(member) }, options);
   }
 
-  /** Removes a member. It then refuses all requests. */
+  /** Removes a member. The removed node then rejects all requests. */
   async remove(name: string, options: CallOptions = {}): Promise<ClusterStatus> {
     return this.#change({ method: "DELETE", path: pathOf(name) }, options);
   }
 
-  /** Makes a learner a voter. UNSAFE_CHANGE if it does not keep up. */
+  /** Promotes a learner to a voter. Rejects with UNSAFE_CHANGE if it has not caught up. */
   async promote(name: string, options: CallOptions = {}): Promise<ClusterStatus> {
     return this.#change({ method: "POST", path: `${pathOf(name)}/promote` }, options);
   }
 
-  /** Makes a voter a learner. */
+  /** Demotes a voter to a learner. */
   async demote(name: string, options: CallOptions = {}): Promise<ClusterStatus> {
     return this.#change({ method: "POST", path: `${pathOf(name)}/demote` }, options);
   }

@@ -1,4 +1,4 @@
-/** Elections: one of several processes leads. It holds the lock that has the election's name. */
+/** Leader election among client processes. The leader holds the lock with the election's name. */
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import { type Entries, follow, type Followed, type View } from "./follow.ts";
@@ -7,25 +7,27 @@ import { type Guard, holderToken, type Lock, ownerOf, queueOf } from "./locks.ts
 import { type Entry, keyOf } from "./values.ts";
 
 export interface CampaignOptions {
-  /** How long the leadership outlives its process, in milliseconds: 10 seconds by default. */
+  /**
+   * The time in milliseconds after which a dead leader loses its leadership. Default: 10 seconds.
+   */
   readonly ttlMs?: number | undefined;
-  /** Ends the campaign, which then rejects with the signal's reason. */
+  /** Aborts the campaign, which rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Who leads. */
+/** The current leader of an election. */
 export interface Leader {
-  /** What it has given to `campaign`. */
+  /** The value that the leader passed to `campaign`. */
   readonly candidate: string;
-  /** Greater than that of any earlier leader. */
+  /** The fencing token, which is greater than that of any earlier leader. */
   readonly token: number;
 }
 
 /** The leadership of this process, which is renewed until it resigns. */
 export class Leadership {
-  /** Greater than that of any earlier leader. */
+  /** The fencing token, which is greater than that of any earlier leader. */
   readonly token: number;
-  /** Compare this in every transaction that only the leader may do. */
+  /** Add this comparison to every transaction that only the leader may run. */
   readonly guard: Guard;
   /** Aborted when the leadership may be lost, before another process can lead. */
   readonly signal: AbortSignal;
@@ -43,12 +45,14 @@ export class Leadership {
     this.#lock.throwIfLost();
   }
 
-  /** Lets another process lead. If this rejects with QuorateError, the time to live does. */
+  /**
+   * Gives up the leadership. If this rejects with QuorateError, the leadership expires by its TTL.
+   */
   async resign(options: CallOptions = {}): Promise<void> {
     await this.#lock.release(options);
   }
 
-  /** As `resign`, but without an error. */
+  /** Like `resign`, but ignores a QuorateError. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#lock[Symbol.asyncDispose]();
   }
@@ -66,9 +70,9 @@ export class Election {
   }
 
   /**
-   * Resolves when this process leads, however long that takes. `candidate` tells others who that
-   * is, such as by an address: about 160 characters. It outlasts every outage. Rejects with
-   * QuorateError if the cluster refuses, or if no endpoint has ever accepted a connection.
+   * Waits without a time limit, and through outages, until this process is the leader. `candidate`
+   * identifies it to observers, for example by an address, in up to about 160 characters. Rejects
+   * with QuorateError on a permanent error, or if no endpoint has ever accepted a connection.
    */
   async campaign(candidate: string, options: CampaignOptions = {}): Promise<Leadership> {
     const lock = await acquireLock(this.#caller, this.name, {
@@ -81,7 +85,7 @@ export class Election {
     return new Leadership(lock);
   }
 
-  /** Follows who leads; null: nobody does. */
+  /** Tracks the current leader. The value is null while there is none. */
   async observe(): Promise<Followed<Leader | null>> {
     const view = leaderView(this.#caller, this.name);
     const followed = await follow(this.#caller, { prefix: queueOf(this.name) }, view);
@@ -91,8 +95,9 @@ export class Election {
 }
 
 /**
- * The oldest key in the queue leads once it is claimed, by a put while it is the oldest. The key of
- * a dead candidate is never claimed. Only a node knows about puts before the watch.
+ * Derives the leader from the lock queue. The oldest key leads only after it has been claimed by a
+ * put while it is the oldest, which never happens for a dead candidate. Claims from before the
+ * watch started are not visible in the keys, so they are fetched from a node.
  */
 function leaderView(caller: Caller, name: string): View<Leader | null> {
   let claimedToken: number | null = null;
@@ -103,7 +108,7 @@ function leaderView(caller: Caller, name: string): View<Leader | null> {
       if (event.type === "put" && event.key === first.key) claimedToken = first.createRevision;
       if (event.type !== "synced") return;
       claimedToken = await holderToken(caller, name, { signal }).catch((error: unknown) => {
-        // A living leader claims its key again with its next renewal.
+        // Safe to ignore, because a live leader claims its key again with its next renewal.
         if (error instanceof QuorateError) return claimedToken;
         throw error;
       });

@@ -1,16 +1,16 @@
-/** The client URL of a node, which may have a path and a password if it is behind a proxy. */
+/** Parses the client URL of a node, which may include a proxy's path prefix and credentials. */
 
 export interface Endpoint {
-  /** For messages: without a password, and without a slash at its end. */
+  /** The URL for messages, without credentials or a trailing slash. */
   readonly url: string;
   readonly origin: string;
   /** The prefix of the path of each request. May be empty. */
   readonly path: string;
-  /** Sent with each request. */
+  /** The headers to send with each request. */
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** Who the client is, where a cluster has users. A token comes before a password. */
+/** The client's credentials. A token takes precedence over a password. */
 export interface Identity {
   readonly token?: string | undefined;
   readonly user?: string | undefined;

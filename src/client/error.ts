@@ -1,38 +1,39 @@
 /** The errors of the client. */
 
-/** `not_applied`: certainly nothing was changed, now and later. `unknown`: it may have been. */
+/**
+ * `not_applied`: the request has not taken effect and never will. `unknown`: it may take effect.
+ */
 export type Outcome = "not_applied" | "unknown";
 
 export interface ErrorFacts {
   readonly code: string;
   readonly outcome: Outcome;
   readonly retryable: boolean;
-  /** Left out: no node answered. */
+  /** The HTTP status. Omitted if no node responded. */
   readonly status?: number;
   readonly details?: Readonly<Record<string, unknown>>;
   readonly cause?: unknown;
 }
 
 /**
- * The only error of the client, except for a TypeError after wrong use, and the reason of an
- * AbortSignal. The message is one line.
+ * The error type of the client. The only other errors are TypeError for invalid arguments, and the
+ * reason of an AbortSignal. The message is one line.
  */
 export class QuorateError extends Error {
   override readonly name = "QuorateError";
   /**
-   * A code of the servers, such as `VERSION_MISMATCH`, or one of the client: `UNREACHABLE` (no
-   * endpoint takes connections), `NO_ANSWER` (none answered in time, or the connection broke),
-   * `BAD_ANSWER` (the answer is not from a Quorate node), `NOT_JSON` (a value is something else),
-   * `LOCK_LOST`, `LEASE_LOST` (they could not be renewed in time) and `CLOSED` (the client was
-   * closed).
+   * A server error code, such as `VERSION_MISMATCH`, or a client error code: `UNREACHABLE` (no
+   * endpoint accepts connections), `NO_ANSWER` (timeout or broken connection), `BAD_ANSWER` (the
+   * response is not from a Quorate node), `NOT_JSON` (the value is not valid JSON), `LOCK_LOST` and
+   * `LEASE_LOST` (not renewed in time), or `CLOSED` (the client was closed).
    */
   readonly code: string;
   readonly outcome: Outcome;
   /** Whether the same request may succeed a little later. The client has retried already. */
   readonly retryable: boolean;
-  /** The HTTP status; 0: no node answered. */
+  /** The HTTP status, or 0 if no node responded. */
   readonly status: number;
-  /** More facts, by the names that the servers give them, such as `version` and `mod_revision`. */
+  /** Additional fields with the server's names, such as `version` and `mod_revision`. */
   readonly details: Readonly<Record<string, unknown>>;
 
   constructor(message: string, facts: ErrorFacts) {
@@ -47,14 +48,14 @@ export class QuorateError extends Error {
 
 const TRANSIENT_STATUSES = new Set([408, 429, 500, 502, 503, 504]);
 
-/** Whether another node, or the same one a little later, may answer otherwise. */
+/** Whether a retry, later or on another node, may succeed. */
 export function isTransient({ code, status }: QuorateError): boolean {
-  // A node that was removed refuses permanently, but the other nodes do not.
+  // This error is permanent for the removed node, but another node can serve the request.
   if (code === "MEMBER_REMOVED") return true;
   return code !== "CLOSED" && (status === 0 || TRANSIENT_STATUSES.has(status));
 }
 
-/** The error that a response body describes; BAD_ANSWER if it describes none. */
+/** Parses an error response. Returns a BAD_ANSWER error if the body is not a Quorate error. */
 export function errorIn(status: number, body: string): QuorateError {
   const { code, error, outcome, retryable, details } = parseObject(body);
   if (typeof code !== "string" || typeof error !== "string") return badAnswer(status);
@@ -67,20 +68,20 @@ export function errorIn(status: number, body: string): QuorateError {
   });
 }
 
-/** For an answer that is not from a Quorate node. */
+/** Creates the error for a response that is not from a Quorate node. */
 export function badAnswer(status: number, cause?: unknown): QuorateError {
   const facts = { code: "BAD_ANSWER", outcome: "unknown", retryable: false } as const;
   const message = `the response (status ${status}) is not from a Quorate node`;
   return new QuorateError(message, { ...facts, status, cause });
 }
 
-/** The JSON object in a text; an empty one if there is none. */
+/** Parses a JSON object. Returns an empty object for any other input. */
 function parseObject(text: string): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(text);
     return isObject(value) ? value : {};
   } catch {
-    return {}; // Such as the error page of a proxy.
+    return {}; // For example, the HTML error page of a proxy.
   }
 }
 

@@ -6,27 +6,27 @@ import type { WatchEvent } from "./watch-stream.ts";
 
 export type Entries = ReadonlyMap<string, Entry>;
 
-/** What a `Followed` makes of the watched keys. */
+/** Derives the value of a `Followed` from the watched keys. */
 export interface View<T> {
   readonly read: (entries: Entries) => T;
   /** Called before `read`, with each event from `synced` on. */
   readonly onEvent?: (event: WatchEvent, entries: Entries, signal: AbortSignal) => Promise<void>;
-  /** Whether nobody has to be told of the new value. */
+  /** Whether two values are equal, in which case iterators are not notified. */
   readonly isSame: (before: T, now: T) => boolean;
 }
 
 /**
- * A value that follows the cluster until it is closed, and keeps the process alive until then. Its
- * iterator returns the present value, and then each new one. It skips values if the loop is slow,
- * and rejects with QuorateError if the cluster refuses to go on, such as with PERMISSION_DENIED.
+ * A local value that tracks the cluster, and keeps the process alive, until it is closed. Its
+ * iterator yields the current value and then each new one, and skips values if the consumer is
+ * slow. It rejects with QuorateError after a permanent error, such as PERMISSION_DENIED.
  */
 export class Followed<T> {
   #value: T;
   #isStale = true;
-  /** How many values there were. */
+  /** The number of values published so far. */
   #count = 0;
   #next = Promise.withResolvers<void>();
-  /** Null: it goes on. */
+  /** The error that ended the watch, or null while the watch runs. */
   #end: { readonly error: unknown } | null = null;
   readonly #closing = new AbortController();
 
@@ -35,14 +35,14 @@ export class Followed<T> {
     void this.#run(caller, range, view);
   }
 
-  /** The last value that is known. */
+  /** The latest known value. */
   get value(): T {
     return this.#value;
   }
 
   /**
-   * Whether changes may be missing, since no node sends them at present. A connection that breaks
-   * without a sign is noticed after 45 seconds at the latest.
+   * Whether the value may be outdated because the watch is disconnected. A silently dropped
+   * connection is detected within 45 seconds.
    */
   get isStale(): boolean {
     return this.#isStale;
@@ -58,7 +58,7 @@ export class Followed<T> {
     }
   }
 
-  /** Ends the watch, and the loops over this. The value stays. */
+  /** Stops the watch and ends all iterators. The last value remains readable. */
   close(): void {
     this.#closing.abort();
   }
@@ -74,7 +74,7 @@ export class Followed<T> {
   ): Promise<void> {
     const { signal } = this.#closing;
     const onCurrent = (isCurrent: boolean) => (this.#isStale = !isCurrent);
-    // Until the first value, nobody has this object and could close it.
+    // No retries before the first value: the caller cannot close this object until then.
     const mayRetry = () => this.#count > 0;
     const options = { ...range, initial: true, signal, onCurrent, mayRetry };
     let entries = new Map<string, Entry>();
@@ -97,7 +97,7 @@ export class Followed<T> {
         this.#publish(view, entries);
       }
     } catch (error) {
-      this.#end = { error }; // For the loops over this.
+      this.#end = { error }; // The iterators rethrow it.
       this.#next.resolve();
     }
   }
@@ -112,7 +112,7 @@ export class Followed<T> {
   }
 }
 
-/** Resolves when the value is known. Rejects with QuorateError. */
+/** Creates a `Followed`, and waits for its first value. Rejects with QuorateError. */
 export async function follow<T>(
   caller: Caller,
   range: Pick<WatchOptions, "key" | "prefix">,
@@ -123,13 +123,13 @@ export async function follow<T>(
   return followed;
 }
 
-/** Follows the text of one key; null: there is no such key. */
+/** Follows the value of one key, which is null while the key does not exist. */
 export function followKey(caller: Caller, key: string): Promise<Followed<string | null>> {
   const read = (entries: Entries) => entries.get(key)?.value ?? null;
   return follow(caller, { key }, { read, isSame: Object.is });
 }
 
-/** Follows all keys with a prefix. The map is always the same one until changes were missed. */
+/** Follows all keys with a prefix. The map is updated in place, and replaced after a reset. */
 export function followPrefix(caller: Caller, prefix: string): Promise<Followed<Entries>> {
   return follow(caller, { prefix }, { read: (entries) => entries, isSame: () => false });
 }

@@ -1,8 +1,8 @@
 /**
- * HTTP requests to one node, with certainty about one thing: whether the node can have seen them.
+ * Sends HTTP requests to one node, and reports whether a failed request may have reached it.
  *
- * Uses undici directly: `fetch` hides that, and would turn the key `..` into another path.
- * Connections are kept, and do not keep a process alive.
+ * Uses undici directly, because `fetch` hides that distinction and would normalize the key `..` out
+ * of the path. Connections are pooled, and idle ones do not keep the process alive.
  */
 import { Agent, type Dispatcher } from "undici";
 import type { Endpoint } from "./endpoint.ts";
@@ -12,36 +12,36 @@ import { tlsProblem } from "./tls-problem.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
-  /** Sent without any change. */
+  /** The path and query. Sent as given, without normalization. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** A body in bytes, or … */
+  /** A binary body. Ignored if `json` is set. */
   readonly body?: Uint8Array;
-  /** … one that is sent as JSON. */
+  /** A body to send as JSON. */
   readonly json?: object;
 }
 
-/** A response of success. */
+/** A successful response. */
 export interface HttpResponse {
   readonly status: number;
   readonly body: string;
 }
 
-/** A response of success whose body is still on its way. */
+/** A successful response with a streaming body. */
 export interface HttpStream {
-  /** By their names in lower case. */
+  /** The response headers, with lowercase names. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
-  /** Read from the connection only when asked for. Rejects with NO_ANSWER if that breaks. */
+  /** The body, read on demand. Rejects with NO_ANSWER if the connection breaks. */
   readonly chunks: AsyncGenerator<Uint8Array, void, void>;
 }
 
-/** A connection may take this share of the timeout, so that there is time to ask other nodes. */
+/** The connect timeout as a fraction of the request timeout. It leaves time to try other nodes. */
 const CONNECT_SHARE = 0.18;
-/** Less than the shortest attempt. */
+/** The minimum connect timeout, just below the minimum timeout of an attempt. */
 const CONNECT_MIN_MS = 900;
-/** No working link is slower, however long the timeout is. */
+/** The maximum connect timeout. A working network connects faster than this. */
 const CONNECT_MAX_MS = 5_000;
-/** A watch sends something every 15 seconds at least, and a backup all the time. */
+/** The idle timeout of streams. A watch sends data at least every 15 seconds. */
 const SILENCE_MAX_MS = 45_000;
 /** Every response of a node has this header. */
 const NODE_HEADER = "quorate-node";
@@ -49,18 +49,18 @@ const NODE_HEADER = "quorate-node";
 export class HttpClient {
   readonly #agent: Agent;
 
-  /** Throws TypeError if the certificates are of no use. */
+  /** Throws TypeError if the TLS options are invalid. */
   constructor(tls: TlsOptions = {}, timeoutMs = 0) {
     const secureContext = secureContextOf(tls);
     const timeout = connectTimeoutMs(timeoutMs);
     const connect = { timeout, ...(secureContext !== null && { secureContext }) };
-    // A node serves its HTTP API with less work by HTTP/1.1.
+    // HTTP/1.1 costs a node less CPU than HTTP/2 for its HTTP API.
     this.#agent = new Agent({ connect, headersTimeout: 0, allowH2: false });
   }
 
   /**
-   * Resolves with a response of success. Rejects with the signal's reason, or with a QuorateError:
-   * the node's own, UNREACHABLE if there was no connection, or NO_ANSWER.
+   * Returns a successful response. Rejects with the signal's reason or with a QuorateError: the
+   * node's own error, UNREACHABLE if no connection was made, or NO_ANSWER.
    */
   async request(
     endpoint: Endpoint,
@@ -77,7 +77,7 @@ export class HttpClient {
     }
   }
 
-  /** Resolves when the headers are there. Otherwise as `request`; the signal ends the body, too. */
+  /** Like `request`, but resolves when the headers arrive. The signal also aborts the body. */
   async open(endpoint: Endpoint, request: HttpRequest, signal: AbortSignal): Promise<HttpStream> {
     const options = { ...optionsFor(endpoint, request), signal, bodyTimeout: SILENCE_MAX_MS };
     try {
@@ -91,7 +91,7 @@ export class HttpClient {
     }
   }
 
-  /** Ends all connections, and the requests on them. */
+  /** Closes all connections, and aborts their requests. */
   async close(): Promise<void> {
     await this.#agent.destroy();
   }
@@ -121,7 +121,7 @@ async function* chunksOf(
   }
 }
 
-/** The status, if it is one of success and from a node. Throws QuorateError. */
+/** Returns the status of a successful response from a node. Otherwise throws QuorateError. */
 function checkedStatus({ statusCode, headers }: Dispatcher.ResponseData, body: string): number {
   if (statusCode >= 400) throw errorIn(statusCode, body);
   if (statusCode >= 300 || headers[NODE_HEADER] === undefined) throw badAnswer(statusCode);

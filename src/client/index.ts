@@ -1,5 +1,5 @@
-/** The package `quorate`: the client. */
-import "./node-version.ts"; // First, since the other modules need a Node.js that is new enough.
+/** The public exports of the client library. */
+import "./node-version.ts"; // Must be first: the other imports fail on an older Node.js.
 export type { CallOptions } from "./caller.ts";
 export { type Backup, type ClientOptions, type CompactResult, QuorateClient } from "./client.ts";
 export type {

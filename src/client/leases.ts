@@ -1,21 +1,21 @@
-/** Leases: keys that are attached to a lease live as long as it is renewed. */
+/** Leases. Keys that are attached to a lease are deleted when it expires. */
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import { listed } from "./lists.ts";
 import { keepRenewed, safeUntil } from "./renewal.ts";
 import { leaseIdOf, secondsOf } from "./values.ts";
 
-/** A lease, as the cluster has it. */
+/** The state of a lease, as reported by the cluster. */
 export interface LeaseState {
   readonly id: number;
   readonly ttlMs: number;
-  /** After about how many milliseconds it ends, unless it is renewed. */
+  /** The approximate time until the lease expires, unless it is renewed. */
   readonly leftMs: number;
 }
 
 /** A lease with the keys that are attached to it. */
 export interface LeaseKeys extends LeaseState {
-  /** As text, or in base64 if a key is not UTF-8. */
+  /** The attached keys. A key that is not UTF-8 is in base64. */
   readonly keys: readonly string[];
 }
 
@@ -24,16 +24,18 @@ interface LeaseJson {
   readonly ttl_ms: number;
   readonly deadline_ms: number;
   readonly keys?: readonly (string | { readonly key: string })[];
-  /** Null: there are no more keys. */
+  /** The cursor for the next page of keys, or null on the last page. */
   readonly cursor?: string | null;
 }
 
-/** A lease that was granted. */
+/** A handle to a granted lease. */
 export class Lease {
   readonly id: number;
   readonly ttlMs: number;
   readonly #caller: Caller;
-  /** When its time started at the latest, by `performance.now()`; null: not known here. */
+  /**
+   * When the last successful grant or renewal was sent, by `performance.now()`, or null if none.
+   */
   #startedAt: number | null;
 
   constructor(
@@ -46,7 +48,7 @@ export class Lease {
     this.#startedAt = startedAt;
   }
 
-  /** Restarts its time to live. Rejects with LEASE_NOT_FOUND if it has ended. */
+  /** Restarts the TTL. Rejects with LEASE_NOT_FOUND if the lease has ended. */
   async renew(options: CallOptions = {}): Promise<LeaseState> {
     const startedAt = performance.now();
     const call = { kind: "idempotent", method: "PUT", path: pathOf(this.id) } as const;
@@ -56,9 +58,10 @@ export class Lease {
   }
 
   /**
-   * Renews it until the signal is aborted, and then resolves. Rejects with LEASE_NOT_FOUND when it
-   * has ended, and with LEASE_LOST when it may have, before the cluster ends it. A lease from
-   * `find` is renewed at once, since only the client that was granted it knows when it started.
+   * Renews the lease until the signal aborts, and then resolves. Rejects with LEASE_NOT_FOUND if
+   * the lease has ended. If renewals keep failing, rejects with LEASE_LOST before the cluster
+   * expires the lease. A lease from `find` is renewed immediately, as its last renewal time is
+   * unknown.
    */
   async keepAlive(signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
@@ -80,7 +83,7 @@ export class Lease {
     }
   }
 
-  /** Ends it and deletes its keys. Rejects with LEASE_NOT_FOUND if it has ended already. */
+  /** Revokes the lease and deletes its keys. Rejects with LEASE_NOT_FOUND if it has ended. */
   async revoke(options: CallOptions = {}): Promise<{ deleted: number; revision: number }> {
     const call = { kind: "write", method: "DELETE", path: pathOf(this.id) } as const;
     type Revoked = { readonly deleted: number; readonly revision: number };
@@ -88,7 +91,7 @@ export class Lease {
     return { deleted, revision };
   }
 
-  /** Reads it with its keys. Rejects with LEASE_NOT_FOUND if it has ended. */
+  /** Returns the lease's state and keys. Rejects with LEASE_NOT_FOUND if it has ended. */
   async get(options: CallOptions = {}): Promise<LeaseKeys> {
     const keys: string[] = [];
     for (let next = ""; ; ) {
@@ -110,7 +113,7 @@ export class Leases {
     this.#caller = caller;
   }
 
-  /** Grants a new lease, which ends after so many milliseconds unless it is renewed. */
+  /** Grants a new lease, which expires after `ttlMs` unless it is renewed. */
   async grant(ttlMs: number, options: CallOptions = {}): Promise<Lease> {
     const startedAt = performance.now();
     const json = { ttl: secondsOf("ttlMs", ttlMs) };
@@ -119,12 +122,12 @@ export class Leases {
     return new Lease(this.#caller, { id: granted.id, ttlMs: granted.ttl_ms, startedAt });
   }
 
-  /** All leases in the order of their ids. Each page is read when it is needed. */
+  /** Iterates over all leases in ID order. Pages are fetched on demand. */
   list(options: CallOptions = {}): AsyncGenerator<LeaseState, void, void> {
     return listed(this.#caller, { path: "/v1/leases", read: stateOf }, options);
   }
 
-  /** A lease that another client was granted. Rejects with LEASE_NOT_FOUND if it has ended. */
+  /** Looks up an existing lease by ID. Rejects with LEASE_NOT_FOUND if it has ended. */
   async find(id: number | string, options: CallOptions = {}): Promise<Lease> {
     const call = { kind: "read", method: "GET", path: pathOf(leaseIdOf("id", id)) } as const;
     const found = await this.#caller.call<LeaseJson>(call, options);

@@ -1,4 +1,4 @@
-/** Reads of many keys: pages, counts, and keys by name, each at one revision. */
+/** Multi-key reads: listing, counting and batch gets. Each reads at one revision. */
 import { Buffer } from "node:buffer";
 import type { Caller, CallOptions } from "./caller.ts";
 import { readQuery, type ReadOptions } from "./single-keys.ts";
@@ -16,9 +16,9 @@ import {
 /** Selects keys; without options, all keys. */
 export interface RangeOptions {
   readonly prefix?: string | undefined;
-  /** From this key on, inclusive. */
+  /** The start of the range, inclusive. */
   readonly start?: string | undefined;
-  /** Up to this key, exclusive. */
+  /** The end of the range, exclusive. */
   readonly end?: string | undefined;
   /** Only keys that were written after this revision. */
   readonly since?: number | undefined;
@@ -27,14 +27,14 @@ export interface RangeOptions {
 export interface CountOptions extends ReadOptions, RangeOptions {}
 
 export interface ListAllOptions extends ReadOptions, RangeOptions {
-  /** In descending order. */
+  /** Lists keys in descending order. */
   readonly reverse?: boolean | undefined;
-  /** Without values. */
+  /** Omits the values. */
   readonly keysOnly?: boolean | undefined;
 }
 
 export interface ListOptions extends ListAllOptions {
-  /** The most keys and prefixes in a page: 100 by default, 1000 at most. */
+  /** The maximum number of keys and prefixes in a page: 100 by default, 1000 at most. */
   readonly limit?: number | undefined;
   /** Groups keys that have this text after the prefix into one entry of `prefixes`. */
   readonly delimiter?: string | undefined;
@@ -42,12 +42,12 @@ export interface ListOptions extends ListAllOptions {
   readonly cursor?: string | undefined;
 }
 
-/** A page of keys, in the order of their bytes. */
+/** A page of keys in byte order. */
 export interface Page {
   readonly items: readonly Entry[];
-  /** What `delimiter` has grouped, with replacement characters for bytes that are not UTF-8. */
+  /** The groups formed by `delimiter`. Bytes that are not UTF-8 become replacement characters. */
   readonly prefixes: readonly string[];
-  /** For the next page, at the same revision; null: this is the last page. */
+  /** The cursor for the next page at the same revision, or null on the last page. */
   readonly cursor: string | null;
   /** All pages show the state at this revision. */
   readonly revision: number;
@@ -80,7 +80,7 @@ export async function countKeys(caller: Caller, options: CountOptions): Promise<
   return (await readRange(caller, options, { count_only: true })).count;
 }
 
-/** All keys at one revision. Each page is read when it is needed. */
+/** Iterates over the keys in a range at one revision. Pages are fetched on demand. */
 export async function* listAll(
   caller: Caller,
   options: ListAllOptions,
@@ -88,7 +88,7 @@ export async function* listAll(
   yield* itemsOf((cursor) => listPage(caller, { ...options, limit: PAGE_MAX, cursor }));
 }
 
-/** The items of any other list. Each page is read when it is needed. */
+/** Iterates over a paginated route, such as leases or locks. Pages are fetched on demand. */
 export async function* listed<Json, Item>(
   caller: Caller,
   { path, read }: { readonly path: string; readonly read: (json: Json) => Item },
@@ -115,7 +115,7 @@ async function* itemsOf<Item>(
   }
 }
 
-/** In the order of `keys`; null: there is no such key. */
+/** Returns the entries in the order of `keys`. Missing keys are null. */
 export async function getMany(
   caller: Caller,
   keys: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * Acquires a lock. A long wait is a series of short requests that keep one place in the queue. A
- * node cannot tell that a client's machine has failed, but this way it soon stops waiting for it.
+ * Acquires a lock. A long wait is split into short requests that keep their position in the queue.
+ * If the client's machine fails, its requests stop, and its queue entry soon expires.
  */
 import { randomUUID } from "node:crypto";
 import type { Caller, CallOptions } from "./caller.ts";
@@ -17,13 +17,13 @@ export interface AcquireOptions extends LockOptions {
 }
 
 const TTL_DEFAULT_MS = 10_000;
-/** One request waits for this share of the TTL, within the following bounds. */
+/** The wait of one request as a fraction of the TTL, clamped to the bounds below. */
 const ROUND_SHARE = 1 / 2;
 const ROUND_MIN_MS = 500;
 const ROUND_MAX_MS = 10_000;
 const KEEP_PLACE = { "quorate-keep-place": "true" };
 
-/** Rejects with LOCK_HELD when the wait is over. */
+/** Rejects with LOCK_HELD if the lock is still held after `waitMs`. */
 export async function acquireLock(
   caller: Caller,
   name: string,
@@ -51,9 +51,9 @@ class Acquisition {
   #isClusterKnown: boolean;
   /** The unique owner of the next request. */
   #owner: string;
-  /** Whether the queue may have a key of that owner. */
+  /** Whether the lock queue may contain a key for `#owner`. */
   #mayHaveKey = false;
-  /** The error of a request that may still be running. Its owner must not be used again. */
+  /** The error of a request that may still be in flight. Its owner ID must not be reused. */
   #unsettled: QuorateError | null = null;
 
   constructor(caller: Caller, wanted: Wanted) {
@@ -69,7 +69,7 @@ class Acquisition {
       return await this.#untilAcquired();
     } catch (error) {
       if (!this.#mayHaveKey) throw error;
-      // The key would block other clients. If no node responds, it expires.
+      // A leftover key would block other clients. If the delete fails, the key expires by its TTL.
       const deleted = this.#deleteKey({ timeoutMs: RELEASE_MS });
       if (error instanceof QuorateError && error.code === "LOCK_HELD") await deleted;
       throw error;
@@ -117,7 +117,7 @@ class Acquisition {
     });
     this.#mayHaveKey = true;
     if (performance.now() >= renewAt({ ttlMs, startedAt })) {
-      // After a wait the client does not know when the time to live started: restart it.
+      // After a wait, the client cannot know when the TTL started, so it renews the lock.
       startedAt = performance.now();
       await renewLock(this.#caller, { name, token: held.token, ttlMs }, { signal });
     }
@@ -136,7 +136,7 @@ class Acquisition {
     this.#unsettled = null;
   }
 
-  /** Returns the error, if any. Uses a transaction, as the key may be too long for a path. */
+  /** Deletes the queue key, and returns any error. Uses a txn, as the key may not fit in a URL. */
   async #deleteKey(options: CallOptions): Promise<QuorateError | null> {
     const key = `${queueOf(this.#wanted.name)}${encodeURIComponent(this.#owner)}`;
     try {

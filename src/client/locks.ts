@@ -12,23 +12,25 @@ import { TIMER_MAX_MS } from "./retries.ts";
 import { pathOf, queryOf } from "./values.ts";
 
 export interface LockOptions {
-  /** Shown to others as the holder: 200 characters. Two locks with the same owner stay two. */
+  /** A label of up to 200 characters that others see. Equal labels do not make a lock reentrant. */
   readonly owner?: string | undefined;
-  /** How long the lock outlives its holder, in milliseconds: 10 seconds by default. */
+  /** The time in milliseconds after which a dead holder's lock expires. Default: 10 seconds. */
   readonly ttlMs?: number | undefined;
-  /** How long to wait for it, in milliseconds, or `Infinity`. 0, the default: LOCK_HELD. */
+  /**
+   * How long to wait for the lock, in milliseconds or `Infinity`. Default: 0, which does not wait.
+   */
   readonly waitMs?: number | undefined;
-  /** Ends the waiting, which then rejects with the signal's reason. */
+  /** Aborts the wait, which rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A compare for transactions: it holds only while the lock is held. */
+/** A transaction comparison that succeeds only while the lock is held. */
 export interface Guard {
   readonly key: string;
   readonly createRevision: number;
 }
 
-/** How long a release may take when the lock is no longer needed; then its time to live ends it. */
+/** The timeout of a best-effort release. If the release fails, the lock expires by its TTL. */
 export const RELEASE_MS = 2_000;
 
 export interface LockJson {
@@ -37,16 +39,16 @@ export interface LockJson {
   readonly key: string;
 }
 
-/** A lock that is held or waited for. */
+/** A lock that has a holder or a waiter. */
 export interface LockState {
   readonly name: string;
-  /** Null: no waiter has acquired it yet. */
+  /** The holder, or null if no waiter has acquired the lock yet. */
   readonly holder: { readonly owner: string; readonly token: number } | null;
-  /** How many clients wait for it. */
+  /** The number of waiting clients. */
   readonly waiting: number;
 }
 
-/** All locks that are held or waited for. Each page is read when it is needed. */
+/** Iterates over all locks that have a holder or a waiter. Pages are fetched on demand. */
 export function listLocks(
   caller: Caller,
   options: CallOptions,
@@ -67,16 +69,16 @@ interface HeldLock {
 /** A lock that is held, and renewed until it is released. */
 export class Lock {
   readonly name: string;
-  /** Greater than that of any earlier holder. */
+  /** The fencing token, which is greater than that of any earlier holder. */
   readonly token: number;
-  /** Compare this in every transaction that the lock protects. */
+  /** Add this comparison to every transaction that the lock protects. */
   readonly guard: Guard;
   /** Aborted when the lock may be lost, with a QuorateError LOCK_LOST as its reason. */
   readonly signal: AbortSignal;
   readonly #caller: Caller;
   readonly #released = new AbortController();
   readonly #lost = new AbortController();
-  /** Until when it is certainly held, by `performance.now()`. */
+  /** The time until which the lock is guaranteed to be held, by `performance.now()`. */
   #until: number;
 
   constructor(caller: Caller, { name, held, lifetime }: HeldLock) {
@@ -98,14 +100,14 @@ export class Lock {
     this.signal.throwIfAborted();
   }
 
-  /** Releases the lock. If this rejects with QuorateError, its time to live ends it. */
+  /** Releases the lock. If this rejects with QuorateError, the lock expires by its TTL. */
   async release(options: CallOptions = {}): Promise<void> {
     this.#released.abort();
     const path = `${pathOf("locks", this.name)}${queryOf({ token: this.token })}`;
     await this.#caller.call({ kind: "idempotent", method: "DELETE", path }, options);
   }
 
-  /** As `release`, but without an error: if no node answers, the time to live ends the lock. */
+  /** Like `release`, but ignores a QuorateError. The lock then expires by its TTL. */
   async [Symbol.asyncDispose](): Promise<void> {
     try {
       await this.release({ timeoutMs: RELEASE_MS });
@@ -114,11 +116,11 @@ export class Lock {
     }
   }
 
-  /** Renews it until it is released, and aborts `signal` when it may be lost. */
+  /** Renews the lock until it is released, and aborts `signal` if it may have been lost. */
   async #keep(lifetime: Lifetime): Promise<void> {
     const { name, token } = this;
     const { ttlMs } = lifetime;
-    // A timer of its own: a renewal that hangs must not delay the signal.
+    // Uses a separate timer, so that a hanging renewal cannot delay the signal.
     const watch = () => {
       const leftMs = this.#until - performance.now();
       if (leftMs <= 0) this.#lose(undefined);
@@ -141,7 +143,7 @@ export class Lock {
     }
   }
 
-  /** A lock that was released cannot be lost. */
+  /** Aborts `signal`, unless the lock was already released. */
   #lose(cause: unknown): void {
     if (!this.#released.signal.aborted) this.#lost.abort(lockLost(this.name, cause));
   }
@@ -174,7 +176,7 @@ export function queueOf(name: string): string {
   return `locks/${encodeURIComponent(name)}/`;
 }
 
-/** The owner that a client was given, without what makes each request unique. */
+/** Strips the UUID suffix that makes each owner unique. */
 export function ownerOf(unique: string): string {
   return unique.replace(/ [\da-f-]{36}$/, "");
 }

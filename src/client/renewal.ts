@@ -1,8 +1,8 @@
 /**
- * Renews leases and locks, and knows when they may have ended: earlier than the cluster does.
+ * Renews leases and locks, and detects their possible expiry before the cluster expires them.
  *
- * The cluster counts the time to live from the moment at which it applies a renewal. The client
- * counts it from before it sent the request, by a monotonic clock, so it always ends here first.
+ * The cluster starts the TTL when it applies a renewal. The client starts it on a monotonic clock
+ * before it sends the request, so the client's deadline always comes first.
  */
 import type { CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
@@ -11,49 +11,51 @@ import { pause } from "./retries.ts";
 /** How long a lease or a lock lives without renewal. */
 export interface Lifetime {
   readonly ttlMs: number;
-  /** When it started at the latest, by `performance.now()`: before the request was sent. */
+  /** When the grant or renewal was sent, by `performance.now()`. The TTL started no earlier. */
   readonly startedAt: number;
 }
 
 export interface RenewalOptions {
-  /** Renews it, or rejects. */
+  /** Sends one renewal, and rejects if it fails. */
   readonly renew: (options: CallOptions) => Promise<unknown>;
-  /** Is called after each renewal. */
+  /** Called after each successful renewal, with the time when it was sent. */
   readonly onRenewed: (startedAt: number) => void;
   /** Whether the first renewal is sent at once. */
   readonly isDue?: boolean;
   readonly signal: AbortSignal;
 }
 
-/** Leaves room for clocks that run at different speeds, and for late timers. */
+/**
+ * The fraction of the TTL that the client relies on. The rest covers clock drift and late timers.
+ */
 const SAFE_SHARE = 0.95;
-/** Renewed after this share of the time, so that there is time for several attempts. */
+/** The fraction of the TTL after which to renew. It leaves time for several attempts. */
 const RENEW_SHARE = 1 / 3;
-/** An attempt may take this share of the time. The next one may ask another node. */
+/** The timeout of one attempt as a fraction of the TTL. It leaves time to try another node. */
 const ATTEMPT_SHARE = 1 / 4;
-/** Less would be too little for a disk that is slow for a moment. */
+/** The minimum timeout of an attempt, which tolerates a briefly slow disk. */
 const ATTEMPT_MIN_MS = 500;
-/** After a longer time another node is asked. */
+/** The maximum timeout of an attempt, so that failover stays fast with long TTLs. */
 const ATTEMPT_MAX_MS = 10_000;
-/** Between two attempts, if the first one failed at once. */
+/** The delay between attempts as a fraction of the TTL. */
 const PAUSE_SHARE = 1 / 20;
 
-/** These errors say that it has ended. */
+/** Error codes after which the lease or lock cannot be renewed. */
 const ENDED = new Set(["LEASE_NOT_FOUND", "LOCK_HELD", "CLOSED"]);
 
-/** Until when it certainly lives, by `performance.now()`. */
+/** The time until which the lease or lock is guaranteed to be valid, by `performance.now()`. */
 export function safeUntil({ startedAt, ttlMs }: Lifetime): number {
   return startedAt + ttlMs * SAFE_SHARE;
 }
 
-/** When to renew it, by `performance.now()`. */
+/** The time of the next renewal, by `performance.now()`. */
 export function renewAt({ startedAt, ttlMs }: Lifetime): number {
   return startedAt + ttlMs * RENEW_SHARE;
 }
 
 /**
- * Renews it until the signal is aborted, and then resolves. Rejects with the error that says that
- * it has ended, or with the last failure when it may have.
+ * Renews a lease or lock until the signal aborts, and then resolves. Rejects at once if it no
+ * longer exists, or with the last error if no renewal succeeds before `safeUntil`.
  */
 export async function keepRenewed(lifetime: Lifetime, options: RenewalOptions): Promise<void> {
   const { signal, onRenewed, isDue = false } = options;
@@ -72,7 +74,7 @@ export async function keepRenewed(lifetime: Lifetime, options: RenewalOptions): 
   }
 }
 
-/** Tries until it is renewed or may have ended. Returns when the new time started at the latest. */
+/** Retries a renewal until `safeUntil`. Returns the time when the successful attempt was sent. */
 async function renewOnce(lifetime: Lifetime, { renew, signal }: RenewalOptions): Promise<number> {
   const { ttlMs } = lifetime;
   const until = safeUntil(lifetime);

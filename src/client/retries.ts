@@ -1,25 +1,25 @@
-/** When to try again: how often, and after which pause. */
+/** The retry budget and exponential backoff. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Retries for each request, in the long run. */
+/** The long-term ratio of retries to requests. */
 const SHARE = 0.1;
-/** Retries that may come at once: all requests that are under way when a node dies. */
+/** The burst size of the budget, so that in-flight requests can be retried when a node dies. */
 const BURST = 100;
 const BACKOFF_FIRST_MS = 50;
 const BACKOFF_MAX_MS = 2_000;
-/** Node.js fires longer timers at once. */
+/** The longest timer delay. Node.js fires timers with a longer delay immediately. */
 export const TIMER_MAX_MS = 2 ** 31 - 1;
 
 /** Allows about one retry for ten requests, so that clients do not add to an overload. */
 export class RetryBudget {
   #left = BURST;
 
-  /** Counts a request. */
+  /** Adds the credit for one request. */
   earn(): void {
     this.#left = Math.min(BURST, this.#left + SHARE);
   }
 
-  /** Whether there may be a retry, which is then counted. */
+  /** Takes one retry from the budget. Returns false if the budget is exhausted. */
   spend(): boolean {
     if (this.#left < 1) return false;
     this.#left -= 1;
@@ -27,18 +27,18 @@ export class RetryBudget {
   }
 }
 
-/** How long to wait before the retry with this number, from 1: exponential, with jitter. */
+/** Returns the delay before the nth retry, counted from 1: exponential, with jitter. */
 export function backoffMs(retry: number): number {
   const longest = Math.min(BACKOFF_MAX_MS, BACKOFF_FIRST_MS * 2 ** retry);
   return longest / 2 + (Math.random() * longest) / 2;
 }
 
-/** Resolves after so many milliseconds, 24 days at most; rejects with the signal's reason. */
+/** Sleeps for `ms`, capped at about 24 days. Rejects with the signal's reason on abort. */
 export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
   try {
     await sleep(Math.min(ms, TIMER_MAX_MS), undefined, signal === undefined ? {} : { signal });
   } catch (error) {
-    signal?.throwIfAborted(); // The reason itself, and not an error about it.
+    signal?.throwIfAborted(); // Throws the reason instead of Node's AbortError wrapper.
     throw error;
   }
 }

@@ -1,4 +1,4 @@
-/** Operations on one key, and the deletion of many. */
+/** Single-key operations, and deletion by prefix. */
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import {
@@ -22,32 +22,32 @@ import {
 /** Options of reads. */
 export interface ReadOptions extends CallOptions {
   /**
-   * `linearizable`, the default: sees every write that was acknowledged before. `lease`: the same
-   * without asking a majority, as long as clocks keep to the bound of `--lease-drift`. `stale`: the
-   * state of the node that answers, even without a majority.
+   * `linearizable`, the default, sees every previously acknowledged write. `lease` does too,
+   * without contacting a quorum, as long as clock drift stays within `--lease-drift`. `stale` reads
+   * the local state of the responding node, and works without a quorum.
    */
   readonly consistency?: "linearizable" | "lease" | "stale" | undefined;
-  /** With `stale`: TOO_STALE if the node has not heard from a leader for longer than this. */
+  /** With `stale`, rejects with TOO_STALE if the node's last leader contact is older than this. */
   readonly maxStaleMs?: number | undefined;
   /** Waits until the node has reached this revision. */
   readonly minRevision?: number | undefined;
-  /** Reads the state at this revision. REVISION_COMPACTED if it is no longer kept. */
+  /** Reads at this revision. Rejects with REVISION_COMPACTED if it has been compacted. */
   readonly revision?: number | undefined;
 }
 
 /** Conditions of a write. All must hold, or nothing is changed. */
 export interface WriteConditions {
-  /** The key must have this version; 0: it must not exist. Else VERSION_MISMATCH. */
+  /** The required version, or 0 if the key must not exist. Fails with VERSION_MISMATCH. */
   readonly ifVersion?: number | undefined;
-  /** The key must have this mod revision. Else PRECONDITION_FAILED. */
+  /** The required mod revision. Fails with PRECONDITION_FAILED. */
   readonly ifRevision?: number | undefined;
 }
 
-/** How long a key lives. Without one of these, until it is deleted. */
+/** The expiry of a key. Set at most one option. By default, a key does not expire. */
 export interface LifeOptions {
-  /** Deletes the key after so many milliseconds, at least 100. */
+  /** The TTL of the key in milliseconds, at least 100. */
   readonly ttlMs?: number | undefined;
-  /** Keeps the time to live, or the lease, that the key has. */
+  /** Keeps the key's existing TTL or lease. */
   readonly keepTtl?: boolean | undefined;
   /** Attaches the key to this lease. IDs from 2^53 on, such as those of etcd, must be strings. */
   readonly lease?: number | string | undefined;
@@ -63,7 +63,7 @@ export interface PutResult extends Metadata {
   readonly created: boolean;
   /** The revision of this write. */
   readonly revision: number;
-  /** If `previous` was set; null: the key did not exist. */
+  /** The previous entry, or null if the key did not exist. Present only if it was requested. */
   readonly previous?: Entry | null;
 }
 
@@ -124,7 +124,7 @@ export async function getJson(caller: Caller, key: string, options: ReadOptions)
   }
 }
 
-/** Throws TypeError if the value cannot be JSON. */
+/** Throws TypeError if the value cannot be serialized as JSON. */
 export async function putJson(
   caller: Caller,
   { key, value }: { readonly key: string; readonly value: unknown },
@@ -175,7 +175,7 @@ export async function deleteKey(
   return { deleted, revision };
 }
 
-/** Deletes all keys that begin with `prefix`; null: all keys. */
+/** Deletes all keys with a prefix, or all keys if `prefix` is null. */
 export async function deleteMany(
   caller: Caller,
   prefix: string | null,
@@ -204,7 +204,7 @@ export async function incrementKey(
   return { value, version, revision };
 }
 
-/** `LifeOptions` as the HTTP API has them. Throws TypeError if more than one is given. */
+/** Converts `LifeOptions` to HTTP API fields. Throws TypeError if more than one is set. */
 export function lifeOf({ ttlMs, keepTtl, lease }: LifeOptions) {
   const given = [ttlMs !== undefined, keepTtl === true, lease !== undefined].filter(Boolean);
   if (given.length > 1) throw new TypeError("specify at most one of ttlMs, keepTtl and lease");

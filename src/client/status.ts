@@ -2,20 +2,20 @@
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 
-/** What a node knows about itself, without asking other nodes. */
+/** The local status of one node. */
 export interface NodeStatus {
   readonly name: string;
   readonly clientUrl: string;
   readonly version: string;
-  /** Its role in Raft, such as `leader` or `follower`. */
+  /** The node's Raft role, such as `leader` or `follower`. */
   readonly role: string;
   readonly term: number;
-  /** The leader that it knows of; null: none. */
+  /** The leader known to this node, or null if there is none. */
   readonly leader: string | null;
   readonly leaderUrl: string | null;
-  /** How long ago it heard from a leader; null: it leads, or it never heard from one. */
+  /** The time since the last leader contact. Null on the leader, or before the first contact. */
   readonly lastContactMs: number | null;
-  /** It has lost data, and does not vote until it has recovered that from the others. */
+  /** Whether the node has lost data, and does not vote until it has recovered from its peers. */
   readonly inDoubt: boolean;
   readonly diskHangs: boolean;
   readonly revision: number;
@@ -26,18 +26,18 @@ export interface NodeStatus {
   /** The cluster's quota for keys and leases. Writes that do not fit are refused. */
   readonly space: {
     readonly used: number;
-    /** Null: not known yet. */
+    /** The quota in bytes, or null if it is not known yet. */
     readonly quota: number | null;
-    /** The disk of a member is nearly full, and writes that need more are refused. */
+    /** Whether a member's disk is nearly full, so that writes that need more space are rejected. */
     readonly diskLow: boolean;
   };
-  /** The nodes compare their states by this. */
+  /** The state digest, which nodes compare to detect divergence. */
   readonly digest: {
     /** How many commands were applied. */
     readonly commands: number;
-    /** A hash over all of them and their results. */
+    /** A hash chain over all applied commands and their results. */
     readonly chain: string;
-    /** Up to how many commands a majority has the same hash; null: not known yet. */
+    /** The command count up to which a quorum has the same hash, or null if it is not known yet. */
     readonly agreed: number | null;
   };
   readonly log: {
@@ -51,18 +51,18 @@ export interface NodeStatus {
   readonly scrub: { readonly rounds: number; readonly damages: number };
   readonly voters: readonly string[];
   readonly learners: readonly string[];
-  /** It was removed from the cluster. */
+  /** Whether the node was removed from the cluster. */
   readonly removed: boolean;
-  /** Its state differed from that of the majority, so it refuses requests for data. */
+  /** Whether the node's state diverged from the majority's, so that it rejects data requests. */
   readonly quarantined: boolean;
-  /** How long its event loop was blocked, since the start. */
+  /** The event loop delay since the node started. */
   readonly loopDelayMs: { readonly p50: number; readonly p99: number; readonly max: number };
-  /** What blocked its event loop the longest in the last minutes; null: nothing did for long. */
+  /** The longest event loop stall of the last minutes and its cause, or null if there was none. */
   readonly longTurn: { readonly ms: number; readonly by: string } | null;
   readonly ready: boolean;
 }
 
-/** The status of one endpoint, or the reason why it has not answered. */
+/** The status of one endpoint, or the error of the status request. */
 export type EndpointStatus =
   | { readonly endpoint: string; readonly status: NodeStatus; readonly error: null }
   | { readonly endpoint: string; readonly status: null; readonly error: QuorateError };
@@ -76,7 +76,7 @@ export async function statusOf(
   return camelCased(await caller.callOne<object>(endpoint, request, options)) as NodeStatus;
 }
 
-/** One for each endpoint, in the same order. */
+/** Returns one result for each endpoint, in the order of the endpoints. */
 export function statusOfAll(caller: Caller, options: CallOptions): Promise<EndpointStatus[]> {
   const statusAt = async (endpoint: string): Promise<EndpointStatus> => {
     try {
@@ -89,7 +89,7 @@ export function statusOfAll(caller: Caller, options: CallOptions): Promise<Endpo
   return Promise.all(caller.endpoints.map(statusAt));
 }
 
-/** The same JSON, with camelCase instead of snake_case names. */
+/** Recursively converts object keys from snake_case to camelCase. */
 export function camelCased(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(camelCased);
   if (typeof value !== "object" || value === null) return value;

@@ -1,21 +1,21 @@
 /** Certificates for connections with `https`. */
 import { createSecureContext, type SecureContext } from "node:tls";
 
-/** For endpoints with `https`. All are PEM texts, not names of files. */
+/** Options for `https` endpoints. Each is PEM content, not a file path. */
 export interface TlsOptions {
-  /** The authorities that sign the certificates of nodes: those of the system by default. */
+  /** The CA certificates that verify the nodes. Defaults to the system's CAs. */
   readonly ca?: string | undefined;
-  /** The certificate that the client shows. */
+  /** The client certificate. */
   readonly cert?: string | undefined;
   /** The private key of `cert`. */
   readonly key?: string | undefined;
 }
 
-/** Null: there are no options. Throws TypeError if they are of no use. */
+/** Returns null if no option is set. Throws TypeError if the options are invalid. */
 export function secureContextOf({ ca, cert, key }: TlsOptions): SecureContext | null {
   const given = Object.entries({ ca, cert, key }).filter(([, pem]) => pem !== undefined);
   if (given.length === 0) return null;
-  // OpenSSL would take the name of a file for an empty list of authorities.
+  // OpenSSL would silently treat a file path as an empty CA list.
   const named = given.find(([, pem]) => !pem?.includes("-----BEGIN "));
   if (named !== undefined) {
     throw new TypeError(`${named[0]} is not PEM: pass the content of the file, not its path`);
@@ -24,7 +24,7 @@ export function secureContextOf({ ca, cert, key }: TlsOptions): SecureContext | 
     throw new TypeError("cert and key must be specified together");
   }
   try {
-    // An intermediate authority is trusted without its root, as by clients in Go.
+    // Trusts an intermediate CA without its root, as Go clients do.
     return createSecureContext({ ...Object.fromEntries(given), allowPartialTrustChain: true });
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;

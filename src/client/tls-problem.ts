@@ -1,4 +1,4 @@
-/** What is wrong between two ends of TLS, in words that say what to do. */
+/** Translates TLS error codes into messages with a hint. */
 
 const PROBLEMS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: "has expired: renew it",
@@ -8,7 +8,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   UNABLE_TO_GET_CRL: "cannot be checked because there is no revocation list for its CA",
   INVALID_PURPOSE: "is for another purpose: check its extended key usage",
 };
-/** The certificate leads to no authority that is trusted. */
+/** OpenSSL codes for a certificate that does not chain to a trusted CA. */
 const FOREIGN = new Set([
   "CERT_SIGNATURE_FAILURE",
   "CERT_UNTRUSTED",
@@ -18,26 +18,26 @@ const FOREIGN = new Set([
   "UNABLE_TO_GET_ISSUER_CERT_LOCALLY",
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
 ]);
-/** The other end has answered in plain text. */
+/** Error codes for a peer that responded in plaintext. */
 const PLAIN = new Set(["ERR_SSL_WRONG_VERSION_NUMBER", "ERR_SSL_PACKET_LENGTH_TOO_LONG"]);
 
-/** Whether the authority of a certificate is not trusted, by the code of OpenSSL. */
+/** Whether an OpenSSL code means that the certificate's CA is not trusted. */
 export function isForeign(code: unknown): boolean {
   return typeof code === "string" && FOREIGN.has(code);
 }
 
-/** Whether the other end speaks no TLS. */
+/** Whether the error means that the peer does not use TLS. */
 export function isPlainAnswer({ code = "" }: NodeJS.ErrnoException): boolean {
   return PLAIN.has(code);
 }
 
-/** What is wrong with a certificate, by the code of OpenSSL. */
+/** Describes a certificate verification error, given its OpenSSL code. */
 export function certificateProblem(code: string): string {
   if (FOREIGN.has(code)) return "was signed by an untrusted CA";
   return PROBLEMS[code] ?? `cannot be verified (${code})`;
 }
 
-/** Why a connection was given up before any request was sent; null: for no reason of TLS. */
+/** Describes a failed TLS handshake, which precedes any request. Returns null for other errors. */
 export function tlsProblem(error: Error): string | null {
   const { code = "" } = error as NodeJS.ErrnoException;
   if (isPlainAnswer(error)) return "the server does not use TLS: use http://";

@@ -1,4 +1,4 @@
-/** Transactions: compares and operations, all or nothing, under one revision. */
+/** Transactions: comparisons and operations that run atomically at one revision. */
 import type { Caller, CallOptions } from "./caller.ts";
 import { lifeOf, type LifeOptions } from "./single-keys.ts";
 import {
@@ -17,7 +17,7 @@ import {
   wholeNumber,
 } from "./values.ts";
 
-/** `=` is the default. */
+/** The operator of a comparison. Defaults to `=`. */
 export type Relation = "=" | "!=" | "<" | ">";
 
 /** A condition on a key. A key that does not exist has version 0 and revisions 0. */
@@ -39,7 +39,7 @@ export interface PutOperation extends LifeOptions {
 
 /** Reads one key, or all that begin with a prefix. */
 export type GetOperation = ({ readonly key: string } | { readonly prefix: string }) & {
-  /** The most keys to return, 1000 at most; 0, the default: all. */
+  /** The maximum number of keys to return, up to 1000. The default, 0, returns all. */
   readonly limit?: number;
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
@@ -59,14 +59,14 @@ export type Operation =
     };
 
 export interface Txn {
-  /** If all hold, `success` is done, and else `failure`. */
+  /** If all comparisons hold, `success` runs. Otherwise `failure` runs. */
   readonly compare?: readonly Compare[];
   /** At most 128 operations; `failure` can have as many. */
   readonly success?: readonly Operation[];
   readonly failure?: readonly Operation[];
 }
 
-/** The result of an operation. That of `deletePrefix` is a `delete`, too. */
+/** The result of one operation. `deletePrefix` also returns a `delete` result. */
 export type OperationResult =
   | { readonly put: Metadata & { readonly previous: Entry | null } }
   | { readonly get: { readonly items: Entry[]; readonly count: number; readonly more: boolean } }
@@ -74,10 +74,10 @@ export type OperationResult =
   | { readonly increment: Metadata & { readonly value: number } };
 
 export interface TxnResult {
-  /** Whether the compares held. */
+  /** Whether all comparisons held. */
   readonly succeeded: boolean;
   readonly revision: number;
-  /** One for each operation that was done, in the same order. */
+  /** One result for each operation that ran, in the same order. */
   readonly results: OperationResult[];
 }
 

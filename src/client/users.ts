@@ -22,14 +22,14 @@ export interface Role {
 
 export interface User {
   readonly name: string;
-  /** The role `root` may do everything. */
+  /** The names of the user's roles. The role `root` has all permissions. */
   readonly roles: readonly string[];
-  /** Whether it has one. */
+  /** Whether the user has a password. */
   readonly password: boolean;
 }
 
 export interface Token {
-  /** To revoke it by. */
+  /** The ID to pass to `revokeToken`. */
   readonly id: string;
   readonly user: string;
   readonly purpose: string;
@@ -37,24 +37,24 @@ export interface Token {
 }
 
 export interface NewToken {
-  /** The client's own user, unless it is given. */
+  /** The owner of the token. Defaults to the authenticated user. */
   readonly user?: string | undefined;
   readonly purpose?: string | undefined;
-  /** 90 days, unless it is given. */
+  /** The lifetime of the token. Defaults to 90 days. */
   readonly ttlMs?: number | undefined;
 }
 
 export interface AuthStatus {
-  /** Whether clients must be users. */
+  /** Whether authentication is required. */
   readonly enabled: boolean;
-  /** Null: the client is anonymous. */
+  /** The authenticated user, or null if the client is anonymous. */
   readonly user: string | null;
 }
 
 const AUTH = "/v1/auth";
 const TOKENS = "/v1/tokens";
 
-/** Manages who may do what. All but a user's own tokens is for users with the role root. */
+/** Manages users, roles and tokens. Requires the role root, except for a user's own tokens. */
 export class Users {
   readonly #caller: Caller;
 
@@ -66,7 +66,7 @@ export class Users {
     return this.#caller.call({ kind: "read", method: "GET", path: AUTH }, options);
   }
 
-  /** Enables authentication: every request then needs a user. `password`: a new one for root. */
+  /** Enables authentication for all requests. `password`, if given, becomes root's password. */
   async enable(password?: string, options: CallOptions = {}): Promise<void> {
     await this.#change({ method: "PUT", path: AUTH, json: { enabled: true, password } }, options);
   }
@@ -80,7 +80,7 @@ export class Users {
     return (await this.#caller.call<{ users: User[] }>(call, options)).users;
   }
 
-  /** Null: there is no such user. */
+  /** Returns null if the user does not exist. */
   get(name: string, options: CallOptions = {}): Promise<User | null> {
     return this.#find("users", name, options);
   }
@@ -97,7 +97,7 @@ export class Users {
     return this.#change({ method: "PATCH", path: pathOf("users", name), json }, options);
   }
 
-  /** Makes a user, or changes what is given. */
+  /** Creates a user, or updates the given fields of an existing one. */
   put(
     name: string,
     json: {
@@ -119,7 +119,7 @@ export class Users {
     return (await this.#caller.call<{ roles: Role[] }>(call, options)).roles;
   }
 
-  /** Null: there is no such role. */
+  /** Returns null if the role does not exist. */
   getRole(name: string, options: CallOptions = {}): Promise<Role | null> {
     return this.#find("roles", name, options);
   }
@@ -135,12 +135,12 @@ export class Users {
     range: PermissionRange,
     options: CallOptions = {},
   ): Promise<Role> {
-    // The range may be a permission from `getRole`.
+    // Drops `right`, because the caller may pass a whole permission from `getRole`.
     const json = { revoke: { ...range, right: undefined } };
     return this.#change({ method: "PATCH", path: pathOf("roles", role), json }, options);
   }
 
-  /** Makes a role, or replaces all that its users may do. */
+  /** Creates a role, or replaces all its permissions. */
   putRole(
     { name, ...json }: Omit<Role, "operator"> & Partial<Role>,
     options: CallOptions = {},
@@ -152,14 +152,14 @@ export class Users {
     await this.#change({ method: "DELETE", path: pathOf("roles", name) }, options);
   }
 
-  /** The client's own tokens; all, for root. */
+  /** Lists the authenticated user's tokens, or all tokens for root. */
   async tokens(options: CallOptions = {}): Promise<readonly Token[]> {
     const call = { kind: "read", method: "GET", path: TOKENS } as const;
     const { tokens } = await this.#caller.call<{ tokens: object[] }>(call, options);
     return tokens.map((token) => camelCased(token) as Token);
   }
 
-  /** Makes a token, by which a program is a user. It cannot be read again. */
+  /** Creates an API token. Its secret is returned only by this call. */
   async createToken(
     { ttlMs, ...about }: NewToken = {},
     options: CallOptions = {},

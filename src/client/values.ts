@@ -1,22 +1,22 @@
-/** Keys and values: checked, and converted from and to the JSON of the HTTP API. */
+/** Validates keys and values, and converts them to and from the JSON of the HTTP API. */
 import { Buffer } from "node:buffer";
 
-/** Text, which is kept as UTF-8, or bytes: at most 1.5 MiB, unless the nodes are set otherwise. */
+/** A string, stored as UTF-8, or bytes. The server's default size limit is 1.5 MiB. */
 export type Value = string | Uint8Array;
 
-/** The versions of a key. */
+/** The version and revisions of a key. */
 export interface Metadata {
   /** Counts the writes of the key, from 1. Starts again after the key was deleted. */
   readonly version: number;
   readonly createRevision: number;
-  /** The revision that wrote it last. */
+  /** The revision of the last write to the key. */
   readonly modRevision: number;
 }
 
 /** The name of a key. */
 export interface NamedKey {
   readonly key: string;
-  /** `base64`: the key is not UTF-8, and `key` holds its bytes in base64. */
+  /** If this is `base64`, the key is not UTF-8, and `key` holds its bytes in base64. */
   readonly keyEncoding: "utf8" | "base64";
 }
 
@@ -24,11 +24,11 @@ export interface NamedKey {
 export interface Entry extends NamedKey, Metadata {
   /** The value as text, with replacement characters for bytes that are not UTF-8. */
   readonly value: string;
-  /** The exact value. Both are empty if only keys were asked for. */
+  /** The exact value. Both `bytes` and `value` are empty with `keysOnly`. */
   readonly bytes: Uint8Array;
   /** The lease that the key is attached to. */
   readonly lease?: number;
-  /** How much longer the key lives, in milliseconds. */
+  /** The remaining TTL of the key, in milliseconds. */
   readonly ttlMs?: number;
 }
 
@@ -97,12 +97,12 @@ export function bytesOf(value: Value): Uint8Array {
   return Buffer.from(textOf("a value that is not a Uint8Array", value), "utf8");
 }
 
-/** The whole key is one escaped segment: its slashes and dots have no meaning in a path. */
+/** Builds the path of a key. The key is escaped as one segment, including its slashes. */
 export function pathOf(route: "kv" | "locks", key: string): string {
   return `/v1/${route}/${encodeURIComponent(keyOf("a key", key))}`;
 }
 
-/** The query string, with `?`. Leaves out what is undefined or false. */
+/** Builds a query string with a leading `?`. Omits undefined and false values. */
 export function queryOf(
   given: Readonly<Record<string, string | number | boolean | undefined>>,
 ): string {
@@ -111,13 +111,13 @@ export function queryOf(
   return text.length === 0 ? "" : `?${text.join("&")}`;
 }
 
-/** Throws TypeError unless it is undefined or a whole number of at least `min`. */
+/** Returns `value`. Throws TypeError unless it is undefined or an integer of at least `min`. */
 export function wholeNumber<T extends number | undefined>(name: string, value: T, min = 0): T {
   if (value === undefined || (Number.isSafeInteger(value) && value >= min)) return value;
   throw new TypeError(`${name} must be a whole number of at least ${min}, not ${value}`);
 }
 
-/** A lease ID as the HTTP API takes it: a number below 2^53, or else digits. Throws TypeError. */
+/** Validates a lease ID, and returns a number below 2^53, or else a string. Throws TypeError. */
 export function leaseIdOf(name: string, id: number | string, min = 1): number | string {
   if (typeof id !== "string") return wholeNumber(name, id, min);
   if (!/^\d{1,20}$/.test(id) || BigInt(id) >= 2n ** 64n) {
@@ -127,20 +127,20 @@ export function leaseIdOf(name: string, id: number | string, min = 1): number | 
   return Number.isSafeInteger(number) ? wholeNumber(name, number, min) : String(BigInt(id));
 }
 
-/** Milliseconds as seconds, which the HTTP API uses. Throws TypeError. */
+/** Converts milliseconds to seconds for the HTTP API. Throws TypeError for an invalid duration. */
 export function secondsOf(name: string, ms: number | undefined): number | undefined {
   if (ms === undefined) return ms;
   if (Number.isFinite(ms) && ms >= 0) return ms / 1_000;
   throw new TypeError(`${name} must be a number of milliseconds, not ${ms}`);
 }
 
-/** Throws TypeError unless it is a text that UTF-8 can hold. */
+/** Returns `value`. Throws TypeError unless it is a well-formed Unicode string. */
 export function textOf(name: string, value: unknown): string {
   if (typeof value === "string" && value.isWellFormed()) return value;
   throw new TypeError(`${name} must be a string without unpaired surrogates`);
 }
 
-/** The same, and not empty: a key, or the name of a lock. */
+/** Validates a key or lock name. Throws TypeError unless it is a non-empty, well-formed string. */
 export function keyOf(name: string, value: unknown): string {
   const text = textOf(name, value);
   if (text !== "") return text;

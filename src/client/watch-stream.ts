@@ -1,4 +1,4 @@
-/** The events of a watch, decoded from the chunks of a response, one revision at a time. */
+/** Decodes the server-sent events of a watch, and groups them by revision. */
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { badAnswer, QuorateError } from "./error.ts";
 import {
@@ -16,7 +16,7 @@ export interface PutEvent extends Entry {
   readonly type: "put";
   /** The revision that wrote the key: the same as its `modRevision`. */
   readonly revision: number;
-  /** The key before, if `previous` was set; null: it did not exist, or that is compacted. */
+  /** The previous entry, if requested. Null if the key did not exist, or that was compacted. */
   readonly previous: Entry | null;
 }
 
@@ -27,16 +27,16 @@ export interface GoneEvent extends NamedKey {
   readonly previous: Entry | null;
 }
 
-/** All events up to `revision` were sent. `synced`: so were the keys that existed at the start. */
+/** All events up to `revision` were sent. `synced` also marks the end of the initial keys. */
 export interface BookmarkEvent {
   readonly type: "synced" | "progress";
   readonly revision: number;
 }
 
 /**
- * The watch missed changes, as the cluster was restored or replaced, or compacted them too early;
- * or an outage interrupted its list of keys. Discard the state built from earlier events. The keys
- * that exist follow as puts, then `synced`.
+ * The watch missed changes because of a restore, a replaced cluster or a compaction, or an outage
+ * interrupted its initial keys. Discard the state built from earlier events. The existing keys
+ * follow as puts, and then `synced`.
  */
 export interface ResetEvent {
   readonly type: "reset";
@@ -52,7 +52,7 @@ export interface Batch {
   readonly events: readonly WatchEvent[];
 }
 
-/** More than the largest event: two values of 8 MiB, of which JSON writes each byte as `\u0000`. */
+/** Exceeds the largest event: two 8 MiB values, with every byte escaped as `\u0000` in JSON. */
 const LINE_CHARS_MAX = 100 * 1024 * 1024;
 
 /** The HTTP statuses that the error events of a stream stand for. */
@@ -78,7 +78,7 @@ export async function* batchesIn(
     for (const message of messages.splice(0)) {
       const event = eventIn(message);
       if (event !== null) events.push(event);
-      // Only the last event of a revision has an id: a watch can resume only after a whole one.
+      // Only the last event of a revision has an ID, so that a watch never resumes mid-revision.
       if (message.id === undefined) continue;
       yield { revision: Number(message.id), events };
       events = [];
@@ -86,7 +86,7 @@ export async function* batchesIn(
   }
 }
 
-/** Null: this client does not know this kind of event. */
+/** Decodes one event. Returns null for an unknown event type. */
 function eventIn({ event: type = "message", data }: EventSourceMessage): WatchEvent | null {
   const fields = fieldsIn(data);
   switch (type) {
@@ -131,7 +131,7 @@ function fieldsIn(data: string): Readonly<Record<string, unknown>> {
   }
 }
 
-/** The reason why a node ends a stream. Except after a compaction, the watch can be resumed. */
+/** Converts an error event to a QuorateError. All but REVISION_COMPACTED are retryable. */
 function endIn({ code, ...details }: Readonly<Record<string, unknown>>): QuorateError {
   const isCompacted = code === "REVISION_COMPACTED";
   return new QuorateError(`${String(code)}: the node closed the watch`, {

@@ -1,8 +1,8 @@
 /**
- * Watches: every change, in order, once, even if nodes fail.
+ * Watches that deliver each change once and in order, even if nodes fail.
  *
- * A watch knows up to which revision it has all events, and resumes after that revision on any
- * node. It has one from the start: it lists the keys that exist at one revision.
+ * A watch tracks the last revision that it has fully delivered, and resumes after it on any node.
+ * The initial keys are listed at one revision, which is the first resume point.
  */
 import type { Caller } from "./caller.ts";
 import { isTransient, QuorateError } from "./error.ts";
@@ -19,33 +19,33 @@ export interface WatchOptions {
   readonly key?: string | undefined;
   /** Watches all keys that begin with this text. The empty prefix stands for all keys. */
   readonly prefix?: string | undefined;
-  /** Sends the changes after this revision. Without it, those after the first `progress` event. */
+  /** Sends the changes after this revision. By default, starts at the current revision. */
   readonly since?: number | undefined;
-  /** Sends a put for each key that exists, then `synced`, then changes. Not with `since`. */
+  /** Sends a put for each existing key, then `synced`, then changes. Conflicts with `since`. */
   readonly initial?: boolean | undefined;
-  /** Only these kinds of changes. */
+  /** Sends only these event types. */
   readonly events?: readonly WatchEventKind[] | undefined;
   /** Whether each event has the previous value of its key. */
   readonly previous?: boolean | undefined;
-  /** Ends the watch, which then rejects with the signal's reason. */
+  /** Aborts the watch, which rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What `follow` needs to know in addition. */
+/** Watch options with the internal hooks that `follow` uses. */
 interface Observed extends WatchOptions {
-  /** Called with true when all changes were sent, and with false when a node stops sending them. */
+  /** Called with true when the watch has caught up, and with false when its stream ends. */
   readonly onCurrent?: (isCurrent: boolean) => void;
-  /** Whether a watch that has started waits for the end of an outage. By default it does. */
+  /** Whether a started watch retries after a transient error. Defaults to true. */
   readonly mayRetry?: () => boolean;
 }
 
-/** How far a watch is. */
+/** The resume point of a watch. */
 interface Position {
   /** All events up to this revision were sent. */
   revision: number;
   /** The revision of the last `progress` or `synced` event. */
   bookmark: number;
-  /** The cluster that the revisions belong to; null: not known yet. */
+  /** The ID of the cluster that the revisions belong to, or null if it is not known yet. */
   cluster: string | null;
 }
 
@@ -56,16 +56,16 @@ interface Start {
   readonly isReset: boolean;
 }
 
-/** The cluster lacks the changes after the position: it was compacted, restored or replaced. */
+/** Error codes for a lost resume point, after a compaction, restore or cluster replacement. */
 const POSITION_LOST: ReadonlySet<string> = new Set(["REVISION_COMPACTED", "REVISION_IN_FUTURE"]);
 
 const KINDS: readonly unknown[] = ["put", "delete", "expire"];
 
 /**
- * Starts when the first event is asked for. Throws TypeError. The events reject with QuorateError
- * if the watch cannot start in time, or not at `since`: REVISION_COMPACTED or REVISION_IN_FUTURE.
- * A watch that has sent an event survives every outage. If it missed changes, or its list of keys
- * was interrupted, it sends `reset` and the keys that exist.
+ * Returns an iterator that starts the watch on its first `next`. Throws TypeError for invalid
+ * options. Iteration rejects with QuorateError if the watch cannot start in time, or if `since` is
+ * unavailable (REVISION_COMPACTED or REVISION_IN_FUTURE). A started watch survives outages. If it
+ * missed changes or its initial keys were interrupted, it sends `reset` and the existing keys.
  */
 export function watch(caller: Caller, options: Observed): AsyncIterableIterator<WatchEvent> {
   checkOptions(options);
@@ -83,7 +83,7 @@ export function watch(caller: Caller, options: Observed): AsyncIterableIterator<
       }
     },
     return: async () => {
-      ending.abort(); // Else a pending `next` would wait for the next event.
+      ending.abort(); // Otherwise `return` would queue behind a pending `next`.
       await events.return();
       return { done: true, value: undefined };
     },
@@ -104,7 +104,7 @@ async function* eventsOf(
     position.cluster = await currentCluster(caller, signal);
     position.revision = await currentRevision(caller, options, signal);
   }
-  // The caller has already retried the requests of a list.
+  // With `initial`, the start is not retried here, as `Caller` already retries list requests.
   const startBy = initial ? 0 : performance.now() + caller.timeoutMs;
   let hasStarted = false;
   let needsKeys = initial;
@@ -125,7 +125,7 @@ async function* eventsOf(
         failures = 0;
         yield* unsent(batch, position);
         position.revision = Math.max(position.revision, batch.revision);
-        // A node sends this as soon as it has sent the changes that were missed.
+        // A node sends `progress` as soon as the watch has caught up.
         if (batch.events.some(({ type }) => type === "progress")) options.onCurrent?.(true);
       }
     } catch (error) {
@@ -143,7 +143,7 @@ async function* eventsOf(
   }
 }
 
-/** Notes the cluster that sends the stream. Older versions do not name it. */
+/** Whether the stream is from a different cluster than before. Older servers send no ID. */
 function isOfAnotherCluster({ headers }: HttpStream, position: Position): boolean {
   const cluster = headers["quorate-cluster-id"];
   if (typeof cluster !== "string") return false;
@@ -151,7 +151,7 @@ function isOfAnotherCluster({ headers }: HttpStream, position: Position): boolea
   return position.cluster !== cluster;
 }
 
-/** The events without repeated bookmarks: a node starts with one when a watch is resumed. */
+/** Filters out duplicate bookmarks. A node sends one at the start of every resumed stream. */
 function* unsent({ events }: Batch, position: Position): Generator<WatchEvent, void, void> {
   for (const event of events) {
     if (event.type === "progress" || event.type === "synced") {
@@ -162,7 +162,7 @@ function* unsent({ events }: Batch, position: Position): Generator<WatchEvent, v
   }
 }
 
-/** The keys that exist, as puts, all at one revision, from which the watch then goes on. */
+/** Yields the existing keys as puts at one revision, and makes that revision the resume point. */
 async function* currentKeys(
   caller: Caller,
   options: WatchOptions,
@@ -185,8 +185,8 @@ async function* currentKeys(
 }
 
 /**
- * The id of the cluster, which may be replaced before the stream opens. Null: the request is
- * refused, as a proxy may do.
+ * Fetches the cluster ID, to detect a replacement of the cluster before the stream opens. Returns
+ * null if the request is rejected, for example by a proxy.
  */
 async function currentCluster(caller: Caller, signal: AbortSignal): Promise<string | null> {
   const call = { kind: "read", method: "GET", path: "/v1/cluster" } as const;
@@ -201,7 +201,9 @@ async function currentCluster(caller: Caller, signal: AbortSignal): Promise<stri
   }
 }
 
-/** Asks for the watched keys only, as the user may have no right to others. */
+/**
+ * Fetches the current revision. Reads the watched range, as the user may lack other permissions.
+ */
 async function currentRevision(
   caller: Caller,
   options: WatchOptions,

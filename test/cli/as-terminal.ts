@@ -1,2 +1,2 @@
-/** Loaded into a process (`node --import`) whose standard output is to pass for a terminal. */
+/** Preload with `node --import` to make standard output look like a terminal. */
 process.stdout.isTTY = true;

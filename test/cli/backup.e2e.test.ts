@@ -1,4 +1,4 @@
-/** `quorate backup`, `restore` and `recover` from the command line: what they say, and when not. */
+/** The output and errors of `quorate backup`, `restore` and `recover`. */
 import { execFile } from "node:child_process";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -25,7 +25,7 @@ async function put(key: string, value: string): Promise<number> {
 }
 
 describe("backup", () => {
-  test("in a pipe is a line of JSON, and a file that nobody else can read", async () => {
+  test("prints JSON in a pipe, and writes a file that only its owner can read", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "monday.backup");
     const revision = await put("b/pipe", "hello");
@@ -39,7 +39,7 @@ describe("backup", () => {
     expect(readdirSync(folder)).toEqual(["monday.backup"]);
   });
 
-  test("at a terminal shows how far it is, and then what there is", async () => {
+  test("shows progress and then a summary at a terminal", async () => {
     const file = join(temporaryFolder(), "b");
     for (let at = 0; at < 5; at++) await put(`b/large/${at}`, "x".repeat(100_000));
     const { code, stdout, stderr } = await site.run(["backup", file], { terminal: true });
@@ -49,7 +49,7 @@ describe("backup", () => {
     expect(last).toMatch(/^\S+ has revision \d+, from n1: 0\.5 MB$/);
   });
 
-  test("- is standard output, which has to take all of it", async () => {
+  test("writes to standard output with -, and fails on a closed pipe or a terminal", async () => {
     const revision = await put("b/stdout", "x".repeat(100_000));
     const folder = temporaryFolder();
     const env = {
@@ -72,7 +72,7 @@ describe("backup", () => {
     expect(shown).toMatchObject({ code: 2, stdout: "" });
   });
 
-  test("is written into a named pipe, which stays one", async () => {
+  test("writes into a named pipe without replacing it", async () => {
     const pipe = join(temporaryFolder(), "pipe");
     await run("mkfifo", [pipe]);
     const reading = run("cat", [pipe], { encoding: "buffer", maxBuffer: 2 ** 26 });
@@ -82,7 +82,7 @@ describe("backup", () => {
     expect(contentOf((await reading).stdout).store.revision).toBe(revision);
   });
 
-  test("replaces a file only by one that is whole", async () => {
+  test("replaces an existing file only with a complete backup", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     writeFileSync(file, "the old one");
@@ -98,16 +98,16 @@ describe("backup", () => {
     expect(readdirSync(folder)).toEqual(["b"]);
   });
 
-  test("asks the next endpoint where one does not answer", async () => {
+  test("fails over to the next endpoint if one is unreachable", async () => {
     const file = join(temporaryFolder(), "b");
     const both = `${NOBODY},${site.endpoints}`;
     expect(printed(await inProcess(["backup", file, "--endpoints", both]))["node"]).toBe("n1");
   });
 
   test.each([
-    ["ends early", (whole: Buffer) => whole.subarray(0, whole.length - 1)],
-    ["is damaged on its way", (whole: Buffer) => whole.fill(0, 60, 61)],
-  ])("that %s leaves no file", async (_what, spoil) => {
+    ["is truncated", (whole: Buffer) => whole.subarray(0, whole.length - 1)],
+    ["is corrupted", (whole: Buffer) => whole.fill(0, 60, 61)],
+  ])("leaves no file if the download %s", async (_what, spoil) => {
     const folder = temporaryFolder();
     const response = await fetch(`${site.endpoints}/v1/admin/backup`);
     const spoiled = spoil(Buffer.from(await response.arrayBuffer()));
@@ -131,7 +131,7 @@ describe("backup", () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  test("that cannot be written says why", async () => {
+  test("reports why the file cannot be written", async () => {
     const { code, stderr } = await site.call(["backup", "/nowhere/b"]);
     expect(stderr).toMatch(/^quorate: cannot write \/nowhere\/b: ENOENT.*\n$/);
     expect(code).toBe(3);
@@ -139,7 +139,7 @@ describe("backup", () => {
 });
 
 describe("restore and recover", () => {
-  test("say what they have made, and how to start it", async () => {
+  test("print their result and the command that starts the node", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     const revision = await put("r", "1");
@@ -162,7 +162,7 @@ describe("restore and recover", () => {
     );
   });
 
-  test("take their settings from the environment, too, as serve does", async () => {
+  test("read settings from environment variables, like serve", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     await site.call(["backup", file]);
@@ -177,7 +177,7 @@ describe("restore and recover", () => {
     expect(other.code).toBe(2);
   });
 
-  test("need no certificates for nodes with TLS, as they open no port", async () => {
+  test("do not require certificates for https peer URLs", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     await site.call(["backup", file]);
@@ -189,7 +189,7 @@ describe("restore and recover", () => {
     expect((await quorate(accepted, { env })).code).toBe(0);
   });
 
-  test("recover does nothing without its flag, and says what would be lost", async () => {
+  test("recover refuses to run without --i-accept-data-loss", async () => {
     const { code, stderr } = await quorate(["recover", "--data-dir", "/nowhere"]);
     expect(stderr).toMatch(
       /^quorate: recovery loses every acknowledged write .* add --i-accept-data-loss\n$/,

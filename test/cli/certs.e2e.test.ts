@@ -1,5 +1,5 @@
-/** `quorate certs`: what it makes, renews and revokes. */
-import "reflect-metadata"; // First, since the next module needs it.
+/** `quorate certs`: creating, renewing and revoking certificates. */
+import "reflect-metadata"; // Must be first: the next import depends on it.
 import { Extension, X509CrlGenerator, X509CrlReason } from "@peculiar/x509";
 import { webcrypto, X509Certificate } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -16,7 +16,7 @@ const folder = mkdtempSync(join(tmpdir(), "quorate-certs-"));
 const dir = join(folder, "certs");
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** OpenSSL signs and takes it, though the value of its common name is a sequence, and no text. */
+/** A certificate that OpenSSL accepts, although its common name is an ASN.1 sequence. */
 const MALFORMED = `-----BEGIN CERTIFICATE-----
 MIIBmzCCAUGgAwIBAgIQQtqRIKizLCD5AWe3h+P2wTAKBggqhkjOPQQDAjAVMRMw
 EQYDVQQDEwpRdW9yYXRlIENBMB4XDTI2MTIyMzAzMTIyN1oXDTI3MDEyMjA0MTIy
@@ -37,7 +37,7 @@ function certs(...args: readonly string[]) {
   return inProcess(["certs", ...args, "--dir", dir]);
 }
 
-test("one command makes all that a cluster of three needs", async () => {
+test("create issues a CA and certificates for three nodes and a user", async () => {
   const nodes = ["n1=10.0.0.1", "n2=10.0.0.2", "n3=10.0.0.3,n3.example.com"];
   expect(printed(await quorate(["certs", "create", ...nodes, "alice", "--dir", dir]))).toEqual({
     files: ["n1", "n2", "n3", "alice"].map((name) => join(dir, `${name}.crt`)),
@@ -56,12 +56,12 @@ test("one command makes all that a cluster of three needs", async () => {
   for (const file of secrets) expect(statSync(join(dir, file)).mode & 0o777).toBe(0o600);
 });
 
-test("who gets a certificate later is told the address of a node, too", async () => {
+test("the instructions for a user added later include a node's address", async () => {
   const { stdout } = await inProcess(["certs", "create", "bob", "--dir", dir], { terminal: true });
   expect(stdout).toContain("quorate status --endpoints https://10.0.0.1:4001 ");
 });
 
-test("a renewal keeps names and hosts, and a revocation stops the old ones, too", async () => {
+test("renew issues a new certificate, and revoke also covers the earlier ones", async () => {
   const old = certificateOf("alice");
   await certs("renew", "alice", "--days", "9");
   const renewed = certificateOf("alice");
@@ -82,7 +82,7 @@ test("a renewal keeps names and hosts, and a revocation stops the old ones, too"
   ]);
 });
 
-test("a list counts beside certificates, and beside one of another authority", async () => {
+test("a revocation list is honored in a file with certificates and another CA's list", async () => {
   const [own, other] = ["own", "other"].map((name) => new CertsFolder(join(folder, name), 9));
   for (const each of [own, other]) {
     await each.makeAuthority();
@@ -100,11 +100,11 @@ test("a list counts beside certificates, and beside one of another authority", a
   }
 });
 
-test("a list may be as long as one of thousands of certificates", async () => {
+test("a revocation list with thousands of ASN.1 items is parsed", async () => {
   const signingAlgorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
   const { privateKey } = await webcrypto.subtle.generateKey(signingAlgorithm, false, ["sign"]);
   const { issuer, serialNumber } = certificateOf("n1");
-  // The library would take many seconds to write so many entries.
+  // Extensions pad the list, because the library takes many seconds to write 4,000 entries.
   const extensions = Array<Extension>(4_000).fill(
     new Extension("1.2.3", false, Uint8Array.of(5, 0)),
   );
@@ -123,7 +123,7 @@ test("a list may be as long as one of thousands of certificates", async () => {
   expect([certificateOf("n1"), certificateOf("n2")].map(isRevoked)).toEqual([true, false]);
 });
 
-test("an authority that would end too soon is renewed, and the old one stays good", async () => {
+test("an expiring CA is renewed, and its old certificate still verifies new ones", async () => {
   const old = certificateOf("ca");
   const later = new CertsFolder(dir, 365, Date.parse(old.validTo) - 86_400_000);
   expect(await later.renewAuthority()).toBe(true);
@@ -136,7 +136,7 @@ test("an authority that would end too soon is renewed, and the old one stays goo
   }
 });
 
-test("one command at a time, as another would forget what it signs", async () => {
+test("a command fails while the certificate directory is locked", async () => {
   const lock = await lockDirectory(dir);
   const refused = await quorate(["certs", "create", "dan", "--dir", dir]);
   await lock.unlock();
@@ -144,7 +144,7 @@ test("one command at a time, as another would forget what it signs", async () =>
   expect((await certs("create", "dan")).code).toBe(0);
 });
 
-test("mistakes are told in one line", async () => {
+test("errors are reported in one line with the right exit code", async () => {
   const file = join(folder, "file");
   writeFileSync(file, "");
   const told = [

@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => site.end());
 
-test("put, get and del, as JSON in a pipe", async () => {
+test("put, get and del print JSON in a pipe", async () => {
   const set = printed(await site.call(["put", "color", "blue"]));
   expect(set).toMatchObject({ key: "color", value: "blue", version: 1 });
   expect(printed(await site.call(["get", "color"]))).toEqual(set);
@@ -29,14 +29,14 @@ test("put, get and del, as JSON in a pipe", async () => {
   expect(printed(await site.call(["del", "color"]))).toMatchObject({ deleted: false });
 });
 
-test("set, ls, rm and delete are what others call put, list and del", async () => {
+test("set, ls, rm and delete are aliases of put, list and del", async () => {
   const set = printed(await site.call(["set", "alias", "a"]));
   expect(printed(await site.call(["ls", "alias"]))).toEqual(set);
   expect(printed(await site.call(["rm", "alias"]))).toMatchObject({ deleted: true });
   expect(printed(await site.call(["delete", "alias"]))).toMatchObject({ deleted: false });
 });
 
-test("a key that is not there: exit code 1", async () => {
+test("get of a missing key exits with 1", async () => {
   const { code, stdout, stderr } = await site.call(["get", "nothing"]);
   expect({ code, stdout, stderr }).toEqual({
     code: 1,
@@ -46,7 +46,7 @@ test("a key that is not there: exit code 1", async () => {
 });
 
 test.each(["..", "a/../b", "/", "a b", "schön/€", "%2F", "?strict", "-", "__proto__"])(
-  "%j is a key like any other",
+  "the key %j can be written and read back",
   async (key) => {
     expect(printed(await site.call(["put", "--", key, `value of ${key}`]))).toMatchObject({ key });
     expect(printed(await site.call(["get", "--", key]))["value"]).toBe(`value of ${key}`);
@@ -54,7 +54,7 @@ test.each(["..", "a/../b", "/", "a b", "schön/€", "%2F", "?strict", "-", "__p
 );
 
 describe("put", () => {
-  test("a value from standard input", async () => {
+  test("reads the value from standard input with -", async () => {
     const input = "line 1\nline 2\n";
     expect(printed(await site.call(["put", "notes", "-"], { input }))["value"]).toBe(input);
     expect(printed(await site.call(["get", "notes"]))["value"]).toBe(input);
@@ -62,14 +62,14 @@ describe("put", () => {
     expect(stdout).toBe(input);
   });
 
-  test("bytes that are no text are told in base64, and nothing is lost", async () => {
+  test("prints a value that is not UTF-8 in base64", async () => {
     const input = new Uint8Array([0xff, 0, 0xfe]);
     const told = { value: Buffer.from(input).toString("base64"), encoding: "base64" };
     expect(printed(await site.call(["put", "bytes", "-"], { input }))).toMatchObject(told);
     expect(printed(await site.call(["get", "bytes"]))).toMatchObject(told);
   });
 
-  test("section 3: a condition that does not hold: exit code 1, and nothing changes", async () => {
+  test("exits with 1 and changes nothing if a condition fails", async () => {
     const { revision } = printed(await site.call(["put", "kept", "1", "--if-version", "0"]));
     const before = Number(revision) - 1;
     const taken = await site.call(["put", "kept", "2", "--if-version", "0"]);
@@ -90,14 +90,14 @@ describe("put", () => {
     expect(printed(fresh)).toMatchObject({ version: 2, prev: { value: "1", revision } });
   });
 
-  test("section 6: a time to live", async () => {
+  test("sets a time to live with --ttl", async () => {
     await site.call(["put", "short", "v", "--ttl", "1m"]);
     const { ttl_ms: left } = printed(await site.call(["get", "short"]));
     expect(left).toBeGreaterThan(30_000);
     expect(left).toBeLessThanOrEqual(60_000);
   });
 
-  test("what the server refuses is said in its words", async () => {
+  test("prints the server's error for a value that is too large", async () => {
     const { code, stderr } = await site.call(["put", "k", "x".repeat(100_000)]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     const large = await site.call(["put", "k", "-"], { input: "x".repeat(2_000_000) });
@@ -106,7 +106,7 @@ describe("put", () => {
   });
 });
 
-test("increment counts, down too, and only numbers", async () => {
+test("increment adds positive and negative amounts, and rejects non-numeric values", async () => {
   expect(printed(await site.call(["increment", "n"]))).toMatchObject({ key: "n", value: 1 });
   expect(printed(await site.call(["increment", "n", "-5"]))).toMatchObject({ value: -4 });
   await site.call(["put", "n", "x"]);
@@ -116,18 +116,18 @@ test("increment counts, down too, and only numbers", async () => {
 });
 
 describe("endpoints", () => {
-  test("the next one is asked where there is no connection, for writes too", async () => {
+  test("reads and writes fail over from an unreachable endpoint", async () => {
     const env = { QUORATE_ENDPOINTS: `${NOBODY},${site.endpoints}` };
     expect(printed(await quorate(["put", "k", "v"], { env }))["value"]).toBe("v");
     expect(printed(await quorate(["get", "k"], { env }))["value"]).toBe("v");
   });
 
-  test("a host and its port are enough", async () => {
+  test("an endpoint may be host:port without a scheme", async () => {
     const env = { QUORATE_ENDPOINTS: site.endpoints.replace("http://", "") };
     expect(printed(await quorate(["status"], { env }))["name"]).toBe("n1");
   });
 
-  test("a write that nobody has answered: exit code 4, and it says why", async () => {
+  test("a write without a response exits with 4 and reports an unknown outcome", async () => {
     const rude = createServer((socket) => socket.once("data", () => socket.destroy()));
     rude.listen(0, "127.0.0.1");
     await once(rude, "listening");
@@ -138,7 +138,7 @@ describe("endpoints", () => {
     expect(write.stderr).toContain("the write may have been applied");
     const read = await quorate(["get", "once", ...short, url]);
     expect(read.code).toBe(3);
-    // Under its idempotency key, another node may be asked.
+    // The idempotency key makes it safe to retry the write on another node.
     const second = ["--endpoints", `${url},${site.endpoints}`];
     expect(printed(await quorate(["put", "once", "v", ...second]))["version"]).toBe(1);
     expect(printed(await quorate(["get", "once", ...second]))["value"]).toBe("v");
@@ -146,7 +146,7 @@ describe("endpoints", () => {
   });
 });
 
-/** Runs a command whose standard output takes nothing. */
+/** Runs a command whose writes to standard output fail with ENOSPC. */
 function onFullDisk(
   ...args: string[]
 ): Promise<{ readonly code: unknown; readonly stderr: string }> {
@@ -161,7 +161,7 @@ function onFullDisk(
 }
 
 test.skipIf(process.platform !== "linux")(
-  "standard output that takes nothing: exit code 4 for a write, 3 for a read",
+  "an unwritable standard output exits with 4 for a write and 3 for a read",
   async () => {
     const write = await onFullDisk("put", "untold", "v");
     expect(write.stderr).toMatch(
@@ -176,14 +176,14 @@ test.skipIf(process.platform !== "linux")(
 );
 
 describe("del", () => {
-  test("all keys of a prefix, under one revision", async () => {
+  test("--prefix deletes only the keys with that prefix", async () => {
     for (const key of ["gone/a", "gone/b", "gonf"]) await site.call(["put", key, "v"]);
     const result = printed(await site.call(["del", "--prefix", "gone/"]));
     expect(result).toMatchObject({ prefix: "gone/", deleted: 2 });
     expect((await site.call(["get", "gonf"])).code).toBe(0);
   });
 
-  test("every key only where somebody says yes", async () => {
+  test("--all requires --yes without a terminal", async () => {
     const refused = await site.call(["del", "--all"]);
     expect(refused.stderr).toBe(
       "quorate: cannot ask for confirmation without a terminal: add --yes to delete all keys\n",
@@ -196,7 +196,7 @@ describe("del", () => {
   });
 });
 
-test("status, a row for each endpoint, and why one does not answer", async () => {
+test("status prints a row for each endpoint, and the error of an unreachable one", async () => {
   const url = site.endpoints;
   const given = { env: { QUORATE_ENDPOINTS: `${url},${NOBODY}` } };
   const { code, stdout, stderr } = await quorate(["status"], given);

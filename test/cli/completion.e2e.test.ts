@@ -1,4 +1,4 @@
-/** Completion in the shells themselves, and the manual page. */
+/** Tab completion in real shells, and the manual page. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ chmodSync(join(folder, "quorate"), 0o755);
 writeFileSync(join(folder, "some.backup"), "");
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** Sets `line` as what was typed, and prints what the shell offers. */
+/** For each shell, a script that prints the completions of the command line in `$line`. */
 const SHELLS = {
   bash: `source <(quorate completion bash)
     COMP_WORDS=($line) COMP_CWORD=$((\${#COMP_WORDS[@]} - 1))
@@ -46,7 +46,7 @@ for (const [at, { shell, script, isMissing }] of shells.entries()) {
       return lines.map((each) => each.replace(/[\t:].*/, "")).sort();
     };
     expect(offered("quorate lease re")).toEqual(["renew", "revoke"]);
-    // Bash looks for files by itself where nothing is offered.
+    // Bash falls back to file names itself, so the script returns no completions.
     expect(offered("quorate restore some")).toEqual([shell === "bash" ? "" : "some.backup"]);
     for (const [line, words] of sampled(LINES, LINES.length, at)) {
       expect(offered(line)).toEqual(words);
@@ -62,7 +62,7 @@ test("the manual page has the help of every command", async () => {
   expect(sections).toContain("quorate put|set [options] <key> <value>");
   expect(sections).toContain("quorate lease grant [options] <ttl>");
   expect(plain).toContain(".B --if-version <n>\nonly if the key has this version");
-  // Common options stand there only once.
+  // Common options are listed only once.
   expect(plain.match(/^\.B .*--endpoints/gm)).toHaveLength(1);
   const man = ["--warnings", "--local-file", "-"];
   const { status, stderr } = spawnSync("man", man, { input: stdout, encoding: "utf8" });

@@ -1,4 +1,4 @@
-/** The readers of `quorate import` take files as people save them, and report what they drop. */
+/** The file readers of `quorate import`: text encodings, invalid entries and dropped fields. */
 import { Buffer } from "node:buffer";
 import { Readable } from "node:stream";
 import { expect, test } from "vitest";
@@ -18,7 +18,7 @@ UkVESVMwMDE0+glyZWRpcy12ZXIFOC44LjD6CnJlZGlzLWJpdHPAQPoFY3RpbWXCBSEva/oIdXNlZC1t
 bC1zdHJlYW0tZGLAAPoHcmVwbC1pZCgzNmY2N2Y1ZTVjMWViMmM2MGNjZWJmMWRmNDI2Mjc5M2NjYmE4ZGQ4+gtyZXBsLW9m
 ZnNldMAA+ghhb2YtYmFzZcAA/gD7AgAcA2FycgEAAAMBYQAIZ3JlZXRpbmcFaGVsbG//b39TrEzk5Cs=`;
 
-/** What the reader finds, as text. It gets one byte at a time, which splits every character. */
+/** Returns the reader's entries as text. Feeds single bytes, to split multi-byte characters. */
 async function found(read: DumpReader, file: string | Uint8Array): Promise<string[]> {
   const bytes = Readable.from([...Buffer.from(file)].map((byte) => Buffer.of(byte)));
   const all: Found[] = [];
@@ -56,7 +56,7 @@ test.each([
   ['{"key":"a","value":"*","encoding":"base64"}', '"value" is not valid base64'],
   ['{\n  "key": "a",\n  "value": "1"\n}', "write each object on one line"],
   [`${line("")}\ufeff{"key":"b","value":"2"}`, "b=2"],
-])("the last entry of JSON lines %# is reported or read exactly", async (file, expected) => {
+])("JSON lines case %# is parsed exactly or reported as invalid", async (file, expected) => {
   expect((await found(keysOfLines, file)).at(-1)).toContain(expected);
 });
 
@@ -65,26 +65,26 @@ test.each([
   ['[{"LockIndex":0,"Key":"a","Flags":0,"Value":"MQ==","CreateIndex":5,"ModifyIndex":5}]', "a=1"],
   ['[{"Key":"folder/","Value":null}]', "folder/="],
   ['[\n{"key":"a"}]', "left out: entry 1 (line 2) has no key, or no value in base64"],
-])("Consul's %s gives %s", async (file, expected) => {
+])("the Consul export %s is read as %s", async (file, expected) => {
   expect(await found(keysOfConsul, file)).toEqual([expected]);
 });
 
 test.each([
   [keysOfConsul, Buffer.from('[\n{"key":"ö","value":""}]', "latin1"), "FILE is not UTF-8 (line 2)"],
   [keysOfLines, `\n[${line("")},\n]`, "FILE is not JSON (line 4)"],
-])("an array that cannot be read is refused with its line (%#)", async (read, file, expected) => {
+])("an unreadable JSON array is rejected with a line number (%#)", async (read, file, expected) => {
   await expect(found(read, file)).rejects.toThrow(expected);
 });
 
 test.each([
   [VALKEY, "left out: h is a hash"],
   [REDIS_ARRAY, "left out: arr is an array"],
-])("a recent dump gives its strings (%#)", async (dump, leftOut) => {
+])("string keys are read from a recent Redis or Valkey dump (%#)", async (dump, leftOut) => {
   const keys = await found(keysOfRedis, Buffer.from(dump, "base64"));
   expect(keys.toSorted()).toEqual(["greeting=hello", leftOut]);
 });
 
-test("a dump is checked against its checksum, unless that is 0", async () => {
+test("an RDB checksum is verified unless it is 0", async () => {
   const dump = Buffer.from(REDIS_ARRAY, "base64");
   await expect(found(keysOfRedis, dump.subarray(0, -1))).rejects.toThrow("it is truncated");
   dump.write("j", dump.indexOf("hello"));

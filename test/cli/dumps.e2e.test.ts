@@ -8,7 +8,7 @@ import { call } from "../support/client.ts";
 import { documents, printed } from "./run.ts";
 import { Site } from "./site.ts";
 
-/** What Redis 8.8 has saved, with a value of each kind, and a key in another database. */
+/** A Redis 8.8 dump with a value of each type, and a key in another database. */
 const REDIS = Buffer.from(
   `
 UkVESVMwMDE0+glyZWRpcy12ZXIFOC44LjD6CnJlZGlzLWJpdHPAQPoFY3RpbWXCKh4ra/oIdXNlZC1tZW3CONAQAP
@@ -36,8 +36,8 @@ const importOf = (format: string, input: string | Uint8Array) => {
   return site.call(["import", format, "-"], { input });
 };
 
-test("what is exported can be imported, also what is not UTF-8 and what ends", async () => {
-  // Some readers of lines take the second character for the end of one.
+test("export and import round-trip text, binary keys and values, and TTLs", async () => {
+  // Some line readers treat U+2028 as a line break.
   const lines = "three\n\u2028lines";
   await site.call(["put", "out/text", lines]);
   await site.call(["put", "out/raw", "-"], { input: Buffer.of(0xff, 0) });
@@ -64,7 +64,7 @@ test("what is exported can be imported, also what is not UTF-8 and what ends", a
   expect(documents(await site.call(["export", "out"]))).toEqual(expected);
 });
 
-test("a key with a lease has the time that is left, however large the id", async () => {
+test("export includes the remaining TTL of a key whose lease ID is 2^63 - 1", async () => {
   const lease = "9223372036854775807";
   const post = (path: string, body: object) => {
     return call(`${site.endpoints}${path}`, { method: "POST", body });
@@ -76,7 +76,7 @@ test("a key with a lease has the time that is left, however large the id", async
   ]);
 });
 
-test("a line for each mistake, and the rest is there", async () => {
+test("import reports each invalid line, and imports the valid ones", async () => {
   const lines = [
     '{"key": "good/1", "value": "1"}',
     "{",
@@ -106,7 +106,7 @@ test("a line for each mistake, and the rest is there", async () => {
   expect([await value("good/1"), await value("good/2")]).toEqual(["1", "2"]);
 });
 
-test("many keys come in the same order, and a terminal shows how many", async () => {
+test("2,500 keys round-trip in order, with progress shown at a terminal", async () => {
   const lines = Array.from({ length: 2_500 }, (_, at) => {
     return JSON.stringify({ key: `many/${String(at).padStart(4, "0")}`, value: "v".repeat(at) });
   });
@@ -121,7 +121,7 @@ test("many keys come in the same order, and a terminal shows how many", async ()
   expect((await exported(true)).stderr).not.toContain(" keys");
 });
 
-test("what Consul exports", async () => {
+test("imports a Consul export, and rejects other JSON", async () => {
   // As `consul kv export` writes it: a folder has no value.
   const exported = `[
 	{
@@ -148,7 +148,7 @@ test("what Consul exports", async () => {
   });
 });
 
-test("the strings of a dump of Redis", async () => {
+test("imports the strings of a Redis dump, and skips other types", async () => {
   const { code, stdout, stderr } = await importOf("redis", REDIS);
   expect(stderr.trimEnd().split("\n").toSorted()).toEqual([
     "quorate: skipped: hash is a hash",
@@ -168,17 +168,17 @@ test("the strings of a dump of Redis", async () => {
   const packed = "abc".repeat(100) + "q".repeat(400);
   expect(found).toEqual(["hello", "-5", "-3000", "1000000", "12345678901", packed]);
   const session = printed(await site.call(["get", "session"]));
-  // It ends in the year 2100, and was saved with a key that has ended since.
+  // The key `session` expires in the year 2100. The key `old` has already expired.
   expect(Date.now() + Number(session["ttl_ms"])).toBeCloseTo(4_102_444_800_000, -5);
   expect(await site.call(["get", "old"])).toMatchObject({ code: 1 });
   expect((await site.call(["get", "raw", "--raw"])).stdout).toBe("\ufffd\ufffd");
 });
 
-test("a dump of Redis that is cut off, or none, is a line", async () => {
+test("a truncated, invalid or missing Redis dump fails with a one-line error", async () => {
   const cut = await importOf("redis", REDIS.subarray(0, 300));
   const none = await importOf("redis", "hello, world");
   const lost = await site.call(["import", "redis", "/nowhere.rdb"]);
-  // The key `a`, with a compressed byte that is to become 2^52 of them.
+  // A decompression bomb: the key `a` has one compressed byte that claims to expand to 2^52.
   const bomb = await importOf(
     "redis",
     Buffer.from("REDIS0014\0\x01a\xc3\x01\x81\0\x10\0\0\0\0\0\0\0\0", "latin1"),

@@ -1,4 +1,4 @@
-/** docs/CLI.md, taken by its word: its commands run, and print what it says. */
+/** Runs the commands in docs/CLI.md, and compares their output with the document. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -14,7 +14,7 @@ import { Site } from "./site.ts";
 const run = promisify(execFile);
 const guide = readFileSync(join(import.meta.dirname, "..", "..", "docs", "CLI.md"), "utf8");
 
-/** A command behind `$`, and what it prints. */
+/** A command after a `$` prompt, and its expected output. */
 interface Step {
   readonly command: string;
   readonly output: string;
@@ -46,12 +46,14 @@ async function interrupt({ command, output }: Step, env: NodeJS.ProcessEnv): Pro
   await closed;
 }
 
-/** A program `quorate` that shows what a terminal shows where its output goes to no pipe. */
+/**
+ * Installs a `quorate` wrapper that prints terminal output unless it is piped to another command.
+ */
 function install(folder: string): void {
   const file = join(folder, "quorate");
   const words = '"$@"';
   const node = `exec "${process.execPath}"`;
-  // The end of the pipe that the test reads is the terminal.
+  // `$TERMINAL` is the pipe that the test reads, which stands in for the terminal.
   const isLast = '[ "$(readlink /proc/$$/fd/1)" = "$TERMINAL" ]';
   const lines = [
     "#!/bin/sh",
@@ -62,28 +64,31 @@ function install(folder: string): void {
   chmodSync(file, 0o755);
 }
 
-test.skipIf(process.platform !== "linux")("the guide does what it says, in its order", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-guide-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  install(folder);
-  const site = await Site.start();
-  onTestFinished(() => site.end());
-  const path = `${folder}:${process.env["PATH"] ?? ""}`;
-  const env = { ...process.env, PATH: path, QUORATE_ENDPOINTS: site.endpoints };
-  const steps = stepsIn(guide);
-  expect(steps.length).toBeGreaterThan(12);
-  for (const step of steps) {
-    const { command, output } = step;
-    if (output.endsWith("^C")) {
-      await interrupt(step, env);
-      continue;
+test.skipIf(process.platform !== "linux")(
+  "the examples in docs/CLI.md print the documented output",
+  async () => {
+    const folder = mkdtempSync(join(tmpdir(), "quorate-guide-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    install(folder);
+    const site = await Site.start();
+    onTestFinished(() => site.end());
+    const path = `${folder}:${process.env["PATH"] ?? ""}`;
+    const env = { ...process.env, PATH: path, QUORATE_ENDPOINTS: site.endpoints };
+    const steps = stepsIn(guide);
+    expect(steps.length).toBeGreaterThan(12);
+    for (const step of steps) {
+      const { command, output } = step;
+      if (output.endsWith("^C")) {
+        await interrupt(step, env);
+        continue;
+      }
+      const script = `export TERMINAL=$(readlink /proc/$$/fd/1)\n${command}`;
+      const { stdout } = await run("bash", ["-c", script], { env });
+      // Lease IDs are unpredictable.
+      expect(stdout.trim().replace(/^lease \d+ /gm, "lease <id> "), command).toBe(output);
     }
-    const script = `export TERMINAL=$(readlink /proc/$$/fd/1)\n${command}`;
-    const { stdout } = await run("bash", ["-c", script], { env });
-    // Nobody knows the id of a lease before.
-    expect(stdout.trim().replace(/^lease \d+ /gm, "lease <id> "), command).toBe(output);
-  }
-});
+  },
+);
 
 test("the table of exit codes is complete", () => {
   const listed = [...guide.matchAll(/^\| (\d+) \|/gm)].map(([, code]) => Number(code));
@@ -91,7 +96,7 @@ test("the table of exit codes is complete", () => {
   expect(listed).toEqual(own);
 });
 
-test("every command has its place in the guide", () => {
+test("docs/CLI.md mentions the data and cluster commands", () => {
   const ofData = "get put del list increment watch txn lock lease".split(" ");
   const ofNodes = "member leader export import backup restore recover inspect status".split(" ");
   const commands = [...ofData, ...ofNodes];

@@ -1,4 +1,4 @@
-/** Output formats, options before the command, and the commands that users of etcdctl look for. */
+/** Output formats, global options, and features and hints for users of etcdctl. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { inProcess } from "./in-process.ts";
 import { printed } from "./run.ts";
@@ -74,7 +74,7 @@ test("compact discards earlier revisions", async () => {
   expect(await shown("get c --raw")).toBe("2");
 });
 
-test("one permission or role is granted or revoked, and the others stay", async () => {
+test("grant and revoke change one permission or role, and keep the others", async () => {
   await call("role set r --read a/ --operator");
   for (const words of ["write b --exact", "read c --end d", "readwrite a/"]) {
     printed(await call(`role grant r ${words}`));

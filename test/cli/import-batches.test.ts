@@ -1,4 +1,4 @@
-/** What `quorate import etcd` sends for one revision. */
+/** The batching of changes in `quorate import etcd`. */
 import { expect, test, vi } from "vitest";
 import { Batches } from "../../src/cli/etcd-import/batches.ts";
 

@@ -1,4 +1,4 @@
-/** The import's fallback, between two scripted gateways. */
+/** The plain-copy fallback of `quorate import etcd`, between two fake gateways. */
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import { json } from "node:stream/consumers";
@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { copyPlainly } from "../../src/cli/etcd-import/plain-copy.ts";
 import { endpointOf } from "../../src/client/endpoint.ts";
 
-/** A gateway that has these sorted keys, and ignores writes. */
+/** Starts a fake gateway that serves these sorted keys, and ignores writes. */
 async function gateway(keys: readonly string[], watch = (_response: ServerResponse) => {}) {
   const respond = async (request, response: ServerResponse) => {
     const { key = "", limit } = await json(request);
@@ -37,7 +37,7 @@ test.for(["a", "z"])("finds 10,001 extra keys that begin with %s", async (letter
   await expect(copy(from, to)).rejects.toThrow(`10001 of 1 keys differ, such as "${letter}0"`);
 });
 
-test("ends if the source refuses the watch", async () => {
+test("fails if the source rejects the watch", async () => {
   const from = await gateway([], (response) => void response.writeHead(403).end("no\x1b[2J"));
   await expect(copy(from, from, { follows: true })).rejects.toThrow("returned 403: no?[2J");
 });
@@ -51,7 +51,7 @@ test("names the reason of a cancelled watch", async () => {
   await expect(copy(from, from, { follows: true })).rejects.toThrow("permission denied");
 });
 
-test("reports an outage once, and its end", async () => {
+test("warns once about an outage, and once about the recovery", async () => {
   const responses = [
     (response) => response.writeHead(502).end("bad gateway"),
     (response) => response.end('{"error":{"code":14}}\n'),

@@ -1,4 +1,4 @@
-/** `quorate import etcd`, from a node that has the same API as etcd. */
+/** `quorate import etcd`, with a Quorate node standing in for etcd. */
 import { once } from "node:events";
 import { createServer, request as httpRequest } from "node:http";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
@@ -35,14 +35,14 @@ const importing = (...flags: string[]) => ["import", "etcd", "--from", from, "-e
 const revisionOf = async ({ kv }: Clients) =>
   (await kv.range({ key: bytes("a") })).header?.revision ?? 0n;
 
-/** An import that outlived a failed test would change the target in the next one. */
+/** Starts an import that is killed after the test, so that it cannot affect the next test. */
 function start(args: readonly string[]): Running {
   const running = new Running(args);
   onTestFinished(() => running.kill());
   return running;
 }
 
-test("copies a prefix with its revisions and leases, and ends above the source", async () => {
+test("copies a prefix with revisions and leases, and ends at a higher revision", async () => {
   await source.lease.leaseGrant({ TTL: 600n, ID: 77n });
   for (const key of ["app/b", "other", "app/b"]) await source.put(key, "1");
   await source.put("app/a", "2", 77n);
@@ -54,7 +54,7 @@ test("copies a prefix with its revisions and leases, and ends above the source",
   expect(await revisionOf(target)).toBeGreaterThan(await revisionOf(source));
 });
 
-test("deletes keys that are not from the source only if it is told to", async () => {
+test("deletes keys that are not in the source only with --delete-extra", async () => {
   await target.put("own", "1");
   const refused = await quorate(importing());
   expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining('such as "own"') });
@@ -70,7 +70,7 @@ test("deletes keys that are not from the source only if it is told to", async ()
   expect((await call(`${to}/v1/kv/own`)).status).toBe(404);
 });
 
-test("follows changes, past an endpoint that is down, and holds leases until it ends", async () => {
+test("--follow skips a dead endpoint, blocks other writes, and holds leases", async () => {
   for (let at = 0; at < 10; at++) await source.put("other", "ahead of the target");
   const running = start(importing("--follow", "--from", `${nobody},${from}`));
   await running.printed('"copied"');
@@ -92,11 +92,11 @@ test("follows changes, past an endpoint that is down, and holds leases until it 
   expect(stdout).toContain('{"compared":3,"differing":0}');
   expect(await keysAt(target)).toEqual(await keysAt(source));
   expect(await left()).toBeLessThanOrEqual(30n);
-  // It could expire between the two reads of a later comparison.
+  // Otherwise the lease could expire in the middle of a later test's comparison.
   for (const { lease } of [source, target]) await lease.leaseRevoke({ ID: 78n });
 });
 
-test("copies a new snapshot if the source compacts what it has not followed yet", async () => {
+test("copies a new snapshot if the source compacts uncopied revisions", async () => {
   const running = start(importing("--follow"));
   await running.printed('"copied"');
   await source.kv.deleteRange({ key: bytes("app/b") });
@@ -125,7 +125,7 @@ test("does not lock a cluster that has keys outside the prefix", async () => {
   expect(await running.ended).toMatchObject({ code: 0, stderr: warning });
 });
 
-test("says in one line that nobody is there", async () => {
+test("reports an unreachable source in one line", async () => {
   const { code, stderr } = await quorate(importing("--from", nobody, "--timeout", "100ms"));
   expect(code).toBe(3);
   expect(stderr).toMatch(new RegExp(`^quorate: ${nobody}: .+\n$`));

@@ -7,8 +7,8 @@ import type { Given, Result } from "./run.ts";
 let previous: Promise<unknown> = Promise.resolve();
 
 /**
- * As `quorate` of run.ts, one command at a time. It is not for commands that serve, wait for
- * signals or other commands, read a password, or run a program.
+ * Like `quorate` in run.ts, but in this process and serialized. Do not use it for commands that
+ * serve, wait for signals or other commands, read a password, or spawn a program.
  */
 export function inProcess(args: readonly string[], given: Given = {}): Promise<Result> {
   const result = previous.then(() => run(args, given));

@@ -1,4 +1,4 @@
-/** Passwords, standard input and variables, as the real program gets them. */
+/** How the real process reads passwords, standard input and environment variables. */
 import { Buffer } from "node:buffer";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -28,7 +28,7 @@ const asRoot = (args: readonly string[], given: Given = {}) => {
   return site.run(args, { ...given, env: { QUORATE_USER: "root:pw", ...given.env } });
 };
 
-/** The status and the text of a key. */
+/** Returns the HTTP status and value of a key. */
 async function stored(key: string, user = "root:pw") {
   const headers = { authorization: `Basic ${Buffer.from(user).toString("base64")}` };
   const response = await fetch(`${site.endpoints}/v1/kv/${key}`, { headers });
@@ -36,7 +36,7 @@ async function stored(key: string, user = "root:pw") {
 }
 
 test.each(["put conf -", "import json -", "txn"])(
-  "%s takes no password from its data, and refuses without a terminal",
+  "%s never reads a password from its data, and fails without a terminal",
   async (words) => {
     const given = { input: "pw\nmy value\n", detached: true };
     const { code, stderr } = await site.run([...words.split(" "), "--user", "root"], given);
@@ -68,7 +68,7 @@ test.each([
   expect((await stored("none", `${name}:new`)).status).toBe(404);
 });
 
-test("the input after the password is left for the program of a lock", async () => {
+test("lock passes the input after the password to its program", async () => {
   const args = ["lock", "l", "--user", "root", "--", "cat"];
   expect(await site.run(args, { input: "pw\nrest" })).toMatchObject({ code: 0, stdout: "rest" });
 });

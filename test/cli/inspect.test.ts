@@ -20,7 +20,7 @@ function inspect(bytes, given = {}) {
   return inProcess(["inspect", file], given);
 }
 
-test.for(VERSIONS)("reports what a snapshot of etcd %s needs", async (version) => {
+test.for(VERSIONS)("reports the resource requirements of an etcd %s snapshot", async (version) => {
   const { snapshot } = fixtureOf(version);
   const { code, stdout } = await inspect(snapshot);
   const [report, store] = [JSON.parse(stdout), storeFrom(snapshot)];
@@ -105,7 +105,7 @@ test.for([
   expect(text).not.toContain("SECRET");
 });
 
-test("shows all other fields of commands", () => {
+test("hides only the secret fields of commands", () => {
   const commands = fc.sample(commandOf(fc.constant({ type: "clock" })), { seed: 1, numRuns: 300 });
   const hidden = commands.flatMap((each) => shown(each).match(/\w+(?=":"\(hidden\))/g) ?? []);
   expect(hidden.filter((name) => !["password_hash", "hash", "token"].includes(name))).toEqual([]);

@@ -1,4 +1,4 @@
-/** `quorate lock` and `quorate lease`: what lives as long as a process. */
+/** `quorate lock` and `quorate lease` against a running node. */
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
@@ -23,13 +23,13 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** How many hold or want the lock. */
+/** Returns the number of holders and waiters of a lock. */
 async function countOf(name: string): Promise<unknown> {
   return printed(await site.call(["list", `locks/${name}/`, "--count"]))["count"];
 }
 
 describe("lock", () => {
-  test("runs the program with a token, and gives the lock back", async () => {
+  test("runs the program with a fencing token, and releases the lock", async () => {
     const script = 'echo "$QUORATE_LOCK_TOKEN $QUORATE_LOCK_KEY"';
     const one = await site.run(["lock", "l1", "--", "sh", "-c", script]);
     expect(one).toMatchObject({ code: 0, stderr: "" });
@@ -43,12 +43,12 @@ describe("lock", () => {
     ["exit 7", 7],
     ["kill -KILL $$", 137],
     ["exit 0", 0],
-  ])("passes the exit code of %j on: %d", async (script, expected) => {
+  ])("propagates the exit code of %j as %d", async (script, expected) => {
     const { code, stderr } = await site.run(["lock", "l2", "--", "sh", "-c", script]);
     expect({ code, stderr }).toEqual({ code: expected, stderr: "" });
   });
 
-  test("list tells who holds which, unless a program says that it is a name", async () => {
+  test("lock list shows the holders, but locks the name list if a program follows", async () => {
     const nested = `"${process.execPath}" "${PROGRAM}" lock list`;
     const { stdout, stderr } = await site.run(["lock", "list", "--", "sh", "-c", nested]);
     const token = expect.any(Number) as number;
@@ -59,7 +59,7 @@ describe("lock", () => {
     expect(documents(await site.run(["lock", "list"]))).toEqual([]);
   });
 
-  test("a program that is not there, or is none", async () => {
+  test("exits with 127 for a missing program, and 126 for one that is not executable", async () => {
     const missing = await site.run(["lock", "l3", "--", "no-such-program"]);
     expect(missing).toMatchObject({ code: 127 });
     expect(missing.stderr).toBe("quorate: no-such-program: command not found; check PATH\n");
@@ -67,7 +67,7 @@ describe("lock", () => {
     expect(await countOf("l3")).toBe(0);
   });
 
-  test("two at once run one after the other", async () => {
+  test("concurrent commands run their programs one at a time", async () => {
     const file = join(folder, "turns");
     const script = `echo in >> ${file}; sleep 0.5; echo out >> ${file}`;
     const both = [1, 2].map(() => site.run(["lock", "l4", "--", "sh", "-c", script]));
@@ -75,13 +75,13 @@ describe("lock", () => {
     expect(readFileSync(file, "utf8")).toBe("in\nout\nin\nout\n");
   });
 
-  test("where somebody else holds it: exit code 1, and nothing runs", async () => {
+  test("exits with 1 without running the program if the lock is held", async () => {
     const holder = site.start(["lock", "l5", "--", "sh", "-c", "echo held; exec sleep 60"]);
     await holder.printed("held");
     const { code, stdout, stderr } = await site.run(["lock", "l5", "--wait", "0s", "--", "pwd"]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
     expect(stderr).toContain('the lock "l5" is held by another owner; wait longer with --wait');
-    // Whoever is interrupted while waiting leaves nothing behind.
+    // An interrupted waiter must remove its key from the queue.
     const waiter = site.start(["lock", "l5", "--wait", "forever", "--", "pwd"]);
     await until("two want it", async () => (await countOf("l5")) === 2);
     waiter.signal("SIGINT");
@@ -96,16 +96,19 @@ describe("lock", () => {
     ["SIGINT", "INT"],
     ["SIGTERM", "TERM"],
     ["SIGHUP", "HUP"],
-  ] as const)("%s is for the program; the lock is released when that ends", async (name, trap) => {
-    const script = `trap 'echo caught; exit 9' ${trap}; echo on; while :; do sleep 0.05; done`;
-    const running = site.start(["lock", "l6", "--", "sh", "-c", script]);
-    await running.printed("on\n");
-    running.signal(name);
-    expect(await running.ended).toMatchObject({ code: 9, stdout: "on\ncaught\n" });
-    expect(await countOf("l6")).toBe(0);
-  });
+  ] as const)(
+    "forwards %s to the program, and releases the lock when it exits",
+    async (name, trap) => {
+      const script = `trap 'echo caught; exit 9' ${trap}; echo on; while :; do sleep 0.05; done`;
+      const running = site.start(["lock", "l6", "--", "sh", "-c", script]);
+      await running.printed("on\n");
+      running.signal(name);
+      expect(await running.ended).toMatchObject({ code: 9, stdout: "on\ncaught\n" });
+      expect(await countOf("l6")).toBe(0);
+    },
+  );
 
-  test("a lock that is lost ends the program: exit code 5", async () => {
+  test("terminates the program and exits with 5 if the lock is lost", async () => {
     const script = "trap 'echo told; exit 0' TERM; echo on; while :; do sleep 0.05; done";
     const flags = ["--ttl", "2s"];
     const running = site.start(["lock", "l7", ...flags, "--", "sh", "-c", script]);
@@ -117,7 +120,7 @@ describe("lock", () => {
     expect(code).toBe(5);
   });
 
-  test("a lock that is lost while this process stands still: exit code 5", async () => {
+  test("exits with 5 if the lock expires while the event loop is blocked", async () => {
     const file = join(folder, "runs");
     const client = new QuorateClient({ endpoints: [site.endpoints] });
     onTestFinished(() => client.close());
@@ -131,7 +134,7 @@ describe("lock", () => {
     const standStill = (ms: number) => {
       for (const end = performance.now() + ms; performance.now() < end; );
     };
-    // Whatever is read comes before the end of a program, and timers come after both.
+    // The event loop handles socket reads first, then the child's exit, and then timers.
     const server = createServer((socket) => socket.once("data", () => standStill(3_500)));
     server.listen(0, "127.0.0.1");
     await once(server, "listening");
@@ -152,7 +155,7 @@ describe("lock", () => {
     server.close();
   });
 
-  test("a program that ignores that is killed", async () => {
+  test("kills a program that ignores SIGTERM after the lock is lost", async () => {
     const script = "trap '' TERM; echo on; while :; do sleep 0.05; done";
     const flags = ["--ttl", "2s"];
     const running = site.start(["lock", "l8", ...flags, "--", "sh", "-c", script]);
@@ -171,7 +174,7 @@ describe("lock", () => {
 });
 
 describe("lease", () => {
-  test("a key lives as long as its lease", async () => {
+  test("a lease can be granted, attached, shown, renewed, and revoked with its key", async () => {
     const granted = printed(await site.call(["lease", "grant", "1m"]));
     const id = String(granted["id"]);
     expect(granted).toMatchObject({ ttl_ms: 60_000 });
@@ -180,7 +183,7 @@ describe("lease", () => {
     const shown = printed(await site.run(["lease", "get", id]));
     expect(shown).toMatchObject({ id: granted["id"], ttl_ms: 60_000, keys: ["leased"] });
     expect(shown["left_ms"]).toBeLessThan(60_000);
-    // The time that a renewal takes to commit is already missing from its response.
+    // Retried, because the response's remaining TTL already excludes the renewal's commit time.
     await until("a renewal extends it", async () => {
       const renewed = printed(await site.call(["lease", "renew", id]));
       return Number(renewed["left_ms"]) > Number(shown["left_ms"]);
@@ -202,13 +205,16 @@ describe("lease", () => {
     expect((await site.call(["lease", "get", String(2n ** 64n)])).code).toBe(2);
   });
 
-  test.each(["renew", "revoke", "get", "keep-alive"])("%s of none: exit code 1", async (name) => {
-    const { code, stdout, stderr } = await site.call(["lease", name, "999999"]);
-    expect(stderr).toMatch(/^quorate: LEASE_NOT_FOUND: .*grant a new one.*\n$/);
-    expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
-  });
+  test.each(["renew", "revoke", "get", "keep-alive"])(
+    "%s of a missing lease exits with 1",
+    async (name) => {
+      const { code, stdout, stderr } = await site.call(["lease", name, "999999"]);
+      expect(stderr).toMatch(/^quorate: LEASE_NOT_FOUND: .*grant a new one.*\n$/);
+      expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
+    },
+  );
 
-  test("keep-alive renews until Ctrl-C, and says when it is over", async () => {
+  test("keep-alive renews until Ctrl-C, and exits with 1 if the lease is revoked", async () => {
     // The lease must outlast the start of the process, which can take long on a busy machine.
     const { id, running } = await until("a lease is kept alive", async () => {
       const { id } = printed(await site.call(["lease", "grant", "5s"]));

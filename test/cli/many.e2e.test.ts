@@ -23,13 +23,13 @@ async function listed(...args: string[]): Promise<unknown[]> {
 }
 
 describe("list", () => {
-  test("a line of JSON for each key, in order", async () => {
+  test("prints one JSON line per key, in order", async () => {
     const [first, ...others] = documents(await site.call(["list", "many/"]));
     expect(first).toMatchObject({ key: "many/a", value: "a", version: 1 });
     expect(others).toHaveLength(3);
   });
 
-  test("limits, the other direction, delimiters, and only keys", async () => {
+  test("supports --limit, --reverse, --delimiter and --keys-only", async () => {
     expect(await listed("many/", "--limit", "2")).toEqual(["many/a", "many/b/1"]);
     expect(await listed("many/", "--reverse", "--limit", "1")).toEqual(["many/c"]);
     const grouped = ["many/a", "many/b/", "many/c"];
@@ -39,7 +39,7 @@ describe("list", () => {
     expect(only).not.toHaveProperty("value");
   });
 
-  test("more than a page of a node, and how many there are", async () => {
+  test("lists and counts more keys than fit in one page", async () => {
     const client = new QuorateClient({ endpoints: [site.endpoints] });
     onTestFinished(() => client.close());
     for (let from = 0; from < 1_100; from += 100) {
@@ -55,13 +55,13 @@ describe("list", () => {
     expect(printed(await site.call(["list", "page/", "--count"]))).toEqual({ count: 1_100 });
   });
 
-  test("as it was at a revision", async () => {
+  test("reads a past revision with --revision", async () => {
     const { revision } = printed(await site.call(["put", "past/a", "1"]));
     await site.call(["put", "past/b", "2"]);
     expect(await listed("past/", "--revision", String(revision))).toEqual(["past/a"]);
   });
 
-  test("a reader that has enough ends it quietly", async () => {
+  test("exits with 0 and no error if standard output is closed early", async () => {
     const running = site.start(["list", "page/"]);
     running.closeOutput();
     expect(await running.ended).toMatchObject({ code: 0, stderr: "" });
@@ -69,7 +69,7 @@ describe("list", () => {
 });
 
 describe("txn", () => {
-  test("what looks like a property within a text is none", async () => {
+  test("JSON syntax inside a string is stored as text", async () => {
     const value = '"success": [\\",": {}';
     const input = JSON.stringify({ success: [{ put: { key: 'txn/:"', value } }] });
     expect(printed(await site.call(["txn"], { input }))).toMatchObject({ succeeded: true });
@@ -94,7 +94,7 @@ describe("txn", () => {
     failure: [{ get: { key: "many/a" } }],
   };
 
-  test("all or nothing, as POST /v1/txn has it; exit code 1 where it did not hold", async () => {
+  test("runs every operation type, and exits with 1 if a comparison fails", async () => {
     const input = JSON.stringify(swap);
     const done = printed(await site.call(["txn"], { input }));
     expect(done).toMatchObject({
@@ -122,7 +122,7 @@ describe("txn", () => {
     });
   });
 
-  test("bytes that are no UTF-8 are no transaction, and not stored as something else", async () => {
+  test("rejects input that is not UTF-8", async () => {
     const text = '{"success":[{"put":{"key":"a","value":"?"}}]}';
     const input = Buffer.from(text);
     input[text.indexOf("?")] = 0xff;
@@ -131,7 +131,7 @@ describe("txn", () => {
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
   });
 
-  test("from a file", async () => {
+  test("reads the transaction from --file, and reports a missing file", async () => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-txn-"));
     const file = join(folder, "txn.json");
     writeFileSync(file, '{"success":[{"put":{"key":"filed","value":"1"}}]}');
@@ -151,7 +151,7 @@ describe("txn", () => {
     ],
     ['{"success":[{"put":{"key":"a","value":"YQ","encoding":"base64"}}]}', "is not base64"],
     ['{"compare":[{"key":"a"}]}', "exactly one of version"],
-  ])("%s is no transaction, and is refused", async (input, expected) => {
+  ])("rejects the invalid transaction %s", async (input, expected) => {
     const { code, stdout, stderr } = await site.call(["txn"], { input });
     expect(stderr).toMatch(/^quorate: standard input is not a valid transaction: .*\n$/);
     expect(stderr).toContain(expected);

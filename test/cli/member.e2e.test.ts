@@ -11,13 +11,13 @@ async function start(size: 1 | 3): Promise<Site> {
   return site;
 }
 
-/** The rows of a table, by their first column. */
+/** Returns the rows of a table, keyed by their first column. */
 function rowsIn({ stdout }: Result): ReadonlyMap<string, string> {
   const lines = stdout.split("\n").filter((line) => line !== "");
   return new Map(lines.map((line) => [line.split(/\s+/)[0] ?? "", line]));
 }
 
-test("list shows who is a member, and how far; add, promote, demote, move and remove", async () => {
+test("member list, add, promote, demote, move and remove report their results", async () => {
   const site = await start(1);
   const [url = "", otherUrl = "", newUrl = ""] = await deadUrls(3);
   const added = await site.call(["member", "add", "n4", url, "--learner"], { terminal: true });
@@ -59,7 +59,7 @@ test("list shows who is a member, and how far; add, promote, demote, move and re
   expect(gone.stderr).toMatch(/MEMBER_NOT_FOUND: n4 is not a member; quorate member list shows/);
 });
 
-test("replace waits until the new member keeps up, and says what it waits for", async () => {
+test("replace waits for the new member to catch up, and prints its progress", async () => {
   const site = await start(1);
   const { cluster } = site;
   const n4 = await cluster.newcomer("n4");
@@ -79,7 +79,7 @@ test("replace waits until the new member keeps up, and says what it waits for", 
   expect(documents(left)).toMatchObject([{ name: "n4", role: "voter", leads: true }]);
 });
 
-test("leader shows who leads, and hands over", async () => {
+test("leader shows the leader, and transfers leadership", async () => {
   const site = await start(3);
   const { name, url } = await site.cluster.leader();
   const shown = printed(await site.call(["leader"]));
@@ -95,7 +95,7 @@ test("leader shows who leads, and hands over", async () => {
   expect(nobody.stderr).toContain("MEMBER_NOT_FOUND: n9 is not a member");
 });
 
-test("a node that was removed answers nobody: the client goes on to the others", async () => {
+test("the client fails over from a removed node, which status shows as removed", async () => {
   const site = await start(3);
   const { cluster } = site;
   const gone = cluster.member("n1");

@@ -1,4 +1,4 @@
-/** What commands print, to people and to programs. */
+/** The formatting of command output for terminals and pipes. */
 import { expect, test } from "vitest";
 import { oneLine, Output } from "../../src/cli/output.ts";
 
@@ -17,14 +17,14 @@ const rows = [
   { name: "n2", role: null, term: null },
 ];
 
-test("words on a terminal", () => {
+test("prints text and tables at a terminal", () => {
   expect(printedBy(true, (output) => output.say("blue", { value: "blue" }))).toBe("blue\n");
   expect(printedBy(true, (output) => output.table(rows))).toBe(
     "NAME  ROLE    TERM\nn1    leader  12\nn2    -       -\n",
   );
 });
 
-test("JSON in a pipe", () => {
+test("prints JSON lines in a pipe", () => {
   expect(printedBy(false, (output) => output.say("blue", { value: "blue" }))).toBe(
     '{"value":"blue"}\n',
   );
@@ -33,7 +33,7 @@ test("JSON in a pipe", () => {
   );
 });
 
-test("colours only where they are shown, and somebody wants them", () => {
+test("uses colours only at a terminal that supports them", () => {
   const paint = (output: Output) => {
     output.sayPainted(output.paint("green", "put"), { event: "put" });
   };
@@ -49,6 +49,6 @@ test("a terminal gets escape sequences as text, and a pipe gets the exact bytes"
   expect(printedBy(false, (output) => output.value(Buffer.from(text)))).toBe(text);
 });
 
-test("no value moves the cursor or breaks the line", () => {
+test("oneLine escapes tabs, line feeds and escape sequences", () => {
   expect(oneLine("a\tb\nc\u001b[2J\u009b1m€")).toBe("a\\tb\\nc\\u001b[2J\\u009b1m€");
 });

@@ -1,4 +1,4 @@
-/** Arguments of commands. */
+/** The parsers of command arguments. */
 import { expect, test } from "vitest";
 import { readLeaseId } from "../../src/cli/readers.ts";
 
@@ -7,6 +7,9 @@ test("a lease ID stays text if a number cannot hold it", () => {
   expect(texts.map(readLeaseId)).toEqual([1, 7, 2 ** 53 - 1, ...texts.slice(3)]);
 });
 
-test.each(["", "0", "-1", "1.5", "1e3", "x", "18446744073709551616"])("%j is no lease ID", (id) => {
-  expect(() => readLeaseId(id)).toThrow("Use a whole number from 1.");
-});
+test.each(["", "0", "-1", "1.5", "1e3", "x", "18446744073709551616"])(
+  "rejects %j as a lease ID",
+  (id) => {
+    expect(() => readLeaseId(id)).toThrow("Use a whole number from 1.");
+  },
+);

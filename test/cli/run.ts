@@ -1,4 +1,4 @@
-/** The program `quorate` as a real process. */
+/** Runs `quorate` as a child process, and parses its output. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
@@ -17,15 +17,15 @@ export interface Result {
 
 export interface Given {
   readonly input?: string | Uint8Array;
-  /** All that it is told by `QUORATE_…`. */
+  /** Extra environment variables. The test's own `QUORATE_*` variables are not inherited. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Its standard output passes for a terminal. */
+  /** Whether standard output looks like a terminal. */
   readonly terminal?: boolean;
-  /** It has no controlling terminal, even if the tests have one. */
+  /** Whether the process runs without a controlling terminal, even if the tests have one. */
   readonly detached?: boolean;
 }
 
-/** A process that runs, and what it has said so far. */
+/** A running `quorate` process, and its output so far. */
 export class Running {
   stdout = "";
   stderr = "";
@@ -40,7 +40,7 @@ export class Running {
       detached,
     });
     this.#child = child;
-    child.stdin.on("error", () => {}); // It ended before it had read all: its exit code says why.
+    child.stdin.on("error", () => {}); // The process may exit before it reads all its input.
     child.stdin.end(input);
     child.stdout.setEncoding("utf8").on("data", (text: string) => {
       this.stdout += text;
@@ -53,7 +53,7 @@ export class Running {
     });
   }
 
-  /** Waits until it has printed this. */
+  /** Waits until standard output contains the text. */
   async printed(text: string): Promise<void> {
     await until(`it prints ${text}`, () => this.stdout.includes(text));
   }
@@ -62,12 +62,12 @@ export class Running {
     this.#child.kill(name);
   }
 
-  /** As `head` does when it has enough. */
+  /** Closes the read end of standard output, as `head` does. */
   closeOutput(): void {
     this.#child.stdout.destroy();
   }
 
-  /** Reads the beginning of its output, and then nothing until it has ended. */
+  /** Waits for the first output, and stops reading standard output until the process exits. */
   async stopReading(): Promise<void> {
     const { stdout } = this.#child;
     stdout.pause();
@@ -81,12 +81,12 @@ export class Running {
   }
 }
 
-/** Runs it to its end. */
+/** Runs `quorate` until it exits. */
 export function quorate(args: readonly string[], given: Given = {}): Promise<Result> {
   return new Running(args, given).ended;
 }
 
-/** The documents that a successful command printed, a line each. */
+/** Asserts that a command succeeded, and parses its JSON lines. */
 export function documents({ code, stdout, stderr }: Result): Record<string, unknown>[] {
   expect(stderr).toBe("");
   expect(code).toBe(0);
@@ -94,7 +94,7 @@ export function documents({ code, stdout, stderr }: Result): Record<string, unkn
   return lines.map((line) => JSON.parse(line) as Record<string, unknown>);
 }
 
-/** The only document that a successful command printed. */
+/** Asserts that a command succeeded, and parses its only JSON line. */
 export function printed(result: Result): Record<string, unknown> {
   const [first, ...more] = documents(result);
   expect(more).toEqual([]);

@@ -1,4 +1,4 @@
-/** What the tests of the commands have in common: a real cluster, and commands that are told it. */
+/** A test fixture: a real cluster, and helpers that run CLI commands against it. */
 import { onTestFinished } from "vitest";
 import { Cluster, type ClusterOptions } from "../support/cluster.ts";
 import { PATIENT, steadyCluster } from "../support/steady.ts";
@@ -14,7 +14,7 @@ export class Site {
     this.cluster = cluster;
   }
 
-  /** A cluster of one, unless it says otherwise. */
+  /** Starts a cluster, by default with one node. */
   static async start(options: ClusterOptions = { size: 1, settings: PATIENT }): Promise<Site> {
     return new Site(await Cluster.start(options));
   }
@@ -28,17 +28,17 @@ export class Site {
     return this.cluster.members.map(({ url }) => url).join(",");
   }
 
-  /** Runs a command to its end. */
+  /** Runs a command in a child process until it exits. */
   run(args: readonly string[], given: Given = {}): Promise<Result> {
     return quorate(args, { ...given, env: { QUORATE_ENDPOINTS: this.endpoints, ...given.env } });
   }
 
-  /** The same without a process: see `inProcess`. */
+  /** Runs a command in the test's own process. See `inProcess` for the limits. */
   call(args: readonly string[], given: Given = {}): Promise<Result> {
     return inProcess(args, { ...given, env: { QUORATE_ENDPOINTS: this.endpoints, ...given.env } });
   }
 
-  /** Starts a command, to end with the test. */
+  /** Starts a command in a child process, which is killed when the test ends. */
   start(args: readonly string[], given: Given = {}): Running {
     const env = { QUORATE_ENDPOINTS: this.endpoints, ...given.env };
     const running = new Running(args, { ...given, env });

@@ -1,4 +1,4 @@
-/** What a person sees at a terminal, and how a person is asked. */
+/** The output of commands at a terminal, and confirmation prompts. */
 import { PassThrough } from "node:stream";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { isConfirmed } from "../../src/cli/input.ts";
@@ -18,7 +18,7 @@ async function shown(...args: string[]): Promise<string> {
   return stdout;
 }
 
-test("words for every command", async () => {
+test("key commands and status print text at a terminal", async () => {
   const { revision } = printed(await site.call(["put", "t/first", "1"]));
   const next = Number(revision) + 1;
   const set = `t/a is set: version 1, revision ${next}; it did not exist\n`;
@@ -46,7 +46,7 @@ test("words for every command", async () => {
   expect(await shown("status")).toMatch(/^ENDPOINT +NAME +ROLE +LEADER .*\n\S+ +n1 +leader +n1 /);
 });
 
-test("words for leases and transactions", async () => {
+test("lease and txn commands print text at a terminal", async () => {
   const granted = await shown("lease", "grant", "90s");
   const [, id = ""] = /^lease (\d+) is granted: it expires in 90s\n$/.exec(granted) ?? [];
   await site.call(["put", "t/leased", "v", "--lease", id]);
@@ -59,7 +59,7 @@ test("words for leases and transactions", async () => {
   expect(stdout).toMatch(/^\{\n {2}"succeeded": true,\n/);
 });
 
-test("what others have written cannot control the terminal", async () => {
+test("escape sequences in stored keys and values are escaped at a terminal", async () => {
   const strange = "t/\u001b]0;title\u0007";
   const escaped = "t/\\u001b]0;title\\u0007";
   const { id } = printed(await site.call(["lease", "grant", "90s"]));
@@ -73,7 +73,7 @@ test("what others have written cannot control the terminal", async () => {
   await holder.ended;
 });
 
-test("a line for each change", async () => {
+test("watch prints one line per change at a terminal", async () => {
   const { revision } = printed(await site.call(["put", "t/w", "\u001b[2J"]));
   await site.call(["del", "t/w"]);
   const since = ["--since", String(Number(revision) - 1)];
@@ -86,7 +86,7 @@ test("a line for each change", async () => {
   expect(gone).toBe(`${Number(revision) + 1}  delete  t/w  (it was \\u001b[2J)`);
 });
 
-describe("a question", () => {
+describe("a confirmation prompt", () => {
   test.each([
     ["y\n", true],
     ["YES\n", true],
@@ -94,7 +94,7 @@ describe("a question", () => {
     ["\n", false],
     ["yesterday\n", false],
     ["", false],
-  ])("answered by %j: %s", async (answer, expected) => {
+  ])("treats the input %j as %s", async (answer, expected) => {
     const [input, output] = [new PassThrough(), new PassThrough()];
     input.end(answer);
     expect(await isConfirmed("Delete all 3 keys?", { input, output })).toBe(expected);

@@ -58,7 +58,7 @@ const overview: Overview = {
   }),
 };
 
-test("says first whether all is well, then who does what, then what happened", () => {
+test("renders the health, the member table and the events that fit the screen", () => {
   let text = "";
   const write = (part: string | Uint8Array) => {
     text += String(part);
@@ -94,7 +94,7 @@ test("prints one document in a pipe", async () => {
   expect(document).toMatchObject({ health: { state: "healthy", may_fail: 1 } });
 });
 
-test("ends with q, and leaves the terminal as it was", async () => {
+test("exits on q, and restores the terminal", async () => {
   const args = ["top", "--endpoints", cluster.members[0]?.url ?? ""];
   await until("it shows HEALTHY", async () => {
     const { code, stdout } = await quorate(args, { terminal: true, input: "q" });
@@ -104,7 +104,7 @@ test("ends with q, and leaves the terminal as it was", async () => {
   });
 });
 
-test("goes on at another node when the one that it asks is killed", async () => {
+test("fails over to another node when its endpoint is killed", async () => {
   const [asked] = cluster.members;
   const running = new Running(["top", "--endpoints", asked?.url ?? ""], { terminal: true });
   onTestFinished(() => running.kill());

@@ -2,16 +2,16 @@
 import { expect, test } from "vitest";
 import { counted, size, span } from "../../src/cli/units.ts";
 
-test("small sizes are not nothing", () => {
+test("sizes are formatted in kB or MB, and never round to zero", () => {
   const sizes = [1, 8_097, 99_999, 100_000, 1_230_000, 150_400_000];
   expect(sizes.map(size)).toEqual(["1 kB", "9 kB", "100 kB", "0.1 MB", "1.2 MB", "150 MB"]);
 });
 
-test("one is not many", () => {
+test("nouns are plural unless the count is 1", () => {
   expect([0, 1, 2].map((count) => counted(count, "key"))).toEqual(["0 keys", "1 key", "2 keys"]);
   expect(counted(2, "watch", "watches")).toBe("2 watches");
 });
 
-test("times are in their largest unit", () => {
+test("durations are formatted in their largest unit", () => {
   expect([26, 4_973, 316_900, 3_600_000].map(span)).toEqual(["26 ms", "4 s", "5 min", "1 h"]);
 });

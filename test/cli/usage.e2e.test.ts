@@ -1,4 +1,4 @@
-/** What the command line says to those who use it wrongly, and to those who ask. */
+/** Usage errors and help texts of the command line. */
 import { expect, test } from "vitest";
 import { inProcess } from "./in-process.ts";
 import { Running } from "./run.ts";
@@ -66,7 +66,7 @@ test.each([
   [["inspect"], "missing required argument 'data-dir'"],
   [["inspect", "n1", "--from", "0"], "Use a whole number from 1."],
   [["txn", "--file", "/nowhere.json"], "cannot read --file /nowhere.json"],
-])("%j is wrong usage", async (args, expected) => {
+])("%j fails with a usage error", async (args, expected) => {
   const { code, stdout, stderr } = await inProcess(args);
   expect(stderr).toContain(expected);
   expect(stderr).toMatch(/^quorate: /);
@@ -74,7 +74,7 @@ test.each([
   expect(code).toBe(2);
 });
 
-test("what is wrong is said in one line, with what may have been meant", async () => {
+test("a misspelled option gets a one-line error with a suggestion", async () => {
   const { stderr } = await inProcess(["serve", "--electoin-ms", "500"]);
   expect(stderr).toBe("quorate: unknown option '--electoin-ms' (Did you mean --election-ms?)\n");
 });
@@ -86,23 +86,23 @@ test.each([
   [["get", "--prefix", "app/"], "unknown option '--prefix'; use quorate list <prefix>"],
   [["role", "set", "app"], "specify --read, --write, --read-write or --operator"],
   [["watch", "app/", "--prefix"], "argument missing; it takes the prefix, as in --prefix app/"],
-])("%j is told what to type instead", async (args, advice) => {
+])("%j gets a hint on the correct usage", async (args, advice) => {
   expect((await inProcess(args)).stderr.endsWith(`${advice}\n`)).toBe(true);
 });
 
-test("where nothing like it exists, --help is named", async () => {
+test("an unknown command without a suggestion refers to --help", async () => {
   const { stderr } = await inProcess(["import", "keys.jsonl"]);
   expect(stderr).toBe("quorate: unknown command 'keys.jsonl'; see --help\n");
 });
 
-test("two users in the environment are one too many", async () => {
+test("setting both QUORATE_USER and QUORATE_TOKEN is a usage error", async () => {
   const env = { QUORATE_USER: "ann:secret", QUORATE_TOKEN: "quorate_x" };
   const { code, stderr } = await inProcess(["get", "a"], { env });
   expect(stderr).toBe("quorate: QUORATE_USER and QUORATE_TOKEN are both set: unset one of them\n");
   expect(code).toBe(2);
 });
 
-test("a wrong environment variable is named", async () => {
+test("the error for an invalid environment variable names the variable", async () => {
   const { code, stderr } = await inProcess(["serve"], { env: { QUORATE_ELECTION_MS: "1" } });
   expect(stderr).toMatch(/^quorate: QUORATE_ELECTION_MS cannot be "1"/);
   expect(code).toBe(2);
@@ -119,7 +119,7 @@ test.each(
   [[], ...[...commands.split(","), ...inGroups].map((words) => words.split(" "))].map((words) => [
     [...words, "--help"],
   ]),
-)("%j explains", async (args) => {
+)("%j prints help", async (args) => {
   const { code, stdout, stderr } = await inProcess(args);
   expect(stdout).toContain("Usage: quorate");
   if (args.length > 1) expect(stdout).toContain("Examples:");
@@ -128,7 +128,7 @@ test.each(
 });
 
 test.each([["serve", "--help"], ["--version"]])(
-  "%s ends quietly if nobody reads it",
+  "%s exits with 0 if standard output is closed",
   async (...args) => {
     const running = new Running(args);
     running.closeOutput();
@@ -136,7 +136,7 @@ test.each([["serve", "--help"], ["--version"]])(
   },
 );
 
-test("the help of serve names every setting, its variable and its default", async () => {
+test("the help of serve shows a setting with its variable and default", async () => {
   const { stdout } = await inProcess(["serve", "--help"]);
   const words = stdout.replace(/\s+/g, " ");
   expect(words).toContain("--client-listen <host:port,…>");
@@ -152,7 +152,7 @@ test.each([
   ["watch", "a", "--timeout", "1s"],
   ["lock", "a", "--wait", "0s", "--timeout", "1s", "--", "pwd"],
   ["lease", "grant", "10s"],
-])("%s fails with 3 where nobody listens: certainly nothing was done", async (...args) => {
+])("%s exits with 3 (not applied) if all endpoints refuse connections", async (...args) => {
   const env = { QUORATE_ENDPOINTS: `${NOBODY},${NOBODY_ELSE}` };
   const { code, stdout, stderr } = await inProcess(args, { env });
   expect(stderr.match(/ECONNREFUSED/g)).toHaveLength(2);

@@ -1,10 +1,10 @@
-/** `quorate auth`, `user`, `role` and `token` against a real node: from open to closed and back. */
+/** `quorate auth`, `user`, `role` and `token` against a real node. */
 import { expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
 import { documents, printed } from "./run.ts";
 import { Site } from "./site.ts";
 
-test("users, roles and tokens say who may do what", async () => {
+test("users, roles and tokens control access while authentication is enabled", async () => {
   const site = await Site.start({ size: 1 });
   onTestFinished(() => site.end());
   const root = { env: { QUORATE_USER: "root:first" } };

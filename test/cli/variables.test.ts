@@ -1,4 +1,4 @@
-/** Which `QUORATE_*` variables get a warning, and how those of the client are read. */
+/** Warnings about unknown `QUORATE_*` variables, and normalization of the client's variables. */
 import { Command } from "commander";
 import { expect, test } from "vitest";
 import { normalizeVariables, variableWarnings } from "../../src/cli/variables.ts";
@@ -17,7 +17,7 @@ test.each([
   ]);
 });
 
-test("the variables of the server, the client, lock, watch and Kubernetes get none", () => {
+test("the variables of the server, the client, lock, watch and Kubernetes cause no warning", () => {
   const names = `NAME CONFIG TOKEN ENDPOINTS LOCK_TOKEN LOCK_KEY EVENT KEY VALUE REVISION PORT
     SERVICE_HOST SERVICE_PORT SERVICE_PORT_CLIENT PORT_4001_TCP PORT_4001_TCP_ADDR PEERS_PORT`;
   const env = names.split(/\s+/).map((name) => [`QUORATE_${name}`, "tcp://10.0.0.1:4001"] as const);
@@ -25,7 +25,7 @@ test("the variables of the server, the client, lock, watch and Kubernetes get no
   expect(variableWarnings(program, { QUORATE_PORT: "4001" })).toHaveLength(1);
 });
 
-test("an empty variable is unset, and a line ending is dropped except from a value", () => {
+test("empty variables are unset, and line endings are trimmed except in QUORATE_VALUE", () => {
   const env = { QUORATE_ENDPOINTS: "", QUORATE_TOKEN: "t\r\n", QUORATE_VALUE: "v\n" };
   normalizeVariables(env);
   expect(env).toEqual({ QUORATE_TOKEN: "t", QUORATE_VALUE: "v\n" });

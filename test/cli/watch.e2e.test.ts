@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => site.end());
 
-/** Sets a key, and says at which revision. */
+/** Sets a key, and returns the revision of the write. */
 async function put(key: string, value: string, ...flags: string[]): Promise<number> {
   const result = await site.call(["put", key, value, ...flags]);
   return Number(printed(result)["revision"]);
@@ -21,7 +21,7 @@ function lines(text: string): Record<string, unknown>[] {
   return whole.map((line) => JSON.parse(line) as Record<string, unknown>);
 }
 
-test("what is there first, then every change, until Ctrl-C: exit code 130", async () => {
+test("--initial prints existing keys and then changes, and Ctrl-C exits with 130", async () => {
   const revision = await put("w1/a", "1");
   const running = site.start(["watch", "--prefix", "w1/", "--initial", "--prev"]);
   await running.printed("synced");
@@ -41,7 +41,7 @@ test("what is there first, then every change, until Ctrl-C: exit code 130", asyn
   ]);
 });
 
-test("a signal ends it although nobody reads its output any more", async () => {
+test("SIGTERM ends a watch whose output pipe is full", async () => {
   await site.call(["put", "w0", "-"], { input: "x".repeat(900_000) });
   const running = site.start(["watch", "w0", "--initial"]);
   await running.stopReading();
@@ -49,7 +49,7 @@ test("a signal ends it although nobody reads its output any more", async () => {
   expect((await running.ended).code).toBe(143);
 });
 
-test("one key, some kinds of events, and what came after a revision", async () => {
+test("filters by key and --events, and starts after --since", async () => {
   const revision = await put("w2", "1", "--ttl", "500ms");
   await put("w2/other", "1");
   const since = ["--since", String(revision - 1)];
@@ -61,7 +61,7 @@ test("one key, some kinds of events, and what came after a revision", async () =
   expect(code).toBe(143);
 });
 
-test("a program for each change, in order, with the change in its environment", async () => {
+test("runs the program for each change in order, with the change in its environment", async () => {
   const since = (await put("w3/a", "1")) - 1;
   const second = await put("w3/b", "x\ny");
   await site.call(["del", "w3/a"]);
@@ -77,14 +77,14 @@ test("a program for each change, in order, with the change in its environment", 
   expect(code).toBe(130);
 });
 
-test("the program's own quorate asks the same nodes", async () => {
+test("the program inherits the endpoints in QUORATE_ENDPOINTS", async () => {
   const revision = await put("w4", "seen");
   const flags = ["watch", "w4", "--since", String(revision - 1), "--", "sh", "-c"];
   const result = await site.run([...flags, 'echo "$QUORATE_ENDPOINTS"; exit 1']);
   expect(result.stdout).toBe(`${site.endpoints}\n`);
 });
 
-test("a program that fails ends it with its exit code, and it says how to go on", async () => {
+test("exits with a failed program's exit code, and prints how to resume", async () => {
   const revision = await put("w5", "1");
   const flags = ["watch", "w5", "--since", String(revision - 1), "--", "sh", "-c", "exit 7"];
   expect(await site.run(flags)).toEqual({
@@ -94,11 +94,11 @@ test("a program that fails ends it with its exit code, and it says how to go on"
   });
 });
 
-test("one that fails for a key that was there first has to be begun again", async () => {
+test("suggests --initial only if the program fails on an initial key", async () => {
   await put("w10/b", "1");
   const revision = await put("w10/a", "1");
   const flags = ["watch", "--prefix", "w10/", "--initial", "--", "sh", "-c"];
-  // Keys come in their own order: b is older than a, and was not told yet.
+  // Initial keys arrive in key order, so --since would skip b, which is older than a.
   const first = await site.run([...flags, "exit 7"]);
   expect(first).toMatchObject({ code: 7 });
   const said = "quorate: the program exited with 7 for w10/a: start again with --initial\n";
@@ -114,7 +114,7 @@ test("one that fails for a key that was there first has to be begun again", asyn
   expect(code).toBe(1);
 });
 
-test("a value that no environment can hold is left out, and that is said", async () => {
+test("omits a value that is too large for the environment, with a warning", async () => {
   const input = "x".repeat(200_000);
   const { revision } = printed(await site.call(["put", "w6", "-"], { input }));
   const script = 'echo "${QUORATE_VALUE-none}"; exit 1';
@@ -124,7 +124,7 @@ test("a value that no environment can hold is left out, and that is said", async
   expect(stderr).toContain("quorate: QUORATE_VALUE cannot hold the value of w6\n");
 });
 
-test("a reader that has enough ends it quietly with the next change", async () => {
+test("exits with 0 at the next change after standard output is closed", async () => {
   await put("w7", "1");
   const running = site.start(["watch", "w7", "--initial"]);
   await running.printed("synced");
@@ -133,14 +133,14 @@ test("a reader that has enough ends it quietly with the next change", async () =
   expect(await running.ended).toMatchObject({ code: 0, stderr: "" });
 });
 
-test("no node is there: exit code 3", async () => {
+test("exits with 3 if no node is reachable", async () => {
   const flags = ["watch", "w8", "--timeout", "1s", "--endpoints", ...(await deadUrls(1))];
   const { code, stderr } = await site.run(flags);
   expect(stderr).toContain("ECONNREFUSED");
   expect(code).toBe(3);
 });
 
-test("no change is missed or told twice when the node of the watch is killed", async () => {
+test("no change is missed or duplicated when the watched node is killed", async () => {
   const [first] = site.cluster.members;
   await put("w9/0", "v");
   const running = site.start(["watch", "--prefix", "w9/", "--initial"]);

@@ -1,4 +1,4 @@
-/** Members and leadership by the client, on real nodes. */
+/** The client's membership and leadership methods, against real nodes. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import type { Cluster } from "../support/cluster.ts";
@@ -20,7 +20,7 @@ afterAll(async () => {
   await site.cluster[Symbol.asyncDispose]();
 });
 
-test("status tells what the leader knows, whoever is asked", async () => {
+test("status returns the leader's view even through a follower", async () => {
   const { cluster } = site;
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
@@ -66,7 +66,7 @@ test("members are added, demoted, promoted and removed, one by one and in one st
   await client.cluster.remove("n4");
 });
 
-test("leader and transfer", async () => {
+test("leader returns the leader, and transfer changes it", async () => {
   const { client, cluster } = site;
   const leader = await cluster.leader();
   expect(await client.cluster.leader()).toMatchObject({ leader: leader.name });
@@ -77,12 +77,12 @@ test("leader and transfer", async () => {
   expect(any.leader).not.toBe(follower?.name);
 });
 
-test("wrong names are a TypeError, before anything is sent", async () => {
+test("an empty member name rejects with TypeError", async () => {
   const { client } = site;
   await expect(client.cluster.remove("")).rejects.toThrow(TypeError);
 });
 
-test("MEMBER_REMOVED makes the client go on to another node", async () => {
+test("the client fails over to another node after MEMBER_REMOVED", async () => {
   const { cluster } = site;
   const gone = cluster.member("n1");
   const others = urlsOf(cluster).filter((url) => url !== gone.url);

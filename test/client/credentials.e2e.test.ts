@@ -1,4 +1,4 @@
-/** Which servers learn who the client is. */
+/** Which servers receive the client's credentials and custom headers. */
 import { createServer, type IncomingHttpHeaders, type RequestListener } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import { once } from "node:events";
@@ -15,7 +15,7 @@ beforeAll(async () => {
   identity = certificates.identity("n1");
 });
 
-/** A server that answers like a follower whose leader is at `leaderUrl`. */
+/** Starts a fake follower that reports `leaderUrl` as the leader's client URL. */
 async function follower(scheme: "http" | "https", leaderUrl: string | null) {
   const asked: IncomingHttpHeaders[] = [];
   const members = [{ name: "n1", matched: null, client_url: leaderUrl }];
@@ -35,29 +35,32 @@ test.each([
   { from: "https", to: "http", isTold: false },
   { from: "http", to: "https", isTold: false },
   { from: "http", to: "http", isTold: false },
-] as const)("a leader at $to that a node at $from names: $isTold", async ({ from, to, isTold }) => {
-  const leader = await follower(to, null);
-  const named = await follower(from, leader.url);
-  const headers = { "X-Proxy": "secret" };
-  const options = { ca: identity.ca, token: "t", headers };
-  await clientOf({ ...options, endpoints: [named.url] }).cluster.status();
-  expect(named.asked).toMatchObject([{ authorization: "Bearer t", "x-proxy": "secret" }]);
-  expect(leader.asked.map(({ authorization }) => authorization)).toEqual([
-    isTold ? "Bearer t" : undefined,
-  ]);
-  expect(leader.asked[0]).not.toHaveProperty("x-proxy");
+] as const)(
+  "a $to leader reported by a $from node gets credentials: $isTold",
+  async ({ from, to, isTold }) => {
+    const leader = await follower(to, null);
+    const named = await follower(from, leader.url);
+    const headers = { "X-Proxy": "secret" };
+    const options = { ca: identity.ca, token: "t", headers };
+    await clientOf({ ...options, endpoints: [named.url] }).cluster.status();
+    expect(named.asked).toMatchObject([{ authorization: "Bearer t", "x-proxy": "secret" }]);
+    expect(leader.asked.map(({ authorization }) => authorization)).toEqual([
+      isTold ? "Bearer t" : undefined,
+    ]);
+    expect(leader.asked[0]).not.toHaveProperty("x-proxy");
 
-  // An endpoint is always told.
-  await clientOf({ ...options, endpoints: [named.url, leader.url] }).cluster.status();
-  expect(leader.asked[1]).toMatchObject({ authorization: "Bearer t", "x-proxy": "secret" });
-});
+    // A configured endpoint always gets the credentials and custom headers.
+    await clientOf({ ...options, endpoints: [named.url, leader.url] }).cluster.status();
+    expect(leader.asked[1]).toMatchObject({ authorization: "Bearer t", "x-proxy": "secret" });
+  },
+);
 
-test("a header that HTTP cannot have is refused at once", () => {
+test("the constructor rejects an invalid header name", () => {
   const endpoints = ["http://localhost:1"];
   expect(() => clientOf({ endpoints, headers: { "a b": "c" } })).toThrow(TypeError);
 });
 
-test("the name of a file in place of its content is told", () => {
+test("the constructor rejects a file path in place of PEM content", () => {
   const endpoints = ["https://localhost:1"];
   expect(() => clientOf({ endpoints, ca: "certs/ca.crt" })).toThrow(/^ca is not PEM: pass/);
 });

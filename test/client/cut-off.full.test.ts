@@ -1,9 +1,9 @@
-/** A node that is cut off from the others, as those see it who watch through it (K9). */
+/** A client watch whose node is partitioned from the cluster. */
 import { expect, onTestFinished, test } from "vitest";
 import { Cluster } from "../support/cluster.ts";
 import { begun, clientOf, take } from "./faces.ts";
 
-test("a watch leaves a node that is cut off, and misses nothing", async () => {
+test("a watch fails over from a partitioned node without missing events", async () => {
   const cluster = await Cluster.start({ partitionable: true });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const [lonely, other] = await cluster.followers();

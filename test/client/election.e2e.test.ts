@@ -1,4 +1,4 @@
-/** Elections through the client: one process leads, and others know who. */
+/** Leader election through the client: campaigns, resignation and observers. */
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import type { Leader } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
@@ -26,7 +26,7 @@ beforeEach(() => {
 });
 afterAll(() => site.end());
 
-/** Who led, in order, from now on. */
+/** Observes an election, and records each leader in order. */
 async function leadersOf(election: string) {
   const seen: (Leader | null)[] = [];
   const observed = await site.client.election(election).observe();
@@ -42,7 +42,7 @@ function untilQueued(length: number): Promise<unknown> {
   return until("all wait", async () => (await site.client.count(queue)) === length);
 }
 
-test("one leads until it resigns, the next one follows, and observers see each", async () => {
+test("the next candidate leads after a resignation, and observers see each leader", async () => {
   const { client } = site;
   const { observed, seen, reading } = await leadersOf(name);
   expect(observed.value).toBeNull();
@@ -62,12 +62,12 @@ test("one leads until it resigns, the next one follows, and observers see each",
   await until("nobody leads", () => seen.at(-1) === null);
   observed.close();
   await reading;
-  // Not told again when others join the queue. Between two leaders there may be none.
+  // Joining the queue must not notify observers. There may be a null between two leaders.
   const candidates = seen.flatMap((leader) => leader?.candidate ?? []);
   expect(candidates).toEqual(["alice", "bob"]);
 });
 
-test("a leader that is cut off is told before another one leads", async () => {
+test("a partitioned leader's signal aborts before another candidate leads", async () => {
   const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
   const alice = await clientOf({ endpoints: [endpoint] })
     .election(name)
@@ -81,7 +81,7 @@ test("a leader that is cut off is told before another one leads", async () => {
   expect(() => alice.throwIfLost()).toThrow(/LOCK_LOST|may be lost/);
 });
 
-test("the first campaign says that no node answers, and later ones outlive that", async () => {
+test("a campaign survives an outage, unless no node was ever reachable", async () => {
   const [dead = ""] = await deadUrls(1);
   const hopeless = clientOf({ endpoints: [dead], timeoutMs: 1_000 });
   const failure = await failureOf(hopeless.election(name).campaign("alice"));
@@ -94,7 +94,7 @@ test("the first campaign says that no node answers, and later ones outlive that"
   proxy.close();
   let hasEnded = false;
   const campaign = election.campaign("alice").finally(() => (hasEnded = true));
-  const gaveUpAt = performance.now() + 2_500; // More than twice the time of a call.
+  const gaveUpAt = performance.now() + 2_500; // More than twice the client's timeout.
   await until("a call would have failed", () => performance.now() > gaveUpAt);
   expect(hasEnded).toBe(false);
   await proxy.listen(port);
@@ -139,7 +139,7 @@ test("observers do not see a dead candidate that is first in the queue", async (
   await bob.resign();
 });
 
-test("a campaign ends by its signal", async () => {
+test("an aborted campaign rejects with the signal's reason", async () => {
   const leading = await site.client.election(name).campaign("alice");
   const stop = new AbortController();
   const reason = new Error("enough");

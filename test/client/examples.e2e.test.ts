@@ -1,4 +1,4 @@
-/** Each program in examples/ does what its first lines say, against real nodes. */
+/** Runs each program in examples/ against real nodes. */
 import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
@@ -25,7 +25,7 @@ class Example {
   lines: readonly string[] = [];
   readonly #child: ChildProcessByStdio<null, Readable, null>;
 
-  /** It is killed when the test ends. */
+  /** Starts the example, which is killed when the test ends. */
   constructor(name: string, args: readonly string[] = [], imports: readonly string[] = []) {
     const file = join(ROOT, "examples", `${name}.ts`);
     const env = { ...process.env, QUORATE_ENDPOINTS: urlsOf(site.cluster).join(",") };
@@ -47,7 +47,7 @@ class Example {
     await until(`it prints: ${line}`, () => this.lines.includes(line));
   }
 
-  /** Waits until this is the last line: lines before it may say the same. */
+  /** Waits until this is the latest line of output. Earlier matching lines do not count. */
   async shows(line: string): Promise<void> {
     await until(`its last line is: ${line}`, () => this.lines.at(-1) === line);
   }

@@ -1,4 +1,4 @@
-/** What the tests of the client have in common: a cluster for a file, and events as they come. */
+/** Fixtures and helpers for the client tests: clusters, proxies and watch events. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished } from "vitest";
 import {
@@ -14,7 +14,7 @@ import { freePorts } from "../support/ports.ts";
 /** A timeout that outlasts stalls and elections, so that no slow write is sent twice. */
 export const PATIENT = { timeoutMs: 30_000 } as const;
 
-/** A cluster, and a client of all its nodes; both end together. */
+/** Starts a cluster and a client for all its nodes. `end` closes both. */
 export async function clusterAndClient(options?: ClusterOptions) {
   const cluster = await Cluster.start(options);
   const client = new QuorateClient({ ...PATIENT, endpoints: urlsOf(cluster) });
@@ -32,7 +32,7 @@ export function clientOf(options: ClientOptions): QuorateClient {
   return client;
 }
 
-/** A way to a node that can fail. It is closed when the test ends. */
+/** Starts a fault-injecting proxy in front of a node. It is closed when the test ends. */
 export async function behindProxy(member: Cluster["members"][number] | undefined) {
   const proxy = new PeerProxy(Number(new URL(member?.url ?? "").port));
   onTestFinished(() => proxy.close());
@@ -50,7 +50,7 @@ export async function killForTest(cluster: Cluster, member: Member): Promise<voi
   await member.kill();
 }
 
-/** When the signal is aborted, by `performance.now()`. */
+/** Resolves when the signal aborts, with the time by `performance.now()`. */
 export function abortOf({ signal }: { readonly signal: AbortSignal }): Promise<number> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve(performance.now());
@@ -59,8 +59,8 @@ export function abortOf({ signal }: { readonly signal: AbortSignal }): Promise<n
 }
 
 /**
- * The time after overdue timers have run, and the short ones that they set. A process that stalls
- * while it waits for input reads that input first.
+ * Returns the time after overdue timers, and the short timers that they set, have run. This is
+ * needed because a process that stalls while polling handles its input before its timers.
  */
 export async function nowAfterDueTimers(): Promise<number> {
   for (let round = 0; round < 3; round++) await sleep(1);
@@ -71,12 +71,12 @@ export function urlsOf(cluster: Cluster): string[] {
   return cluster.members.map(({ url }) => url);
 }
 
-/** URLs that nobody listens on. */
+/** Returns URLs of unused local ports. */
 export async function deadUrls(count: number): Promise<string[]> {
   return (await freePorts(count)).map((port) => `http://127.0.0.1:${port}`);
 }
 
-/** The QuorateError that it rejects with. */
+/** Asserts that the promise rejects with a QuorateError, and returns the error. */
 export async function failureOf(promise: Promise<unknown>): Promise<QuorateError> {
   const error = await promise.then(
     () => null,
@@ -86,7 +86,7 @@ export async function failureOf(promise: Promise<unknown>): Promise<QuorateError
   return error as QuorateError;
 }
 
-/** The next so many events, without those of progress. */
+/** Returns the next `count` events, skipping `progress` events. */
 export async function take(events: AsyncIterator<WatchEvent>, count: number) {
   const found: WatchEvent[] = [];
   while (found.length < count) {
@@ -97,7 +97,7 @@ export async function take(events: AsyncIterator<WatchEvent>, count: number) {
   return found;
 }
 
-/** Waits until the watch has begun, and says from where on. */
+/** Waits for the first `progress` event of a watch, and returns its revision. */
 export async function begun(events: AsyncIterator<WatchEvent>): Promise<number> {
   const next = await events.next();
   expect(next.value).toMatchObject({ type: "progress" });

@@ -1,4 +1,4 @@
-/** What the client makes of nodes that die, hang, or say no (reliability: X1, X3, X4). */
+/** Client failover and retries when nodes die, hang, or reject requests. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
@@ -25,7 +25,7 @@ beforeAll(async () => {
 
 afterAll(() => site.end());
 
-/** A server that answers all requests alike. */
+/** Starts a server that returns the same response to every request. */
 async function answering(status: number, body: string) {
   let count = 0;
   const server: Server = createServer((request, response) => {
@@ -43,7 +43,7 @@ async function listen(server: Server | ReturnType<typeof createTcpServer>): Prom
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test("X1: kill -9 of the leader amid 500 increments: exactly 500 in the end", async () => {
+test("500 increments are each applied once when the leader is killed", async () => {
   const { cluster } = site;
   const leader = await cluster.leader();
   const others = urlsOf(cluster).filter((url) => url !== leader.url);
@@ -72,7 +72,7 @@ test("X1: kill -9 of the leader amid 500 increments: exactly 500 in the end", as
   ]);
 });
 
-test("X4: an answer that is lost is asked for again, and the write is applied once", async () => {
+test("a write whose response is lost is retried, and applied once", async () => {
   const [first, other] = site.cluster.members;
   const { proxy, endpoint } = await behindProxy(first);
   const client = clientOf({ endpoints: [endpoint, other?.url ?? ""] });
@@ -85,7 +85,7 @@ test("X4: an answer that is lost is asked for again, and the write is applied on
   expect(await site.client.get("lossy")).toMatchObject({ value: "2" });
 });
 
-test("X3: whom nobody can reach is told UNREACHABLE, and that nothing was applied", async () => {
+test("an unreachable cluster causes UNREACHABLE with outcome not_applied", async () => {
   const client = clientOf({ endpoints: await deadUrls(3) });
   const error = await failureOf(client.put("a", "b"));
   expect(error).toMatchObject({ code: "UNREACHABLE", outcome: "not_applied", retryable: true });
@@ -95,7 +95,7 @@ test("X3: whom nobody can reach is told UNREACHABLE, and that nothing was applie
   expect(await failureOf(events.next())).toMatchObject({ code: "UNREACHABLE" });
 });
 
-test("X3: where a node took a write and is silent, the outcome is unknown", async () => {
+test("a write to a node that never responds has outcome unknown", async () => {
   const server = createTcpServer((socket) => socket.on("error", () => {}).resume());
   const mute = await listen(server);
   const client = clientOf({ endpoints: [mute], timeoutMs: 300 });
@@ -108,7 +108,7 @@ test("X3: where a node took a write and is silent, the outcome is unknown", asyn
   server.close();
 });
 
-test("X3: a right that is taken before the second attempt says nothing of the first", async () => {
+test("PERMISSION_DENIED on a retry leaves the outcome of the first attempt unknown", async () => {
   const server = createTcpServer((socket) => socket.once("data", () => socket.destroy()));
   const denied = { code: "PERMISSION_DENIED", error: "no", outcome: "not_applied" };
   const { url, server: refusing } = await answering(403, JSON.stringify(denied));
@@ -120,7 +120,7 @@ test("X3: a right that is taken before the second attempt says nothing of the fi
   refusing.close();
 });
 
-test("X1: a write of which nobody knows is repeated only while it is remembered", async () => {
+test("a write is retried only while its idempotency key is retained", async () => {
   const server = createTcpServer((socket) => socket.on("error", () => {}).resume());
   const timeoutsMs: number[] = [];
   server.on("connection", (socket) => {
@@ -133,15 +133,15 @@ test("X1: a write of which nobody knows is repeated only while it is remembered"
     code: "NO_ANSWER",
     outcome: "unknown",
   });
-  // Each attempt waits for the whole time that it announces.
+  // Each attempt waits for the full timeout in its header.
   expect(timeoutsMs.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(REPEAT_MAX_MS);
   expect(timeoutsMs.length).toBeGreaterThan(1);
-  // What is sent by then may arrive as much later.
+  // The last retry may be delayed in transit by another `REPEAT_MAX_MS`.
   expect(2 * REPEAT_MAX_MS).toBeLessThanOrEqual(RESPONSE_MIN_MS);
   server.close();
 });
 
-test("whoever is no Quorate is not taken for it", async () => {
+test("a response from a server that is not Quorate causes BAD_ANSWER", async () => {
   const server = createServer((_, response) => response.end("{}"));
   const client = clientOf({ endpoints: [await listen(server)] });
   const error = await failureOf(client.put("a", "b"));
@@ -149,10 +149,10 @@ test("whoever is no Quorate is not taken for it", async () => {
   server.close();
 });
 
-test("retries are a tenth of the requests in the long run, however many fail", async () => {
+test("the retry budget limits retries to a burst plus a tenth of the requests", async () => {
   const code = { code: "OVERLOADED", error: "too much", outcome: "not_applied", retryable: true };
   const { url, count, server } = await answering(503, JSON.stringify(code));
-  // Time enough for all the retries that there may be.
+  // The timeout is long enough that only the budget limits the retries.
   const client = clientOf({ endpoints: [url], timeoutMs: 20_000 });
   const calls = Array.from({ length: 300 }, () => client.put("a", "b").catch((error) => error));
   const errors = await Promise.all(calls);
@@ -167,7 +167,7 @@ test("a refused write is not retried so late that its outcome would be unknown",
   const code = { code: "OVERLOADED", error: "too much", outcome: "not_applied", retryable: true };
   const { url, count, server } = await answering(503, JSON.stringify(code));
   onTestFinished(() => void server.close());
-  // After the first attempt there is time for the longest pause, and for little else.
+  // After the first attempt, the remaining time barely exceeds the longest backoff.
   const times = [0, 30_000 - 120, 30_000];
   const clock = vi.spyOn(performance, "now").mockImplementation(() => times[count()] ?? 0);
   onTestFinished(() => clock.mockRestore());
@@ -176,7 +176,7 @@ test("a refused write is not retried so late that its outcome would be unknown",
   expect(count()).toBe(1);
 });
 
-test("nobody waits for a lock of a cluster that is not there", async () => {
+test("lock fails before waitMs if the cluster was never reachable", async () => {
   const client = clientOf({ endpoints: await deadUrls(3), timeoutMs: 300 });
   const waitMs = 60_000;
   // A simulated clock, which advances with each reading.

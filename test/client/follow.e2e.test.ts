@@ -1,4 +1,4 @@
-/** Keys that the client keeps at hand while they change. */
+/** `follow` and `followPrefix`: local copies of keys that a watch keeps up to date. */
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
 import { sized } from "../support/sized.ts";
@@ -16,7 +16,7 @@ beforeEach(() => {
 });
 afterAll(() => site.end());
 
-test("a key is known at once, and loops get each new value until it is closed", async () => {
+test("follow has the value at once, and its iterator yields each change until close", async () => {
   const { client } = site;
   await client.put(key, "1");
   const followed = await client.follow(key);
@@ -28,7 +28,7 @@ test("a key is known at once, and loops get each new value until it is closed", 
   const sees = (value: string | null) =>
     until(`${value} is seen`, () => seen.at(-1) === value && followed.value === value);
   await sees("1");
-  await client.put(key, "1"); // That is nothing new.
+  await client.put(key, "1"); // An unchanged value must not be yielded.
   await client.put(key, "2");
   await sees("2");
   await client.delete(key);
@@ -38,7 +38,7 @@ test("a key is known at once, and loops get each new value until it is closed", 
   expect(seen).toEqual(["1", "2", null]);
 });
 
-test("it is stale while no node can be reached, and then misses nothing", async () => {
+test("followPrefix is stale during an outage, and catches up afterwards", async () => {
   const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
   const client = clientOf({ endpoints: [endpoint] });
   const prefix = key.slice(0, -1);
@@ -49,7 +49,7 @@ test("it is stale while no node can be reached, and then misses nothing", async 
   expect(values()).toBe("1");
   proxy.close();
   await until("it is stale", () => followed.isStale);
-  // Through the watched node, which has thus applied the writes when the watch resumes.
+  // Writes through the watched node, so that it has applied them when the watch resumes.
   const direct = clientOf({ endpoints: site.client.endpoints.slice(0, 1) });
   await direct.delete(key);
   await direct.put(`${prefix}b`, "2");
@@ -60,7 +60,7 @@ test("it is stale while no node can be reached, and then misses nothing", async 
   expect(values()).toBe("2,3");
 });
 
-test("loops reject when it cannot go on", async () => {
+test("iterators reject with CLOSED when the client is closed", async () => {
   const client = clientOf({ endpoints: site.client.endpoints });
   const followed = await client.follow(key);
   const iterator = followed[Symbol.asyncIterator]();

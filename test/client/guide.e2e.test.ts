@@ -1,4 +1,4 @@
-/** The guide is true: its blocks run, one after another, and print what they say. */
+/** Runs the code blocks of docs/CLIENT.md in order, and checks their output. */
 import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,13 +18,13 @@ afterAll(() => site.end());
 
 const guide = readFileSync(join(ROOT, "docs", "CLIENT.md"), "utf8");
 const blocks = [...guide.matchAll(/^```ts\n([^]*?)^```$/gm)].map(([, code = ""]) => code);
-/** What the lines that print say they print. */
+/** The expected output, taken from the trailing comment of each `console.log` line. */
 const promised = blocks
   .flatMap((block) => block.split("\n"))
   .filter((line) => line.includes("console.log("))
   .flatMap((line) => /\/\/ (.*)$/.exec(line)?.[1]);
 
-test("every block of docs/CLIENT.md runs, and prints what it says", async () => {
+test("the examples in docs/CLIENT.md print the documented output", async () => {
   expect(blocks.length).toBeGreaterThan(8);
   let code = blocks.join("").replaceAll('from "quorate-client"', `from ${JSON.stringify(CLIENT)}`);
   code = code.replace("new QuorateClient({", `$& timeoutMs: ${PATIENT.timeoutMs},`);

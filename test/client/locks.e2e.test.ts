@@ -1,4 +1,4 @@
-/** Leases and locks through the client (section 6 of the HTTP API; reliability: X7, X8). */
+/** Leases and locks through the client, including node failures and lost messages. */
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import type { Lock, QuorateClient } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
@@ -16,7 +16,7 @@ import {
   urlsOf,
 } from "./faces.ts";
 
-/** For what must not expire: renewals then outlast a stall of three seconds. */
+/** A TTL for leases and locks that must not expire. Its renewals survive a 3-second stall. */
 const TTL_MS = 5_000;
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
@@ -41,7 +41,7 @@ async function hasPassed(ms: number): Promise<void> {
 }
 
 describe("leases", () => {
-  test("hold keys while they are kept alive, and take them along when they end", async () => {
+  test("keys stay while keepAlive runs, and are deleted when the lease expires", async () => {
     const keep = async (key: string) => {
       const lease = await client.leases.grant(TTL_MS);
       const stop = new AbortController();
@@ -65,7 +65,7 @@ describe("leases", () => {
     await older.stop();
   });
 
-  test("are found by their id, and revoked, which ends the keeping", async () => {
+  test("a lease can be found by ID, and revoking it makes keepAlive reject", async () => {
     const { id } = await client.leases.grant(TTL_MS);
     const lease = await client.leases.find(id);
     expect(lease.ttlMs).toBe(TTL_MS);
@@ -77,17 +77,17 @@ describe("leases", () => {
     expect(await failureOf(client.leases.find(id))).toMatchObject({ code: "LEASE_NOT_FOUND" });
   });
 
-  test("are kept from any moment on by who found them, until that is given up", async () => {
+  test("keepAlive of a found lease resolves if aborted during its first renewal", async () => {
     const { id } = await client.leases.grant(60_000);
     const lease = await client.leases.find(id);
     const stop = new AbortController();
     const kept = lease.keepAlive(stop.signal);
-    stop.abort(); // Amid the first renewal.
+    stop.abort(); // The first renewal is still in flight.
     await kept;
     await lease.revoke();
   });
 
-  test("that were found are renewed in several attempts, and then called lost", async () => {
+  test("keepAlive of a found lease rejects with LEASE_LOST if renewals are lost", async () => {
     const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
     const cutOff = clientOf({ endpoints: [endpoint], timeoutMs: 10_000 });
     const granted = await client.leases.grant(TTL_MS);
@@ -97,7 +97,7 @@ describe("leases", () => {
     expect(await failureOf(lease.keepAlive(never))).toMatchObject({ code: "LEASE_LOST" });
   });
 
-  test("X8: are called lost before the cluster ends them, when nobody can be reached", async () => {
+  test("a partitioned client gets LEASE_LOST before the cluster expires the lease", async () => {
     const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
     const cutOff = clientOf({ endpoints: [endpoint] });
     const events = client.watch({ key: name, events: ["expire"] });
@@ -115,9 +115,9 @@ describe("leases", () => {
 });
 
 describe("locks", () => {
-  test("one holds it, others are told, and tokens grow", async () => {
+  test("a held lock causes LOCK_HELD, and the next holder gets a greater token", async () => {
     const first = await client.lock(name, { owner: "me", ttlMs: 5_000 });
-    // The same name makes it no better.
+    // The lock is not reentrant, even for the same owner label.
     const refused = await failureOf(client.lock(name, { owner: "me", ttlMs: 5_000 }));
     expect(refused).toMatchObject({ code: "LOCK_HELD", outcome: "not_applied" });
     expect(refused.details["owner"]).toMatch(/^me /);
@@ -130,7 +130,7 @@ describe("locks", () => {
     await second.release();
   });
 
-  test("is held for the time of the work, and given back whatever comes of it", async () => {
+  test("withLock runs callbacks one at a time, and releases the lock if one throws", async () => {
     const options = { ttlMs: 5_000, waitMs: 10_000 };
     let inside = 0;
     const work = async () => {
@@ -151,7 +151,7 @@ describe("locks", () => {
     await again.release();
   });
 
-  test("is renewed for longer than its time, also while a leader dies", async () => {
+  test("a lock is renewed beyond its TTL, even if the leader dies", async () => {
     const { cluster } = site;
     const leader = await cluster.leader();
     const lock = await client.lock(name, { ttlMs: 2 * TTL_MS });
@@ -163,7 +163,7 @@ describe("locks", () => {
     await lock.release();
   });
 
-  test("a wait goes on elsewhere when its node dies", async () => {
+  test("a waiter fails over to another node when its node dies", async () => {
     const { cluster } = site;
     const [follower] = await cluster.followers();
     if (follower === undefined) throw new Error("no followers");
@@ -188,7 +188,7 @@ describe("locks", () => {
     await lock.release();
   });
 
-  test("a wait without a limit keeps its place across its requests", async () => {
+  test("an unlimited wait keeps its queue position across requests", async () => {
     const held = await client.lock(name, { ttlMs: TTL_MS });
     const waiting = client.lock(name, { ttlMs: TTL_MS, waitMs: Number.POSITIVE_INFINITY });
     const waiter = async () => {
@@ -204,7 +204,7 @@ describe("locks", () => {
     await lock.release();
   });
 
-  test("a wait of several requests that times out leaves nothing behind", async () => {
+  test("a multi-request wait that times out removes its key from the queue", async () => {
     const held = await client.lock(name, { ttlMs: TTL_MS });
     const refused = await failureOf(client.lock(name, { ttlMs: 1_000, waitMs: 700 }));
     expect(refused).toMatchObject({ code: "LOCK_HELD", details: { token: held.token } });
@@ -212,7 +212,7 @@ describe("locks", () => {
     await held.release();
   });
 
-  test("a waiter whose machine fails leaves the queue, although its connection stays", async () => {
+  test("a silent waiter expires from the queue although its connection stays open", async () => {
     const held = await client.lock(name, { ttlMs: TTL_MS });
     const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
     const options = { ttlMs: 2_000, waitMs: Number.POSITIVE_INFINITY };
@@ -227,7 +227,7 @@ describe("locks", () => {
     await held.release();
   });
 
-  test("a wait that its signal ends leaves nothing behind", async () => {
+  test("an aborted wait removes its key from the queue", async () => {
     const held = await client.lock(name, { ttlMs: 5_000 });
     const stop = new AbortController();
     const reason = new Error("enough");
@@ -241,7 +241,7 @@ describe("locks", () => {
   });
 });
 
-test("X7: a lock whose answer was lost is given up, however long its name is", async () => {
+test("a lock whose response was lost is released, even with a very long name", async () => {
   const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
   const deaf = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 });
   const long = `${name}${"é".repeat(400)}`;
@@ -269,7 +269,7 @@ test("a client deletes the key of its lost request before it waits again", async
   await (await waiting).release();
 });
 
-describe("X7: a holder that cannot renew is told before another one gets the lock", () => {
+describe("lock loss", () => {
   async function lostInTime(holder: QuorateClient, other: QuorateClient, breakOff: () => void) {
     const lock = await holder.lock(name, { ttlMs: TTL_MS });
     const aborted = abortOf(lock);
@@ -283,7 +283,7 @@ describe("X7: a holder that cannot renew is told before another one gets the loc
     expect(lock.signal.aborted).toBe(true);
     expect(await aborted).toBeLessThan(gotAt);
     expect(lock.signal.reason).toMatchObject({ code: "LOCK_LOST" });
-    // What it sends nevertheless is refused, where it names the token.
+    // A late write by the old holder fails if it includes the guard.
     const { guard } = lock;
     const write = [{ put: { key: `${name}/guarded`, value: "late" } }];
     expect(await other.txn({ compare: [guard], success: write })).toMatchObject({
@@ -294,13 +294,13 @@ describe("X7: a holder that cannot renew is told before another one gets the loc
     await next.release();
   }
 
-  test("because its requests are lost", async () => {
+  test("is signaled before the next holder acquires the lock when renewals are lost", async () => {
     const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
     const holder = clientOf({ endpoints: [endpoint] });
     await lostInTime(holder, client, () => proxy.loseRequests(""));
   });
 
-  test("because the node that it talks to stands still, and that leads", async () => {
+  test("is signaled before the next holder acquires it when the leader is paused", async () => {
     const leader = await site.cluster.leader();
     const endpoints = urlsOf(site.cluster).filter((url) => url !== leader.url);
     const holder = clientOf({ endpoints: [leader.url] });
@@ -311,22 +311,22 @@ describe("X7: a holder that cannot renew is told before another one gets the loc
     await lostInTime(holder, clientOf({ endpoints }), () => leader.process.signal("SIGSTOP"));
   });
 
-  /** Nothing else happens in this process meanwhile. */
+  /** Blocks the event loop for `ms`. */
   function standStill(ms: number): void {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
   }
 
-  test("because its process stood still, and no timer could tell", async () => {
+  test("is detected by throwIfLost when a blocked event loop delays the signal", async () => {
     // Three locks share one pause, so that their time to live can be long.
     const options = { ttlMs: 4_000 };
     const lock = await client.lock(name, options);
     lock.throwIfLost();
     const work = () => {
       standStill(options.ttlMs);
-      expect(lock.signal.aborted).toBe(false); // That is the point.
+      expect(lock.signal.aborted).toBe(false); // The expiry timer has not run yet.
       expect(() => lock.throwIfLost()).toThrow(/may be lost/);
     };
-    // One that was given back in time was not lost.
+    // A lock that was released before the pause must not count as lost.
     const early = await client.withLock(`${name}-early`, options, async (held) => {
       await held.release();
       const working = client.withLock(`${name}-work`, options, work);
@@ -338,7 +338,7 @@ describe("X7: a holder that cannot renew is told before another one gets the loc
     await lock.release();
   });
 
-  test("and work done under it meanwhile is rejected", async () => {
+  test("makes withLock reject with LOCK_LOST", async () => {
     const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
     const holder = clientOf({ endpoints: [endpoint] });
     const work = async (lock: Lock) => {

@@ -29,7 +29,7 @@ async function all(entries: AsyncIterable<Entry>): Promise<string[]> {
 }
 
 describe("single keys", () => {
-  test("put says whether it created, get says all, and null where there is nothing", async () => {
+  test("put reports whether it created the key, and get returns the entry or null", async () => {
     expect(await client.get(key)).toBeNull();
     const created = await client.put(key, "1");
     expect(created).toMatchObject({ created: true, version: 1 });
@@ -47,7 +47,7 @@ describe("single keys", () => {
     expect(other.previous).toBeNull();
   });
 
-  test("values are text or bytes, exactly", async () => {
+  test("text and binary values round-trip exactly", async () => {
     const bytes = new Uint8Array([0, 255, 13, 10]);
     await client.put(key, bytes);
     expect([...((await client.get(key))?.bytes ?? [])]).toEqual([...bytes]);
@@ -57,7 +57,7 @@ describe("single keys", () => {
     expect(await client.get(key)).toMatchObject({ value: "" });
   });
 
-  test("values can be JSON", async () => {
+  test("putJson and getJson round-trip a value, and reject invalid JSON", async () => {
     const value = { workers: 4, names: ["ä"] };
     expect(await client.getJson(key)).toBeNull();
     await client.putJson(key, value, { ifVersion: 0 });
@@ -69,7 +69,7 @@ describe("single keys", () => {
   });
 
   test.each(["..", "a//b/", "%2F", "x/increment", "__proto__", "ä ?#&+", "\n"])(
-    "%o is a key like any other",
+    "the key %o can be written, read and deleted",
     async (name) => {
       await client.put(name, "v");
       expect(await client.get(name)).toMatchObject({ key: name, value: "v" });
@@ -77,7 +77,7 @@ describe("single keys", () => {
     },
   );
 
-  test("section 3: conditions that do not hold change nothing, and say what is there", async () => {
+  test("a failed condition changes nothing, and reports the current version", async () => {
     const { revision } = await client.put(key, "1", { ifVersion: 0 });
     const taken = await failureOf(client.put(key, "2", { ifVersion: 0 }));
     expect(taken).toMatchObject({ code: "VERSION_MISMATCH", outcome: "not_applied", status: 409 });
@@ -92,7 +92,7 @@ describe("single keys", () => {
     expect(await client.delete(key)).toMatchObject({ deleted: 0 });
   });
 
-  test("section 6: a time to live is told, kept and cleared", async () => {
+  test("a TTL is reported by get, kept by keepTtl, and cleared by a plain put", async () => {
     await client.put(key, "1", { ttlMs: 60_000 });
     const { ttlMs = 0 } = (await client.get(key)) ?? {};
     expect(ttlMs).toBeGreaterThan(50_000);
@@ -103,7 +103,7 @@ describe("single keys", () => {
     expect(await client.get(key)).not.toHaveProperty("ttlMs");
   });
 
-  test("counters count", async () => {
+  test("increment adds to a counter, and rejects a non-numeric value", async () => {
     expect(await client.increment(key)).toMatchObject({ value: 1, version: 1 });
     expect(await client.increment(key, -5)).toMatchObject({ value: -4, version: 2 });
     const other = await client.increment(`${key}2`, 2, { initial: 40 });
@@ -112,7 +112,7 @@ describe("single keys", () => {
     expect(await failureOf(client.increment(key))).toMatchObject({ code: "NOT_A_NUMBER" });
   });
 
-  test("section 4: stale reads, and reads of a revision or later", async () => {
+  test("a read honors minRevision, and rejects one that is far in the future", async () => {
     const { revision } = await client.put(key, "1");
     const stale = { consistency: "stale", minRevision: revision } as const;
     expect(await client.get(key, stale)).toMatchObject({ value: "1" });
@@ -128,7 +128,7 @@ describe("many keys", () => {
     for (const name of ["a", "b/1", "b/2", "c"]) await client.put(prefix + name, name);
   });
 
-  test("pages, in both directions, with cursors of one revision", async () => {
+  test("list paginates at one revision, and supports reverse order", async () => {
     const first = await client.list({ prefix, limit: 3 });
     expect(first.items.map(({ value }) => value)).toEqual(["a", "b/1", "b/2"]);
     await client.put(`${prefix}d`, "later");
@@ -140,7 +140,7 @@ describe("many keys", () => {
     expect(last.items[0]?.value).toBe("later");
   });
 
-  test("delimiters, bounds, keys only, and what is new", async () => {
+  test("list supports delimiter, start and end, keysOnly and since", async () => {
     const grouped = await client.list({ prefix, delimiter: "/" });
     expect(grouped.prefixes).toEqual([`${prefix}b/`]);
     expect(grouped.items).toHaveLength(2);
@@ -155,20 +155,20 @@ describe("many keys", () => {
     expect(since.items).toMatchObject([{ value: "new" }]);
   });
 
-  test("counts, and everything there is", async () => {
+  test("count and listAll cover all keys with a prefix", async () => {
     expect(await client.count({ prefix })).toBe(4);
     const names = ["a", "b/1", "b/2", "c"].map((name) => prefix + name);
     expect(await all(client.listAll({ prefix }))).toEqual(names);
     expect(await all(client.listAll({ prefix, reverse: true }))).toEqual(names.toReversed());
   });
 
-  test("by their names, in one view", async () => {
+  test("getMany returns entries in request order, with null for missing keys", async () => {
     const found = await client.getMany([`${prefix}c`, "nobody", `${prefix}a`]);
     expect(found.map((entry) => entry?.value)).toEqual(["c", undefined, "a"]);
     expect(found[1]).toBeNull();
   });
 
-  test("are deleted by their prefix, or all", async () => {
+  test("deletePrefix and deleteAll delete the matching keys", async () => {
     expect(await client.deletePrefix(`${prefix}b/`)).toMatchObject({ deleted: 2 });
     expect(await client.count({ prefix })).toBe(2);
     const { deleted } = await client.deleteAll();
@@ -176,7 +176,7 @@ describe("many keys", () => {
     expect(await client.count()).toBe(0);
   });
 
-  test("a list of several pages shows one revision, whatever is written meanwhile", async () => {
+  test("listAll reads all pages at one revision despite concurrent writes", async () => {
     const puts = Array.from({ length: 1_100 }, (_, at) => ({
       put: { key: `${prefix}x/${String(at).padStart(4, "0")}`, value: "v" },
     }));
@@ -190,7 +190,7 @@ describe("many keys", () => {
   });
 });
 
-test("transactions compare, do all of it, and tell what came of each operation", async () => {
+test("txn runs the branch that its comparisons select, and returns each result", async () => {
   await client.put(key, "1");
   await client.put(`${key}3`, "old");
   const result = await client.txn({
@@ -225,7 +225,7 @@ test("transactions compare, do all of it, and tell what came of each operation",
   expect(other).toMatchObject({ succeeded: false, results: [{ get: { count: 1 } }] });
 });
 
-test("status tells of every endpoint", async () => {
+test("status returns the status of every endpoint", async () => {
   const [first = ""] = urlsOf(site.cluster);
   // Each node reports its own view, which differs during an election.
   await eventually(async () => {
@@ -244,7 +244,7 @@ test("status tells of every endpoint", async () => {
   });
 });
 
-test("wrong use throws TypeError, whether or not anybody could be asked", async () => {
+test("invalid arguments cause a TypeError without a reachable node", async () => {
   expect(() => new QuorateClient({ endpoints: [] })).toThrow(TypeError);
   expect(() => new QuorateClient({ endpoints: ["localhost:4001"] })).toThrow(TypeError);
   const endpoints = await deadUrls(1);
@@ -275,10 +275,10 @@ test("wrong use throws TypeError, whether or not anybody could be asked", async 
   await client.close();
 });
 
-test("a signal ends a call with its own reason; a closed client says CLOSED", async () => {
+test("a call rejects with its signal's reason on abort, and with CLOSED on close", async () => {
   const reason = new Error("enough");
   await expect(client.get(key, { signal: AbortSignal.abort(reason) })).rejects.toBe(reason);
-  // It takes connections, and never answers.
+  // A server that accepts connections and never responds.
   const silent = createServer().listen(0, "127.0.0.1");
   onTestFinished(() => void silent.close());
   await once(silent, "listening");

@@ -1,4 +1,4 @@
-/** The small pieces of the client, by themselves. */
+/** Unit tests of the client's retries, values, errors, event decoding and renewal. */
 import { Readable } from "node:stream";
 import { setTimeout } from "node:timers/promises";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
@@ -20,7 +20,7 @@ import { type Batch, batchesIn } from "../../src/client/watch-stream.ts";
 import { FIXED } from "../../src/kv/rules.ts";
 
 describe("the retry budget", () => {
-  test("lets a hundred go at once, and then one for ten requests", () => {
+  test("allows a burst of 100 retries, and then one per ten requests", () => {
     const budget = new RetryBudget();
     const spent = () => Array.from({ length: 200 }, () => budget.spend()).filter(Boolean).length;
     expect(spent()).toBe(100);
@@ -30,7 +30,7 @@ describe("the retry budget", () => {
     expect(spent()).toBe(100);
   });
 
-  test("pauses grow up to two seconds, and differ", () => {
+  test("backoff grows up to two seconds, with jitter", () => {
     const longest = [1, 2, 5, 50].map((retry) => Math.min(2_000, 50 * 2 ** retry));
     for (const [at, retry] of [1, 2, 5, 50].entries()) {
       const pauses = Array.from({ length: 100 }, () => backoffMs(retry));
@@ -43,7 +43,7 @@ describe("the retry budget", () => {
 });
 
 describe("values", () => {
-  test("bytes that are no text are in base64", () => {
+  test("binary values are encoded and decoded as base64", () => {
     const whole = new Uint8Array([1, 2, 255, 254, 3]);
     expect(valueJson(whole.subarray(2, 4))).toEqual({ value: "//4=", encoding: "base64" });
     const metadata = { version: 1, create_revision: 2, mod_revision: 3 };
@@ -52,7 +52,7 @@ describe("values", () => {
     expect(entry.value).toBe("\ufffd\ufffd");
   });
 
-  test("paths and queries hold any text", () => {
+  test("paths and queries escape special characters", () => {
     expect(pathOf("kv", "a/../ä?")).toBe("/v1/kv/a%2F..%2F%C3%A4%3F");
     expect(queryOf({ a: "&=", b: undefined, c: false, d: true, e: 0 })).toBe(
       "?a=%26%3D&d=true&e=0",
@@ -60,9 +60,12 @@ describe("values", () => {
     expect(queryOf({})).toBe("");
   });
 
-  test.each([-1, 0.5, Number.NaN, 2 ** 53])("%d is no whole number of the store", (value) => {
-    expect(() => wholeNumber("n", value)).toThrow(/^n must be a whole number of at least 0/);
-  });
+  test.each([-1, 0.5, Number.NaN, 2 ** 53])(
+    "%d is rejected as a non-negative safe integer",
+    (value) => {
+      expect(() => wholeNumber("n", value)).toThrow(/^n must be a whole number of at least 0/);
+    },
+  );
 
   test("milliseconds become seconds", () => {
     expect(secondsOf("t", 250)).toBe(0.25);
@@ -74,7 +77,7 @@ describe("values", () => {
 describe("errors", () => {
   const body = { code: "OVERLOADED", error: "x", outcome: "not_applied", retryable: true };
 
-  test("are as the node says; whatever else comes is BAD_ANSWER, and unknown", () => {
+  test("a node's error is parsed, and any other body is BAD_ANSWER with outcome unknown", () => {
     expect(errorIn(503, JSON.stringify(body))).toMatchObject({
       code: "OVERLOADED",
       outcome: "not_applied",
@@ -88,7 +91,7 @@ describe("errors", () => {
     expect(errorIn(503, JSON.stringify(vague)).outcome).toBe("unknown");
   });
 
-  test("those of the request itself do not pass", () => {
+  test("only 408, 429 and server errors are transient", () => {
     const passing = [400, 404, 409, 410, 412, 408, 429, 500, 502, 503, 504].filter((status) =>
       isTransient(errorIn(status, JSON.stringify(body))),
     );
@@ -111,12 +114,12 @@ describe("events", () => {
     return found;
   }
 
-  test("are told a revision at a time, wherever the pieces end", async () => {
+  test("are grouped by revision regardless of chunk boundaries", async () => {
     const bytes = new TextEncoder().encode(stream);
     for (let at = 0; at <= bytes.length; at++) {
       const found = await batches([bytes.subarray(0, at), bytes.subarray(at)]);
       const told = found.map(({ revision, events }) => [revision, events.map(({ type }) => type)]);
-      // What has no id is no whole revision, and is not told: the watch asks for it again.
+      // The last put has no ID, so its revision is incomplete and is not delivered.
       expect(told).toEqual([
         [6, ["progress"]],
         [7, ["put", "delete"]],
@@ -134,7 +137,7 @@ describe("events", () => {
     expect([event.bytes.length, event.previous.bytes.length]).toEqual([size, size]);
   });
 
-  test("an error event says whether the watch can go on", async () => {
+  test("an error event is transient unless it is REVISION_COMPACTED", async () => {
     const ended = (code: string) =>
       batches([new TextEncoder().encode(`event: error\ndata: {"code":"${code}","oldest":3}\n\n`)]);
     const leaderless = await ended("NO_LEADER").catch((error: unknown) => error);
@@ -149,14 +152,14 @@ describe("renewal", () => {
   const failure = (code: string) =>
     new QuorateError(code, { code, outcome: "unknown", retryable: false, status: 504 });
 
-  test("X8: what is renewed counts from before the request, and is sure for a little less", () => {
+  test("renewal is due at a third of the TTL, and the safe period ends before expiry", () => {
     const lifetime = { startedAt: 1_000, ttlMs: 3_000 };
     expect(renewAt(lifetime)).toBe(2_000);
     expect(safeUntil(lifetime)).toBeGreaterThan(3_500);
     expect(safeUntil(lifetime)).toBeLessThan(4_000);
   });
 
-  test("X8: failures are tried again while there is time, and not longer", async () => {
+  test("failed renewals are retried until the safe period ends", async () => {
     let now = 0;
     const clock = vi.spyOn(performance, "now").mockImplementation(() => now);
     onTestFinished(() => clock.mockRestore());
@@ -177,7 +180,7 @@ describe("renewal", () => {
     expect(Number((attempts[0] ?? 0n) - begun) / 1e6).toBeGreaterThan(95);
   });
 
-  test("no pause between attempts lasts beyond the time when it may have expired", async () => {
+  test("the delay between attempts does not extend past the safe period", async () => {
     const lifetime = { startedAt: 0, ttlMs: 200_000 };
     const times = [renewAt(lifetime), safeUntil(lifetime) - 1, safeUntil(lifetime)];
     let attempts = 0;
@@ -193,7 +196,7 @@ describe("renewal", () => {
     await expect(keeping).rejects.toThrow("COMMIT_TIMEOUT");
   });
 
-  test("however long it lives, no attempt takes longer than a call may", async () => {
+  test("an attempt's timeout stays within the client's maximum for a very long TTL", async () => {
     const stop = new AbortController();
     const hourMs = 3_600_000;
     const timeouts: (number | undefined)[] = [];
@@ -208,7 +211,7 @@ describe("renewal", () => {
     expect(timeouts[0]).toBeLessThanOrEqual(300_000);
   });
 
-  test("a lease that is not found has ended, however late the answer comes", async () => {
+  test("LEASE_NOT_FOUND is reported even if it arrives after the TTL", async () => {
     const call = async () => {
       await setTimeout(150);
       throw failure("LEASE_NOT_FOUND");
@@ -219,7 +222,7 @@ describe("renewal", () => {
     await expect(keeping).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
   });
 
-  test("what is gone is not renewed again; what is stopped resolves", async () => {
+  test("renewal rejects without retries on LOCK_HELD, and resolves when aborted", async () => {
     let calls = 0;
     const renew = () => {
       calls += 1;

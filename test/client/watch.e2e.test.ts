@@ -1,4 +1,4 @@
-/** Watches through the client, over the death of nodes (section 5 of the HTTP API; K3, K5). */
+/** Client watches against real nodes, including node failures and compaction. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { QuorateClient, type WatchEvent } from "../../src/client/index.ts";
@@ -30,7 +30,7 @@ beforeEach(() => {
 
 afterAll(() => site.end());
 
-test("section 5: puts, deletes and expiries, with what was before", async () => {
+test("delivers put, delete and expire events with previous values", async () => {
   const events = client.watch({ prefix, previous: true });
   await begun(events);
   const put = await client.put(`${prefix}a`, "1");
@@ -49,7 +49,7 @@ test("section 5: puts, deletes and expiries, with what was before", async () => 
   await events.return?.();
 });
 
-test("one key, and only some kinds of events", async () => {
+test("filters by key and event type", async () => {
   const events = client.watch({ key: `${prefix}a`, events: ["delete"] });
   await begun(events);
   for (const key of ["a", "ab"]) await client.put(prefix + key, "v");
@@ -58,7 +58,7 @@ test("one key, and only some kinds of events", async () => {
   await events.return?.();
 });
 
-test("initial: what is there, synced, and what comes after, without a gap", async () => {
+test("initial sends the existing keys, synced, and then later changes without a gap", async () => {
   await client.put(`${prefix}a`, "1");
   const { revision } = await client.put(`${prefix}b`, "2");
   const events = client.watch({ prefix, initial: true });
@@ -77,7 +77,7 @@ test("initial: what is there, synced, and what comes after, without a gap", asyn
   await one.return?.();
 });
 
-test("a watch that nobody reads waits, and misses nothing", async () => {
+test("a slow consumer misses no events", async () => {
   const events = client.watch({ prefix });
   await begun(events);
   const value = "v".repeat(50_000);
@@ -90,7 +90,7 @@ test("a watch that nobody reads waits, and misses nothing", async () => {
   await events.return?.();
 });
 
-test("it ends by return, by its signal and with its client, even while it waits", async () => {
+test("a pending next ends on return, on abort, and when the client is closed", async () => {
   const quiet = client.watch({ prefix });
   await begun(quiet);
   const waiting = quiet.next();
@@ -111,10 +111,10 @@ test("it ends by return, by its signal and with its client, even while it waits"
   expect(await last).toMatchObject({ code: "CLOSED" });
 });
 
-/** While no test waits for writes, they leave the CPU to nodes that start. */
+/** The delay between writes while no test waits for them, to leave CPU for starting nodes. */
 const IDLE_PAUSE_MS = sized(50, 0);
 
-/** Writes pairs of keys, each pair in one transaction, until it is told to stop. */
+/** Writes pairs of keys, one pair per transaction, until it is stopped. */
 class PairWriter {
   written = 0;
   #isStopped = false;
@@ -129,7 +129,7 @@ class PairWriter {
 
   async more(pairs: number): Promise<void> {
     const target = this.written + pairs;
-    // Further than needed, so that the test's next step meets a write in progress.
+    // Overshoots, so that a write is in flight during the test's next step.
     this.#target = target + 5;
     await until(`${pairs} more pairs`, () => this.written >= target);
   }
@@ -151,7 +151,7 @@ class PairWriter {
   }
 }
 
-test("K3: kill -9 of the leader, then of whom it reads from: no gap, nothing twice", async () => {
+test("no event is lost or repeated when the leader and the watched node are killed", async () => {
   const { cluster } = site;
   const [reading] = await cluster.followers();
   if (reading === undefined) throw new Error("no followers");
@@ -185,7 +185,7 @@ test("K3: kill -9 of the leader, then of whom it reads from: no gap, nothing twi
   await collecting;
 });
 
-test("K5: since a revision, it tells what came after, and refuses what never was", async () => {
+test("since delivers later changes, and rejects a future revision", async () => {
   const { revision } = await client.put(`${prefix}a`, "1");
   const second = await client.put(`${prefix}a`, "2");
   const events = client.watch({ prefix, since: revision });
@@ -218,12 +218,12 @@ describe("compacted history", () => {
     expect(response.status).toBe(200);
   }
 
-  test("a watch that is slower than the compaction is reset, and goes on", async () => {
+  test("a watch that falls behind a compaction gets a reset, and continues", async () => {
     const { client: alone } = single;
     await alone.put("small", "v");
     const events = alone.watch({ prefix: "" });
     await begun(events);
-    // More than all buffers between the node and the client hold.
+    // This exceeds all buffers between the node and the client.
     const last = await fill(40);
     await compact(last);
     const found: WatchEvent[] = [];

@@ -13,8 +13,9 @@ const TIMED_OUT = failure("NO_ANSWER", 0);
 const COMPACTED = failure("REVISION_COMPACTED", 410);
 
 /**
- * A cluster with one key on each page. `script` maps the number of a request, from 1, to what
- * happens before it. A list takes a request for the cluster, one for the revision, and its pages.
+ * A fake cluster that returns one key per page. `script` maps a request number, from 1, to a hook
+ * that runs before it. Listing takes one request for the cluster ID, one for the revision, and one
+ * per page.
  */
 function scripted(keys, script) {
   let now = 0;
@@ -50,13 +51,13 @@ const fails = (error) => () => {
   throw error;
 };
 
-/** The process is stopped for longer than the timeout, and then the request fails. */
+/** Returns a hook that advances the clock past the timeout, and then fails the request. */
 const failsLate = (error) => (cluster) => {
   cluster.pause();
   throw error;
 };
 
-/** The keys and other events before the first `progress`. */
+/** Returns the keys, and the types of other events, up to the first `progress` event. */
 async function seen(caller, options = { initial: true }) {
   const found = [];
   for await (const event of watch(caller, { prefix: "", ...options })) {

@@ -7,7 +7,7 @@ import { bytesIn, linesOfEntries } from "./json-lines.ts";
 /** Consul's HTTP API adds these counters to an entry. They have no meaning in another store. */
 const COUNTERS = /^(Lock|Create|Modify)Index$/;
 
-/** Consul keeps its keys in memory, and advises against many, so the file is read as a whole. */
+/** Reads the whole file into memory. Exports are small, as Consul keeps all keys in memory too. */
 export async function* keysOfConsul(
   bytes: AsyncIterable<Uint8Array>,
   source: string,

@@ -1,14 +1,14 @@
-/** What a file to import holds. */
+/** The types shared by the readers of import files. */
 
-/** A key, or the reason why one cannot be taken. */
+/** An entry of an import file: a key, or the reason why the entry is skipped. */
 export type Found = FoundKey | { readonly leftOut: string };
 
 export interface FoundKey {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** Without it, the key lives until it is deleted. */
+  /** If absent, the key does not expire. */
   readonly ttlMs?: number;
-  /** Says what the file has about this key that is not imported. */
+  /** Describes attributes of the key that are not imported. */
   readonly warning?: string;
 }
 

@@ -1,4 +1,4 @@
-/** Reads what `quorate export` writes: a key with its value on each line, as JSON. */
+/** Reads the JSON lines that `quorate export` writes: one object with a key and value per line. */
 import { Buffer } from "node:buffer";
 import { decodeLines, InputError, parseJson } from "../../lib/node-text.ts";
 import { parseDuration, type TimeUnit, UNIT_MS } from "../../lib/parse.ts";
@@ -12,7 +12,7 @@ const FIELDS = new Set([
   ..."version revision mod_revision create_revision lease event prev".split(" "),
 ]);
 
-/** Also reads the same objects in one JSON array. */
+/** Yields the entries of a JSON lines file. Also accepts the same objects in one JSON array. */
 export async function* keysOfLines(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
@@ -61,7 +61,7 @@ function located(place: string, found: FoundKey | string): Found {
   return found.warning === undefined ? found : { ...found, warning: `${place}: ${found.warning}` };
 }
 
-/** The key, or what is wrong with the entry. */
+/** Returns the key of an entry, or an error message if the entry is invalid. */
 function keyOf(entry: unknown): FoundKey | string {
   if (typeof entry !== "object" || entry === null || Array.isArray(entry)) {
     return "this is not a JSON object";
@@ -80,7 +80,7 @@ function keyOf(entry: unknown): FoundKey | string {
   return { key, value, ...(Boolean(json["lease"]) && { warning }) };
 }
 
-/** The time to live in milliseconds, null for none, or what is wrong with it. */
+/** Returns the TTL in milliseconds, null if there is none, or an error message. */
 function ttlOf({ ttl = null, ttl_ms: ttlMs = null }: Fields): number | string | null {
   if (ttl !== null && ttlMs !== null) return 'specify either "ttl" or "ttl_ms"';
   if (ttlMs !== null) return timeIn(ttlMs, "ms") ?? '"ttl_ms" must be a number of milliseconds';
@@ -102,7 +102,7 @@ function keyOfLine(line: string): FoundKey | string {
   return keyOf(entry);
 }
 
-/** Why `bytesIn` refuses a field. */
+/** Returns the error message for a field that cannot be decoded. */
 function flawOf(json: Fields, field: string, encodingField: string): string {
   const { [field]: text, [encodingField]: encoding = "utf8" } = json;
   if (typeof text !== "string" || text === "") {
@@ -113,7 +113,7 @@ function flawOf(json: Fields, field: string, encodingField: string): string {
   return `"${encodingField}" must be utf8 or base64`;
 }
 
-/** Null: the text is none, or not in this encoding. */
+/** Decodes a string field. Returns null if it is not a string, or is invalid in the encoding. */
 export function bytesIn(text: unknown, encoding: unknown = "utf8"): Uint8Array | null {
   if (typeof text !== "string" || (encoding !== "utf8" && encoding !== "base64")) return null;
   const bytes = Buffer.from(text, encoding);

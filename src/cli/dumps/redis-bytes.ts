@@ -1,23 +1,23 @@
-/** Reads the encodings of a dump of Redis: numbers, and strings that may be compressed. */
+/** Reads the primitive encodings of a Redis RDB file: lengths and optionally compressed strings. */
 import { Buffer } from "node:buffer";
 import { MalformedError } from "../../lib/bytes.ts";
 import { crc64 } from "./crc64.ts";
 
-/** Strings that are written in another way, after the bits 11. */
+/** Special string encodings. They follow the two high bits `11` in the length byte. */
 const INT8 = 0;
 const INT16 = 1;
 const INT32 = 2;
 const COMPRESSED = 3;
-/** Three bytes of LZF can stand for 264. */
+/** The maximum LZF compression ratio: 3 bytes can expand to 264. */
 const EXPANSION_MAX = 88;
 /** Redis allows 512 MiB by default. A damaged length must not use up the memory. */
 const STRING_BYTES_MAX = 2 ** 32;
 
-/** Everything rejects with MalformedError if the dump ends too early. */
+/** A streaming reader. Every read rejects with MalformedError if the file is truncated. */
 export class RedisBytes {
   readonly #source: AsyncIterator<Uint8Array>;
   #rest: Buffer = Buffer.alloc(0);
-  /** The bytes that `#rest` is the end of, and the checksum of all before them. */
+  /** The current chunk, whose unread part is `#rest`. `#crc` covers all earlier chunks. */
   #piece: Buffer = Buffer.alloc(0);
   #crc = 0n;
 
@@ -32,7 +32,7 @@ export class RedisBytes {
     return taken;
   }
 
-  /** The checksum of all bytes taken so far. */
+  /** Returns the checksum of all bytes read so far. */
   checksum(): bigint {
     return crc64(this.#crc, this.#piece.subarray(0, this.#piece.length - this.#rest.length));
   }
@@ -41,7 +41,7 @@ export class RedisBytes {
     return (await this.take(1)).readUInt8();
   }
 
-  /** A length, or another number that is not negative. */
+  /** Reads a length-encoded unsigned integer. */
   async number(): Promise<number> {
     const first = await this.byte();
     const length = await this.#numberAfter(first);
@@ -55,7 +55,7 @@ export class RedisBytes {
     return length === null ? this.#special(first & 0x3f) : this.take(length);
   }
 
-  /** Null: no number follows, but a string in another encoding. */
+  /** Reads the rest of a length. Returns null if `first` marks a specially encoded string. */
   async #numberAfter(first: number): Promise<number | null> {
     if (first < 0x40) return first;
     if (first < 0x80) return ((first & 0x3f) << 8) | (await this.byte());
@@ -91,8 +91,8 @@ export class RedisBytes {
 }
 
 /**
- * Decompresses LZF. A byte below 32 says how many bytes follow as they are, less one. Any other
- * begins a copy of earlier output: 3 bits for the length, and 13 for how far back.
+ * Decompresses LZF. A control byte below 32 is followed by that number plus one of literal bytes.
+ * Any other control byte starts a back reference: 3 bits of length and 13 bits of offset.
  */
 function unpacked(packed: Buffer, length: number): Buffer {
   if (length > EXPANSION_MAX * packed.length) {
@@ -111,7 +111,7 @@ function unpacked(packed: Buffer, length: number): Buffer {
     }
     const count = 2 + (control < 0xe0 ? control >> 5 : 7 + next());
     const from = end - ((control & 0x1f) << 8) - next() - 1;
-    // The copy may overlap itself, so that it repeats.
+    // Copies byte by byte, because the source may overlap the destination.
     for (let copied = 0; copied < count; copied++) out[end++] = out[from + copied] ?? 0;
   }
   return out;

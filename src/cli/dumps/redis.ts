@@ -1,19 +1,19 @@
-/** Reads dumps of Redis and Valkey (RDB files) for the strings in them. */
+/** Reads the string keys of Redis and Valkey dumps (RDB files). */
 import { MalformedError } from "../../lib/bytes.ts";
 import { InputError } from "../../lib/node-text.ts";
 import type { Found } from "./found.ts";
 import { RedisBytes } from "./redis-bytes.ts";
 
-/** What stands before a key. All smaller numbers are kinds of values. */
+/** RDB opcodes that affect the import. A byte that is not an opcode is a value type. */
 const MARK = { endsAtMs: 0xfc, endsAtSeconds: 0xfd, database: 0xfe, end: 0xff } as const;
 
-/** The kind of value that is imported. */
+/** The only value type that is imported. */
 const STRING = 0;
 
 /**
- * What other kinds of values consist of, to skip them: `s` is a string, `n` a number, a digit so
- * many bytes, `m` the data of a module, and `a` an array. Before what is in parentheses is a
- * number, which says how often it comes.
+ * The layouts of the other value types, used to skip them. `s` is a string, `n` a length-encoded
+ * number, a digit that many raw bytes, `m` module data, and `a` an array. A group in parentheses is
+ * preceded in the file by its repeat count.
  */
 const SKIPPED: Readonly<Record<number, readonly [kind: string, parts: string]>> = {
   1: ["list", "(s)"],
@@ -46,7 +46,7 @@ const SKIPPED: Readonly<Record<number, readonly [kind: string, parts: string]>> 
 /** The first version that ends with a checksum. */
 const CHECKSUM_VERSION = 5;
 
-/** What belongs to no key, or only says how Redis treats the next one. */
+/** The layouts of opcodes that are skipped: file metadata, and hints such as LRU idle times. */
 const BESIDES: Readonly<Record<number, string>> = {
   0xf4: "nnn",
   0xf5: "s",
@@ -57,7 +57,7 @@ const BESIDES: Readonly<Record<number, string>> = {
   0xfb: "nn",
 };
 
-/** Rejects with InputError if the file is no dump, is damaged, or has unknown kinds of data. */
+/** Rejects with InputError if the file is not an RDB file, is corrupt, or has unknown types. */
 export async function* keysOfRedis(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Found> {
   try {
     yield* keysIn(new RedisBytes(bytes));
@@ -111,7 +111,7 @@ async function keyAfter(
   return { leftOut: `${text} is ${name === "array" ? "an" : "a"} ${name}` };
 }
 
-/** Skips what the parts describe. */
+/** Skips data with the given layout. */
 async function skip(dump: RedisBytes, parts: string): Promise<void> {
   for (let at = 0; at < parts.length; at++) {
     const part = parts[at];
@@ -129,7 +129,7 @@ async function skip(dump: RedisBytes, parts: string): Promise<void> {
   }
 }
 
-/** Where the parenthesis closes that opens at `from`. */
+/** Returns the index of the parenthesis that closes the one at `from`. */
 function closing(parts: string, from: number): number {
   let depth = 0;
   for (let at = from; ; at++) {
@@ -138,7 +138,9 @@ function closing(parts: string, from: number): number {
   }
 }
 
-/** A count, an optional insert position, and then the index, type and value of each element. */
+/**
+ * Skips an array: a count, an optional insert position, and each element's index, type and value.
+ */
 async function skipArray(dump: RedisBytes): Promise<void> {
   const count = await dump.number();
   if ((await dump.number()) !== 0) await dump.number();
@@ -150,7 +152,7 @@ async function skipArray(dump: RedisBytes): Promise<void> {
   }
 }
 
-/** What a module has written: each part has its type before it, and a zero is the end. */
+/** Skips module data: a sequence of typed fields that ends with type 0. */
 async function skipModule(dump: RedisBytes): Promise<void> {
   for (let type = await dump.number(); type !== 0; type = await dump.number()) {
     const parts = ["n", "n", "4", "8", "s"][type - 1];

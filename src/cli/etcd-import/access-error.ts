@@ -1,7 +1,7 @@
 /** The error after which an import may fall back to a plain copy. */
 import { CommandError, EXIT } from "../exit.ts";
 
-/** One side cannot be reached, or does not offer this client what an exact import needs. */
+/** The source or target is unreachable, or denies access that a snapshot import requires. */
 export class AccessError extends CommandError {
   constructor(message: string) {
     super(message, EXIT.failed);

@@ -1,4 +1,4 @@
-/** Sends changes to the cluster in order: many revisions in one request, and each one whole. */
+/** Batches changes into ordered import requests. A revision is split only if it is too large. */
 import type { KeyRecord } from "../../etcd-data/records.ts";
 import { IMPORT_PARTS_MAX } from "../../kv/commands/import.ts";
 import { keyAfter } from "../../kv/mvcc/key.ts";
@@ -7,13 +7,13 @@ import { type HeldLeases, leaseJson } from "./leases.ts";
 import type { Target } from "./target.ts";
 
 const MIB = 1024 * 1024;
-/** In base64 it fits into a request of 8 MiB. */
+/** The largest value that fits into a request of 8 MiB after base64 encoding. */
 export const VALUE_BYTES_MAX = 5 * MIB;
-/** Other clients of the cluster should not wait for long. */
+/** The target size of a request. Small batches keep the latency low for other clients. */
 const BATCH = { changes: 500, bytes: MIB } as const;
-/** A revision that is larger becomes several. */
+/** The hard limits of a request. A larger revision is split into several revisions. */
 const REQUEST = { changes: IMPORT_PARTS_MAX, bytes: 5.5 * MIB } as const;
-/** The JSON of a change and its lease, besides key and value. */
+/** The estimated JSON overhead of a change and its lease, excluding key and value. */
 const CHANGE_BYTES = 160;
 
 export class Batches {
@@ -21,7 +21,7 @@ export class Batches {
   readonly #leases: HeldLeases;
   /** The changes of the revision that is not complete yet. */
   #open: KeyRecord[] = [];
-  /** Whole revisions for the next request. */
+  /** Complete revisions that are queued for the next request. */
   #waiting: (readonly KeyRecord[])[] = [];
   #size = { changes: 0, bytes: 0 };
   #sending: Promise<void> = Promise.resolve();
@@ -31,15 +31,15 @@ export class Batches {
     this.#leases = leases;
   }
 
-  /** Its lease must be held. */
+  /** Queues a change. The caller must already hold its lease (see `HeldLeases`). */
   async add(change: KeyRecord): Promise<void> {
     if (this.#open[0]?.modRevision !== change.modRevision) await this.endRevision();
     this.#open.push(change);
   }
 
-  /** Takes note that the last revision is complete. Waits only if a request is full. */
+  /** Marks the current revision as complete. Waits for a flush only if the batch is full. */
   async endRevision(): Promise<void> {
-    // etcd lets a transaction put a key that its open-ended delete covers. The last change counts.
+    // An etcd transaction may put a key inside its own open-ended delete. The last change wins.
     const changes = [...new Map(this.#open.map((each) => [each.key, each])).values()];
     this.#open = [];
     if (changes.length > REQUEST.changes && (await this.#deleteAsRange(changes))) return;
@@ -74,7 +74,7 @@ export class Batches {
     });
   }
 
-  /** Resolves to false if the changes are not the deletion of all keys of a range. */
+  /** Sends the changes as one range delete. Returns false unless they delete a whole range. */
   async #deleteAsRange(changes: readonly KeyRecord[]): Promise<boolean> {
     if (changes.some(({ value }) => value !== null)) return false;
     const keys = changes.map(({ key }) => key).toSorted();

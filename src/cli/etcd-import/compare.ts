@@ -8,13 +8,13 @@ import type { Source } from "./source.ts";
 import type { Target } from "./target.ts";
 
 export interface Comparison {
-  /** How many keys etcd has. */
+  /** The number of keys in etcd. */
   compared: number;
   /** Keys that one side lacks, or that have another value, version or creation revision. */
   differing: number;
-  /** The first of these, as byte strings. */
+  /** The first few differing keys, as byte strings. */
   readonly examples: string[];
-  /** Keys that are equal but for a later modification revision in the cluster. */
+  /** Keys that differ only in having a higher modification revision in the target. */
   raised: number;
 }
 
@@ -24,7 +24,7 @@ const PAGE_BYTES = 8 * 1024 * 1024;
 const PAGE_KEYS = { first: 16, max: 10_000, growth: 4 } as const;
 const PAGE_TIMEOUT_MS = 60_000;
 
-/** Rejects with CompactedError if etcd compacts the revision meanwhile. */
+/** Rejects with CompactedError if etcd compacts the revision during the comparison. */
 export function compare(
   { source, target }: { readonly source: Source; readonly target: Target },
   prefix: string,
@@ -46,7 +46,7 @@ interface Keyed {
   readonly key: string;
 }
 
-/** Both sides must be sorted by key. `judge` compares a key that both have. */
+/** Both sides must be sorted by key. The callback compares keys that exist on both sides. */
 export async function compareKeys<Theirs extends Keyed, Own extends Keyed>(
   sides: { readonly theirs: AsyncIterable<Theirs>; readonly own: AsyncGenerator<Own, void> },
   judge: (theirs: Theirs, own: Own) => "same" | "raised" | "different",

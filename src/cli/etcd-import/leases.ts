@@ -10,14 +10,14 @@ import { uint64Of } from "../../lib/bytes.ts";
 import type { Source } from "./source.ts";
 import type { Target } from "./target.ts";
 
-/** The leases outlive an import that is killed by so long. */
+/** How long imported leases stay alive if the import process is killed. */
 const HOLD_MS = 60_000;
 export const RENEW_MS = HOLD_MS / 4;
-/** For a lease that has expired in etcd: the deletion of its keys follows. */
+/** The TTL for a lease that has already expired in etcd. The watch will delete its keys. */
 const EXPIRED_TTL_MS = 2_000;
 const LEASES_PER_REQUEST = 1_000;
 
-/** In JSON, a large id is a text. */
+/** Encodes a lease ID for JSON. IDs that are too large for a number become strings. */
 export function leaseJson(id: LeaseId): number | string {
   return typeof id === "number" ? id : String(id);
 }
@@ -25,9 +25,9 @@ export function leaseJson(id: LeaseId): number | string {
 export class HeldLeases {
   readonly #source: Source;
   readonly #target: Target;
-  /** Their TTLs. */
+  /** The TTL of each held lease, in milliseconds. */
   readonly #held = new Map<LeaseId, number>();
-  /** For those that etcd no longer has: a revision by which their keys were deleted. */
+  /** For each lease that has ended in etcd, a revision by which etcd had deleted its keys. */
   readonly #goneAt = new Map<LeaseId, number>();
 
   constructor(source: Source, target: Target) {
@@ -35,14 +35,14 @@ export class HeldLeases {
     this.#target = target;
   }
 
-  /** `known`: the leases of a snapshot. Without it, etcd is asked. */
+  /** Starts keeping a lease alive. Its TTL comes from `known`, if given, or else from etcd. */
   async hold(id: LeaseId, known?: ReadonlyMap<LeaseId, LeaseRecord>): Promise<void> {
     if (id === 0 || this.#held.has(id)) return;
     const ttlMs = known === undefined ? await this.#ttlMsOf(id) : known.get(id)?.ttlMs;
     this.#held.set(id, ttlMs || EXPIRED_TTL_MS);
   }
 
-  /** For an import request. */
+  /** Returns the lease in the format of an import request. */
   describe(id: LeaseId, holdMs = HOLD_MS): object {
     const ttlMs = this.#held.get(id) ?? EXPIRED_TTL_MS;
     return { id: leaseJson(id), ttl_ms: ttlMs, left_ms: Math.max(ttlMs, holdMs) };
@@ -58,8 +58,8 @@ export class HeldLeases {
   }
 
   /**
-   * Stops holding the leases that etcd no longer has. `imported`: the last revision that is copied.
-   * `takesAll`: also holds those without keys, which their owners may be about to use.
+   * Stops holding leases that have ended in etcd. `imported` is the last copied revision. With
+   * `takesAll`, also holds leases without keys, which their owners may be about to use.
    */
   async update({ imported, takesAll }: { imported: number; takesAll: boolean }): Promise<void> {
     const held = [...this.#held.keys()];

@@ -37,13 +37,13 @@ export interface MoveOptions extends Omit<SourceOptions, "warn"> {
   readonly follows: boolean;
   /** Whether keys that did not come from etcd may be deleted. */
   readonly deletesExtra: boolean;
-  /** Whether keys may be copied without their revisions, if no snapshot can be imported. */
+  /** Whether to fall back to a plain copy, without revisions, if no snapshot can be imported. */
   readonly mayCopyPlainly: boolean;
 }
 
-/** Once both sides have responded, an outage may last so long. While following, any time. */
+/** How long to retry after both sides have responded once. Following retries indefinitely. */
 const PATIENCE_MS = 60_000;
-/** Of snapshots from a member that lags, and of comparisons that a compaction interrupts. */
+/** The attempt limit for stale snapshots, and for comparisons interrupted by a compaction. */
 const ATTEMPTS_MAX = 5;
 const NEVER = new AbortController().signal;
 
@@ -78,11 +78,11 @@ class Move {
   readonly #progress = new Progress(new Output(process.stderr));
   readonly #warn: (text: string) => void;
   readonly #isWanted: (key: Key) => boolean;
-  /** The last revision of etcd that was passed on; 0: none yet. */
+  /** The last etcd revision that was queued for the target, or 0 before the first copy. */
   #revision = 0;
   /** The users that were copied. */
   #auth: AuthData | null = null;
-  /** The user in the cluster, unless that is the one of --from-user. */
+  /** The target's user that runs the import. Null if there is none, or it is the --from-user. */
   #spared: string | null = null;
   #timer: NodeJS.Timeout | undefined;
   #renewing: Promise<unknown> | null = null;
@@ -104,12 +104,12 @@ class Move {
     this.#batches = new Batches(this.#target, this.#leases);
   }
 
-  /** The first write copies the users. */
+  /** Whether the target may have been modified. Users are the first thing that is copied. */
   get hasWritten(): boolean {
     return this.#auth !== null;
   }
 
-  /** Copies, and then follows until the signal fires, if that is wanted. */
+  /** Copies a snapshot. With --follow, then copies changes until the signal aborts. */
   async start(signal: AbortSignal): Promise<void> {
     await this.#source.revision(signal);
     await this.#signIn();
@@ -130,12 +130,12 @@ class Move {
     }
   }
 
-  /** Catches up, compares both sides, and hands the leases over. */
+  /** Catches up, compares both sides, and lets the leases expire normally again. */
   async finish(): Promise<void> {
     this.#setPatience(PATIENCE_MS);
     const { compared, differing, examples, raised } = await this.#compare();
     const isWhole = this.#options.prefix === "";
-    // With a prefix etcd may go on serving others, so its clients may have seen a later revision.
+    // After a prefix import etcd may keep serving, so its clients may have seen a later revision.
     await this.#raiseTo(isWhole ? this.#revision : (await this.#source.revision()) + 1);
     await this.#updateUsers();
     await this.#leases.update({ imported: this.#revision, takesAll: isWhole });
@@ -174,7 +174,7 @@ class Move {
     this.#target.patienceMs = ms;
   }
 
-  /** After an earlier import, the user of etcd is one of the cluster too. */
+  /** Checks access to the target. Falls back to etcd's user, which an earlier import copied. */
   async #signIn(): Promise<void> {
     const { account } = this.#options;
     try {
@@ -188,7 +188,7 @@ class Move {
     }
   }
 
-  /** Makes the cluster equal to a new snapshot. Resolves to the number of its keys. */
+  /** Makes the target match a new snapshot of etcd. Returns the number of keys in the snapshot. */
   #copy(signal: AbortSignal): Promise<number> {
     const { prefix, deletesExtra } = this.#options;
     return this.#withSnapshot(signal, async (database) => {
@@ -206,7 +206,7 @@ class Move {
       await this.#leases.renew();
       let [count, revision] = [0, 0];
       for (const change of plan.changes()) {
-        // A revision is copied whole or not at all.
+        // Aborts only between revisions, so that no revision is partially copied.
         if (change.modRevision !== revision) signal.throwIfAborted();
         revision = change.modRevision;
         await this.#leases.hold(change.lease, leases);
@@ -256,7 +256,7 @@ class Move {
     const changed = await copyUsers(auth, this.#target, options);
     if (changed > 0) this.#warn(`users and roles copied: ${changed}`);
     this.#auth = auth;
-    // The keys should not be open to everyone meanwhile. Without a password, `finish` does this.
+    // Enables authentication early to protect the keys. Without a password, `finish` enables it.
     if (prefix !== "" || !auth.isEnabled || account === null) return;
     if ((await this.#target.users.status()).enabled) return;
     this.#target.signInAs(account);
@@ -274,18 +274,18 @@ class Move {
         throw error;
       }
     });
-    // etcd 3.4 does not tell its revision.
+    // etcd 3.4 does not report its auth revision.
     const mayDiffer = this.#options.follows && (this.#auth?.users.length ?? 0) > 0;
     if (revision === null ? !mayDiffer : Math.max(1, revision) === this.#auth?.revision) return;
     await this.#withSnapshot(NEVER, ({ auth }) => this.#copyUsers(auth));
   }
 
-  /** Passes changes on until revision `last` is applied. Rejects with the reason of the signal. */
+  /** Copies changes until revision `last` is applied. Rejects with the signal's reason on abort. */
   async #follow(last: number, signal: AbortSignal): Promise<void> {
     const failure = new AbortController();
     const take = async ({ events }: WatchResponse) => {
       await this.#pass(events.map(changeOf));
-      // Further changes gather while this request is in progress.
+      // Not awaited, so that further changes are batched while this request is in flight.
       this.#batches.flush().catch((error: unknown) => failure.abort(error));
       return this.#revision >= last;
     };
@@ -305,7 +305,7 @@ class Move {
     await this.#batches.flush();
   }
 
-  /** The changes must be whole revisions. */
+  /** Queues changes for the target. They must consist of complete revisions. */
   async #pass(changes: readonly KeyRecord[]): Promise<void> {
     const wanted = changes.filter(({ key }) => this.#isWanted(key));
     const obstacles = new Obstacles();
@@ -337,7 +337,7 @@ class Move {
     await this.#target.import({ revisions: [{ revision }] });
   }
 
-  /** If one of these fails, the next round does it in time. */
+  /** Renews the held leases. Failures are ignored, as the next renewal comes before they expire. */
   #renewLeases(): void {
     const ignore = (error: unknown) => {
       if (!(error instanceof QuorateError || error instanceof CommandError)) throw error;
@@ -346,7 +346,7 @@ class Move {
       .renew()
       .catch(ignore)
       .finally(() => (this.#renewing = null));
-    // Until the first copy is complete, etcd's list would be ahead of the cluster.
+    // Until the first copy is complete, etcd's lease list is newer than the target's keys.
     if (this.#revision === 0 || this.#isUpdating) return;
     this.#isUpdating = true;
     void this.#leases

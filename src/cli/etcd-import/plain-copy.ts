@@ -20,11 +20,11 @@ import { CommandError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
 import { compareKeys } from "./compare.ts";
 
-/** Keys of one response, and of one transaction. */
+/** The maximum number of keys in a range response, and in a transaction. */
 const PAGE = 10_000;
 const KEYS_PER_TXN = 100;
 const RECONNECT_MS = 500;
-/** Bytes of one transaction, as base64: servers take 1.5 MiB. */
+/** The maximum base64 size of a transaction. Servers accept requests of up to 1.5 MiB. */
 const TXN_CHARS_MAX = 1_000_000;
 
 export interface PlainOptions {
@@ -67,7 +67,7 @@ function sidesOf({ access }: Session, { endpoints, prefix }: PlainOptions): Side
   return { from, to: gatewayOf(access), range: rangeOf(prefix) };
 }
 
-/** Copies the keys as they are at one revision, which it returns. */
+/** Copies all keys at the current revision, and returns that revision. */
 async function copyKeys({ from, to, range }: Sides, { output, warn }: Session): Promise<number> {
   const order = { sort_order: "ASCEND", sort_target: "MOD", limit: PAGE };
   let revision = 0;
@@ -81,7 +81,7 @@ async function copyKeys({ from, to, range }: Sides, { output, warn }: Session): 
       min_mod_revision: next,
     });
     revision ||= Number(page.header.revision);
-    // One revision may have several keys, so the last one of a page comes again.
+    // A revision may span pages, so the next page repeats the last revision of this one.
     const { kvs = [] } = page;
     await put(to, from, kvs);
     copied += kvs.length;
@@ -117,7 +117,7 @@ async function put(to: EtcdGateway, from: EtcdGateway, kvs: readonly GatewayKey[
   await send();
 }
 
-/** Grants a lease of the same id and length, unless there is one. */
+/** Grants a lease with the same ID and TTL in the target, unless it already exists. */
 async function grant(to: EtcdGateway, from: EtcdGateway, id: string): Promise<void> {
   const left = await to.call<{ readonly TTL?: string }>("lease/timetolive", { ID: id });
   if (Number(left.TTL ?? 0) > 0) return;
@@ -152,7 +152,7 @@ async function follow(
   }
 }
 
-/** Returns the revision that comes next. */
+/** Applies the events of a watch message to the target. Returns the next revision to watch. */
 async function copyEvents(
   { from, to }: Sides,
   message: WatchMessage,
@@ -189,7 +189,7 @@ async function compare({ from, to, range }: Sides, { output }: Session): Promise
   output.say(`all ${compared} keys are the same on both sides`, { compared, differing });
 }
 
-/** The keys are byte strings, and the values base64. */
+/** Yields all keys of a range. Keys are byte strings, and values are base64. */
 async function* keysOf(
   gateway: EtcdGateway,
   range: KeyRange,

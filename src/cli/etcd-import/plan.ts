@@ -1,4 +1,4 @@
-/** Finds the changes that turn the keys of the cluster into those of a snapshot of etcd. */
+/** Computes the changes that make the target cluster match an etcd snapshot. */
 import { hash } from "node:crypto";
 import type { EtcdDatabase } from "../../etcd-data/database.ts";
 import type { KeyRecord } from "../../etcd-data/records.ts";
@@ -14,15 +14,15 @@ interface Present {
 export interface Plan {
   /** The revision of the cluster before the changes. */
   readonly revision: number;
-  /** Keys of the cluster that etcd does not have, and that no import seems to have written. */
+  /** Keys of the target that etcd does not have, and that do not come from an earlier import. */
   readonly foreign: readonly Key[];
-  /** In the order in which they must be applied. They delete the foreign keys too. */
+  /** The changes in the order to apply them, including deletions of the foreign keys. */
   changes(): Iterable<KeyRecord>;
 }
 
 /**
- * All of etcd's history after the revision of the cluster is repeated, with the same revisions. Of
- * earlier changes, only those are repeated that the cluster lacks and that are still current.
+ * The plan replays all etcd history after the target's revision, with the same revision numbers.
+ * From earlier history, it includes only current key versions that the target lacks.
  */
 export async function planOf(
   database: EtcdDatabase,
@@ -50,8 +50,8 @@ export async function planOf(
     return false;
   };
   let foreign = extra.filter((key) => keys.lastOf(key) === null);
-  // etcd has no trace of a key that it deleted before its compaction. If the cluster is a copy of
-  // etcd, as one equal key shows, such a key came from there.
+  // Compaction removes all records of deleted keys from etcd. One matching key shows that the
+  // target is a copy of etcd, so its keys from before the compaction count as imported.
   if (foreign.length > 0 && hasEqualKey()) {
     foreign = foreign.filter(
       (key) => (present.get(key)?.createRevision ?? 0) >= keys.compactRevision,
@@ -80,7 +80,7 @@ export async function planOf(
   return { revision, foreign, changes };
 }
 
-/** The revision of the last put is left out, as an import may have had to raise it. */
+/** Excludes the modification revision, because an earlier import may have had to raise it. */
 function fingerprintOf(each: Origin & { readonly value: Uint8Array | null }): string {
   return `${each.version} ${each.createRevision} ${hash("sha256", each.value ?? "", "base64")}`;
 }

@@ -1,4 +1,7 @@
-/** The etcd to import, by gRPC: its JSON gateway may be off, and refuses certificate users. */
+/**
+ * A client for the source etcd. Uses gRPC, because the JSON gateway may be disabled and does not
+ * support certificate authentication.
+ */
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
@@ -29,7 +32,7 @@ export class CompactedError extends Error {
   override readonly name = "CompactedError";
 }
 
-/** One attempt at one endpoint. */
+/** One attempt of a request, on one endpoint. */
 type Work<Result> = (
   transport: Transport,
   options: CallOptions & { readonly timeoutMs: number },
@@ -41,12 +44,12 @@ interface Connection {
   readonly transport: Transport;
 }
 
-/** As the first key, and as the end of a range: all keys. */
+/** A range with this byte as both start and end selects all keys. */
 const ZERO = Uint8Array.of(0);
 const PAUSE_MS = 250;
 /** etcd closes connections that ping more often than every 5 seconds. */
 const PINGS = { pingIntervalMs: 10_000, pingTimeoutMs: 10_000 };
-/** Sending the request again will not help. */
+/** The gRPC codes that are not retryable. */
 const FINAL = new Set([
   Code.InvalidArgument,
   Code.PermissionDenied,
@@ -56,13 +59,13 @@ const FINAL = new Set([
 const NEEDS_TOKEN = /invalid auth token|revision of auth store is old|user name is empty/;
 
 export class Source {
-  /** For how long a request is tried again, once every endpoint has failed. */
+  /** How long a request is retried after every endpoint has failed once. */
   patienceMs: number;
   readonly #options: SourceOptions;
   readonly #connections: readonly Connection[];
-  /** Its remainder is the connection in use. */
+  /** Incremented on failover. Modulo the number of connections, it selects the current one. */
   #turn = 0;
-  /** Null: the user must sign in. Empty: etcd needs none. */
+  /** The auth token. Null before authentication, and empty if etcd does not require one. */
   #token: string | null = null;
   #clusterId: bigint | null = null;
   #isClosed = false;
@@ -83,12 +86,12 @@ export class Source {
     for (const { sessions } of this.#connections) sessions.abort();
   }
 
-  /** The newest revision. */
+  /** Returns etcd's current revision. */
   revision(signal?: AbortSignal): Promise<number> {
     return this.call((transport, options) => this.#revision(transport, options), signal);
   }
 
-  /** A snapshot in a temporary file. It may be of a member that lags. */
+  /** Downloads a snapshot to a temporary file. The snapshot is stale if the member lags. */
   snapshot(onProgress: (bytes: number) => void, signal: AbortSignal): Promise<OpenFile> {
     return this.call(async (transport, { timeoutMs, ...options }) => {
       await this.#revision(transport, { ...options, timeoutMs });
@@ -113,7 +116,7 @@ export class Source {
     signal: AbortSignal,
   ): Promise<void> {
     return this.call(async (transport, { timeoutMs, ...options }) => {
-      // This finds an endpoint that does not respond, and a token that has expired.
+      // Detects an unresponsive endpoint or an expired token before the watch starts.
       await this.#revision(transport, { ...options, timeoutMs });
       const ending = new AbortController();
       const ended = once(ending.signal, "abort");
@@ -137,8 +140,8 @@ export class Source {
   }
 
   /**
-   * Tries one endpoint after the other. Rejects with CommandError, with CompactedError, with the
-   * reason of the signal, or with what `work` throws itself.
+   * Runs `work`, and fails over between endpoints. Rejects with CommandError, CompactedError, the
+   * signal's reason, or any non-gRPC error that `work` throws.
    */
   async call<Result>(work: Work<Result>, signal?: AbortSignal): Promise<Result> {
     const problems = new Map<string, string>();
@@ -157,7 +160,8 @@ export class Source {
         problems.set(connection.endpoint.url, this.#problemOf(error, connection.endpoint));
       }
       if (this.#turn === turn) this.#turn++;
-      // A stream that has worked for a while starts the count again.
+      // A stream that ran for a while before it failed resets the attempt count and the retry
+      // timeout.
       const now = performance.now();
       if (now - startedAt > 2 * this.#options.timeoutMs) [attempt, failingSince] = [0, now];
       if (attempt < this.#connections.length) continue;
@@ -195,7 +199,7 @@ export class Source {
     }
   }
 
-  /** Returns the text of a problem that may pass. Throws for any other. */
+  /** Returns the message of a retryable error. Throws if the error is not retryable. */
   #problemOf({ code, rawMessage, cause }: ConnectError, { url }: Endpoint): string {
     if (rawMessage.includes("required revision has been compacted")) throw new CompactedError();
     const needsToken = NEEDS_TOKEN.test(rawMessage);

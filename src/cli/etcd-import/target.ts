@@ -17,7 +17,7 @@ const WRITE_TIMEOUT_MIN_MS = 30_000;
 const PAUSE_MS = 500;
 
 export class Target {
-  /** For how long a write is tried again. */
+  /** How long a write is retried after transient errors. */
   patienceMs = 0;
   #access: CallerOptions;
   #caller: Caller;
@@ -42,7 +42,7 @@ export class Target {
     await Promise.all([this.#caller, ...this.#retired].map((caller) => caller.close()));
   }
 
-  /** Rejects unless the cluster takes imports from this client. */
+  /** Rejects unless the cluster accepts imports from this client. */
   async check(): Promise<void> {
     try {
       await this.import({});
@@ -60,7 +60,7 @@ export class Target {
     return (await listPage(this.#caller, { limit: 1, keysOnly: true })).revision;
   }
 
-  /** In order, at one revision, and without their leases. */
+  /** Yields the keys with a prefix in order, at one revision, without their leases. */
   async *keys(prefix: string): AsyncGenerator<KeyValue, void> {
     for await (const entry of listAll(this.#caller, prefix === "" ? {} : { prefix })) {
       const { bytes: value, version, createRevision, modRevision } = entry;
@@ -69,19 +69,19 @@ export class Target {
     }
   }
 
-  /** `end` is exclusive. */
+  /** Counts the keys from `key` up to, but not including, `end`. */
   async count(key: Key, end: Key): Promise<number> {
     const range = { key: btoa(key), range_end: btoa(end), count_only: true };
     const gateway = gatewayOf(this.#access);
     return Number((await gateway.call<{ count?: string }>("kv/range", range)).count ?? 0);
   }
 
-  /** The body is that of POST /v1/admin/import. */
+  /** Sends `json` as the body of POST /v1/admin/import. */
   async import(json: object): Promise<void> {
     await this.#write("/v1/admin/import", json);
   }
 
-  /** Resolves to whether other writes are refused now. Releases before 0.3.0 cannot do that. */
+  /** Sets the import lock, and returns whether it is held. Releases before 0.3.0 have no lock. */
   async setLock(locked: boolean): Promise<boolean> {
     try {
       return (await this.#write<{ locked: boolean }>("/v1/admin/import/lock", { locked })).locked;
@@ -91,7 +91,7 @@ export class Target {
     }
   }
 
-  /** Resolves to whether anything has changed. */
+  /** Imports a user or role. Returns whether anything changed. */
   async importUsers(json: object): Promise<boolean> {
     return (await this.#write<{ changed: boolean }>("/v1/admin/import/users", json)).changed;
   }
@@ -104,7 +104,7 @@ export class Target {
     }
   }
 
-  /** All attempts have one idempotency key. */
+  /** Sends a write, and retries transient errors with the same idempotency key. */
   async #write<Body>(path: string, json: object): Promise<Body> {
     const headers = { "idempotency-key": randomUUID() };
     const call: Call = { kind: "idempotent", method: "POST", path, json, headers };

@@ -5,14 +5,14 @@ import { ROOT } from "../../kv/auth/users.ts";
 import type { Target } from "./target.ts";
 
 export interface UsersOptions {
-  /** The cluster is to become a copy of etcd. Otherwise it keeps its own users and roles. */
+  /** Whether etcd's users and roles overwrite existing ones with the same name. */
   readonly replaces: boolean;
-  /** The user who runs the import, and must not lose the password. Null: none. */
+  /** The user that runs the import, if any. Its password and roles are never overwritten. */
   readonly spared: string | null;
   readonly warn: (text: string) => void;
 }
 
-/** Resolves to how many users and roles were added or changed. Deletes none. */
+/** Returns the number of users and roles that were added or changed. Never deletes any. */
 export async function copyUsers(
   { users, roles }: AuthData,
   target: Target,

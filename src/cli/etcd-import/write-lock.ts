@@ -1,6 +1,6 @@
 /**
- * Makes the cluster refuse other writes while an import runs. Each would take a revision that one
- * of etcd's changes needs. The cluster ends the lock by itself if the import dies.
+ * Makes the cluster reject other writes during an import, as each would use up a revision number
+ * that an imported change needs. The lock expires if the import process dies.
  */
 import { QuorateError } from "../../client/error.ts";
 import type { Key } from "../../kv/mvcc/key.ts";
@@ -14,7 +14,7 @@ const ZERO = "\0" as Key;
 export class WriteLock {
   readonly #target: Target;
   readonly #warn: (text: string) => void;
-  /** Undefined: the lock is not held. */
+  /** The renewal timer. Undefined while the lock is not held. */
   #timer: NodeJS.Timeout | undefined;
   #renewing: Promise<unknown> | null = null;
 
@@ -49,7 +49,7 @@ export class WriteLock {
     }
   }
 
-  /** If it fails, the next renewal is in time. */
+  /** Renews the lock. Failures are ignored, as the next renewal comes before it expires. */
   #renew(): void {
     this.#renewing ??= this.#target
       .setLock(true)
