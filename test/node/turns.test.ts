@@ -26,7 +26,7 @@ class SingleNode {
   now = 0;
   /** How many commands were applied in each turn. */
   readonly applied: number[] = [0];
-  /** The activity labels that the node passed to `runtime.doing`. */
+  /** The activity labels that the node passed to `runtime.labelWork`. */
   readonly labels: string[] = [];
   readonly machine = new KvStore();
   readonly #scheduler = new DiskScheduler();
