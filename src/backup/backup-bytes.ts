@@ -1,4 +1,4 @@
-/** Decodes the bytes of a backup, as Quorate's API or the Snapshot call of a release sent them. */
+/** Decodes a backup from Quorate's API, or from the Snapshot RPC of an earlier release. */
 import { createHash } from "node:crypto";
 import { KvStore } from "../kv/store.ts";
 import { MalformedError } from "../lib/bytes.ts";
@@ -12,7 +12,7 @@ const OTHER_FILES: readonly (readonly [start: RegExp, advice: string])[] = [
   [/^7b22/, "JSON: it may be an error response, an export, or base64 from etcd's JSON gateway"],
 ];
 
-/** Rejects with MalformedError if the bytes are damaged, and StartError if they are no backup. */
+/** Rejects with MalformedError for a damaged backup, and StartError for another kind of file. */
 export async function decodeBackup(
   pieces: AsyncIterable<Buffer>,
   file: string,
@@ -47,7 +47,7 @@ function refuseOtherFiles(first: Buffer, file: string): void {
 const BLOCK_BYTES = 512;
 const SHA256_BYTES = 32;
 
-/** What that call appended: zeros up to a multiple of 512 bytes, and a SHA-256 of it all. */
+/** The trailer from the Snapshot RPC: zero padding to a multiple of 512 bytes, then a SHA-256. */
 class EtcdTrailer {
   readonly #hash = createHash("sha256");
   #coveredBytes = 0;
@@ -57,13 +57,13 @@ class EtcdTrailer {
     return this.#found.length;
   }
 
-  /** Takes bytes of the backup itself. */
+  /** Adds bytes of the backup itself to the checksum. */
   cover(bytes: Uint8Array): void {
     this.#hash.update(bytes);
     this.#coveredBytes += bytes.length;
   }
 
-  /** Takes bytes that follow the backup. Throws MalformedError. */
+  /** Collects bytes that follow the backup. Throws MalformedError if there are too many. */
   add(bytes: Uint8Array): void {
     if (this.length + bytes.length >= BLOCK_BYTES + SHA256_BYTES) {
       throw new MalformedError("bytes after the end");

@@ -1,15 +1,17 @@
-/** What a backup holds, whether it is one of Quorate or a snapshot of etcd. */
+/** The contents of a Quorate backup or an etcd snapshot, in a common form. */
 import { asIndex, asTerm } from "../raft/types.ts";
 import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { FrozenState } from "../node/ports.ts";
 import type { SnapshotMeta } from "../raft/types.ts";
 
-/** Where data of etcd stands in the log. Members of etcd with equal data differ in their index. */
+/**
+ * A fixed log position for data from etcd, whose members can differ in index despite equal data.
+ */
 export const ETCD_POSITION = { index: asIndex(1), term: asTerm(1) } as const;
 
 export interface BackupContent {
-  /** The file that was read, which a target may have chosen. */
+  /** The file that was read. For a folder or an S3 prefix, this is the newest backup. */
   readonly file: string;
   /** The position in the log of the old cluster. */
   readonly meta: Omit<SnapshotMeta, "configuration">;
@@ -21,8 +23,8 @@ export interface BackupContent {
 }
 
 export interface ReadOptions {
-  /** Gets what was done with how many bytes so far, such as "written". */
+  /** Called with the current stage, such as "written", and the bytes processed so far. */
   readonly onProgress?: (done: string, bytes: number) => void;
-  /** Gets a line about each thing that is left out, before anything is written. */
+  /** Called for each item that will be omitted, before anything is written. */
   readonly onWarning?: (line: string) => void;
 }

@@ -1,4 +1,4 @@
-/** Finds and reads a backup: a file, standard input, or what `--backup-to` has kept. */
+/** Finds and reads a backup from a file, standard input, or a `--backup-to` target. */
 import { createReadStream, existsSync, statSync } from "node:fs";
 import type { Readable } from "node:stream";
 import { isBolt, Meta } from "../etcd-data/bolt-format.ts";
@@ -14,7 +14,7 @@ import { decodeBackup } from "./backup-bytes.ts";
 import type { BackupContent, ReadOptions } from "./backup-content.ts";
 import { readEtcdBackup } from "./etcd-backup.ts";
 
-/** The names of backups have the time of the machine that made them. */
+/** The tolerated clock skew: a backup's name has the time of the machine that made it. */
 const CLOCKS_DIFFER_MS = 60_000;
 
 /**
@@ -28,7 +28,7 @@ export async function readBackup(from: string, options: ReadOptions = {}): Promi
     file = found.file;
     const { start, pieces } = await peek(found.bytes);
     if (!isBolt(start)) return { file, ...(await decodeBackup(pieces, file)) };
-    // A database is not read in order, so a stream is copied first.
+    // A bbolt database needs random access, so a stream is first copied to a file.
     if (found.isFile) found.bytes.destroy();
     const source = found.isFile ? openFile(from) : await spool(pieces);
     return { file, ...(await readEtcdBackup(source, options)) };
@@ -51,11 +51,11 @@ export async function readBackup(from: string, options: ReadOptions = {}): Promi
 interface Source {
   readonly file: string;
   readonly bytes: Readable;
-  /** It is a regular file, which can be read at any offset. */
+  /** Whether the source is a regular file, which allows random access. */
   readonly isFile?: boolean;
 }
 
-/** The first bytes of a stream, and all of its pieces. */
+/** Returns the first bytes of a stream, and an iterator over the whole stream. */
 async function peek(stream: Readable): Promise<{ start: Buffer; pieces: AsyncIterable<Buffer> }> {
   const rest: AsyncIterableIterator<Buffer> = stream[Symbol.asyncIterator]();
   let start = Buffer.alloc(0);
@@ -106,7 +106,7 @@ async function open(from: string): Promise<Source> {
   return { file: `${target.text}/${newest.name}`, bytes: await target.read(newest.name) };
 }
 
-/** Opens `from`, which holds no backups, as the name of one object in S3. */
+/** Opens `from` as a single S3 object. Used when no backups are listed under that prefix. */
 async function openObject(from: string): Promise<Source> {
   const none = new StartError(`there is no backup in ${from}`);
   const [, folder, name, query = ""] = /^(s3:\/\/[^?]+)\/([^/?]+)(\?.*)?$/.exec(from) ?? [];

@@ -1,4 +1,4 @@
-/** A snapshot of etcd as a backup to restore. */
+/** Reads an etcd snapshot so that it can be restored like a Quorate backup. */
 import { inSlices, type OpenFile, readSnapshot } from "../etcd-data/files.ts";
 import type { ClusterTime } from "../raft/types.ts";
 import type { BackupContent, ReadOptions } from "./backup-content.ts";

@@ -9,7 +9,7 @@ import { syncDirectory } from "../lib/node-files.ts";
 import { type BackupTarget, type StoredBackup, storedBackup } from "./target.ts";
 
 const UNFINISHED = ".tmp";
-/** A node gives up a backup that makes no progress much sooner than this. */
+/** A temporary file that is unchanged for this long is abandoned. Stalled backups abort sooner. */
 const ABANDONED_MS = 10 * 60_000;
 
 export class FolderTarget implements BackupTarget {
@@ -35,7 +35,7 @@ export class FolderTarget implements BackupTarget {
     // Two nodes may begin in the same second, and must not write to one file.
     const temporary = this.#pathOf(`${name}-${randomUUID()}${UNFINISHED}`);
     try {
-      // It contains all data, so only its owner may read it.
+      // A backup contains all data, so only its owner may read it.
       const file = createWriteStream(temporary, { mode: 0o600, flush: true });
       await pipeline(source, file, { signal });
       await rename(temporary, this.#pathOf(name));
@@ -57,7 +57,7 @@ export class FolderTarget implements BackupTarget {
     return join(this.text, name);
   }
 
-  /** Null: another node has just removed or renamed the file. */
+  /** Returns null if another node has just removed or renamed the file. */
   async #stat(name: string): Promise<Stats | null> {
     try {
       return await stat(this.#pathOf(name));
@@ -67,13 +67,13 @@ export class FolderTarget implements BackupTarget {
     }
   }
 
-  /** Removes what nodes of this cluster have left that died while they made a backup. */
+  /** Removes temporary files left by nodes of this cluster that crashed during a backup. */
   async #removeUnfinished(next: string): Promise<void> {
     const ofCluster = next.slice(0, next.lastIndexOf("-"));
     const names = await readdir(this.text);
     const left = names.filter((name) => name.startsWith(ofCluster) && name.endsWith(UNFINISHED));
     for (const name of left) {
-      // Nodes that removed each other's files in progress might never finish a backup.
+      // Keep recent files: another node may still be writing them.
       const stats = await this.#stat(name);
       if (stats !== null && Date.now() - stats.mtimeMs > ABANDONED_MS) await this.remove(name);
     }

@@ -2,13 +2,13 @@
 import { Readable } from "node:stream";
 import type { GetObjectCommandInput, GetObjectCommandOutput } from "@aws-sdk/client-s3";
 
-/** Requests the object. It retries by itself until a response begins. */
+/** Sends a GetObject request. The SDK retries it until a response begins. */
 type Get = (range: Pick<GetObjectCommandInput, "Range">) => Promise<GetObjectCommandOutput>;
 
 /** The stream fails when `attemptsMax` responses in a row break off before their first byte. */
 export async function download(get: Get, attemptsMax: number): Promise<Readable> {
   const first = await get({});
-  // An error before the first read is thrown by that read.
+  // Ignore the error event: an error before the first read is thrown by that read.
   let body = (first.Body as Readable).on("error", () => {});
   let offset = 0;
 

@@ -6,11 +6,11 @@ import { StartError } from "../process/lifetime.ts";
 
 export interface S3Settings {
   readonly bucket: string;
-  /** It ends with a slash, or is empty. */
+  /** Either empty, or ends with a slash. */
   readonly prefix: string;
-  /** Null: Amazon's. */
+  /** Null means Amazon S3. */
   readonly endpoint: string | null;
-  /** Null: that of the profile. */
+  /** Null means the region of the AWS profile. */
   readonly region: string | null;
   readonly attemptsMax: number;
 }
@@ -59,7 +59,7 @@ function endpointOf(given: string, place: string): string {
   return url.origin + url.pathname;
 }
 
-/** Whether a source of credentials is configured. It is not asked, as it may be down for now. */
+/** Whether a credential source is configured. It is not queried, as it may be temporarily down. */
 function hasCredentials(): boolean {
   const { env } = process;
   const files = [

@@ -15,7 +15,7 @@ import { type S3Settings, s3SettingsOf } from "./s3-settings.ts";
 import { upload } from "./s3-upload.ts";
 import { type BackupTarget, type StoredBackup, storedBackup } from "./target.ts";
 
-/** A server that neither sends nor takes a byte for so long has failed. */
+/** A request fails if its socket is idle for this long. */
 const SILENCE_MS = 60_000;
 
 const REGION_DEFAULT = "us-east-1";
@@ -42,7 +42,7 @@ class S3Target implements BackupTarget {
     try {
       return await this.#list();
     } catch (error) {
-      // MinIO and Garage name their region in the error, where Amazon redirects.
+      // MinIO and Garage report their region in an error, whereas Amazon S3 redirects.
       const { Region: region } = error as { readonly Region?: unknown };
       if (typeof region !== "string" || region === "" || region === this.#region) throw error;
       this.#region = region;
@@ -90,7 +90,7 @@ class S3Target implements BackupTarget {
       followRegionRedirects: true,
       maxAttempts: attemptsMax,
       ignoreCache: true,
-      // Many other servers do not know the newer checksums. All know Content-MD5.
+      // Many S3-compatible servers lack the newer checksums, but all support Content-MD5.
       requestChecksumCalculation: "WHEN_REQUIRED",
       responseChecksumValidation: "WHEN_REQUIRED",
       requestHandler: {

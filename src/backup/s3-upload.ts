@@ -4,7 +4,7 @@ import { addAbortSignal, type Readable } from "node:stream";
 import { AbortMultipartUploadCommand, type S3Client } from "@aws-sdk/client-s3";
 import { Upload } from "@aws-sdk/lib-storage";
 
-/** Each part is in memory, and is hashed in one turn. There can be 10,000 parts. */
+/** Each part is buffered in memory and hashed synchronously. S3 allows 10,000 parts. */
 const PART_BYTES = 8 * 1024 * 1024;
 
 interface Params {
@@ -25,11 +25,11 @@ export async function upload(client: S3Client, params: Params, signal: AbortSign
   }
 }
 
-/** Adds what `Upload` lacks: a checksum that all servers know, and cancelling a running request. */
+/** Adds two features that `Upload` lacks: Content-MD5, and cancellation of in-flight requests. */
 function adapt(client: S3Client, abortSignal: AbortSignal): void {
   const send = client.send.bind(client);
   client.send = async (command: Parameters<typeof send>[0]) => {
-    // The policy may not allow this, and the first error says what is wrong.
+    // The bucket policy may forbid the abort. Ignore its error, and report the original one.
     if (command instanceof AbortMultipartUploadCommand) return void send(command).catch(() => {});
     const { input } = command;
     if ("Body" in input && input.Body instanceof Uint8Array) {

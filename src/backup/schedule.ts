@@ -1,7 +1,7 @@
 /**
- * `--backup-to`: makes backups for as long as the cluster runs. All nodes see in the target itself
- * when the last one was made, and take turns by it. So nothing is lost with a node, and a change of
- * the leader does not lead to a second backup.
+ * Scheduled backups for `--backup-to`. Each node lists the target to find when the last backup was
+ * made, and uses its rank to decide whether to make the next. The schedule has no other state, so
+ * it survives the loss of a node, and a leader change causes no duplicate backup.
  */
 import { Readable } from "node:stream";
 import { AssertionError } from "../lib/assert.ts";
@@ -16,15 +16,15 @@ import { clientMemoryBytes } from "../config/sizing.ts";
 import type { Log } from "../process/log.ts";
 import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
 
-/** How often a node looks at the target, unless the backups come more often. */
+/** The longest interval between two listings of the target. */
 const LOOK_MS = 60_000;
-/** The time from a failure to the next try. */
+/** The delay before a failed backup is retried. */
 const RETRY_MS = 5 * 60_000;
-/** The time for this node to catch up. It need not outlast an election, as a failure is retried. */
+/** The timeout for the read barrier. It need not outlast an election, as a failure is retried. */
 const BEGIN_MS = 30_000;
 /** How often a backup in progress is checked. */
 const CHECK_MS = 1_000;
-/** A target that takes nothing for so long has failed. */
+/** A backup fails if the target accepts no data for this long. */
 const STALL_MS = 2 * 60_000;
 
 /** What the schedule needs from its node. */
@@ -32,7 +32,7 @@ export interface BackupSource {
   readonly backups: Pick<Backups, "begin" | "last">;
   /** See `rankOf`. */
   rank(): number | null;
-  /** Null until the first command has set it. */
+  /** Null until the cluster's first command has set the id. */
   clusterId(): string | null;
 }
 
@@ -47,8 +47,8 @@ export function startBackups(source: BackupSource, target: BackupTarget, options
 }
 
 /**
- * How many of the voters that run are to make the next backup before this node: the leader comes
- * last, as it has most to do. Null: this node makes none.
+ * This node's position in the order in which running voters attempt the next backup. The leader is
+ * last, because it is the busiest. Returns null if this node should make no backups.
  */
 export function rankOf(
   self: NodeId,
@@ -66,7 +66,7 @@ class BackupSchedule {
   readonly #target: BackupTarget;
   readonly #everyMs: number;
   readonly #startedAt = nodeClock.now();
-  /** By the monotonic clock, as the other one may be put back. */
+  /** Monotonic time, because the wall clock may be set back. */
   #retryAt = 0;
 
   constructor(source: BackupSource, target: BackupTarget, options: Options) {
@@ -94,7 +94,7 @@ class BackupSchedule {
   #fail({ message, code }: NodeJS.ErrnoException): void {
     const waitMs = Math.min(RETRY_MS, this.#everyMs);
     this.#retryAt = nodeClock.now() + waitMs;
-    // Errors of connections may have a code alone.
+    // A connection error may have a code but no message.
     const why = message || code;
     const next = `retrying in ${Math.ceil(waitMs / 1_000)} s`;
     this.#options.log.warn(`backup to ${this.#target.text} failed: ${why}; ${next}`);
@@ -108,7 +108,7 @@ class BackupSchedule {
     const last = (await this.#stored(cluster)).at(-1);
     const rank = this.#source.rank();
     if (rank === null) return;
-    // Where the nodes before this one cannot make a backup, its turn comes an interval later.
+    // Each rank waits one more interval, so a node takes over only if the lower ranks fail.
     const dueMs = this.#everyMs * (rank + 1);
     const sinceMs =
       last === undefined ? nodeClock.now() - this.#startedAt + this.#everyMs : Date.now() - last.at;
@@ -134,7 +134,7 @@ class BackupSchedule {
   /** The backups of this cluster, the oldest first. */
   async #stored(cluster: string): Promise<readonly StoredBackup[]> {
     const all = await this.#target.list();
-    // One from the future, by a clock that was wrong, would keep the cluster from making more.
+    // Ignore backups dated in the future by a wrong clock: they would suppress new backups.
     const latest = Date.now() + this.#everyMs;
     const isOwn = ({ name, at }: StoredBackup) => {
       return at < latest && name === backupName(cluster, at);
@@ -175,10 +175,10 @@ class BackupSchedule {
   }
 }
 
-/** Why the target is too slow, given when it last took a piece. Null: it keeps up. */
+/** Returns the reason to abort a backup whose target is too slow, or null if it keeps up. */
 function lagOf(backup: Backup, takenAt: number): string | null {
   if (performance.now() - takenAt > STALL_MS) return "the destination has stopped accepting data";
-  // The backup keeps in memory what is replaced meanwhile.
+  // A running backup keeps overwritten values in memory.
   const isLarge = backup.replacedBytes() > clientMemoryBytes() / 2;
   return isLarge ? "the upload is too slow for the current write rate" : null;
 }

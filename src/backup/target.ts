@@ -1,21 +1,21 @@
-/** Where `--backup-to` keeps backups, and what they are called there. */
+/** The interface of a backup destination, and the naming scheme of scheduled backups. */
 import type { Readable } from "node:stream";
 
-/** A backup, as its name and the listing of the target tell. */
+/** A backup in the listing of a target. */
 export interface StoredBackup {
   readonly name: string;
-  /** When it was begun, in milliseconds since 1970. */
+  /** When the backup started, in milliseconds since the Unix epoch. */
   readonly at: number;
   readonly bytes: number;
 }
 
-/** All promises reject with the error of the system or of the client for S3. */
+/** All methods reject with the underlying file system or S3 error. */
 export interface BackupTarget {
-  /** For people: it has no secrets. */
+  /** The location for display in messages, without secrets. */
   readonly text: string;
-  /** All files whose names are those of backups. */
+  /** Lists the files whose names match the backup naming scheme. */
   list(): Promise<readonly StoredBackup[]>;
-  /** The backup has its name only when all of the source was written. */
+  /** Atomic: the backup appears under `name` only after the whole source has been written. */
   write(name: string, source: Readable, signal: AbortSignal): Promise<void>;
   read(name: string): Promise<Readable>;
   remove(name: string): Promise<void>;
@@ -23,13 +23,13 @@ export interface BackupTarget {
 
 const NAME = /^quorate-([0-9a-f]+)-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/;
 
-/** The cluster is in the name, so that clusters that share a target leave each other's alone. */
+/** The name includes the cluster id, so that several clusters can share a target. */
 export function backupName(cluster: string, at: number): string {
   const time = new Date(at).toISOString().replace(/[-:]|\.\d+/g, "");
   return `quorate-${cluster}-${time}.backup`;
 }
 
-/** Null: the file is no backup of the schedule. */
+/** Parses a file name. Returns null if it is not the name of a scheduled backup. */
 export function storedBackup(name: string, bytes: number): StoredBackup | null {
   const [, , year, month, day, hours, minutes, seconds] = NAME.exec(name) ?? [];
   if (year === undefined) return null;

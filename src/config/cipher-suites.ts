@@ -1,6 +1,6 @@
-/** Cipher suites by their IANA names, which etcd uses, and by the names of OpenSSL. */
+/** Maps the IANA names of cipher suites, which etcd uses, to OpenSSL's names. */
 
-/** They are always enabled, as in etcd. */
+/** The TLS 1.3 suites are always enabled, as in etcd. */
 export const TLS_1_3_SUITES: readonly string[] = [
   "TLS_AES_256_GCM_SHA384",
   "TLS_CHACHA20_POLY1305_SHA256",
@@ -17,7 +17,7 @@ export function isCipherSuite(name: string): boolean {
   return TLS_1_3_SUITES.includes(name) || [AES, CHACHA, BROKEN].some((each) => each.test(name));
 }
 
-/** The supported suites for TLS 1.2 among `names`, as OpenSSL calls them. */
+/** Returns the OpenSSL names of the supported TLS 1.2 suites in `names`. */
 export function opensslCiphers(names: readonly string[]): readonly string[] {
   return names.flatMap((name) => {
     const [, signature] = CHACHA.exec(name) ?? [];

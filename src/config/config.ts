@@ -1,6 +1,6 @@
 /**
- * The configuration of a node. A flag comes before the environment variable, that before the file,
- * and that before the default.
+ * The configuration of a node. The order of precedence is: flag, environment variable,
+ * configuration file, default.
  */
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
@@ -28,7 +28,7 @@ import {
   variableOf,
 } from "./settings.ts";
 
-/** The values that are completed from other settings. */
+/** Settings whose final values depend on other settings. */
 interface Derived {
   readonly clientListen: readonly ListenAddress[];
   readonly peerListen: readonly Listen<Address>[];
@@ -41,9 +41,9 @@ interface Derived {
   readonly peerUrls: readonly string[];
 }
 
-/** What only `quorate etcd` sets. */
+/** Settings that only `quorate etcd` changes. */
 export interface EtcdMode extends Compatibility {
-  /** The name that clients of etcd see, which can be any text. Null: it is `name`. */
+  /** The member name shown to etcd clients, which can be any text. Null means `name`. */
   readonly etcdName: string | null;
   /** The directory of etcd's log, if that is not in the data directory. */
   readonly walDir: string | null;
@@ -51,7 +51,7 @@ export interface EtcdMode extends Compatibility {
   readonly forcesNewCluster: boolean;
   /** Whether `quotaBytes` comes from `--quota-backend-bytes`, and so is in etcd's unit. */
   readonly quotaCountsLikeEtcd: boolean;
-  /** False: client ports serve only gRPC, probes and metrics. */
+  /** If false, client ports serve only gRPC, probes and metrics. */
   readonly servesHttpApis: boolean;
 }
 
@@ -71,13 +71,13 @@ export class ConfigError extends InputError {
   override readonly name = "ConfigError";
 }
 
-/** The text of a setting, and where it was given. */
+/** The unparsed text of a setting, and the flag, variable or file key that it came from. */
 export interface Given {
   readonly text: string;
   readonly where: string;
 }
 
-/** `must` says what is valid. */
+/** Creates the error for an invalid value. `must` describes the valid values. */
 export function invalidValue({ text, where }: Given, must: string | undefined): ConfigError {
   return new ConfigError(`${where} cannot be ${JSON.stringify(text)}: ${must}`);
 }
@@ -89,7 +89,7 @@ interface ConfigFile {
 
 /** An election timeout must survive a few lost heartbeats. */
 const HEARTBEATS_PER_ELECTION = 5;
-/** The system chooses a free port. */
+/** With port 0, the operating system chooses a free port. */
 const ANY_PORT = 0;
 /** The longest default heartbeat interval. */
 const HEARTBEAT_MS_MAX = 100;
@@ -131,7 +131,7 @@ function givenTo(command: Command, file: ConfigFile | null): (key: Key) => Given
     const source = command.getOptionValueSource(key);
     if (source === "cli") return { text, where: `--${flag}` };
     if (source === "env" && trimEnvValue(text) !== "") {
-      // A data directory whose name ends in a carriage return must not be left for an empty one.
+      // Keep a trailing carriage return if that directory exists, or the node would start empty.
       const isExact = key === "dataDir" && existsSync(text);
       return { text: isExact ? text : trimEnvValue(text), where: variableOf(flag) };
     }
@@ -163,7 +163,7 @@ function valueOf(key: Key, given: Given | null): unknown {
   throw invalidValue({ text, where }, parsed.error.issues[0]?.message);
 }
 
-/** Addresses without a scheme use TLS if the node has a certificate. URLs follow from them. */
+/** Resolves listen addresses and URLs. Without a scheme, a port with a certificate uses TLS. */
 function addressesOf(values: Values): Derived & Pick<Values, "join"> {
   const { name, initialCluster, allowPlain } = values;
   const hasTls = portsWithTls(values);
@@ -193,7 +193,7 @@ function addressesOf(values: Values): Derived & Pick<Values, "join"> {
   };
 }
 
-/** The URL of a listener. Other nodes cannot connect to "all addresses", port 0 or a socket. */
+/** Derives the advertised URL from listen addresses, skipping wildcards, port 0 and sockets. */
 function urlOf(
   addresses: readonly ListenAddress[],
   schemeOf: (isTls: boolean) => string,
@@ -201,11 +201,11 @@ function urlOf(
 ): string {
   const ports = addresses.filter((address) => "port" in address);
   const reachable = ports.filter(({ host, port }) => !isAnyHost(host) && port !== ANY_PORT);
-  // Of several, other machines can use only one that is not on loopback.
+  // Prefer an address that other machines can reach.
   const best = reachable.find(({ host }) => !isLoopback(host)) ?? reachable[0];
   if (best !== undefined) return `${schemeOf(best.isTls)}://${addressText(best)}`;
   const [first] = ports;
-  // The image sets this. Unlike QUORATE_CLIENT_URL, it follows the port and overrides no setting.
+  // Set by the Docker image. Unlike QUORATE_CLIENT_URL, this default uses the configured port.
   const byDefault = flag === "--client-url" && process.env["DEFAULT_CLIENT_HOST"];
   if (byDefault && first?.port) return `${schemeOf(first.isTls)}://${byDefault}:${first.port}`;
   const place = first?.port === ANY_PORT ? "port 0" : (first?.host ?? "a socket");
@@ -219,7 +219,7 @@ function isAnyHost(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 
-/** The flags that make this configuration, for the log. A secret is not shown. */
+/** Formats the configuration as command-line flags for the log, with secrets redacted. */
 export function flagsOf(config: Config): string {
   const { clients, peers } = portsWithTls(config);
   const { autoCompaction: policy, initialCluster } = config;
@@ -243,7 +243,7 @@ export function flagsOf(config: Config): string {
     .join(" ");
 }
 
-/** Checks what depends on more than one setting. */
+/** Checks the constraints that involve more than one setting. */
 function checkRelations(config: Config): void {
   const problem = tlsSettingsProblem(config);
   if (problem !== null) throw new ConfigError(problem);
@@ -300,7 +300,7 @@ function checkFounders(
   }
 }
 
-/** The settings in a file, as text. */
+/** Parses a configuration file into unparsed setting values, keyed by flag name. */
 function readFile({ path, text }: ConfigFile): ReadonlyMap<string, string> {
   const content = parseJson(text, path);
   if (typeof content !== "object" || content === null || Array.isArray(content)) {

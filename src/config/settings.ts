@@ -30,22 +30,26 @@ export interface Setting {
   readonly value: string;
   /** One sentence, for `--help` and the manual. */
   readonly help: string;
-  /** Text that `parse` reads. If the setting has an `unset` value, a description of it. */
+  /**
+   * The default as input for `parse`, or only a description if the setting has an `unset` value.
+   */
   readonly byDefault: string;
   /** Reads the value from text. */
   readonly parse: z.ZodType;
-  /** The value if the operator gives none. config.ts derives some of these. */
+  /**
+   * The value when the setting is not given. config.ts replaces some of these by derived values.
+   */
   readonly unset?: null | 0 | readonly [];
   /** The flag alone means `true`. */
   readonly isSwitch?: true;
 }
 
-/** A file that a node reads, or null. */
+/** Defines an optional setting that is a file path. */
 function file(help: string) {
   return { value: "path", help, byDefault: "none", parse: filePath(), unset: null } as const;
 }
 
-/** A restriction to some names. Empty: there is none. */
+/** Defines an allowlist of names. An empty list allows any name. */
 function names(help: string) {
   return { value: "name,…", help, byDefault: "any", parse: texts(), unset: [] } as const;
 }
@@ -55,7 +59,7 @@ function tlsVersion(help: string, byDefault: string) {
   return { value: "version", help, byDefault, parse } as const;
 }
 
-/** A feature that is off by default. */
+/** Defines a boolean setting that is off by default. */
 function aSwitch(help: string) {
   return { value: "bool", help, byDefault: "false", parse: yesOrNo(), isSwitch: true } as const;
 }
@@ -63,7 +67,7 @@ function aSwitch(help: string) {
 const LOG_LEVELS = ["debug", "info", "warn", "error"] as const;
 const LOG_FORMATS = ["auto", "pretty", "json"] as const;
 
-/** By their names in Config. The flag `--data-dir` is `dataDir`. */
+/** All settings, keyed by their names in Config: `dataDir` is the flag `--data-dir`. */
 export const settings = {
   name: {
     value: "name",
@@ -273,7 +277,7 @@ export const settings = {
   historySeconds: {
     value: "seconds",
     help: "How long old revisions are kept, or 0 to keep them until they are compacted.",
-    // A client that was disconnected for some minutes can still get all events since.
+    // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
     parse: timeIn("s", 0, 366 * 86_400),
   },
@@ -385,7 +389,7 @@ type Unset<S> = S extends { readonly unset: infer Value } ? Value : never;
 
 export type Key = keyof Settings;
 
-/** The value of each setting, as it was given. */
+/** The parsed value of each setting, before config.ts derives any values. */
 export type Values = {
   readonly [K in Key]: z.output<Settings[K]["parse"]> | Unset<Settings[K]>;
 };

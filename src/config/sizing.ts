@@ -1,4 +1,4 @@
-/** Limits that no operator needs to set, each with its reason. */
+/** Limits that are derived from the available memory and disk space, or fixed. */
 import { getHeapStatistics } from "node:v8";
 import type { Config } from "./config.ts";
 import { machineBytes } from "../process/heap-limit.ts";
@@ -10,15 +10,17 @@ import type { DiskSpace } from "../storage/disk.ts";
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;
 
-/** The log continues in a new file after this size, so that old files can be removed. */
+/** The WAL starts a new segment at this size, so that old segments can be deleted. */
 export const SEGMENT_BYTES_MAX = 64 * MIB;
 const SEGMENT_BYTES_MIN = 16 * MIB;
-/** The longest log has about so many files. */
+/** The approximate number of segments when the log has its maximum size. */
 const LOG_SEGMENTS = 256;
-/** The share of the disk for the log before a snapshot, and for history if space is scarce. */
+/**
+ * The share of the disk that triggers a snapshot of the log, and caps history when space is low.
+ */
 const DISK_SHARE = 1 / 32;
 const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
-/** The share of the disk for history. The default quota leaves no more room for it. */
+/** The maximum share of the disk for history, which is what the default quota leaves free. */
 const HISTORY_DISK_SHARE = 1 / 8;
 /** How long a stopping node waits for running requests. Fixed, as Docker kills it after 10 s. */
 export const DRAIN_MS = 5_000;
@@ -28,29 +30,31 @@ const IDLE_BYTES = 40 * MIB;
 /** Enough for a node with little data and many clients. */
 const RECOMMENDED_BYTES_MIN = 512e6;
 /**
- * The share of the remaining memory for data. History and stored responses take up to 0.4 times as
- * much, and the log, clients, the garbage collector and the page cache need memory too.
+ * The default quota, as a share of the memory beyond IDLE_BYTES. History and stored responses add
+ * up to 40 % to the data, and the log, clients, garbage collector and page cache need the rest.
  */
 const QUOTA_SHARE = 0.25;
-/** An operator may give data up to this share of the machine without a warning. */
+/** A configured quota above this share of the memory causes a warning. */
 const QUOTA_SHARE_MAX = 0.5;
 /**
- * The share of the disk for data, which is there in two snapshots and the log. Free space is
- * checked only once a second, and clients can fill a small disk faster than that.
+ * The default quota, as a share of the disk. Data is stored in two snapshots and the log. The rest
+ * is a margin, because free space is checked only once a second.
  */
 const QUOTA_DISK_SHARE = 1 / 4;
 const QUOTA_BYTES_MIN = 4 * MIB;
-/** The share of the memory for requests and responses, but enough for some of the largest. */
+/** The share of the memory for requests and responses. The minimum fits a few of the largest. */
 const CLIENTS_SHARE = 1 / 8;
 const CLIENTS_BYTES_MIN = 80 * MIB;
 const CLIENTS_BYTES_MAX = 512 * MIB;
-/** The memory for each connection, which takes up to 19 KB with a request that waits. */
+/** The memory required per allowed connection. One with a pending request uses up to 19 KB. */
 const CONNECTION_SHARE_BYTES = 40 * 1024;
 const CONNECTIONS_MIN = 1_024;
-/** The share of the memory for an old state while a received snapshot is loaded beside it. */
+/**
+ * The old state stays in memory while a received snapshot loads only if it is within this share.
+ */
 const BESIDE_SHARE = 1 / 16;
 const BESIDE_BYTES_MAX = 64 * MIB;
-/** The share of the memory for the log before a snapshot. */
+/** A snapshot is due when the log reaches this share of the memory. */
 const LOG_SHARE = 1 / 16;
 /** The shares of the memory and of the disk for the log while a snapshot is written. */
 const LOG_SHARE_MAX = 1 / 4;
@@ -58,15 +62,15 @@ const LOG_DISK_SHARE_MAX = 1 / 8;
 /** Beyond a gigabyte, the log may grow to this share of the quota. */
 const LOG_QUOTA_SHARE_MAX = 1 / 2;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
-/** About twenty times what the smallest log entry takes in V8's heap. */
+/** The memory required per log entry: about twenty times the heap size of the smallest entry. */
 const ENTRY_SHARE_BYTES = 5_000;
 
-/** The part of V8's heap that only new objects can use: at most three times 32 MiB. */
+/** The maximum size of V8's young generation, which cannot hold long-lived data. */
 const YOUNG_BYTES = 96 * MIB;
 
 /**
- * The memory for this process. Keys and small values are in V8's heap, whose limit is that of the
- * machine unless the operator has set one: see heap-limit.ts.
+ * The memory available to this process. Keys and small values live in V8's heap, whose limit is the
+ * machine's memory unless the operator has set one: see heap-limit.ts.
  */
 function availableBytes(): number {
   return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machineBytes());
@@ -78,7 +82,7 @@ export function clientMemoryBytes(): number {
   return Math.max(bytes, CLIENTS_BYTES_MIN);
 }
 
-/** How many connections of clients fit beside the data. They are outside the budget of requests. */
+/** The maximum number of client connections. Their memory is outside the request budget. */
 export function connectionsFor(bytes = availableBytes()): number {
   return Math.max(Math.floor((bytes - IDLE_BYTES) / CONNECTION_SHARE_BYTES), CONNECTIONS_MIN);
 }
@@ -110,13 +114,13 @@ export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | nul
 /** What a node needs for a given amount of data. */
 export interface Requirements {
   readonly memoryBytes: number;
-  /** With this much, the data fits the default quota. */
+  /** With this much memory, the data fits within the default quota. */
   readonly recommendedMemoryBytes: number;
   /** Free space for two snapshots, the log and the reserve: see storage/headroom.ts. */
   readonly diskBytes: number;
 }
 
-/** `dataBytes` is in memory, as `src/kv/quota.ts` counts it. */
+/** `dataBytes` is the size of the data in memory, as `src/kv/quota.ts` counts it. */
 export function requirementsFor(dataBytes: number): Requirements {
   return {
     memoryBytes: IDLE_BYTES + dataBytes / QUOTA_SHARE_MAX,
@@ -125,7 +129,7 @@ export function requirementsFor(dataBytes: number): Requirements {
   };
 }
 
-/** Why this node cannot hold so much data, and what to do; null: it can. */
+/** Returns an error message with a remedy if the data does not fit in memory, or else null. */
 export function memoryShortage(dataBytes: number): string | null {
   const available = availableBytes();
   const { memoryBytes } = requirementsFor(dataBytes);
@@ -142,14 +146,16 @@ function memoryRemedy(neededBytes: number): string {
     : "give the machine or container more memory";
 }
 
-/** Reduces the length of the log to what memory and disk allow. */
+/**
+ * Caps `snapshotBytes` to fit the memory and the disk, and sets the disk quota to the disk size.
+ */
 export function fitted(config: Config, { total }: DiskSpace): Config {
   const most = Math.min(availableBytes() * LOG_SHARE, total * DISK_SHARE);
   const snapshotBytes = Math.min(config.snapshotBytes, Math.floor(most));
   return { ...config, snapshotBytes, diskQuotaBytes: total };
 }
 
-/** The settings of the service. The disk must have room for history, besides the data. */
+/** Derives the settings of the KV service. History is capped to leave disk space for the data. */
 export function serviceSettings(config: Config) {
   const { diskQuotaBytes, historySeconds, valueBytes, clientRequests } = config;
   const diskBytes = diskQuotaBytes ?? UNLIMITED;
@@ -163,7 +169,7 @@ export function serviceSettings(config: Config) {
     valueBytesMax: valueBytes,
     requestsPerSecond: clientRequests,
     sessionMs: config.authTokenTtl * 1_000,
-    // One client can have ten elevenths: see lib/shares.ts.
+    // One client may use 10/11 of the total, so add a tenth: see lib/shares.ts.
     watches: { watchersMax: config.clientWatches + Math.ceil(config.clientWatches / 10) },
   };
 }
@@ -175,7 +181,7 @@ function logBytesMax(config: Config): number {
   return Math.floor(Math.min(availableBytes() * LOG_SHARE_MAX, ofDisk, ofQuota));
 }
 
-/** A start reads the whole segment in which its snapshot ends, and each one stays open. */
+/** The WAL segment size. Large segments slow startup, and each segment holds a file descriptor. */
 export function segmentBytes(config: Config): number {
   const bytes = Math.max(SEGMENT_BYTES_MIN, Math.floor(logBytesMax(config) / LOG_SEGMENTS));
   return Math.min(bytes, SEGMENT_BYTES_MAX, config.snapshotBytes);
@@ -188,18 +194,19 @@ export function raftOptions(config: Config, bootstrap: Configuration): Omit<Raft
     heartbeatMs: config.heartbeatMs,
     electionMs: config.electionMs,
     leaseMs: leaseMs(config),
-    // If a follower stalls, one round of reads takes this much longer.
+    // If a follower stalls, a ReadIndex round asks the other followers after this delay.
     readHedgeMs: 5,
-    // Each tick wakes an idle node. It must not come just before a heartbeat is due.
+    // Ticks wake an idle node. The extra millisecond keeps them from firing just before a heartbeat
+    // is due.
     tickMs: config.heartbeatMs + 1,
     // A larger batch may take longer to send than the heartbeat interval, and delay heartbeats.
     appendEntriesMax: 1024,
     appendBytesMax: MIB,
-    // Enough for the delay of a fast network. More would only wait in the sockets of the follower.
+    // Enough for the latency of a fast network. More would only queue in the follower's socket.
     window: { messages: 64, bytes: 8 * MIB },
-    // A turn ends earlier if the entries take long.
+    // A turn applies fewer entries if they are slow.
     applyEntriesMax: 1024,
-    // Snapshots start long before, so this is reached only if they cannot be written.
+    // Snapshots start much earlier, so the log reaches this size only if they cannot be written.
     logBytesMax: logBytesMax(config),
     // About a second of writes. Clients that would wait longer get an error instead.
     unappliedEntriesMax: 20_000,
@@ -208,8 +215,8 @@ export function raftOptions(config: Config, bootstrap: Configuration): Omit<Raft
 }
 
 /**
- * The clock of the leader may be slow by the bound, while that of another node is fast by the same.
- * So the lease is shorter than the time for which the others do not campaign.
+ * The duration of the leader's read lease. The leader's clock may run slow by the drift bound while
+ * a follower's runs fast, so the lease is shorter than the election timeout by both errors.
  */
 function leaseMs({ electionMs, leaseDrift }: Config): number {
   if (leaseDrift === null) return 0;
@@ -222,7 +229,7 @@ export function snapshotLimits(config: Config): SnapshotLimits {
   return {
     entries,
     logBytes: config.snapshotBytes,
-    // A node that was away for a moment needs no snapshot, as the log has what it lacks.
+    // Keep recent entries, so that a briefly disconnected follower catches up without a snapshot.
     trailingEntries: Math.floor(entries / 2),
     liveLoadBytesMax: Math.min(availableBytes() * BESIDE_SHARE, BESIDE_BYTES_MAX),
   };

@@ -1,4 +1,4 @@
-/** What the settings say about TLS, and which of them do not go together. */
+/** Validates the TLS settings, and warns about weak combinations. */
 import type { Values } from "./settings.ts";
 import { opensslCiphers } from "./cipher-suites.ts";
 
@@ -22,7 +22,7 @@ export function portsWithTls(
 
 type Rule = readonly [isBroken: boolean, text: string];
 
-/** The first mistake in one line; null: there is none. */
+/** Returns a one-line message for the first invalid combination, or null if there is none. */
 export function tlsSettingsProblem(config: TlsSettings): string | null {
   const rules = [...rulesForFiles(config), ...rulesForLimits(config), ...rulesForUrls(config)];
   return rules.find(([isBroken]) => isBroken)?.[1] ?? null;
@@ -96,7 +96,7 @@ function rulesForUrls(config: TlsSettings): readonly Rule[] {
       hasTls(peerListen) && !peers,
       "--peer-listen has an https address: add --peer-cert-file and --peer-key-file",
     ],
-    // etcd allows the next two, as a proxy may be in between.
+    // etcd allows the next two mismatches, because a proxy may terminate TLS.
     [
       isHttps && !peers && !peerSchemeSelectsTls,
       `the peer URL ${peerUrl} needs TLS: add --peer-cert-file, or use http://`,

@@ -14,7 +14,7 @@ import { isNodeId, NODE_ID_RULE, type NodeId } from "../raft/types.ts";
 import type { CompactionPolicy } from "../service/auto-compaction.ts";
 import { isCipherSuite } from "./cipher-suites.ts";
 
-/** Where to listen. */
+/** A TCP listen address. */
 export interface Address {
   readonly host: string;
   readonly port: number;
@@ -83,7 +83,7 @@ export function filePath() {
     .transform((path) => resolve(path));
 }
 
-/** Reads a time of at least a second, and leaves it as text: see `durationMs`. */
+/** Validates a duration of at least a second, and keeps it as text for `durationMs`. */
 export function duration() {
   const parse = (text: string) => (durationMs(text) >= UNIT_MS.s ? text : null);
   return parsedBy(parse, "use a duration such as 30m, 6h or 1d");
@@ -93,7 +93,7 @@ export function durationMs(text: string): number {
   return parseDuration(text) ?? Number.NaN;
 }
 
-/** Reads a folder, or the URL of a place in S3. */
+/** Parses a directory path or an S3 URL. */
 export function backupPlace() {
   const must = "name a directory, or s3://bucket/prefix";
   return z
@@ -141,7 +141,9 @@ export function listenAddresses() {
   return parsedBy(parse, "use host:port, such as 127.0.0.1:4001, or unix:path");
 }
 
-/** The reverse of `listenAddresses`. It has a scheme only if that is not the usual one. */
+/**
+ * Formats a listen address. The scheme is included only if it differs from the default, `usual`.
+ */
 export function listenText(where: ListenAddress, usual: { readonly isTls: boolean }): string {
   const scheme = `${where.isTls ? "https" : "http"}${"path" in where ? "+" : "://"}`;
   return `${where.isTls === usual.isTls ? "" : scheme}${addressText(where)}`;
@@ -153,7 +155,7 @@ export function addressText(where: Address | SocketFile): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
-/** A socket counts as a port that only this machine reaches. */
+/** Treats a Unix socket as a loopback address. */
 export function asAddress(where: Address | SocketFile): Address {
   return "path" in where ? { host: "localhost", port: 0 } : where;
 }
@@ -214,12 +216,12 @@ export function compactionPolicy() {
   return parsedBy(parse, "use periodic:<time> or revision:<count>, such as periodic:8h");
 }
 
-/** Reads a list with commas. `read` returns null for parts that are wrong. */
+/** Parses a comma-separated list. `read` returns null for an invalid item. */
 function list<T>(read: (part: string) => T | null, must: string) {
   return parsedBy((text): readonly T[] | null => parseList(text, read), must);
 }
 
-/** Normalizes a host name or address. Null: it is invalid, or has a port. */
+/** Normalizes a host name or IP address. Returns null if it is invalid or has a port. */
 export function hostOf(text: string): string | null {
   const isHost = /^([\w.-]+|\[[\da-fA-F:.]+\])$/.test(text);
   return isHost ? (URL.parse(`http://${text}`)?.hostname ?? null) : null;

@@ -34,7 +34,7 @@ function fileLimit({ filesMax }: ProcessLimits): number | null {
   return Number.isFinite(filesMax) ? filesMax : null;
 }
 
-/** Null: this system does not tell. */
+/** Returns null on systems without /proc. */
 async function openFiles(): Promise<number | null> {
   try {
     return (await readdir("/proc/self/fd")).length;

@@ -14,7 +14,7 @@ export interface Sample {
   readonly value: number;
 }
 
-/** One value without labels, or several. Null: it is not known now. */
+/** One value without labels, or several labeled samples. Null means currently unknown. */
 type Reading = number | null | readonly Sample[];
 type Read<Source> = (source: Source) => Reading | Promise<Reading>;
 
@@ -38,12 +38,12 @@ export type MetricTable<Source> = Readonly<Record<string, Definition<Source>>>;
 
 /** The number of histogram buckets, as in etcd's disk metrics. */
 const BOUNDS = 14;
-/** Scrapes within this time share one response: it takes 5 ms, and needs no authentication. */
+/** Scrapes within this time share one response, as it takes 5 ms and needs no authentication. */
 const SHARED_MS = 500;
 
 export class Metrics {
   readonly #registry = new Registry();
-  /** In UTF-8. */
+  /** The metrics in Prometheus text format, encoded as UTF-8. */
   readonly text = memoizeFor(SHARED_MS, nodeClock, async (): Promise<Uint8Array> => {
     return Buffer.from(await this.#registry.metrics());
   });
@@ -52,7 +52,8 @@ export class Metrics {
   register<Source>(table: MetricTable<Source>, source: Source): void {
     for (const [name, { type, help, collect }] of Object.entries(table)) {
       const get = async () => ({ name, help, type, values: await collect(source, name) });
-      // The registry only calls `get`. Its own histograms are slower, and cannot be filled later.
+      // The registry only calls `get`. prom-client's own histograms are slower, and cannot be
+      // filled at scrape time.
       this.#registry.registerMetric({ name, help, type, get } as unknown as Metric);
     }
   }
@@ -66,7 +67,7 @@ export function counter<Source>(help: string, read: Read<Source>): Definition<So
   return { ...gauge(help, read), type: "counter" };
 }
 
-/** The unit is seconds. */
+/** Defines a histogram of durations, exported in seconds. */
 export function histogram<Source>(
   help: string,
   read: (source: Source) => Histogram | readonly Durations[],

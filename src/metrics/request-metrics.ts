@@ -1,4 +1,4 @@
-/** The requests of clients, by gRPC and by HTTP. */
+/** Metrics for gRPC and HTTP client requests. */
 import { nameOfCode } from "../etcd/errors.ts";
 import type { GrpcServer } from "../grpc/server.ts";
 import type { RpcMethod } from "../grpc/rpc.ts";
@@ -15,7 +15,7 @@ import {
   type Sample,
 } from "./registry.ts";
 
-/** The requests of one kind, with the labels that tell it from others. */
+/** The statistics of one gRPC method or HTTP route, with its labels. */
 interface Kind {
   readonly labels: Labels;
   readonly stats: RequestStats;
@@ -54,7 +54,7 @@ const HTTP_METRICS: MetricTable<readonly Kind[]> = {
   quorate_http_request_duration_seconds: histogram("The duration of HTTP requests.", durationsOf),
 };
 
-/** All series exist from the start, as `rate` misses the first count of a new one. */
+/** All series start at zero, because PromQL's `rate` misses the first increment of a new series. */
 export function addGrpcMetrics(
   metrics: Metrics,
   methods: ReadonlyMap<string, RpcMethod>,
@@ -72,7 +72,7 @@ export function addGrpcMetrics(
   metrics.register(GRPC_METRICS, { kinds, server });
 }
 
-/** Returns where the requests of each route are counted. */
+/** Registers the HTTP metrics. Returns a function that creates the statistics for a route. */
 export function addHttpMetrics(metrics: Metrics): ClientServerOptions["statsOf"] {
   const kinds: Kind[] = [];
   metrics.register(HTTP_METRICS, kinds);

@@ -1,10 +1,10 @@
-/** Keeps compiled code between starts, which saves about a quarter of the time of each. */
+/** Caches compiled code between runs, which reduces startup time by about a quarter. */
 import { lstatSync, mkdirSync } from "node:fs";
 import { enableCompileCache } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** `NODE_COMPILE_CACHE` chooses another directory, and `NODE_DISABLE_COMPILE_CACHE=1` none. */
+/** Enables the cache, unless `NODE_COMPILE_CACHE` or `NODE_DISABLE_COMPILE_CACHE` is set. */
 export function useCompileCache(): void {
   const { NODE_COMPILE_CACHE: chosen, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
   if (chosen || disabled) return;
@@ -13,8 +13,8 @@ export function useCompileCache(): void {
 }
 
 /**
- * A directory that no other user can change or replace, as its files are run as code. Node's
- * default directory is not checked for that. Null: there can be none.
+ * Returns a directory that no other user can modify or replace, or null if that is impossible.
+ * Cached files run as code, and Node.js does not check the permissions of its default directory.
  */
 export function privateDirectoryIn(parent: string): string | null {
   const uid = process.getuid?.();

@@ -1,21 +1,21 @@
 /**
- * The limit on open files and connections of this process (`ulimit -n`). If it is low, fewer
- * clients can connect, so that descriptors are left for the other nodes and the disk.
+ * Fits the connection limits to the file descriptor limit (`ulimit -n`). Client connections are
+ * limited first, to leave descriptors for peers and data files.
  */
 
 export interface ConnectionLimits {
-  /** More connections are accepted, but only to answer that there are too many. */
+  /** Connections beyond this limit are accepted only to send them an error. */
   readonly clients: number;
   readonly peers: number;
 }
 
-/** How many the node itself needs, for peers, the log and snapshots. */
+/** The descriptors reserved for peers, the WAL and snapshots. */
 const OWN_FILES = 1_024;
 
 /** Reduces the wanted limits to what `filesMax` open files allow. */
 export function affordable(wanted: ConnectionLimits, filesMax: number): ConnectionLimits {
   const left = filesMax - Math.min(OWN_FILES, filesMax / 2);
-  // One in ten is for connections that are refused.
+  // Leave a tenth for connections that are being refused.
   const clients = Math.floor(left * 0.9) - 8;
   return {
     clients: Math.max(1, Math.min(wanted.clients, clients)),
@@ -34,7 +34,7 @@ export function filesMax(): number {
   return typeof soft === "number" ? soft : Number.POSITIVE_INFINITY;
 }
 
-/** A warning if fewer clients can connect than wanted. */
+/** Returns a warning if the descriptor limit reduces the number of client connections. */
 export function fewFilesLine(wanted: ConnectionLimits, files: number): string | null {
   const { clients } = affordable(wanted, files);
   if (clients >= wanted.clients) return null;

@@ -1,7 +1,7 @@
 /**
- * Logs what blocked the event loop for long, as heartbeats and clients wait meanwhile. Only the
- * processor time of this process counts, and not that of a busy or sleeping machine. Some virtual
- * machines add their steal time to it, which a process cannot tell from its own work.
+ * Logs tasks that block the event loop, and so delay heartbeats and clients. It measures this
+ * process's CPU time, so a busy or suspended machine is not reported. Some virtual machines count
+ * steal time as CPU time, which can cause false reports.
  */
 import { PerformanceObserver } from "node:perf_hooks";
 import { Histogram } from "../lib/histogram.ts";
@@ -10,16 +10,16 @@ import type { Log } from "./log.ts";
 
 /** The time between two checks. A check is late if the event loop was blocked. */
 const LOOK_MS = 50;
-/** No piece of work should take longer. The shortest election timeout is a few times as long. */
+/** No single task should take longer. The election timeout is normally several times as long. */
 export const PIECE_MS = 50;
 /** How long the longest turn is remembered. */
 const KEPT_MS = 5 * 60_000;
-/** The time between two lines in the log, unless a turn was longer than the one before. */
+/** The minimum interval between warnings, unless a turn is longer than the last one logged. */
 const PAUSE_MS = 10_000;
 
 export interface LongTurn {
   readonly ms: number;
-  /** The longest piece of work in the turn. */
+  /** The name of the longest task in the turn. */
   readonly by: string;
   /** When the turn began and ended, by `performance.now()`. */
   readonly from: number;
@@ -32,11 +32,11 @@ export class LongTurns {
   readonly #roundMs: number;
   #longest: LongTurn | null = null;
   #logged: LongTurn | null = null;
-  /** A long turn, until it is known how much of its time was garbage collection. */
+  /** A long turn that is not reported yet, because its garbage collection time is still unknown. */
   #open: LongTurn | null = null;
   #collectingMs = 0;
   #roundAt = 0;
-  /** How late the checks are, and so all timers. */
+  /** How late the checks fire, which measures the delay of all timers. */
   readonly delay = new Histogram(1);
 
   constructor(turns: WorkProfiler, log: Pick<Log, "warn">, electionMs: number) {
@@ -45,13 +45,13 @@ export class LongTurns {
     this.#roundMs = Math.max(PIECE_MS, electionMs / 2);
   }
 
-  /** The longest turn of the last minutes. Null: none was long. */
+  /** The longest turn of the last few minutes, or null if there was no long turn. */
   get longest(): LongTurn | null {
     const longest = this.#longest;
     return longest !== null && performance.now() - longest.at < KEPT_MS ? longest : null;
   }
 
-  /** Starts the checks. Returns how to stop them. */
+  /** Starts monitoring. Returns a function that stops it. */
   start(): () => void {
     const observer = new PerformanceObserver((list) => {
       for (const { duration } of list.getEntries()) this.#collectingMs += duration;
@@ -84,8 +84,8 @@ export class LongTurns {
   }
 
   /**
-   * Many small pieces in one turn, such as after a pause of the machine, delay heartbeats too. They
-   * may take half of the election timeout. The other half is for the network.
+   * Returns the task that blocked this iteration, if any. Many small tasks, as after a machine
+   * pause, also count if together they take half of the election timeout.
    */
   #heldBy({ ms, longest }: LoopIteration): WorkSample | null {
     if (longest.ms >= PIECE_MS) return longest;
@@ -94,7 +94,7 @@ export class LongTurns {
 
   #settle(now: number): void {
     const [open, collectingMs] = [this.#open, this.#collectingMs];
-    // The observer hears of a collection only in the next iterations.
+    // The performance observer reports a garbage collection only in a later iteration.
     if (open !== null && now - open.at < LOOK_MS) return;
     this.#open = null;
     this.#collectingMs = 0;
@@ -109,14 +109,16 @@ export class LongTurns {
     if (last !== null && turn.ms <= last.ms && turn.at - last.at < PAUSE_MS) return;
     this.#logged = turn;
     const { ms, by, from, at } = turn;
-    // The line comes later than the turn, and operators compare its time with that of other events.
+    // The warning is logged after the turn, so include the turn's own time for correlation.
     const during = [from, at].map((time) => new Date(Date.now() - performance.now() + time));
     const line = `the event loop was blocked for ${ms} ms by ${by}: heartbeats and clients waited`;
     this.#log.warn({ during }, line);
   }
 }
 
-/** Returns how to stop the calls. An unreferenced immediate wakes no idle process. */
+/**
+ * Calls `run` in each event loop iteration without waking an idle process. Returns a stop function.
+ */
 function inEachIteration(run: () => void): () => void {
   const again = () => {
     run();
@@ -126,7 +128,7 @@ function inEachIteration(run: () => void): () => void {
   return () => clearImmediate(next);
 }
 
-/** The processor time of the event loop. Before Node.js 23.9, that of all threads. */
+/** The CPU time of the main thread, or of all threads before Node.js 23.9. */
 export function processorMs(): number {
   const { threadCpuUsage } = process as Partial<Pick<NodeJS.Process, "threadCpuUsage">>;
   const { user, system } = threadCpuUsage?.() ?? process.cpuUsage();

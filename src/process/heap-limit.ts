@@ -1,10 +1,9 @@
 /**
- * Lets a process that holds the data use all memory of its machine or container.
+ * Raises V8's heap limit to the memory of the machine or container.
  *
- * V8 limits its heap to 4 GiB at most, and reads that limit only when it starts. So the process
- * replaces itself by one with a higher limit. It keeps its id, its arguments and its standard
- * streams: supervisors and signals notice nothing. This file imports no other one, as all that is
- * loaded before is loaded twice.
+ * V8's default limit is at most 4 GiB, and can only be set at startup. The process therefore
+ * re-executes itself with `execve`, which keeps its pid, arguments and standard streams. This file
+ * imports no other project file, because everything loaded before the `execve` is loaded twice.
  */
 import { totalmem } from "node:os";
 import { basename } from "node:path";
@@ -15,12 +14,12 @@ const MIB = 1024 * 1024;
 const COMMANDS = new Set(["serve", "etcd", "restore", "recover", "inspect", "etcd-snapshot"]);
 /** Options by which the operator limits the heap. */
 const HEAP_OPTION = /--max[-_](old[-_]space|heap)[-_]size/;
-/** The new process would lack a debugger that is attached, and most open files. */
+/** An attached debugger and inherited file descriptors would not survive `execve`. */
 const NOT_INHERITED = /--inspect|\/dev\/fd\/|\/proc\/self\/fd\//;
 /**
- * Makes the GNU C library map each slab of values by itself, and so return it to the system when it
- * is freed. By default it would soon put them among small blocks, where their memory stays in use.
- * It would also give each helper thread an arena of its own, which keeps free memory too.
+ * Makes glibc allocate each slab of values with mmap, so that freed slabs return to the operating
+ * system. By default, glibc soon moves such allocations to its heap, which keeps freed memory. The
+ * arena limit stops each helper thread from keeping free memory of its own.
  */
 const ALLOCATOR = {
   MALLOC_MMAP_THRESHOLD_: String(MIB),
@@ -29,15 +28,15 @@ const ALLOCATOR = {
 };
 
 /**
- * From this size of the machine, V8 would give new objects more memory than requests need: 48 MiB
- * less costs no measurable processor time, even with a thousand requests in progress.
+ * On machines of at least this size, V8's young generation is larger than needed. Shrinking it by
+ * 48 MiB costs no measurable CPU time, even with a thousand concurrent requests.
  */
 const LARGE_MACHINE_BYTES = 4096 * MIB;
 const SMALL_YOUNG_GENERATION = "--max-semi-space-size=16";
 
-/** What decides whether a process is replaced. */
+/** The inputs that decide whether the process re-executes itself. */
 export interface Launch {
-  /** The names that the program was called by. */
+  /** The names under which the program was invoked: `argv0` and the script path. */
   readonly names: readonly string[];
   /** The arguments of the program, and the options of Node.js before them. */
   readonly args: readonly string[];
@@ -53,12 +52,12 @@ export function machineBytes(): number {
   return container > 0 ? Math.min(container, totalmem()) : totalmem();
 }
 
-/** Of the global options, these commands have only --output, which may precede them. */
+/** Finds the subcommand, skipping `--output`, the only global option that these commands take. */
 function commandIn(args: readonly string[]): string | undefined {
   return args.find((arg) => !/^(-o.*|--output(=.*)?|table|json|raw)$/.test(arg));
 }
 
-/** The environment for the new process; null: the present one is to stay. */
+/** Returns the environment for the new process, or null if no `execve` is needed or safe. */
 export function environmentFor(launch: Launch): Launch["env"] | null {
   const { names, args, execArgv, env } = launch;
   const isNamedEtcd = names.some((name) => /^etcd(\.js)?$/.test(basename(name)));
@@ -76,11 +75,11 @@ export function environmentFor(launch: Launch): Launch["env"] | null {
 }
 
 /**
- * Replaces this process if it needs a larger heap, so it must be called before anything is read or
- * opened. Where that is impossible the process continues, and its default quota follows its heap.
+ * Re-executes this process if it needs a larger heap. Call it before anything is read or opened. If
+ * `execve` is unavailable, the process continues, with a default quota that fits its heap.
  */
 export function ensureHeapLimit(): void {
-  // Windows has no such call, and a channel to the parent would close.
+  // Windows has no `execve`, and an IPC channel to the parent would be closed.
   if (process.execve === undefined || process.send !== undefined) return;
   const { argv0, execArgv, execPath } = process;
   const [, script = "", ...args] = process.argv;

@@ -1,4 +1,4 @@
-/** Runs the server until a signal or an error ends it: exit codes, and the last line of the log. */
+/** Runs the server until a signal or a fatal error, then logs the reason and sets the exit code. */
 import { exitCodeOf, ENDING_SIGNALS } from "./signals.ts";
 import { NewerFormatError } from "../lib/bytes.ts";
 import { ApplyError } from "../node/apply-error.ts";
@@ -17,14 +17,14 @@ export interface Running {
   stop(): Promise<void>;
 }
 
-/** Longer than an orderly stop takes, but less than the 10 s after which Docker kills. */
+/** Longer than a graceful shutdown, but less than the 10 s after which Docker sends SIGKILL. */
 const STOP_MS = 9_000;
 
 /**
- * Starts the server by `begin`, waits for one of `signals`, stops the server and exits with 0. A
- * second signal ends the process at once. So does a bug, with one line and exit code 1.
+ * Calls `begin` to start the server, waits for one of `signals`, stops the server and exits with 0.
+ * A second signal exits immediately. An uncaught exception is logged, and exits with 1.
  *
- * If a signal comes during the start, the AbortSignal fires, and `begin` rejects with AbortError.
+ * If a signal arrives during startup, the AbortSignal fires, and `begin` rejects with AbortError.
  */
 export async function runUntilSignal(
   log: Log,
@@ -33,7 +33,7 @@ export async function runUntilSignal(
 ): Promise<never> {
   process.on("exit", leaveThreads);
   process.on("uncaughtException", (error) => failStop(log, error));
-  // Without a listener, Node opens a port for debuggers.
+  // Without a listener, SIGUSR1 makes Node.js open its debugger port.
   process.on("SIGUSR1", () => log.info("SIGUSR1 is ignored"));
   const abort = new AbortController();
   const stopping = new Promise<void>((resolve) => {
@@ -61,8 +61,8 @@ export async function runUntilSignal(
 const OVERDUE = `shutdown did not finish within ${STOP_MS / 1_000} s: check that the disk responds`;
 
 /**
- * Node waits for its threads before it exits, but a thread may hang in a write to a dead disk, or
- * in a DNS lookup. Then another program replaces this process, and exits at once with that code.
+ * Node.js joins its worker threads on exit, but a thread can hang in a write to a failed disk or in
+ * a DNS lookup. If such work is pending, `execve` a shell that exits immediately with `code`.
  */
 function leaveThreads(code: number): void {
   const isWorking = process

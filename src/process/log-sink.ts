@@ -1,44 +1,44 @@
-/** Writes the lines of the log. It never blocks the process, even if nobody reads them. */
+/** Writes log lines without blocking the event loop, even if the reader has stalled. */
 import { closeSync, constants, fstatSync, openSync, write, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 
-/** How much may wait to be written. More lines are dropped and counted. */
+/** The maximum size of the buffer. Further lines are dropped and counted. */
 const WAITING_CHARS_MAX = 4 * 1024 * 1024;
 /** The time between two attempts to write after an error. */
 const RETRY_MS = 100;
-/** How long the exit of the process may wait for its last lines to be written. */
+/** The timeout for the final flush when the process exits. */
 const LAST_MS = 1_000;
-/** The time between two attempts to write those. */
+/** The retry interval during the final flush. */
 const LAST_RETRY_MS = 10;
 
 type Written = (error: NodeJS.ErrnoException | null, count: number) => void;
 
-/** Does one write at a time. Lines that come meanwhile wait. */
+/** Performs one write at a time, and buffers the lines that arrive meanwhile. */
 export class LogSink {
   #fd: number;
-  /** Another file, which takes the place of this one after the current write. */
+  /** The descriptor to switch to after the current write. */
   #next: number | null = null;
-  /** A write to a file can block, so a thread does it. Pipes and terminals refuse instead. */
+  /** File writes can block, so they use the thread pool. Pipes and terminals return EAGAIN. */
   readonly #mayBlock: boolean;
   readonly #onDropped: (lines: number) => void;
   #waiting = "";
-  /** The bytes that are being written, without those that were written already. */
+  /** The unwritten remainder of the current write. */
   #rest: Uint8Array = new Uint8Array();
   #isBusy = false;
-  /** The write that a thread does: when it began, and the size of the file after it. */
+  /** The write in flight on the thread pool: its start time, and the file size once it is done. */
   #threadWrite: { readonly since: number; readonly size: number } | null = null;
   #dropped = 0;
   #lost = 0;
   /** Whether the last write has failed. */
   hasFailed = false;
 
-  /** A pipe or socket must be non-blocking. `onDropped` is called when lines are written again. */
+  /** A pipe or socket must be non-blocking. `onDropped` is called once writing has resumed. */
   constructor(fd: number, onDropped: (lines: number) => void) {
     this.#fd = isatty(fd) ? ownTerminal(fd) : fd;
     const stats = fstatSync(fd);
     this.#mayBlock = !stats.isFIFO() && !stats.isSocket() && this.#fd === fd;
     this.#onDropped = onDropped;
-    // Before the listener that ends the process though threads may still work.
+    // Flush before the exit listener in lifetime.ts, which may end the process immediately.
     process.prependListener("exit", () => this.flushSync());
   }
 
@@ -47,13 +47,13 @@ export class LogSink {
     return this.#lost;
   }
 
-  /** Goes on in another file of the same kind. The old one is closed when its lines are written. */
+  /** Switches to another file of the same kind, and closes the old one after its current write. */
   moveTo(fd: number): void {
     if (this.#next !== null) closeSync(this.#next);
     this.#next = fd;
   }
 
-  /** Whether so many more characters may wait. */
+  /** Whether the buffer has room for `chars` more characters. */
   hasRoom(chars: number): boolean {
     return this.#waiting.length + chars <= WAITING_CHARS_MAX;
   }
@@ -65,7 +65,7 @@ export class LogSink {
     this.#lost += 1;
   }
 
-  /** The caller must limit the lines, by `hasRoom`. */
+  /** Buffers the line even if the buffer is full. The caller must bound memory with `hasRoom`. */
   writeAlways(line: string): void {
     this.#waiting += line;
     if (this.#isBusy) return;
@@ -73,13 +73,13 @@ export class LogSink {
     setImmediate(() => this.#writeNext());
   }
 
-  /** Writes all that waits, but gives up after LAST_MS. */
+  /** Writes all buffered lines synchronously, but gives up after LAST_MS. */
   flushSync(): void {
     const end = performance.now() + LAST_MS;
     const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LAST_RETRY_MS);
     const current = this.#threadWrite;
     if (current !== null) {
-      // The other thread hangs, and this one would hang too.
+      // The write on the thread pool is hanging, so a synchronous write would hang too.
       if (performance.now() - current.since > LAST_MS) return;
       while (fstatSync(this.#fd).size < current.size && performance.now() < end) pause();
       this.#rest = new Uint8Array();
@@ -110,7 +110,7 @@ export class LogSink {
     this.#put(this.#rest, (error, count) => {
       this.#rest = this.#rest.subarray(count);
       this.hasFailed = error !== null;
-      // Any error can pass: a full disk gets space, and a named pipe gets another reader.
+      // Retry after any error: a full disk can be freed, and a named pipe can get a new reader.
       if (error === null) setImmediate(() => this.#writeNext());
       else setTimeout(() => this.#writeNext(), RETRY_MS);
     });

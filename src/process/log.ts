@@ -1,4 +1,4 @@
-/** The log of the server: text at a terminal, JSON in a pipe. Nothing waits for it. */
+/** The server's non-blocking logger: readable text on a terminal, JSON otherwise. */
 import { existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { type DestinationStream, type Logger, pino, stdTimeFunctions } from "pino";
@@ -17,13 +17,13 @@ export interface LogOptions {
   readonly isColourful: boolean;
   /** The open file, pipe or terminal to write to. A pipe or socket must be non-blocking. */
   readonly fd: number;
-  /** Others that get the same lines. */
+  /** Additional outputs that receive the same lines. */
   readonly moreFds?: readonly number[];
 }
 
 type Sink = DestinationStream & Pick<LogSink, "flushSync">;
 
-/** Opens a place of `--log-output`, and creates its folder. Throws InputError. */
+/** Opens one `--log-output` destination, creating its directory. Throws InputError. */
 export function openLogOutput(place: string): number {
   const stream = /^(?:\/dev\/)?(stdout|stderr)$/.exec(place)?.[1] as
     | "stdout"
@@ -40,8 +40,8 @@ export function openLogOutput(place: string): number {
 }
 
 /**
- * It is private, as it may become the data directory. The recursive mode of `mkdirSync` never
- * returns for a path below /proc.
+ * Creates a directory and its parents with mode 0700, as it may become the data directory. The
+ * recursive mode of `mkdirSync` is avoided because it hangs for a path below /proc.
  */
 function createFolder(path: string): void {
   if (existsSync(path)) return;
@@ -55,8 +55,8 @@ function createFolder(path: string): void {
 }
 
 /**
- * Opens the log. Writing never blocks the event loop, even if nobody reads the log. A line of level
- * `fatal` is written at once, with all that waits. So are the last lines when the process ends.
+ * Opens the log. Writing never blocks the event loop, even if the reader has stalled. Buffered
+ * lines are flushed synchronously after a `fatal` line, and when the process exits.
  */
 export function openLog(options: LogOptions): Log {
   const { name, level, isPretty, isColourful, fd, moreFds = [] } = options;

@@ -1,7 +1,7 @@
 /** Sets the name under which `ps` and `pgrep` find this process. */
 import { writeFileSync } from "node:fs";
 
-/** The command line becomes the name, followed by the arguments. */
+/** Sets the process title to `name`, followed by the arguments. */
 export function setProcessName(name: string, args: readonly string[]): void {
   // The command line of the single executable is already the one that was typed.
   const isExecutable = process.getBuiltinModule("node:sea").isSea();

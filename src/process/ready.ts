@@ -7,7 +7,7 @@ import type { Log } from "./log.ts";
 const CHECK_MS = 20;
 const NOTIFY_MS = 10_000;
 
-/** Announces it once, as soon as `isReady` holds. Returns how to stop waiting. */
+/** Announces readiness once, as soon as `isReady` returns true. Returns a cancel function. */
 export function announceReady(isReady: () => boolean, log: Pick<Log, "info" | "warn">): () => void {
   const stop = nodeClock.every(CHECK_MS, () => {
     if (!isReady()) return;
@@ -27,12 +27,12 @@ export function announceWaiting(what: string, log: Pick<Log, "info" | "warn">): 
   notifySystemd(`waiting for ${what}`, log);
 }
 
-/** Each notification follows the previous one, so that the last status stays. */
+/** Notifications are sent in order, so that systemd ends up with the latest status. */
 let notified = Promise.resolve();
 
 /**
- * Node.js cannot write to a Unix datagram socket, so `systemd-notify` does. Only as root can it
- * send in the name of this process, which is all that systemd accepts by default.
+ * Runs `systemd-notify`, because Node.js cannot write to a Unix datagram socket. By default,
+ * systemd accepts notifications only from the main pid, which the tool can claim only as root.
  */
 function notifySystemd(status: string, log: Pick<Log, "info" | "warn">): void {
   if (!process.env["NOTIFY_SOCKET"]) return;

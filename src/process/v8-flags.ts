@@ -1,25 +1,26 @@
 /**
- * Flags of V8, for a process that keeps much memory and replaces little of it.
+ * Tunes V8's garbage collector for a large heap that changes slowly.
  *
- * A full collection visits every object, and a state of a gigabyte has millions. By default, V8
- * starts one after every 64 MB of new byte arrays, and does a step of up to 10 ms for each 128 KB
- * more. A backup makes more than a gigabyte of byte arrays, and many steps came in one turn of the
- * event loop: 130 ms. V8 14.8 counts byte arrays as all other memory. Older versions need a flag.
+ * A full collection visits every object, and a gigabyte of state has millions. By default, V8
+ * starts one after every 64 MB of new byte arrays, and runs a step of up to 10 ms for each further
+ * 128 KB. A backup allocates over a gigabyte of byte arrays, which blocked the event loop for 130
+ * ms. V8 14.8 counts byte arrays toward the global limit instead. Older versions need a flag for
+ * that.
  */
 import { constants, type PerformanceNodeEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, type HeapInfo, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
 /**
- * How much the heap may grow until the next full collection. With the default of V8, a node with a
- * gigabyte of state took 3.4 GB, and half of it were byte arrays that nobody needed any more.
+ * How much the heap may grow before the next full collection. With V8's default, a node with 1 GB
+ * of state used 3.4 GB, half of which was unreachable byte arrays.
  */
 const HEAP_GROWTH = 0.2;
-/** Byte arrays may grow by less, as their size adds nothing to the time of a collection. */
+/** Byte arrays get a smaller growth factor, as their size does not make a collection slower. */
 const EXTERNAL_GROWTH = 0.12;
 /**
- * A small heap may grow by this part of V8's limit, up to this size. With 20 percent, a node with
- * 100 MB collected twice a second under load, and that was a quarter of its processor time.
+ * A small heap may grow by this share of V8's limit, up to the size below. With 20 % growth, a 100
+ * MB heap was collected twice a second under load, which took a quarter of the CPU time.
  */
 const GROWTH_SHARE = 1 / 32;
 const SMALL_GROWTH_BYTES_MAX = 96 * 1024 * 1024;
@@ -32,7 +33,7 @@ type Heap = Pick<HeapInfo, "used_heap_size" | "external_memory" | "heap_size_lim
 
 /** The flags for a version of V8, such as `14.6.202.34-node.34`. */
 export function gcFlags(version: string, heap: Heap): readonly string[] {
-  // Older versions cannot count byte arrays as other memory, and limit them separately.
+  // Older versions have a separate limit for byte arrays.
   const external = isAtLeast(version, 13, 6) ? heap.external_memory : 0;
   const bytes = Math.max(
     heap.used_heap_size * HEAP_GROWTH + external * EXTERNAL_GROWTH,
@@ -45,8 +46,8 @@ export function gcFlags(version: string, heap: Heap): readonly string[] {
 }
 
 /**
- * Most of a node's code runs once for each batch, and gains less from V8's slowest compiler than
- * the compilation costs. So it waits for hotter code, where Node.js enables the middle compiler.
+ * Raises the threshold for TurboFan. Most code runs once per batch, and gains less from TurboFan
+ * than the compilation costs. This applies only to versions in which Maglev is enabled.
  */
 export function compilerFlags(version: string): readonly string[] {
   return isAtLeast(version, 13, 6) ? ["--invocation-count-for-turbofan=20000"] : [];
@@ -57,7 +58,7 @@ function isAtLeast(version: string, major: number, minor: number): boolean {
   return ownMajor > major || (ownMajor === major && ownMinor >= minor);
 }
 
-/** Frees all memory that is not in use, at once. */
+/** Runs a full garbage collection synchronously. */
 export function collectGarbage(): void {
   setFlagsFromString("--expose-gc");
   (runInNewContext("gc") as () => void)();

@@ -49,8 +49,8 @@ type RaftEvents = EventEmitter<{
 }>;
 
 /**
- * Loads the snapshot and the log. Nothing listens or runs yet. Rejects with StorageError if the
- * data directory must not be used.
+ * Loads the snapshot and the log, without starting Raft or opening the peer port. Rejects with
+ * StorageError if the data directory must not be used.
  */
 export async function openNode(
   { disk, self }: Pick<Parts, "disk" | "self">,
@@ -133,7 +133,10 @@ function onStatus(
   if (now.leader !== null && now.leader !== now.id) void parts.peers.fetchClientUrl(now.leader);
 }
 
-/** A founder that has a snapshot, but has heard no peer, was restored. A bump may follow that. */
+/**
+ * Detects a restored cluster: a founder with a snapshot that has never contacted a peer. Returns
+ * the index after that snapshot, where a revision bump may be, or else 0.
+ */
 function foundedAt(parts: Pick<Parts, "self" | "book" | "opened" | "store">): number {
   const { self, book, opened, store } = parts;
   const { snapshotIndex, configuration } = opened.node.status();
@@ -141,7 +144,7 @@ function foundedAt(parts: Pick<Parts, "self" | "book" | "opened" | "store">): nu
   return store.format === LOWERED_FORMAT && self.since === 0 && isUnheard ? snapshotIndex + 1 : 0;
 }
 
-/** Raft's turns come before the sliced work for clients. */
+/** Gives Raft's turns priority over the time-sliced work for clients. */
 function runtimeOf({ requests: { scheduler } }: Context): Runtime {
   return { ...nodeClock, defer: (run) => scheduler.deferUrgent(run), labelWork: scheduler.onWork };
 }
@@ -161,7 +164,7 @@ interface ServiceParts extends Pick<Parts, "self" | "peers" | "transport" | "ope
   readonly log: Log;
 }
 
-/** What the service takes from the settings, and from what this node knows of the others. */
+/** The KV service's options that come from the settings and from the peer state. */
 function serviceOptions(
   config: Config,
   { log, self, peers, transport, opened: { node, headroom } }: ServiceParts,
@@ -182,16 +185,16 @@ function serviceOptions(
   };
 }
 
-/** How much data this node can hold. The leader asks for it. */
+/** Returns a function that reports this node's storage capacity when the leader requests it. */
 function capacityOf(config: Config, headroom: Headroom): () => Quota {
   const bytes = quotaBytes(config);
   return () => ({ bytes, isDiskLow: headroom.isLow });
 }
 
-/** Notes the number of voters: whether a node can recover from a loss depends on it. */
+/** Persists the number of voters, which decides whether the node can recover from data loss. */
 function noteVoters({ disk, self }: Pick<Parts, "disk" | "self">, now: CurrentConfiguration): void {
   const voters = now.configuration.voters.length;
-  // While the node recovers, its log may be gone, and have only the first configuration.
+  // A recovering node may have lost its log, and know only the initial configuration.
   const isCertain = self.joined && self.since !== null && now.index > 0;
   const isFinal = now.isCommitted && !isJoint(now.configuration);
   if (isCertain && isFinal && voters !== self.voters) self.change(disk, { voters });
@@ -207,7 +210,7 @@ function updatePeers({ peers, opened: { node } }: Parts): void {
 function tellOfSnapshot(event: SnapshotEvent, { log, monitoring }: Context): void {
   log[event.type === "damaged" ? "error" : "info"](snapshotLine(event));
   monitoring.eventLog.onSnapshot(event);
-  // Otherwise the old state would stay in memory while a part of the new one is loaded.
+  // Free the old state first, so that it does not share memory with the new one.
   if (event.type === "loading") collectGarbage();
 }
 

@@ -1,4 +1,4 @@
-/** Writes who did what as lines of JSON, to a file or to standard output: docs/SECURITY.md. */
+/** Writes the audit log as JSON lines to a file or to standard output. See docs/SECURITY.md. */
 import { fstatSync, openSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { describeKeys } from "../http/routes/describe.ts";
@@ -16,9 +16,9 @@ import { throttled } from "../process/throttle.ts";
 export interface AuditOptions {
   /** The name of the node. */
   readonly node: string;
-  /** A file, to which lines are added; `-`: standard output. */
+  /** The file to append to, or `-` for standard output. */
   readonly path: string;
-  /** Whether requests are refused while nothing can be written. Otherwise lines get lost. */
+  /** If true, requests are refused while the log is unwritable. Otherwise lines are dropped. */
   readonly isStrict: boolean;
   readonly log: Log;
 }
@@ -26,17 +26,17 @@ export interface AuditOptions {
 const STDOUT = 1;
 /** The usual length of a line without its keys. */
 const LINE_CHARS = 150;
-/** How often it looks whether the file was moved away. */
+/** How often to check whether the file was rotated. */
 const LOOK_MS = 1_000;
-/** Only the user of this process may read who reads what. */
+/** The audit log reveals who accessed which keys, so only its owner may read it. */
 const FILE_MODE = 0o600;
-/** Results of requests for which nobody has to know a password or a token. */
+/** Results that a client without valid credentials can cause. */
 const OF_STRANGERS: readonly AuditRecord["result"][] = [
   "AUTH_REQUIRED",
   "INVALID_TOKEN",
   "WRONG_PASSWORD",
 ];
-/** So many lines of those at once for each address, so that strangers cannot fill the disk. */
+/** The per-address rate limit for those results, so that such clients cannot fill the disk. */
 const LIMIT = { perSecond: 1, burst: 100 } as const;
 
 /** Throws StartError if the file cannot be written. */
@@ -65,7 +65,7 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions): Audit
       const line = { ...lineOf(node, record), ...(omitted > 0 && { omitted }) };
       omitted = 0;
       const text = `${JSON.stringify(line)}\n`;
-      // Sign-ins are recorded without `requireWritable`, so nothing else would limit their lines.
+      // Sign-ins skip the check for a writable log, so they must respect the buffer limit.
       if (isStrict && record.action !== "sign in") sink.writeAlways(text);
       else sink.write(text);
     },
@@ -102,7 +102,7 @@ interface Followed {
   readonly log: Log;
 }
 
-/** Begins the file anew after it was moved away, as programs do that rotate logs. */
+/** Reopens the file after log rotation has moved it away. */
 function follow(path: string, { fd, sink, log }: Followed): void {
   let { ino } = fstatSync(fd);
   const tell = throttled((why: string) => log.error(why));
@@ -120,12 +120,12 @@ function follow(path: string, { fd, sink, log }: Followed): void {
     }
     lookLater();
   };
-  // One at a time, as a dead disk never answers.
+  // Schedule each check after the previous one, because `stat` hangs on a failed disk.
   const lookLater = () => setTimeout(() => void look(), LOOK_MS).unref();
   lookLater();
 }
 
-/** About the length of its line. Escapes can make that six times as long. */
+/** Estimates the length of an action's line. JSON escapes can make it six times as long. */
 function charsOf({ range }: Action): number {
   return LINE_CHARS + (range === undefined ? 0 : boundsOf(range).join("").length);
 }
@@ -138,7 +138,7 @@ function lineOf(node: string, record: AuditRecord) {
     user: user && textOfName(user),
     client,
     action,
-    // Strangers must not choose how long their lines are.
+    // Omit the keys of unauthenticated clients, who could otherwise write very long lines.
     ...(range !== undefined && !OF_STRANGERS.includes(result) && describeRange(range)),
     ...(lease !== undefined && { lease: String(lease) }),
     ...(about !== undefined && { about: textOfName(about) }),
@@ -147,7 +147,7 @@ function lineOf(node: string, record: AuditRecord) {
   };
 }
 
-/** `end` is the first key after the range; null: the range has no end. */
+/** In the result, `end` is exclusive, and null for an unbounded range. */
 function describeRange(range: KeyRange) {
   const { end } = range;
   const { texts, encoding } = describeKeys(boundsOf(range));

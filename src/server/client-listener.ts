@@ -35,7 +35,7 @@ export interface ClientListenerOptions {
   readonly connectionsMax: number;
 }
 
-/** As in etcd: `HealthInterval`. */
+/** Equal to etcd's `HealthInterval`. */
 const HEALTHY_MS = 5_000;
 
 const MEMBER_METRICS: MetricTable<{ gate: Gate; backend: Backend }> = {
@@ -109,7 +109,7 @@ export class ClientListener {
     this.#http.listener.cut();
   }
 
-  /** Takes no new requests, and closes all connections when the running ones are done. */
+  /** Stops accepting requests, and closes all connections once in-flight requests finish. */
   async close(timeoutMs: number): Promise<void> {
     const closed = this.#http.listener.close();
     const timer = setTimeout(() => this.cut(), timeoutMs);

@@ -27,9 +27,9 @@ export interface StartOptions {
 
 export interface Context extends StartOptions {
   readonly security: Security;
-  /** Null: tokens are random. */
+  /** Null if tokens are random strings rather than JWTs. */
   readonly signedTokens: SignedTokens | null;
-  /** Null: there are no scheduled backups. */
+  /** Null if backups are not scheduled. */
   readonly backupTarget: BackupTarget | null;
   /** The connection limits of the two ports. */
   readonly connections: { readonly clients: number; readonly peers: number };

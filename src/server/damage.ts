@@ -1,4 +1,4 @@
-/** Damage and loss of data: what the log says about it, and how the node recovers. */
+/** Logs damaged or lost data, and starts and ends the node's recovery. */
 import { must } from "../lib/assert.ts";
 import type { KvResult } from "../kv/store.ts";
 import { PeerRegistry } from "../node/identity.ts";
@@ -34,16 +34,15 @@ export const RECOVERING_LINE =
   "count toward a quorum";
 
 /**
- * Whether the refusal says that this node has lost data, which it does not know yet: a peer has
- * seen newer data under its name.
+ * Whether a peer's refusal reveals new data loss: the peer has seen newer data from this member.
  */
 export function isNewsOfLoss(code: RefusalCode, { since }: Pick<LocalIdentity, "since">): boolean {
   return code === "OLDER_COPY" || (code === "NAME_IN_USE" && since !== null);
 }
 
 /**
- * The data directory is an older copy. The node recovers under a new incarnation. It continues, or
- * ends, only when that is on disk: otherwise its next start would seem to have all data.
+ * Starts recovery under a new incarnation after a rollback. The recovering state is persisted
+ * before the node continues or exits. Otherwise the next start would assume that no data was lost.
  */
 export function beginRecovery({ disk, self, opened }: Healing, log: Log): void {
   const incarnation = newIncarnation();
@@ -59,10 +58,10 @@ export function beginRecovery({ disk, self, opened }: Healing, log: Log): void {
   });
 }
 
-/** Why a node that has lost data must not run. Null: the other nodes can restore it. */
+/** Returns an error if this node has lost data that its peers cannot restore, or else null. */
 export function beyondHelp({ self, opened }: Omit<Healing, "disk">): StorageError | null {
   const { voters } = opened.node.status().configuration;
-  // If these numbers differ, one is old, and the cluster may have more voters now.
+  // Require both counts to be 2. If they differ, one is stale, and the cluster may have grown.
   const isOneOfTwo = voters.length === 2 && voters.includes(self.id) && self.voters === 2;
   if (!self.joined || self.since !== null || !isOneOfTwo) return null;
   return new StorageError(
@@ -73,7 +72,7 @@ export function beyondHelp({ self, opened }: Omit<Healing, "disk">): StorageErro
   );
 }
 
-/** The node has recovered. Its identity says so after all received data is on disk. */
+/** Marks the identity as recovered, once all received data is durable. */
 export function endRecovery({ disk, self, opened }: Healing, now: RaftStatus, log: Log): void {
   const since = must(now.recoveredIndex, "a recovery ends at an entry");
   opened.wal.write(null, () => {
@@ -89,7 +88,7 @@ export function endRecovery({ disk, self, opened }: Healing, now: RaftStatus, lo
   });
 }
 
-/** Opens the book of peers. If it is damaged, a new one starts, as the other nodes have theirs. */
+/** Opens the peer registry. A damaged registry is replaced, since each peer has its own. */
 export async function openPeerBook(disk: Disk, log: Log): Promise<PeerRegistry> {
   try {
     return new PeerRegistry(disk);

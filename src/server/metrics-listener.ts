@@ -1,11 +1,11 @@
-/** The addresses of `--metrics-listen`, which serve metrics and probes, and no data. */
+/** The listener for `--metrics-listen`, which serves only metrics and probes. */
 import type { IncomingMessage, RequestListener } from "node:http";
 import Fastify from "fastify";
 import { peerLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
 
 const PATHS = /^\/(metrics|health|version|(livez|readyz)(\/[\w-]+)?)(\?|$)/;
-/** A few scrapers and probes connect. The oldest connection makes room for a new one. */
+/** Enough for a few scrapers and probes. At the limit, the oldest connection is closed. */
 const CONNECTIONS_MAX = 32;
 const REQUEST_MS = 10_000;
 
@@ -16,7 +16,7 @@ export function isMonitoringRequest({ method, url = "" }: IncomingMessage): bool
 
 /** `serve` is the handler of the client port, so that both give the same responses. */
 export function metricsListener(serve: RequestListener): Listener {
-  // An import would also load the WebSocket client of that module, which delays each start.
+  // Importing node:http would also load its WebSocket client, which slows startup.
   const { createServer } = process.getBuiltinModule("node:http");
   const server = createServer({ requestTimeout: REQUEST_MS }, (request, response) => {
     if (isMonitoringRequest(request)) return serve(request, response);

@@ -88,8 +88,8 @@ export async function resolveIdentity(
 
 /**
  * Completes the first start with a new data directory. A founder asks the other members whether it
- * had another directory before. A node that has joined need not ask, as the cluster has added it
- * with this incarnation.
+ * has run before, which would mean that it lost its data. A joined node skips this check, because
+ * the cluster added it with its current incarnation.
  */
 export async function confirmFirstStart(parts: Parts, context: Context): Promise<void> {
   const { disk, self, opened } = parts;
@@ -114,7 +114,7 @@ function askFounders(
   const onWaiting = (): void => {
     const others = self.bootstrap.members.filter(({ id }) => id !== self.id);
     const list = others.map(({ id, peerUrl }) => `${id} (${peerUrl})`).join(", ");
-    // A cluster that came from etcd has no --join.
+    // A cluster that was converted from etcd does not use --join.
     const advice = embedsEtcdId(self.cluster)
       ? ""
       : ". If the membership has changed since the cluster was created, start this node " +

@@ -1,10 +1,7 @@
 /**
- * Opens a started node to clients, in one of two ways.
- *
- * - It has caught up with a leader. So it also has the permissions that changed while it was down.
- * - It cannot reach a quorum, and has restored the state that it served before.
- *
- * A node that has neither a quorum nor that state reports only its status.
+ * Opens a started node to clients once it has caught up with a leader, and so has current
+ * permissions. Without a quorum, the node opens once it has restored the state that it served
+ * before. If it can do neither, it serves only its status.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { hasRestoredState, isReplaying, unappliedCommands } from "../node/restart.ts";
@@ -21,7 +18,7 @@ interface Options {
   readonly jobs: Jobs;
 }
 
-/** Requests wait for so many election timeouts. Then they fail with the reason. */
+/** Requests queue for this many election timeouts, and then fail with the reason for the wait. */
 const QUEUE_ELECTIONS = 4;
 /** One probe can fail while a busy process opens its connections. */
 const FAILED_PROBES_MIN = 2;
@@ -43,11 +40,11 @@ export function openGate(gate: Gate, parts: Parts, options: Options): void {
     if (gate.service === null) {
       failedProbes = (await canReachQuorum(parts, config.electionMs)) ? 0 : failedProbes + 1;
       const isAlone = failedProbes >= FAILED_PROBES_MIN && !isReplaying(opened);
-      // Such a node never catches up. The gate refuses all requests but those for its status.
+      // A quarantined or removed node never catches up. The gate lets only status requests pass.
       const isRetired = gate.quarantined !== null || gate.removed !== null;
       if (isCaughtUp || !(isAlone || isRetired) || mayLackPermissions(parts)) return;
     }
-    // This runs again after the gate has opened, as a peer may reveal a rollback later.
+    // The probe continues after the gate has opened, as a peer may reveal a rollback later.
     if (hasRestoredState(opened)) return open();
     gate.waitsFor = "a leader, as this node may lack data that it has served before";
     gate.serve(service, defer);
@@ -72,7 +69,7 @@ function queueRequests(gate: Gate, defer: (run: () => void) => void, timeoutMs: 
   gate.whenStarted(release);
 }
 
-/** Unless it was stopped cleanly, the node may have enforced a change that it cannot replay. */
+/** After a crash, an unapplied auth command in the log may have been in effect before. */
 function mayLackPermissions({ opened, store }: Parts): boolean {
   if (opened.commit?.isFinal === true && !isReplaying(opened)) return false;
   return unappliedCommands(opened.raft).some((command) => store.typeOf(command) === "auth");

@@ -23,9 +23,9 @@ const NOTE = "Data of Quorate 0.1.0. Delete this file to require TLS or --insecu
 const LATER_COMMANDS: ReadonlySet<string> = new Set(["quota", "format", "bump"]);
 
 /**
- * Call it before any port opens. Throws ConfigError if the node needs `--insecure`. The names of
- * its files may show a directory of 0.1.0, which kept no reserve. Then only the data can tell: call
- * the returned function before the node runs, which rejects with StartError.
+ * Call this before any port opens. Throws ConfigError if the node needs `--insecure`. A directory
+ * without a reserve file may be from 0.1.0, which only its data can confirm. The returned function
+ * checks that once the data is loaded, and rejects with StartError.
  */
 export function checkOpenPorts(config: Config): (parts: Parts, log: Log) => Promise<void> {
   const problem = problemOf(config);
@@ -44,7 +44,7 @@ export function checkOpenPorts(config: Config): (parts: Parts, log: Log) => Prom
   };
 }
 
-/** Without TLS, passwords and data can be read on their way, and nodes can be impersonated. */
+/** Returns an error message if a non-loopback listener has neither TLS nor `--insecure`. */
 function problemOf(config: Config): string | null {
   const [open] = (["clientListen", "peerListen"] as const).flatMap((key) => {
     const hosts = config[key].filter(({ isTls }) => !isTls).map((at) => asAddress(at).host);

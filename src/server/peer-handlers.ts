@@ -1,4 +1,4 @@
-/** Handles the requests of other nodes, also before this node takes part in the cluster. */
+/** Handles requests from peers, including those that arrive before Raft has started. */
 import { finalStatusHandler } from "../bootstrap/swap-status.ts";
 import { Joins } from "../cluster/joins.ts";
 import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
@@ -15,10 +15,12 @@ export interface PeerTarget {
   readonly clientUrl: string;
   readonly report: SelfReport;
   readonly proofs: PeerVerifier;
-  /** Whether another process of the sender's name was heard so recently that it must be running. */
+  /**
+   * Whether another process with the sender's name was active so recently that it must be running.
+   */
   isInUse(sender: Sender): boolean;
   knows(claim: Claim): boolean;
-  /** False: it is not certain yet that this node may take part in the cluster. */
+  /** False until it is confirmed that this node may take part in the cluster. */
   isRunning(): boolean;
 }
 
@@ -60,7 +62,7 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
     },
 
     async digest({ from }, request) {
-      // The request can put this node in quarantine, so only the leader may ask it.
+      // A digest request can quarantine this node, so only the leader may send one.
       const isHeard = target.isRunning() && node.status().leader === from;
       return isHeard
         ? service.consistencyCheck.respond(request)
@@ -76,7 +78,7 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
 
     report: () => target.report.build(),
 
-    // A node that does not run yet catches up before it serves clients.
+    // A node that is still starting will catch up anyway before it serves clients.
     catchUp: async () => !target.isRunning() || service.catchUpForPeer(),
   };
 }
@@ -89,9 +91,10 @@ async function helloReply(
   const { from, incarnation } = sender;
   const isProven = await target.proofs.verify(sender);
   const knowsAnother = () => (book.incarnationOf(from) ?? incarnation) !== incarnation;
-  // A new data directory under a name in use cannot be proven, but gets the reason.
+  // A new data directory that reuses an active name cannot be verified, but is told why.
   if (!isProven && !(knowsAnother() && target.isInUse(sender))) return null;
-  // The sender relies on the answer, so its incarnation is on disk first. Strangers have none.
+  // The sender relies on the response, so persist its incarnation first. Only verified members are
+  // recorded.
   if (isProven && memberOf(node.currentMembers().configuration, from) !== undefined) {
     await new Promise<void>((resolve) => book.record(from, sender, resolve));
   }

@@ -1,4 +1,4 @@
-/** Connects the peer port to the parts of a node: who is admitted, and who handles which call. */
+/** Sets up the peer port: the admission checks and the request handlers. */
 import { admission } from "../cluster/admission.ts";
 import { otherClusterMessage } from "../cluster/other-cluster.ts";
 import { PeerVerifier } from "../cluster/peer-verifier.ts";
@@ -15,15 +15,15 @@ import type { Context } from "./context.ts";
 import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
 import { throttled } from "../process/throttle.ts";
 
-/** A process that was heard within this time may still run. */
+/** A process that was in contact within this time may still be running. */
 export function inUseMs({ electionMs }: Config): number {
   return 2 * electionMs;
 }
 
 export interface PeerPort extends PeerServer {
   /**
-   * Lets peers reach Raft. Until then the port only answers questions about this node.
-   * `onRollback` runs if a peer then shows that the data directory is an older copy.
+   * Starts passing peer messages to Raft. Until then, the port serves only information about this
+   * node. `onRollback` is called if a peer later shows that the data directory is an older copy.
    */
   activate(onRollback: () => void): void;
 }

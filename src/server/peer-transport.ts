@@ -19,7 +19,7 @@ const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
   WRONG_INCARNATION: "stop the other process; if it is gone, remove this member and join it again",
 };
 
-/** What the responses of peers reveal. The node subscribes before it sets any peer address. */
+/** Events caused by peer responses. The node subscribes before it sets any peer address. */
 export type PeerEvents = EventEmitter<{
   unreachable: [peer: NodeId];
   /** The data directory of this node is an older copy. */
@@ -55,7 +55,7 @@ export function createPeerTransport(
     onUnreachable: (peer) => peerEvents.emit("unreachable", peer),
     onRefused: (peer, code, text) => {
       const advice = ADVICE[code] === undefined ? "" : `: ${ADVICE[code]}`;
-      // A node with --allow-plain may still try the http:// of a member that has moved to TLS.
+      // A node with --allow-plain may still try the old http:// URL of a member that now uses TLS.
       const hasMoved = code === "TLS_REQUIRED" && (peers.get(peer)?.candidates.length ?? 0) > 1;
       // INCARNATION_PENDING is normal when two nodes meet for the first time.
       const isExpected = hasMoved || code === "INCARNATION_PENDING";
@@ -68,12 +68,12 @@ export function createPeerTransport(
   return { transport, peers, peerEvents };
 }
 
-/** Asks a node who it is. Resolves to null if it does not answer. */
+/** Requests a peer's identity. Resolves to null if the peer does not respond. */
 export function hello(transport: HttpTransport, peer: NodeId): Promise<HelloReply | null> {
   return answerOf(transport.calls.hello(peer, null, transport.callTimeoutMs));
 }
 
-/** Asks a node whether the claim is true. False: it is not, or there is no answer. */
+/** Asks a peer to confirm a claimed identity. Resolves to false if the peer does not respond. */
 export async function vouch(
   transport: HttpTransport,
   peer: NodeId,

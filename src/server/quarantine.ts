@@ -1,6 +1,6 @@
 /**
- * Quarantine: a node with a wrong state answers no client, and takes no part in the cluster. A file
- * keeps it so after a restart, which would read snapshots of the wrong state.
+ * Quarantine: a node whose state has diverged stops serving clients and leaves Raft. A marker file
+ * keeps it quarantined after a restart, because its snapshots hold the diverged state.
  */
 import { QUARANTINE_FILE } from "../node/identity.ts";
 import { byteString, bytesOf } from "../lib/bytes.ts";
@@ -26,8 +26,8 @@ export interface Quarantined {
 }
 
 /**
- * Puts this node into quarantine if the file exists, or as soon as its state is wrong. Returns how
- * to do so for another reason.
+ * Quarantines this node if the marker file exists, or as soon as its state diverges. Returns a
+ * function that quarantines it for another reason.
  */
 export function watchOverState(target: Quarantined, log: Log): (why: string) => void {
   const { disk, service } = target.parts;
@@ -51,7 +51,7 @@ export function watchOverState(target: Quarantined, log: Log): (why: string) => 
   return begin;
 }
 
-/** Compares the states of all members while this node leads. Returns how to stop. */
+/** Compares the states of all members while this node is the leader. Returns a stop function. */
 export function startDivergenceCheck(parts: Parts, log: Log): () => void {
   const { opened, store, leaders, service, transport } = parts;
   return new DivergenceCheck({
@@ -77,7 +77,7 @@ function stalemateLine(answers: readonly MemberDigests[]): string {
   );
 }
 
-/** Also requests and watches that are waiting get no data any more, as it may be wrong. */
+/** Also closes pending requests and watches, because their data may be wrong. */
 function quarantine({ parts, gate, cutClients }: Quarantined, line: string): void {
   gate.quarantined = line;
   parts.service.consistencyCheck.markCorrupt();

@@ -1,4 +1,4 @@
-/** Finds out whether a node without a leader can expect one. */
+/** Checks whether a node without a leader can reach enough voters to elect one. */
 import { quorumReached } from "../raft/quorum.ts";
 import type { NodeId } from "../raft/types.ts";
 import { asCallError } from "../cluster/leader-calls.ts";
@@ -20,11 +20,11 @@ export async function canReachQuorum(parts: Prober, timeoutMs: number): Promise<
   return leader !== null || quorumReached(configuration, (id) => (voting.has(id) ? 1 : 0)) > 0;
 }
 
-/** The hello also tells this node if its data directory is an older copy. */
+/** Whether the peer is up and can vote. The hello call also detects a rollback of this node. */
 async function canVote({ transport }: Prober, peer: NodeId, timeoutMs: number): Promise<boolean> {
   const reply = await hello(transport, peer);
   if (reply === null || reply.fresh) return false;
   const report = await transport.calls.report(peer, null, timeoutMs).catch(asCallError);
-  // The first release has no reports.
+  // Version 0.1.0 does not implement the report call.
   return report instanceof PeerCallError || report.counts;
 }

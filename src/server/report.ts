@@ -1,4 +1,4 @@
-/** The lines that a running node logs about its state. */
+/** Formats the log messages about a running node's state. */
 import { throttled } from "../process/throttle.ts";
 import type { SnapshotEvent } from "../node/snapshots.ts";
 import { unreachable } from "../lib/assert.ts";
@@ -11,13 +11,15 @@ export interface StoreStatus {
   readonly revision: number;
 }
 
-/** A change of role, term or leader, in the notation of the tests: `n1@3 follower(n2)`. */
+/**
+ * Describes a change of role, term or leader. `n1@3 follower(n2)` is n1 in term 3, following n2.
+ */
 export function changeLine(now: RaftStatus, before: RaftStatus): string {
   const { lastIndex, lastTerm, committed } = now;
   return `${who(now)} last=${lastIndex}@${lastTerm} commit=${committed}, was ${who(before)}`;
 }
 
-/** Another configuration is in force, or one was committed: `{n2,n3|n1,n2,n3+n4}`. */
+/** Describes a new or committed configuration as `{voters|outgoing voters+learners}`. */
 export function membersLine({ configuration, index, isCommitted }: CurrentConfiguration): string {
   const { voters, outgoing, learners } = configuration;
   const before = outgoing.length > 0 ? `|${outgoing.join()}` : "";

@@ -24,7 +24,7 @@ export interface ServeOptions extends StartOptions {
   readonly confirmOpenPorts: (parts: Parts, log: Log) => Promise<void>;
 }
 
-/** The client port listens during all later stages. The gate holds back its requests. */
+/** The client port is open throughout startup. The gate holds requests until the node is ready. */
 interface ClientPort {
   readonly gate: Gate;
   readonly clients: ClientListener;

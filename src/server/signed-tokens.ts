@@ -1,4 +1,4 @@
-/** Tokens that a key has signed (JWT, RFC 7519), as `--auth-token jwt,…` of etcd wants them. */
+/** Signs and verifies JWTs (RFC 7519), compatible with etcd's `--auth-token jwt,…`. */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import type { Author } from "../kv/auth/users.ts";
 import { readPemFile } from "../lib/node-pem.ts";
@@ -13,8 +13,8 @@ import { StartError } from "../process/lifetime.ts";
 const DEFAULTS = { "sign-method": "", "pub-key": "", "priv-key": "", ttl: "5m" };
 
 /**
- * `setting`: `jwt,name=value,…`, or `simple` for tokens without a signature. Rejects with
- * StartError if the keys cannot be used.
+ * `setting` is `jwt,name=value,…`, or `simple`, which returns null. Rejects with StartError if the
+ * keys cannot be used.
  */
 export async function openSignedTokens(setting: string): Promise<SignedTokens | null> {
   const [kind, ...options] = parseList(setting, (item) => item) ?? [];
@@ -96,7 +96,9 @@ interface Keys {
   readonly privateKey: KeyObject | null;
 }
 
-/** Verifies a token once. Keys for another method would end the node when a client sends one. */
+/**
+ * Tests the keys at startup. Keys of the wrong type would otherwise crash the node on first use.
+ */
 async function checkKeys({ alg, publicKey, privateKey }: Keys): Promise<void> {
   const { errors, jwtVerify, SignJWT } = await import("jose");
   const header = Buffer.from(JSON.stringify({ alg })).toString("base64url");
@@ -114,7 +116,7 @@ async function checkKeys({ alg, publicKey, privateKey }: Keys): Promise<void> {
   }
 }
 
-/** The claims that etcd gives its tokens. Null: these are others. */
+/** Reads the user and the remaining lifetime from etcd's claims. Returns null if one is missing. */
 function identityIn({ exp, ...claims }: Readonly<Record<string, unknown>>) {
   const { username, revision } = claims;
   const isComplete =

@@ -7,13 +7,13 @@ import type { EventLog } from "./monitoring/event-log.ts";
 import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
 
-/** Between two warnings. */
+/** The minimum interval between two warnings. */
 const PAUSE_MS = 60_000;
 const MIB = 1024 * 1024;
 
 export interface WatchedSpace {
   readonly opened: { readonly headroom: Headroom };
-  /** Knows the usage of the whole cluster. */
+  /** Provides the storage usage of the whole cluster. */
   readonly service: Pick<KvService, "storeStatus">;
 }
 
@@ -31,7 +31,7 @@ export function watchSpace(
   const { headroom } = opened;
   const { eventLog } = monitoring;
   const warn = (line: string) => log.warn(line);
-  // Throttled apart: that this node's disk is low must be said at once, whatever came before.
+  // Throttle separately, so that a cluster warning never delays a warning about the local disk.
   const warnOfNode = throttled(warn, PAUSE_MS);
   const warnOfCluster = throttled(warn, PAUSE_MS);
   let wasLow = false;

@@ -1,4 +1,4 @@
-/** Certificates that a node makes for itself. They encrypt, but do not say who is there. */
+/** Self-signed certificates for `--auto-tls`. They provide encryption, but no authentication. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -7,10 +7,10 @@ import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
 import type { TlsFiles } from "./credentials.ts";
 
-/** In the data directory. */
+/** Relative to the data directory. */
 const FOLDER = "auto-tls";
 const DAY_MS = 86_400_000;
-/** A certificate that ends sooner is replaced at the next start. */
+/** A certificate that expires within this many days is replaced at the next start. */
 const LEFT_DAYS = 90;
 
 type Pair = Pick<TlsFiles, "cert" | "key">;
@@ -38,7 +38,7 @@ async function ownPair(config: Config): Promise<Pair> {
   return files;
 }
 
-/** Probes name these files, and clients may trust the certificate that etcd created there. */
+/** Uses etcd's file paths, because probes refer to them, and clients may trust that certificate. */
 async function etcdPair(config: Config, port: "client" | "peer"): Promise<Pair> {
   const folder = join(config.dataDir, "fixtures", port);
   const files = { cert: join(folder, "cert.pem"), key: join(folder, "key.pem") };
@@ -46,7 +46,7 @@ async function etcdPair(config: Config, port: "client" | "peer"): Promise<Pair> 
     const listening = config[`${port}Listen`].map((address) => asAddress(address).host);
     await create(files, [...new Set([...advertisedHosts(config), ...listening])], config);
   }
-  // Version 0.2.0 served its own pair here too, so its clients trust that one.
+  // Version 0.2.0 used Quorate's own pair in this mode too, and existing clients trust it.
   return existsSync(ownPaths(config).cert) ? ownPair(config) : files;
 }
 
@@ -57,7 +57,7 @@ function advertisedHosts({ name, clientUrls, peerUrls }: Config): readonly strin
 }
 
 async function create(files: Pair, hosts: readonly string[], config: Config): Promise<void> {
-  // Imported here, as other nodes never need it.
+  // Imported lazily, because most nodes never need the certificate library.
   const { periodOf, selfSign } = await import("./certs/authority.ts");
   const subject = { name: config.name, hosts };
   const { certificate, key } = await selfSign(subject, periodOf(config.autoTlsDays));
@@ -67,7 +67,7 @@ async function create(files: Pair, hosts: readonly string[], config: Config): Pr
   writeFileSync(files.cert, certificate);
 }
 
-/** Null: the files are not a pair that is valid for this many more days. */
+/** Returns null unless the files are a matching pair that is valid for `days` more days. */
 function certificateIn({ cert, key }: Pair, days: number): X509Certificate | null {
   try {
     const certificate = new X509Certificate(readFileSync(cert));

@@ -1,4 +1,6 @@
-/** Connections of this node to others: it shows its certificate, and checks theirs. */
+/**
+ * Opens outgoing TLS connections, which present this node's certificate and verify the server's.
+ */
 import { X509Certificate } from "node:crypto";
 import { type PeerCertificate, TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
@@ -9,18 +11,18 @@ import type { LiveCredentials } from "./live-credentials.ts";
 import type { CertificateCheck } from "./trust.ts";
 
 export interface ConnectorOptions {
-  /** New connections use the newest. */
+  /** Each new connection uses the most recently loaded credentials. */
   readonly credentials: LiveCredentials;
-  /** False: any certificate will do, so the connection is encrypted, and no more. */
+  /** If false, any certificate is accepted: the connection is encrypted but not authenticated. */
   readonly verifies: boolean;
   /** Applies only if `verifies` is true. */
   readonly check: CertificateCheck;
-  /** False: TLS is spoken also to `http://`, which may be left from the time before TLS. */
+  /** If false, TLS is used even for `http://` URLs, which may predate the switch to TLS. */
   readonly allowPlain: boolean;
-  /** The name of the node, which its certificate may have instead of its host. */
+  /** The name of the remote node, which its certificate may list instead of its host. */
   readonly name?: string;
   readonly timeoutMs: number;
-  /** Called when TLS is why there is no connection. */
+  /** Called when a connection fails because of a TLS problem. */
   readonly onProblem?: (text: string) => void;
 }
 
@@ -42,7 +44,7 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
     const connect = buildConnector({
       timeout: timeoutMs,
       allowH2: false,
-      // A session that is resumed would not be verified again.
+      // Disable session resumption, which would skip certificate verification.
       maxCachedSessions: 0,
       secureContext: credentials.current.context,
       rejectUnauthorized: verifies,
@@ -64,7 +66,7 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
   };
 }
 
-/** The target with TLS. The port stays, also the implied 80, as nodes keep theirs. */
+/** Switches the target to https, but keeps its port, even the implied port 80. */
 function withTls(target: buildConnector.Options): buildConnector.Options {
   if (target.protocol === "https:") return target;
   return { ...target, protocol: "https:", port: target.port || "80" };
@@ -83,7 +85,7 @@ function problemOf(socket: TLSSocket, check: CertificateCheck): string | null {
   return problem === null ? null : `the server's certificate ${problem}`;
 }
 
-/** Undefined: the certificate is for the host or the node. */
+/** Returns an error unless the certificate is valid for the host or for the node's name. */
 function identityError(
   [host, name]: readonly [string, string | undefined],
   { raw }: PeerCertificate,

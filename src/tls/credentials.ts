@@ -1,4 +1,4 @@
-/** Reads certificates, keys and revocation lists, and says what is wrong with them. */
+/** Reads and validates certificates, keys and revocation lists. */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import {
@@ -16,10 +16,10 @@ import { pemBlock, trustAnchor } from "./trust.ts";
 export interface TlsFiles {
   readonly cert: string;
   readonly key: string;
-  /** The authorities of the other end. Null: those of the system, or none is verified. */
+  /** The CA file for verifying the remote side. Null means system CAs, or no verification. */
   readonly ca: string | null;
   readonly crl: string | null;
-  /** The certificate for connections to others, if it is another one. */
+  /** A separate certificate for outgoing connections. */
   readonly outgoing?: { readonly cert: string; readonly key: string };
   /** Whether other nodes verify it as a client certificate too. */
   readonly isMutual?: boolean;
@@ -28,16 +28,16 @@ export interface TlsFiles {
 /** The TLS versions and cipher suites that are allowed. */
 export type TlsPolicy = Pick<SecureContextOptions, "minVersion" | "maxVersion" | "ciphers">;
 
-/** The content of the files, checked. */
+/** The validated contents of the files. */
 export interface TlsCredentials {
   readonly certificate: X509Certificate;
-  /** The authority of the other end that is valid for the longest time. Null: none is given. */
+  /** The trusted CA that expires last, or null if there is no CA file. */
   readonly authority: X509Certificate | null;
   readonly authorities: readonly X509Certificate[];
   readonly options: SecureContextOptions;
-  /** For connections of this node to others. */
+  /** The context for outgoing connections. */
   readonly context: SecureContext;
-  /** Null: there is no list. */
+  /** The revocation list as PEM, or null if there is none. */
   readonly crl: string | null;
   /** Why other nodes will refuse these certificates, although etcd accepts them. */
   readonly problems: readonly string[];
@@ -135,7 +135,7 @@ const BAD_CURVE = /^(brainpool|secp\d+k)/;
 
 type Certificates = readonly [X509Certificate, ...X509Certificate[]];
 
-/** A chain, or several authorities: while one is replaced, the file has the old one and the new. */
+/** Parses a certificate chain, or a bundle of CAs such as the old and new one during a rotation. */
 function certificatesIn(file: string | null, pem: string): Certificates {
   const [first = pem, ...more] = pem.match(CERTIFICATES) ?? [];
   return [parseCertificate(file, first), ...more.map((text) => parseCertificate(file, text))];
@@ -148,7 +148,7 @@ function parseCertificate(file: string | null, pem: string): X509Certificate {
   throw new StartError(`${file} has a key on ${namedCurve}, which does not work: use P-256`);
 }
 
-/** Warns of a certificate that others refuse, now or soon. Null: it is fine. */
+/** Returns a warning if the certificate is not yet valid, has expired or expires soon. */
 export function datesLine(
   { validFrom, validTo }: X509Certificate,
   file: string,
@@ -159,7 +159,7 @@ export function datesLine(
   }
   const days = Math.floor((Date.parse(validTo) - now) / DAY_MS);
   if (days < 0) return `the certificate ${file} expired on ${validTo}: renew it`;
-  // One that lives for days is renewed by a program.
+  // Short-lived certificates are assumed to be renewed automatically.
   const isLong = Date.parse(validTo) - Date.parse(validFrom) > 2 * SOON_DAYS * DAY_MS;
   return isLong && days < SOON_DAYS
     ? `the certificate ${file} expires in ${days} days: renew it`

@@ -1,4 +1,4 @@
-/** Credentials that follow their files: after SIGHUP at once, and else soon after a change. */
+/** TLS credentials that are reloaded on SIGHUP, and shortly after their files change. */
 import { stat } from "node:fs/promises";
 import type { RevocationCheck } from "./certs/revoked.ts";
 import { StartError } from "../process/lifetime.ts";
@@ -13,9 +13,9 @@ import {
 } from "./credentials.ts";
 import { Revocations } from "./revocations.ts";
 
-/** How often it looks at the files. Watching them would miss what symbolic links lead to. */
+/** The files are polled, because `fs.watch` would miss changes behind symbolic links. */
 const LOOK_MS = 1_000;
-/** How often it warns of a certificate that ends soon. */
+/** The interval between warnings about an expiring certificate. */
 const DATES_MS = 86_400_000;
 
 type TlsLog = Pick<Log, "info" | "warn" | "error">;
@@ -27,7 +27,7 @@ interface Source {
 }
 
 interface Loaded extends TlsCredentials {
-  /** Null: there is no list. */
+  /** Null if there is no revocation list. */
   readonly isRevoked: RevocationCheck | null;
 }
 
@@ -38,7 +38,7 @@ export class LiveCredentials {
   readonly #log: TlsLog;
   readonly #onChange: ((now: TlsCredentials) => void)[] = [];
   #current: Loaded;
-  /** The state of the files that were read last, and of those that were seen last. */
+  /** The state of the files at the last reload (`#read`) and at the last poll (`#seen`). */
   #read: string;
   #seen: string;
 
@@ -74,7 +74,7 @@ export class LiveCredentials {
     this.#onChange.push(run);
   }
 
-  /** Files are written one after the other, so it waits until they stay the same. */
+  /** Reloads once two polls see the same state, because the files are replaced one at a time. */
   async #look(): Promise<void> {
     const state = await stateOf(this.#files);
     const isSettled = state === this.#seen;
@@ -82,7 +82,7 @@ export class LiveCredentials {
     if (isSettled && state !== this.#read) await this.#reload();
   }
 
-  /** Keeps the old ones if the new ones are of no use. */
+  /** Keeps the current credentials if the new files are invalid. */
   async #reload(): Promise<void> {
     this.#read = await stateOf(this.#files);
     const { cert } = this.#files;
@@ -119,7 +119,7 @@ export class LiveCredentials {
 }
 
 async function load(files: TlsFiles, policy: TlsPolicy): Promise<Loaded> {
-  // Imported here, as most nodes never need it.
+  // Imported lazily, because most nodes have no revocation list.
   const lists = files.crl === null ? null : await import("./certs/revoked.ts");
   const credentials = readCredentials(files, policy);
   const { crl } = credentials;
@@ -128,7 +128,7 @@ async function load(files: TlsFiles, policy: TlsPolicy): Promise<Loaded> {
   return { ...credentials, isRevoked };
 }
 
-/** Changes whenever one of the files does, also by a link on the way to it. */
+/** Returns a fingerprint that changes when any file, or a symbolic link in its path, changes. */
 async function stateOf({ cert, key, ca, crl, outgoing }: TlsFiles): Promise<string> {
   const all = [cert, key, ca, crl, outgoing?.cert, outgoing?.key];
   const files = all.filter((file) => typeof file === "string");

@@ -13,7 +13,7 @@ const RESULTS_MAX = 10_000;
 export class Revocations {
   readonly #open = new Map<TLSSocket, readonly X509Certificate[]>();
   readonly #results = new Map<string, boolean>();
-  /** Null: there is no list. */
+  /** Null if there is no revocation list. */
   #isRevoked: IsRevoked | null = null;
   #authorities: readonly X509Certificate[] = [];
 
@@ -27,7 +27,7 @@ export class Revocations {
     return true;
   }
 
-  /** `authorities` are the trusted ones, which the other end need not send. */
+  /** Rechecks open connections. `authorities` are the trusted CAs, which a chain may omit. */
   update(isRevoked: IsRevoked, authorities: readonly X509Certificate[]): void {
     this.#isRevoked = isRevoked;
     this.#authorities = authorities;

@@ -1,4 +1,4 @@
-/** All that a node needs for TLS, on both ports and for its own connections. */
+/** Sets up TLS for the client port, the peer port and outgoing connections. */
 import { Agent, type buildConnector, type Dispatcher, getGlobalDispatcher } from "undici";
 import type { TlsOptions } from "../net/tls.ts";
 import type { NodeId } from "../raft/types.ts";
@@ -14,21 +14,21 @@ import { portsWithTls, tlsWarnings } from "../config/tls-settings.ts";
 import { certificateCheck } from "./trust.ts";
 
 export interface Security {
-  /** Makes each port speak TLS. Null: it does not. */
+  /** The TLS options of each port, or null for a port without TLS. */
   readonly clientPort: TlsOptions | null;
   readonly peerPort: TlsOptions | null;
-  /** Opens connections to the peer ports of others. Null: this node has no certificate to show. */
+  /** Creates connectors for peer connections. Null if this node has no peer certificate. */
   readonly connectorTo: ((peer: NodeId, timeoutMs: number) => buildConnector.connector) | null;
-  /** For requests to the client ports of others. */
+  /** The dispatcher for requests to the client ports of other nodes. */
   readonly dispatcher: Dispatcher;
-  /** When the certificate of each port ends, in milliseconds since 1970. */
+  /** When each port's certificate expires, in milliseconds since the Unix epoch. */
   readonly certificateEnds: () => ReadonlyMap<string, number>;
 }
 
 /** Only a backstop for a TCP and TLS handshake, as each request has its own timeout. */
 const CONNECT_MS = 10_000;
 
-/** Rejects with StartError if a file is of no use. */
+/** Rejects with StartError if a certificate, key or revocation list is invalid. */
 export async function openSecurity(config: Config, log: Log): Promise<Security> {
   const has = portsWithTls(config);
   const open = (files: TlsFiles) => LiveCredentials.open(files, log, policyOf(config));

@@ -1,4 +1,4 @@
-/** Which certificates of the other end are trusted, beyond what OpenSSL decides by itself. */
+/** Certificate checks and trust anchors that go beyond OpenSSL's defaults. */
 import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { certificateProblem } from "../client/tls-problem.ts";
@@ -11,7 +11,7 @@ export interface AllowedNames {
   readonly hosts: readonly string[];
 }
 
-/** Why a certificate that OpenSSL has verified is refused, as a predicate. Null: it is not. */
+/** Returns why a verified certificate is refused, such as "was revoked", or null to accept it. */
 export type CertificateCheck = (socket: TLSSocket, certificate: X509Certificate) => string | null;
 
 export function certificateCheck(

@@ -1,4 +1,4 @@
-/** Whose turn it is to make a backup, and how backups are named. */
+/** The order in which nodes make backups, and the names of backups. */
 import { expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
 import { backupName, storedBackup } from "../../src/backup/target.ts";
@@ -6,19 +6,19 @@ import { rankOf } from "../../src/backup/schedule.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as NodeId[] as [NodeId, NodeId, NodeId];
 
-test("followers take turns by their names, and the leader comes last", () => {
+test("followers are ranked by name, and the leader is last", () => {
   const ranks = [n1, n2, n3].map((self) => rankOf(self, n1, [n3, n1, n2]));
   expect(ranks).toEqual([2, 0, 1]);
   expect(rankOf(n3, n1, [n1, n3])).toBe(0);
   expect(rankOf(n1, n1, [n1])).toBe(0);
 });
 
-test("without a leader, or a vote, a node makes none", () => {
+test("a node makes no backups if there is no leader or it is not a voter", () => {
   expect(rankOf(n1, null, [n1, n2])).toBeNull();
   expect(rankOf(n3, n1, [n1, n2])).toBeNull();
 });
 
-test("the name tells the cluster and the time, and other files are no backups", () => {
+test("a backup name encodes the cluster and the time, and other names are ignored", () => {
   const at = Date.parse("2026-12-23T01:02:03.000Z");
   const name = backupName("0123456789abcdef", at + 999);
   expect(name).toBe("quorate-0123456789abcdef-20261223T010203Z.backup");

@@ -7,7 +7,7 @@ import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { backupName } from "../../src/backup/target.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
-test("of two nodes that begin in the same second, neither spoils the other's backup", async () => {
+test("concurrent backups with the same name do not corrupt each other", async () => {
   const folder = temporaryFolder();
   const name = backupName("abcd", 0);
   const { signal } = new AbortController();
@@ -50,7 +50,7 @@ test("the unfinished file of a node that crashed is removed", async () => {
 
 test("a backup that another node removes during a listing is left out", async () => {
   const folder = temporaryFolder();
-  // A dangling link is in the directory, but cannot be examined.
+  // A dangling link is listed by `readdir`, but `stat` fails on it.
   symlinkSync("gone", join(folder, backupName("abcd", 0)));
   expect(await new FolderTarget(folder).list()).toEqual([]);
 });

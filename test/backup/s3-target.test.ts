@@ -66,14 +66,14 @@ function multipart(completion: string): Respond {
   };
 }
 
-test("a server that never responds is an error, so that the next try can come", async () => {
+test("a request times out if the server never responds", async () => {
   vi.stubEnv("AWS_MAX_ATTEMPTS", "1");
   const { target } = await serve(() => {}, 200);
   await expect(target.list()).rejects.toThrow(/timed out|did not respond/);
   await expect(target.remove("old")).rejects.toThrow(/timed out|did not respond/);
 });
 
-test("so is one that stops in the middle of its response", async () => {
+test("a request times out if the response stalls midway", async () => {
   vi.stubEnv("AWS_MAX_ATTEMPTS", "1");
   const { target } = await serve((_, response) => response.write("<ListBucketResult>"), 200);
   await expect(target.list()).rejects.toThrow();
@@ -156,7 +156,7 @@ test("credentials are required, and a renewed session token is used", async () =
   expect(tokens).toEqual(["first", "second"]);
 });
 
-test("the region is taken from a server that names it", async () => {
+test("the client switches to the region that the server reports in an error", async () => {
   const { target } = await serve(({ headers }, response) => {
     if (headers.authorization?.includes("/garage/s3/")) return response.end(EMPTY_LIST);
     const code = "<Code>AuthorizationHeaderMalformed</Code>";
@@ -165,7 +165,7 @@ test("the region is taken from a server that names it", async () => {
   expect(await target.list()).toEqual([]);
 });
 
-test("a list has the backups of all pages", async () => {
+test("listing follows pagination", async () => {
   const names = [0, 1_000].map((at) => backupName("abcd", at));
   const { target } = await serve(({ url = "" }, response) => {
     const isFirst = !url.includes("continuation-token=next");
@@ -233,7 +233,7 @@ test("a cancelled backup stops its request, and aborts the multipart upload", as
   await until("the upload is aborted", () => seen.at(-1) === "DELETE /bucket/of/b?uploadId=u");
 });
 
-test("a failed part is reported, even if the upload may not be aborted", async () => {
+test("the error of a failed part is reported, even if aborting the upload is denied", async () => {
   const { target } = await serve((request, response) => {
     if (request.method === "POST") return multipart("")(request, response);
     return response.writeHead(403).end(`<Error><Message>no ${request.method}</Message></Error>`);
@@ -260,7 +260,7 @@ test("a download resumes as long as it makes progress", async () => {
   expect(OBJECT.equals(await target.read("b").then(buffer))).toBe(true);
 });
 
-test("a download does not join parts that do not fit", async () => {
+test("a download does not resume if the object changed or the server ignores ranges", async () => {
   let version = 0;
   const changing = await serve(interrupted({ etag: () => `"${version++}"` }));
   await expect(changing.target.read("b").then(buffer)).rejects.toThrow("cannot be resumed");
@@ -268,7 +268,7 @@ test("a download does not join parts that do not fit", async () => {
   await expect(withoutRanges.target.read("b").then(buffer)).rejects.toThrow();
 });
 
-test("a download without progress ends after its attempts", async () => {
+test("a download that makes no progress fails after the maximum number of attempts", async () => {
   vi.stubEnv("AWS_MAX_ATTEMPTS", "2");
   const { target, seen } = await serve((_, response) => {
     response.writeHead(200, { etag: '"a"', "content-length": 10 }).flushHeaders();

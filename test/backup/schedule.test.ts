@@ -1,4 +1,4 @@
-/** When a node tries to make a backup, though its target fails or its clock is put back. */
+/** The backup schedule, with failing targets and clock changes. */
 import { testJobs } from "../support/jobs.ts";
 import { backupSourceOf } from "../../src/server/backup-source.ts";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -13,7 +13,7 @@ beforeEach(() => {
 });
 afterEach(() => void vi.useRealTimers());
 
-test("after a failure the next try comes, also if the clock is put back meanwhile", async () => {
+test("a failed backup is retried even if the wall clock is set back", async () => {
   const list = vi.fn(() => Promise.reject(new Error("it is full")));
   const target = { text: "there", list } as unknown as BackupTarget;
   const log = { warn: vi.fn() } as unknown as Log;
@@ -41,7 +41,7 @@ test("an old backup that cannot be removed does not stop the pruning", async () 
   const list = async () => stored;
   const target = { text: "there", list, write: async () => {}, remove } as unknown as BackupTarget;
   const parts = {
-    // Backups are named by the drawn id, so those of an earlier cluster at these addresses stay.
+    // Backups are named by the random id, so those of an earlier cluster at these addresses stay.
     self: { id: "n1", cluster: "f0f0" },
     store: { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } },
     leaders: { leader: "n1" },
@@ -57,7 +57,7 @@ test("an old backup that cannot be removed does not stop the pruning", async () 
   expect(warn.mock.calls).toEqual([[`cannot remove the old backup there/${locked}: it is locked`]]);
 });
 
-test("a new cluster makes no backup before it knows the id that names its backups", async () => {
+test("a new cluster makes no backup until its cluster id is set", async () => {
   const write = vi.fn(async (_name: string) => {});
   const target = { text: "there", list: async () => [], write } as unknown as BackupTarget;
   const store = { commands: 0, clusterIds: null };

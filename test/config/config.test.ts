@@ -1,4 +1,4 @@
-/** Where settings come from, and what is said about those that cannot be. */
+/** The precedence and validation of settings. */
 import { mkdirSync } from "node:fs";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
@@ -28,7 +28,7 @@ function complaint(given: Parameters<typeof resolve>[0]): string {
 
 const THREE = "n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003";
 
-test("without any setting, a single node on loopback", () => {
+test("the defaults configure a single node on loopback", () => {
   expect(resolve()).toEqual({
     name: "n1",
     dataDir: `${process.cwd()}/quorate-data`,
@@ -107,7 +107,7 @@ test("without any setting, a single node on loopback", () => {
   });
 });
 
-test("a flag comes before the environment, that before the file, and the default last", () => {
+test("flags override variables, which override the file, which overrides defaults", () => {
   const file = { name: "from-file", "election-ms": 900 };
   const env = { QUORATE_NAME: "from-env" };
   const flags = { name: "from-flag" };
@@ -118,17 +118,17 @@ test("a flag comes before the environment, that before the file, and the default
   expect(resolve({ file: { "election-ms": "900" } }).electionMs).toBe(900);
 });
 
-test("an empty environment variable is none", () => {
+test("an empty environment variable counts as unset", () => {
   expect(resolve({ env: { QUORATE_NAME: "" } }).name).toBe("n1");
 });
 
-test("every setting has a variable of its own", () => {
+test("every setting has a unique environment variable", () => {
   const variables = [...settingsByFlag.keys()].map(variableOf);
   expect(variables).toContain("QUORATE_CLIENT_LISTEN");
   expect(new Set(variables).size).toBe(settingsByFlag.size);
 });
 
-test("URLs follow from what is listened on, and from the cluster", () => {
+test("advertised URLs default to the listen address or the --initial-cluster entry", () => {
   const flags = { name: "n2", "initial-cluster": THREE, "client-listen": "[::1]:4444" };
   const config = resolve({ flags: { ...flags, "peer-listen": "0.0.0.0:5002", insecure: "true" } });
   expect(config.clientUrl).toBe("http://[::1]:4444");
@@ -136,13 +136,13 @@ test("URLs follow from what is listened on, and from the cluster", () => {
   expect([...(config.initialCluster?.keys() ?? [])]).toEqual(["n1", "n2", "n3"]);
 });
 
-test("a URL is the same with and without a slash at its end", () => {
+test("URLs are normalized: host case, default port and trailing slash", () => {
   expect(resolve({ flags: { "client-url": "http://LOCALHOST:80/" } }).clientUrl).toBe(
     "http://localhost",
   );
 });
 
-test("clients may find a node behind a proxy, by https and at a path", () => {
+test("client URLs may use https and a path, for nodes behind a proxy", () => {
   const flags = { "client-url": "https://kv.example.org/n1/", join: "https://kv.example.org/n2" };
   const { clientUrl, join } = resolve({ flags });
   expect({ clientUrl, join }).toEqual({
@@ -214,7 +214,7 @@ test.each([
   expect(said).not.toContain("\n");
 });
 
-test("the place of a bad value is named", () => {
+test("an error names the variable or file key that has the invalid value", () => {
   const env = { QUORATE_HEARTBEAT_MS: "x" };
   expect(complaint({ env })).toMatch(/^QUORATE_HEARTBEAT_MS cannot be "x"/);
   const file = { "heartbeat-ms": "x" };
@@ -260,7 +260,7 @@ test("a port alone listens on all addresses, and still needs TLS or --insecure",
   expect(clientListen).toEqual([{ host: "0.0.0.0", port: 4001, isTls: false }]);
 });
 
-test("a node with TLS completes URLs with https", () => {
+test("URLs without a scheme default to https on a node with TLS", () => {
   const flags = { "auto-tls": "true", join: "a:1,http://b:1" };
   expect(resolve({ flags }).join).toEqual(["https://a:1", "http://b:1"]);
 });
@@ -279,7 +279,7 @@ test("a carriage return is dropped from QUORATE_DATA_DIR, unless that directory 
   expect(resolve({ env }).dataDir).toBe(`${path}\r`);
 });
 
-test("hosts and origins are as browsers write them", () => {
+test("allowed hosts and origins are normalized as browsers send them", () => {
   const flags = {
     "allow-host": "Q.Example.com, [FD00::1],10.0.0.5",
     "allow-origin": "https://APP.example:443/,*",
@@ -290,14 +290,14 @@ test("hosts and origins are as browsers write them", () => {
   });
 });
 
-test("--lease-drift is off, or percent", () => {
+test("--lease-drift accepts off or a percentage", () => {
   const drifts = ["off", "1", "9", "10", "49", "50"].map((text) => {
     return resolve({ flags: { "lease-drift": text } }).leaseDrift;
   });
   expect(drifts).toEqual([null, 1, 9, 10, 49, 50]);
 });
 
-test("a configuration can be told as the flags that make it", () => {
+test("a configuration round-trips through its flags", () => {
   const config = resolve({
     flags: {
       "initial-cluster": THREE,
@@ -318,7 +318,7 @@ test("a configuration can be told as the flags that make it", () => {
   expect(resolve({ flags: Object.fromEntries(pairs) as Values })).toEqual(config);
 });
 
-test("of several addresses, those without a scheme use TLS if there is a certificate", () => {
+test("listen addresses without a scheme use TLS if there is a certificate", () => {
   const listen = "127.0.0.1:1,10.0.0.1:1,http://127.0.0.1:2";
   const flags = { "auto-tls": "true", "client-listen": listen, "metrics-listen": ":3" };
   expect(resolve({ flags })).toMatchObject({
@@ -336,7 +336,7 @@ test("a single URL or socket may have a comma in its path", () => {
   expect(resolve({ flags })).toMatchObject(expected);
 });
 
-test("automatic compaction replaces the default retention, but not one that is given", () => {
+test("--auto-compaction disables the default retention, but not an explicit one", () => {
   const flags = { "auto-compaction": "revision:1000" };
   const autoCompaction = { mode: "revision", keep: 1_000 };
   expect(resolve({ flags })).toMatchObject({ autoCompaction, historySeconds: 0 });

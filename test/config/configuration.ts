@@ -1,4 +1,4 @@
-/** The configuration that flags, environment variables and a file make, as in `quorate serve`. */
+/** Builds a configuration from flags, variables and a file, as `quorate serve` does. */
 import { Command } from "commander";
 import { vi } from "vitest";
 import { addSettings, type Config, resolveConfig } from "../../src/config/config.ts";

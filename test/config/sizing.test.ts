@@ -1,4 +1,4 @@
-/** What a node can hold, as its memory and its disk allow. */
+/** The limits that a node derives from its memory and disk size. */
 import { expect, test } from "vitest";
 import { KvStore } from "../../src/kv/store.ts";
 import {
@@ -9,7 +9,7 @@ import {
 } from "../../src/config/sizing.ts";
 import { apply, put } from "../kv/fixtures.ts";
 
-test("a quota that needs more memory than the node has is warned of, with one that fits", () => {
+test("a quota too large for the memory causes a warning that suggests a smaller one", () => {
   const usual = quotaBytes({ quotaBytes: null, diskQuotaBytes: null });
   expect(largeQuotaLine({ quotaBytes: null })).toBe(null);
   expect(largeQuotaLine({ quotaBytes: usual })).toBe(null);
@@ -20,20 +20,20 @@ test("a quota that needs more memory than the node has is warned of, with one th
   expect(largeQuotaLine({ quotaBytes: most })).toBe(null);
 });
 
-test("connections take under half of a small node, and 512 MiB serve 10,000 watchers", () => {
+test("connections use under half of a small node's memory, and 512 MiB allow 10,000 watchers", () => {
   const MIB = 1024 * 1024;
   expect(19_000 * connectionsFor(256 * MIB)).toBeLessThan(128 * MIB);
   expect((connectionsFor(512 * MIB) * 10) / 11).toBeGreaterThan(10_000);
   expect(connectionsFor(32 * MIB)).toBe(1_024);
 });
 
-test("data takes a quarter of a small disk, unless the operator sets a quota", () => {
+test("the default quota is a quarter of a small disk, and an explicit quota overrides it", () => {
   const diskQuotaBytes = 60_000_000;
   expect(quotaBytes({ quotaBytes: null, diskQuotaBytes })).toBe(15_000_000);
   expect(quotaBytes({ quotaBytes: 20_000_000, diskQuotaBytes })).toBe(20_000_000);
 });
 
-test("young history stays while the quota has room, unless a disk is nearly full", () => {
+test("recent history is kept while under the quota, unless a disk is nearly full", () => {
   const { retention } = serviceSettings({ diskQuotaBytes: 100e9, historySeconds: 300 });
   expect(retention.bytesMax).toBeGreaterThanOrEqual(100e9 / 8);
   const store = new KvStore();

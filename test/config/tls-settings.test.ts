@@ -1,4 +1,4 @@
-/** Settings about TLS that do not go together, and the URLs that follow from them. */
+/** Invalid combinations of TLS settings, and the default URL schemes. */
 import { expect, test } from "vitest";
 import { ConfigError } from "../../src/config/config.ts";
 import { configWith } from "./configuration.ts";
@@ -34,14 +34,14 @@ test.each<[Flags, string, string]>([
   [CLIENTS, "https:", "http:"],
   [PEERS, "http:", "https:"],
   [{ "auto-tls": "true", "peer-auto-tls": "true" }, "https:", "https:"],
-  // While a cluster moves to TLS, the others do not know it yet.
+  // During a migration to TLS, the advertised URLs keep their old scheme.
   [{ ...CLIENTS, ...PEERS, "allow-plain": "true" }, "http:", "http:"],
 ])("with %j, clients use %s and nodes %s", (flags, clients, peers) => {
   const { clientUrl, peerUrl } = configWith(flags);
   expect([clientUrl, peerUrl].map((url) => new URL(url).protocol)).toEqual([clients, peers]);
 });
 
-test("a switch needs no value", () => {
+test("a boolean setting accepts true or false from a variable or a flag", () => {
   expect(configWith({}, { QUORATE_AUTO_TLS: "true" }).autoTls).toBe(true);
   expect(configWith({ "auto-tls": "false" }).autoTls).toBe(false);
 });

@@ -1,10 +1,10 @@
-/** The text for Prometheus, which anyone may ask for. */
+/** Caching of the Prometheus response, which needs no authentication. */
 import { afterEach, expect, test, vi } from "vitest";
 import { gauge, Metrics } from "../../src/metrics/registry.ts";
 
 afterEach(() => void vi.useRealTimers());
 
-test("who asks again and again gets the same bytes, and a moment later new ones", async () => {
+test("repeated scrapes share a cached response until it expires", async () => {
   vi.useFakeTimers({ toFake: ["performance"] });
   const metrics = new Metrics();
   let readings = 0;

@@ -1,11 +1,11 @@
-/** How many connections a low `ulimit -n` leaves. */
+/** Connection limits under a low `ulimit -n`. */
 import { expect, test } from "vitest";
 import { refusedMax } from "../../src/net/connection-limits.ts";
 import { affordable, fewFilesLine, filesMax } from "../../src/process/descriptors.ts";
 
 const wanted = { clients: 12_288, peers: 512 };
 
-test.each([64, 256, 1_024, 4_096])("of %i files, half are not for clients", (files) => {
+test.each([64, 256, 1_024, 4_096])("a limit of %i files reserves descriptors for peers and the disk", (files) => {
   const { clients, peers } = affordable(wanted, files);
   expect(clients).toBeGreaterThan(0);
   expect(clients + refusedMax(clients)).toBeLessThanOrEqual(files - Math.min(1_024, files / 2));
@@ -13,12 +13,12 @@ test.each([64, 256, 1_024, 4_096])("of %i files, half are not for clients", (fil
   expect(fewFilesLine(wanted, files)).toContain(`limited to ${files} open files`);
 });
 
-test("where there are enough, nothing is taken away, and nothing is said", () => {
+test("a high descriptor limit leaves the connection limits unchanged, without a warning", () => {
   expect(affordable(wanted, 20_000)).toEqual(wanted);
   expect(affordable(wanted, Number.POSITIVE_INFINITY)).toEqual(wanted);
   expect(fewFilesLine(wanted, 20_000)).toBe(null);
 });
 
-test("the system says how many there are", () => {
+test("the descriptor limit is read from the operating system", () => {
   expect(filesMax()).toBeGreaterThan(0);
 });

@@ -1,4 +1,4 @@
-/** Who held the event loop: measured by the processor time of this process alone. */
+/** Detecting the tasks that block the event loop, based on this process's CPU time. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { WorkProfiler } from "../../src/lib/work-profiler.ts";
@@ -12,12 +12,12 @@ const warn = vi.fn<(fields: { during: Date[] }, line: string) => void>();
 let turns: WorkProfiler;
 let long: LongTurns;
 let stop = () => {};
-/** Only `work` adds to it, so a stall of the machine changes no result. */
+/** The simulated CPU time. Only `work` advances it, so machine stalls do not affect results. */
 let workedMs = 0;
 
 function start(electionMs = ELECTION_MS, worked = () => workedMs): void {
   stop();
-  // A collection of older garbage would take the blame for the work of a test.
+  // Collect old garbage now, or its collection would be reported instead of the test's work.
   collect();
   warn.mockClear();
   turns = new WorkProfiler(() => performance.now(), worked);
@@ -28,7 +28,7 @@ function start(electionMs = ELECTION_MS, worked = () => workedMs): void {
 beforeEach(() => start());
 afterEach(() => stop());
 
-/** Blocks the event loop, and counts as so much processor time. It makes no garbage. */
+/** Blocks the event loop for `ms` and counts that as CPU time, without allocating. */
 function work(ms: number): void {
   Atomics.wait(NEVER, 0, 0, ms + 1);
   workedMs += ms;
@@ -36,12 +36,12 @@ function work(ms: number): void {
 
 const nextTurn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
-/** However busy the machine is, there is a look before each of these timers: they are longer. */
+/** Waits longer than the monitor's interval, so that a check has run even on a busy machine. */
 async function looks(): Promise<void> {
   for (let i = 0; i < 3; i++) await new Promise((resolve) => setTimeout(resolve, 40));
 }
 
-test("the one who held it most is named, in the status and once in the log", async () => {
+test("the longest task is named in the status, and logged once", async () => {
   await nextTurn();
   turns.begin("a snapshot");
   work(50);
@@ -62,7 +62,7 @@ test("the one who held it most is named, in the status and once in the log", asy
   expect(warn).toHaveBeenCalledOnce();
 });
 
-test("work is not blamed for a garbage collection in the middle of it", async () => {
+test("a turn spent mostly in garbage collection is attributed to garbage collection", async () => {
   await nextTurn();
   turns.begin("a list");
   const endsAt = performance.now() + 60;
@@ -71,7 +71,7 @@ test("work is not blamed for a garbage collection in the middle of it", async ()
   await eventually(() => expect(long.longest).toMatchObject({ by: "garbage collection" }));
 });
 
-test("many small pieces at once count when they take half an election timeout", async () => {
+test("many small tasks in one turn are reported if they take half an election timeout", async () => {
   const workOften = (times: number) => {
     for (let i = 0; i < times; i++) {
       turns.begin("a put");
@@ -88,7 +88,7 @@ test("many small pieces at once count when they take half an election timeout", 
   );
 });
 
-test("pieces without names do not add up if the event loop goes on between them", async () => {
+test("unnamed tasks in separate event loop iterations are not added up", async () => {
   for (let i = 0; i < 20; i++) {
     await new Promise(setImmediate);
     work(15);
@@ -97,7 +97,7 @@ test("pieces without names do not add up if the event loop goes on between them"
   expect(long.longest).toBeNull();
 });
 
-test("a node that is busy all the time has held nothing, if the event loop goes on", async () => {
+test("a constantly busy node is not reported if it yields to the event loop", async () => {
   start(50);
   for (let i = 0; i < 30; i++) {
     await new Promise(setImmediate);
@@ -108,7 +108,7 @@ test("a node that is busy all the time has held nothing, if the event loop goes 
   expect(long.longest).toBeNull();
 });
 
-test("a process that stood still has held nothing", async () => {
+test("a pause that uses no CPU time is not reported", async () => {
   start(ELECTION_MS, processorMs);
   await nextTurn();
   Atomics.wait(NEVER, 0, 0, 200);

@@ -1,4 +1,4 @@
-/** The default quota of a real process follows its machine, and it remains one process. */
+/** A real process sizes its default quota from the machine's memory, and keeps its pid. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -12,7 +12,7 @@ const usual: Launch = {
   machineBytes: 24 * GIB,
 };
 
-test("a node gets the memory of its machine, once", () => {
+test("serve raises the heap limit to the machine's memory, and only once", () => {
   const env = environmentFor(usual);
   expect(env).toMatchObject({
     HOME: "/root",
@@ -21,12 +21,12 @@ test("a node gets the memory of its machine, once", () => {
   expect(environmentFor({ ...usual, env })).toBeNull();
 });
 
-test("so does a program named etcd, and a restore", () => {
+test("the heap limit is also raised for restore and for a program named etcd", () => {
   expect(environmentFor({ ...usual, names: ["node", "/bin/etcd"], args: [] })).not.toBeNull();
   expect(environmentFor({ ...usual, args: ["restore", "file"] })).not.toBeNull();
 });
 
-test("other options of Node.js and of the allocator stay", () => {
+test("existing Node.js options and allocator variables are preserved", () => {
   const env = { NODE_OPTIONS: "--use-openssl-ca", MALLOC_TRIM_THRESHOLD_: "1" };
   expect(environmentFor({ ...usual, env })).toMatchObject({
     NODE_OPTIONS: "--max-semi-space-size=16 --use-openssl-ca --max-old-space-size=24576",
@@ -42,7 +42,7 @@ test.each<[string, Partial<Launch>]>([
   ["a percentage limits its heap", { execArgv: ["--max-old-space-size-percentage=50"] }],
   ["it is debugged", { execArgv: ["--inspect-brk"] }],
   ["it reads an inherited file", { args: ["serve", "--config", "/dev/fd/3"] }],
-])("a process stays if %s", (_why, launch) => {
+])("the process does not re-execute itself if %s", (_why, launch) => {
   expect(environmentFor({ ...usual, ...launch })).toBeNull();
 });
 

@@ -1,4 +1,4 @@
-/** From signals to exit codes, whatever the node is doing. */
+/** Signal handling and exit codes during startup and shutdown. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { type Running, runUntilSignal } from "../../src/process/lifetime.ts";
 import type { Log } from "../../src/process/log.ts";
@@ -33,7 +33,7 @@ afterEach(() => {
 
 const signal = (name: NodeJS.Signals) => process.emit(name, name);
 
-test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s: a stop in good order", async (name) => {
+test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s shuts down gracefully and exits with 0", async (name) => {
   const stop = vi.fn(() => Promise.resolve());
   const ended = runUntilSignal(log, () => Promise.resolve({ stop }));
   signal(name);
@@ -45,7 +45,7 @@ test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s: a stop in good order", 
 test.each<[string, () => Promise<Running>]>([
   ["start", () => new Promise(() => {})],
   ["stop", () => Promise.resolve({ stop: () => new Promise(() => {}) })],
-])("a %s that hangs is given up before others kill the process", async (_what, begin) => {
+])("if the %s hangs, SIGTERM exits with 1 before Docker's 10 s timeout", async (_what, begin) => {
   void runUntilSignal(log, begin);
   signal("SIGTERM");
   await vi.advanceTimersByTimeAsync(8_000);

@@ -1,4 +1,4 @@
-/** The log: what lines look like, and that a reader who stopped reading holds up nobody (R14). */
+/** The log formats, and logging to a reader that has stalled. */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -25,7 +25,7 @@ function open(fd: number, isPretty: boolean) {
   return openLog({ name: "n1", level: "info", isPretty, isColourful: false, fd });
 }
 
-/** Logs at level fatal too, which writes all before it returns. */
+/** Ends with a fatal line, which flushes the log synchronously. */
 function linesOf(isPretty: boolean): string[] {
   const path = join(folder, "log");
   const log = open(openSync(path, "a"), isPretty);
@@ -35,7 +35,7 @@ function linesOf(isPretty: boolean): string[] {
   return readFileSync(path, "utf8").trimEnd().split("\n");
 }
 
-test("JSON in a pipe, one object a line", () => {
+test("the JSON format has one object per line", () => {
   const lines = linesOf(false).map((line) => JSON.parse(line) as Record<string, unknown>);
   expect(lines).toMatchObject([
     { level: "info", node: "n1", msg: "first" },
@@ -44,7 +44,7 @@ test("JSON in a pipe, one object a line", () => {
   expect(lines[0]?.["time"]).toMatch(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/);
 });
 
-test("readable on a terminal", () => {
+test("the pretty format shows the time, level and message", () => {
   const lines = linesOf(true);
   expect(lines).toEqual([
     expect.stringMatching(/^\[\d\d:\d\d:\d\d\.\d{3}\] INFO: first$/),
@@ -65,7 +65,7 @@ function makePipe() {
   return { path, fd };
 }
 
-test("a reader who stopped reading holds up nobody, and memory stays bounded", async () => {
+test("a stalled reader does not block logging, and memory stays bounded", async () => {
   const { path, fd } = makePipe();
   const log = open(fd, false);
   const line = "x".repeat(1000);
@@ -75,7 +75,7 @@ test("a reader who stopped reading holds up nobody, and memory stays bounded", a
     await new Promise((resolve) => setImmediate(resolve));
   }
   expect(process.memoryUsage().rss - before).toBeLessThan(100 * 1024 * 1024);
-  // Somebody reads again: all that was kept comes out, and then how much was not.
+  // Once reading resumes, the buffered lines arrive, followed by the number of dropped lines.
   const cat = spawn("cat", [path]);
   let output = "";
   cat.stdout.on("data", (part: Buffer) => {
@@ -89,7 +89,7 @@ test("a reader who stopped reading holds up nobody, and memory stays bounded", a
   expect(output).toContain(`"${30_000 - kept} lines were dropped: `);
 });
 
-test("the last line does not wait for a reader who stopped reading", () => {
+test("a fatal line does not block on a stalled reader", () => {
   const { path, fd } = makePipe();
   const log = open(fd, false);
   for (let i = 0; i < 100; i++) log.info("x".repeat(1000));

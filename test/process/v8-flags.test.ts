@@ -12,27 +12,27 @@ const heapOf = (used: number, limit = 4096) => ({
 });
 const HEAP = heapOf(100);
 
-describe("the flags of V8", () => {
-  test("this Node knows them", () => {
+describe("V8 flags", () => {
+  test("the running Node.js accepts all flags", () => {
     const flags = [...gcFlags(process.versions.v8, HEAP), ...compilerFlags(process.versions.v8)];
     const run = () => execFileSync(process.execPath, [...flags, "--eval", "0"], { stdio: "pipe" });
     expect(run).not.toThrow();
     expect(() => execFileSync(process.execPath, ["--no-such-flag", "--eval", "0"])).toThrow();
   });
 
-  test("byte arrays are counted as other memory, where V8 does not do so by itself", () => {
+  test("the flag that counts byte arrays toward the heap limit is set only before V8 14.8", () => {
     expect(gcFlags("13.6.233.10-node.28", HEAP)).toContain(ACCOUNTED);
     expect(gcFlags("14.6.202.34-node.34", HEAP)).toContain(ACCOUNTED);
     expect(gcFlags("14.8.100.1-node.1", HEAP)).not.toContain(ACCOUNTED);
     expect(gcFlags("15.0.1-node.1", HEAP)).not.toContain(ACCOUNTED);
   });
 
-  test("versions that cannot do so limit the growth of the heap alone", () => {
+  test("versions before V8 13.6 get only the heap growth flag", () => {
     expect(gcFlags("12.4.254.21-node.33", heapOf(4096))).toEqual(["--heap-growing-percent=20"]);
     expect(gcFlags("13.5.1-node.1", heapOf(96))).toEqual(["--heap-growing-percent=200"]);
   });
 
-  test("a small heap may grow by more than a large one, and less where memory is scarce", () => {
+  test("small heaps get a higher growth percentage, unless memory is scarce", () => {
     const growth = (used: number, limit?: number) => gcFlags("14.8.100.1", heapOf(used, limit));
     expect(growth(64)).toEqual(["--heap-growing-percent=150"]);
     expect(growth(64, 24_000)).toEqual(["--heap-growing-percent=150"]);
@@ -41,7 +41,7 @@ describe("the flags of V8", () => {
   });
 });
 
-test("optimization is delayed only where a faster compiler fills the gap", () => {
+test("TurboFan is delayed only on versions that enable Maglev", () => {
   expect(compilerFlags("12.4.254.21-node.33")).toEqual([]);
   expect(compilerFlags("13.6.233.10-node.28")).toHaveLength(1);
 });

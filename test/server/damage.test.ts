@@ -1,4 +1,4 @@
-/** A node that was told that its data directory is an older copy (M13). */
+/** Recovery after a peer reveals that the data directory was rolled back. */
 import { beforeEach, expect, test, vi } from "vitest";
 import { readIdentity } from "../../src/node/identity.ts";
 import type { OpenNode } from "../../src/node/open-node.ts";
@@ -23,7 +23,7 @@ beforeEach(() => {
   });
 });
 
-/** n1, whose data directory says that there were so many voters, and whose log names these. */
+/** Creates node n1, whose identity records `voters` voters, and whose log lists `names`. */
 function n1(voters: number, names: readonly string[]) {
   const { disk, scheduler, storage } = openRig();
   const bootstrap = configurationOf({ voters: names as readonly NodeId[] });
@@ -44,7 +44,7 @@ function n1(voters: number, names: readonly string[]) {
   return { disk, scheduler, self, opened, doubts, status };
 }
 
-test("that it is in doubt is on disk before it goes on", () => {
+test("the recovering state is persisted before recovery starts", () => {
   const { disk, scheduler, self, opened, doubts } = n1(3, ["n1", "n2", "n3"]);
   beginRecovery({ disk, self, opened }, log);
   expect(doubts).toEqual([]);
@@ -53,7 +53,7 @@ test("that it is in doubt is on disk before it goes on", () => {
   expect(beyondHelp({ self, opened })).toBe(null);
 });
 
-test("one of two voters ends, and so does each start after that", () => {
+test("a rolled-back node in a two-voter cluster exits, and refuses to restart", () => {
   const { disk, scheduler, self, opened, doubts } = n1(2, ["n1", "n2"]);
   expect(beyondHelp({ self, opened })).toBe(null);
   beginRecovery({ disk, self, opened }, log);
@@ -64,10 +64,10 @@ test("one of two voters ends, and so does each start after that", () => {
   expect(doubts).toEqual([]);
 });
 
-test("a doubt that begins while the end of another is written down stays", () => {
+test("a rollback detected while the previous recovery is finishing keeps the node recovering", () => {
   const { disk, scheduler, self, opened, status } = n1(3, ["n1", "n2", "n3"]);
   const end = () => endRecovery({ disk, self, opened }, status as unknown as RaftStatus, log);
-  // The disk has something to do before it.
+  // Queue a write, so that the end of the recovery has to wait for the disk.
   opened.wal.write({ number: 1, hardState: null, reset: null, entries: [] }, () => {});
   end();
   status.isRolledBack = true;
@@ -80,7 +80,7 @@ test("a doubt that begins while the end of another is written down stays", () =>
   expect(readIdentity(disk)?.since).toBe(7);
 });
 
-test("a copy from before the cluster grew does not decide that nobody can help", () => {
+test("recovery starts unless both the identity and the log show the node as one of two voters", () => {
   for (const { voters, names } of [
     { voters: 1, names: ["n1"] },
     { voters: 3, names: ["n1", "n2"] },
@@ -93,10 +93,10 @@ test("a copy from before the cluster grew does not decide that nobody can help",
   }
 });
 
-test("a node learns that it has lost something also while the newer data may be in use", () => {
+test("NAME_IN_USE and OLDER_COPY refusals reveal data loss", () => {
   expect(isNewsOfLoss("NAME_IN_USE", { since: 0 })).toBe(true);
   expect(isNewsOfLoss("NAME_IN_USE", { since: null })).toBe(false);
-  // It was in doubt when the copy was made, and that doubt has ended since.
+  // The copy was made during a recovery that has since finished.
   expect(isNewsOfLoss("OLDER_COPY", { since: null })).toBe(true);
   expect(isNewsOfLoss("WRONG_INCARNATION", { since: 0 })).toBe(false);
 });

@@ -1,4 +1,4 @@
-/** What happened at a node, in words. */
+/** The list of recent events on a node. */
 import { beforeEach, expect, test } from "vitest";
 import type { CurrentConfiguration } from "../../src/node/node.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -24,7 +24,7 @@ function committed(
   return { configuration, index: 1 as Index, isCommitted: true };
 }
 
-test("changes of the members are told once, by the leader, when they are complete", () => {
+test("the leader records each membership change once, when it is complete", () => {
   eventLog.onConfiguration(committed([n1, n2]), n1);
   expect(texts()).toEqual([]);
   eventLog.onConfiguration(committed([n1, n2], { learners: [n3] }), n1);
@@ -35,7 +35,7 @@ test("changes of the members are told once, by the leader, when they are complet
   expect(texts()).toHaveLength(3);
 });
 
-test("the newest events are kept, each with an id of its own", () => {
+test("only the newest 50 events are kept, with unique ids", () => {
   for (let count = 0; count < 200; count++) eventLog.add(`event ${count}`);
   const { events } = eventLog;
   expect(events).toHaveLength(50);

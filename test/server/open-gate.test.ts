@@ -1,4 +1,4 @@
-/** When a node that starts opens to clients. */
+/** The conditions under which a starting node begins to serve clients. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
@@ -30,7 +30,7 @@ afterEach(() => {
 
 const waitLong = () => vi.advanceTimersByTimeAsync(20 * ELECTION_MS);
 
-/** One of three voters. It has applied entry 1, and `tail` is entry 2. */
+/** Starts one of three voters. It has applied entry 1, and `tail` is the command in entry 2. */
 function start({ commit = CRASHED, tail = clock, peers = "down", isNew = false } = {}) {
   const configuration = configurationOf({ voters: ["n1", "n2", "n3"] });
   const entryAt = () => ({ kind: "command", data: encodeCommand(tail) });
@@ -48,7 +48,7 @@ function start({ commit = CRASHED, tail = clock, peers = "down", isNew = false }
   const store = new KvStore();
   if (!isNew) store.apply(encodeCommand(clock), 0);
   const caughtUp = [];
-  // Each slice uses up the time of its iteration.
+  // The clock advances 5 ms per reading, so only one slice fits in each event loop iteration.
   let now = 0;
   const scheduler = new Scheduler({ ...nodeClock, now: () => (now += 5) });
   const service = { scheduler, whenCaughtUp: (run) => caughtUp.push(run), write: vi.fn() };
@@ -65,7 +65,7 @@ function start({ commit = CRASHED, tail = clock, peers = "down", isNew = false }
   return { gate, core, parts, commitRecorder, catchUp: () => caughtUp[0]() };
 }
 
-test("with a quorum, requests wait until the node has caught up, or get the reason", async () => {
+test("with a quorum, requests wait for the node to catch up, or time out with the reason", async () => {
   const { gate, catchUp, commitRecorder } = start({ peers: "voting" });
   const quick = start({ peers: "voting" });
   const wait = quick.gate.catchingUp();
@@ -84,7 +84,7 @@ test("with a quorum, requests wait until the node has caught up, or get the reas
   expect(commitRecorder.start).toHaveBeenCalled();
 });
 
-test("queued requests continue in slices, so that they do not block the event loop", async () => {
+test("queued requests resume in slices, so that they do not block the event loop", async () => {
   vi.useRealTimers();
   const { gate, catchUp } = start({ peers: "voting" });
   let gone = 0;
@@ -139,7 +139,7 @@ test("the gate closes again when a peer reveals a rollback", async () => {
   expect(gate.isOpen).toBe(false);
 });
 
-test("an unapplied change of users keeps the gate closed, except after a clean stop", async () => {
+test("an unapplied auth change keeps the gate closed, except after a clean shutdown", async () => {
   const tail = { type: "as", author: { user: "root", authRevision: 1 }, command: enable };
   const commits = [null, CRASHED, { index: 1, isFinal: true }];
   const gates = commits.map((commit) => start({ commit, tail }).gate);

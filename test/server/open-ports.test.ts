@@ -19,7 +19,7 @@ function oldDirectory(): string {
   return folder;
 }
 
-/** Runs both checks of a start, with this command in the log. Returns the warnings. */
+/** Runs both startup checks with `command` in the log. Returns the warnings. */
 async function start(dataDir: string, command: Command): Promise<string> {
   const config = configWith({ "data-dir": dataDir, "client-listen": "10.0.0.1:4001" });
   const confirm = checkOpenPorts(config);
@@ -52,7 +52,7 @@ test.each<Command>([
   expect(existsSync(join(folder, INSECURE_FILE))).toBe(false);
 });
 
-test("in the image, a node on all addresses has a default client URL", () => {
+test("in the Docker image, a node that listens on 0.0.0.0 has a default client URL", () => {
   const urlOf = (flags: Record<string, string>) => {
     const image = { DEFAULT_CLIENT_HOST: "127.0.0.1", QUORATE_CLIENT_LISTEN: "0.0.0.0:4001" };
     return configWith({ insecure: "true", ...flags }, image).clientUrl;

@@ -1,4 +1,4 @@
-/** The lines that tell an operator what a node does. */
+/** The log messages about a node's state. */
 import { expect, test } from "vitest";
 import type { Log } from "../../src/process/log.ts";
 import { changeLine, SlowDisk, snapshotLine, statusLine } from "../../src/server/report.ts";
@@ -17,18 +17,18 @@ const before = {
 } as unknown as RaftStatus;
 const now = { ...before, term: 4, role: "leader", leader: "n1", applied: 4 } as RaftStatus;
 
-test("a change is told in the notation of the tests", () => {
+test("a role change is logged with the old and the new state", () => {
   expect(changeLine(now, before)).toBe("n1@4 leader last=5@3 commit=4, was n1@3 follower(n2)");
 });
 
-test("how a node is doing", () => {
+test("the status message shows the Raft state and the size of the store", () => {
   expect(statusLine(now, { keys: 7, revision: 12 })).toBe(
     "state=leader leader=n1 term=4 commit=4 applied=4 keys=7 revision=12",
   );
   expect(statusLine({ ...before, leader: null }, { keys: 0, revision: 1 })).toContain("leader=- ");
 });
 
-test("what becomes of snapshots", () => {
+test("each snapshot event has a log message", () => {
   const index = 30 as Index;
   const n2 = "n2" as NodeId;
   const lines = [
@@ -47,7 +47,7 @@ test("what becomes of snapshots", () => {
   ]);
 });
 
-test("a slow disk is told, but not every time", () => {
+test("warnings about slow fsyncs are throttled", () => {
   const lines: string[] = [];
   const disk = new SlowDisk({ warn: (line: string) => lines.push(line) } as unknown as Log, 500);
   disk.onSync(250);

@@ -1,4 +1,4 @@
-/** Signed tokens (`--auth-token jwt,…`): which keys a node starts with, and what it believes. */
+/** JWTs (`--auth-token jwt,…`): key validation at startup, and token verification. */
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -30,7 +30,7 @@ function setting(method: string, publicKey: string, privateKey?: string): string
   return `jwt,sign-method=${method},pub-key=${join(folder, publicKey)}${secret}`;
 }
 
-test("keys that do not fit end the start, and not the node when a token comes", async () => {
+test("mismatched keys are rejected at startup, not at first use", async () => {
   const wrong = [
     setting("HS256", "own.pub"),
     setting("none", "own.pub"),
@@ -52,7 +52,7 @@ test("the key may be saved as UTF-16, and the ttl may have several units", async
   expect(verified?.leftMs).toBeGreaterThan(3_600_000);
 });
 
-test("only a token that was signed by the key, and has not ended, is believed", async () => {
+test("only unexpired tokens signed with the configured key are accepted", async () => {
   const tokens = await openSignedTokens(setting("ES256", "own.pub", "own.key"));
   const author = { user: "ann", authRevision: 3 };
   expect(await tokens?.verify((await tokens.sign(author)) ?? "")).toMatchObject({ author });

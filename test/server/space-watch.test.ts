@@ -1,4 +1,4 @@
-/** What the log of a node says where memory or disk runs out. */
+/** Warnings about low memory or disk space. */
 import { testJobs } from "../support/jobs.ts";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { watchSpace } from "../../src/server/space-watch.ts";
@@ -7,7 +7,7 @@ const FAKED = ["performance", "setInterval", "setImmediate"] as const;
 beforeEach(() => void vi.useFakeTimers({ toFake: [...FAKED] }));
 afterEach(() => void vi.useRealTimers());
 
-test("a node whose disk is low says so at once, also after a warning of the cluster", () => {
+test("a low disk is logged immediately, even right after a cluster-wide warning", () => {
   const lines: string[] = [];
   const headroom = { isLow: false, needed: 9, space: { free: 1, total: 10 }, look() {} };
   const storeStatus = () => ({ usedBytes: 1, quota: { bytes: 10, isDiskLow: true } });

@@ -22,7 +22,7 @@ IQCeZCkUUZ3ga3/j6UiFW57HavwBJDHtHMw1PcIluvZLXwIhAJKvOM236nkMJj0r
 WyB6WfxPAjUCQ9ArlWo8UwrlvAPt
 -----END CERTIFICATE-----`;
 
-test("an authority whose key makes Node.js crash is refused, also behind others", async () => {
+test("a CA whose key would crash Node.js is refused, even later in a bundle", async () => {
   const path = mkdtempSync(join(tmpdir(), "quorate-tls-"));
   onTestFinished(() => rmSync(path, { recursive: true }));
   const folder = new CertsFolder(path, 9);
@@ -35,7 +35,7 @@ test("an authority whose key makes Node.js crash is refused, also behind others"
   expect(() => readCredentials({ ...own, ca })).toThrow(/ca\.crt has a key on brainpoolP256r1/);
 });
 
-/** The files of a node, and the text of its authority. */
+/** Creates a node's certificate files. Also returns the PEM text of the CA. */
 async function filesOfNode() {
   const path = temporaryFolder();
   const folder = new CertsFolder(path, 9);
@@ -56,7 +56,7 @@ test.each(SAVED_AS)("PEM files are read with %s", async (_, save) => {
   expect(await folder.renewAuthority()).toBe(false);
 });
 
-test("each authority of a bundle starts a line, and a truncated one is refused", async () => {
+test("concatenated CA certificates are separated, and a truncated one is refused", async () => {
   const { files, authority } = await filesOfNode();
   writeFileSync(files.ca, authority + authority);
   expect(readCredentials(files).options.ca).toBe(`${authority}\n${authority}`);
@@ -64,7 +64,7 @@ test("each authority of a bundle starts a line, and a truncated one is refused",
   expect(() => readCredentials(files)).toThrow(/ca\.crt is truncated/);
 });
 
-test("a file in DER and a key with a passphrase are refused with the remedy", async () => {
+test("DER files and passphrase-protected keys are refused with advice", async () => {
   const { files, authority } = await filesOfNode();
   writeFileSync(files.ca, new X509Certificate(authority).raw);
   const advice = /ca\.crt is not PEM.* openssl x509 -inform DER/;

@@ -1,4 +1,4 @@
-/** What the log says of certificates that end soon. */
+/** Warnings about certificates that expire soon. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -8,7 +8,7 @@ import { temporaryDirectory } from "../support/cluster.ts";
 
 const DAY_MS = 86_400_000;
 
-test("an authority that ends soon is named, unless the file has a newer one, too", async () => {
+test("an expiring CA causes a warning, unless the bundle also has a newer one", async () => {
   const path = temporaryDirectory();
   onTestFinished(() => rmSync(path, { recursive: true }));
   const [ca, cert, key] = ["ca.crt", "n1.crt", "n1.key"].map((name) => join(path, name)) as [

@@ -47,7 +47,7 @@ const eve = await certify("eve", ours, []);
 const bob = await certify("bob", theirs, []);
 const web = await certify("web", ofServers, []);
 
-/** A list in DER that has expired. */
+/** Creates an expired revocation list in DER format. */
 async function listOf(issuer, revoked): Promise<Buffer> {
   const list = await x509.X509CrlGenerator.create({
     issuer: `CN=${issuer.name}`,
@@ -78,7 +78,7 @@ async function securityWith(given: Record<string, string | Buffer>) {
   return { ...security, warnings };
 }
 
-/** The server sends the user that it sees, or why it refuses. Resolves to its port. */
+/** Starts a server that replies with the client's user name or the refusal. Returns its port. */
 async function serve(tls: TlsOptions): Promise<number> {
   const start = handshaker(tls, ["http/1.1"], (socket) => {
     const verdict = tlsConnectionOf(socket)?.refusal?.text ?? commonNameOf(socket) ?? "anonymous";
@@ -111,7 +111,7 @@ async function clientPortWith(flags: Record<string, string | Buffer>) {
   return { ask, warnings };
 }
 
-test("an intermediate authority is trusted without its root and its siblings", async () => {
+test("trusting an intermediate CA does not trust its root or its siblings", async () => {
   const { ask } = await clientPortWith({ "trusted-ca-file": ours.pem + ofServers.pem });
   expect(await ask(ann)).toBe("ann");
   expect(await ask({ cert: ann.pem, key: ann.key })).toBe("ann");
@@ -119,7 +119,7 @@ test("an intermediate authority is trusted without its root and its siblings", a
   expect(await ask(web)).toContain("the client's certificate");
 });
 
-test("a list may be in DER, expired, and from only one of the authorities", async () => {
+test("a revocation list may be DER, expired, and cover only one of the CAs", async () => {
   const flags = { "trusted-ca-file": root.pem, "client-crl-file": await listOf(ours, eve) };
   const { ask, warnings } = await clientPortWith(flags);
   expect([await ask(ann), await ask(bob)]).toEqual(["ann", "bob"]);
@@ -172,7 +172,7 @@ test.for<[string, x509.Extension[], string | null]>([
   ["ann", [usage(keyEncipherment, true)], "lacks the key usage digitalSignature"],
   ["ann", [usage(keyAgreement)], null],
   ["ann", [usage(digitalSignature | keyEncipherment, true)], null],
-])("startup predicts what only OpenSSL refuses: %#", async ([name, extensions, reason]) => {
+])("startup warns about certificates that OpenSSL refuses but etcd accepts: %#", async ([name, extensions, reason]) => {
   const { pem: cert, key } = await certify(name, root, extensions);
   const { ask } = await clientPortWith({ "trusted-ca-file": root.pem });
   const own = { "peer-cert-file": cert, "peer-key-file": key, "peer-trusted-ca-file": root.pem };
@@ -188,13 +188,13 @@ test("a short RSA key stops the start with that reason", async () => {
   await expect(securityWith({ "cert-file": pem, "key-file": key })).rejects.toThrow("too short");
 });
 
-test("a certificate can admit a client without making it a user", async () => {
+test("--client-cert-users=false admits a client without authenticating it as a user", async () => {
   const { ask } = await clientPortWith({ "client-cert-users": "false" });
   expect(await ask(ann)).toBe("anonymous");
   expect(await ask(bob)).toContain("signed by an untrusted CA");
 });
 
-test("an authority without --client-cert-auth gets a warning", async () => {
+test("a CA file without --client-cert-auth causes a warning", async () => {
   const { warnings } = await clientPortWith({ "client-cert-auth": "false" });
   expect(warnings.join()).toContain("--trusted-ca-file without --client-cert-auth");
 });
@@ -216,7 +216,7 @@ test("only the given versions and cipher suites are negotiated", async () => {
   }
 });
 
-test("a node shows its client certificate to peers, and checks theirs", async () => {
+test("a node presents its client certificate to peers, and verifies theirs", async () => {
   const own = { "peer-cert-file": node.cert, "peer-key-file": node.key };
   const withOwn = (flags) => securityWith({ ...own, "peer-trusted-ca-file": ours.pem, ...flags });
   const port = await serve((await withOwn({})).peerPort);

@@ -29,7 +29,7 @@ export function translateAddresses(to: Translation): void {
   translateMembers(to, peers);
 }
 
-/** Sorted, as in etcd. Null: the flag is not set. */
+/** Returns the URLs sorted, as in etcd, or null if the flag is not set. */
 function urlsOf(given: Given | null): readonly string[] | null {
   if (given === null) return null;
   const urls = parseList(given.text, (text) => {
@@ -41,7 +41,7 @@ function urlsOf(given: Given | null): readonly string[] | null {
   throw invalidValue(given, must);
 }
 
-/** With `--socket-reuse-port`, etcd's URLs may overlap. One listener is enough for those. */
+/** With `--socket-reuse-port`, etcd's URLs may overlap. Drops those that a wildcard covers. */
 function listenersOf(urls: readonly string[]): string {
   const all = new Set(urls.map(listenText));
   const isCovered = (url: string) => {
@@ -57,7 +57,7 @@ function listenText(url: string): string {
   return url.replace(/\/\/(0\.0\.0\.0)?:/, `//${allAddresses()}:`);
 }
 
-/** In Go, all addresses include those of IPv6. */
+/** The wildcard address. In Go, 0.0.0.0 also listens on IPv6. */
 function allAddresses(): string {
   return ownAddresses().some(({ family }) => family === "IPv6") ? "[::]" : "0.0.0.0";
 }
@@ -102,7 +102,7 @@ function translateMembers(to: Translation, listen: readonly string[]): void {
       "--initial-cluster-state=existing needs the members in --initial-cluster",
     );
   }
-  // A member that has been added is known only by its URLs until it starts.
+  // Until a newly added member starts, it has no name and is identified by its URLs.
   const added = [...(members ?? [])].find(([, urls]) => urls.some((url) => given?.includes(url)));
   if (isJoining && added !== undefined && members?.has(id) === false) {
     members.delete(added[0]);
@@ -126,7 +126,7 @@ function translateMembers(to: Translation, listen: readonly string[]): void {
   to.set("initialCluster", cluster.join(), "initial-cluster");
 }
 
-/** etcd compares the addresses that names resolve to, which may not be known yet. */
+/** Compares URLs leniently: etcd resolves host names first, but DNS may not be ready yet. */
 function mayBeSame(a: string, b: string): boolean {
   const [one, other] = [URL.parse(a), URL.parse(b)];
   if (one === null || other === null) return false;
@@ -135,7 +135,7 @@ function mayBeSame(a: string, b: string): boolean {
   return isSameHost && one.protocol === other.protocol && one.port === other.port;
 }
 
-/** The URLs by node id. A member with several is listed once for each. */
+/** Parses `--initial-cluster` into URLs by node id. A name may appear once for each of its URLs. */
 function membersOf(given: Given | null): Map<string, readonly string[]> | null {
   if (given === null) return null;
   const pairs = parseList(given.text, (item) => {

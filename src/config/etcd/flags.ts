@@ -7,7 +7,7 @@ export type FlagType = "text" | "bool" | "number" | "duration";
 export type EtcdFlag = { readonly type: FlagType; readonly note: string } & (
   | {
       readonly use: "mapped";
-      /** The setting of `quorate serve`. Null: `note` says what the flag does. */
+      /** The corresponding setting of `quorate serve`. If null, `note` describes the effect. */
       readonly setting: Key | null;
     }
   | { readonly use: "accepted" }
@@ -15,7 +15,9 @@ export type EtcdFlag = { readonly type: FlagType; readonly note: string } & (
       readonly use: "refused";
       /** Whether this value is refused. Other values have no effect. */
       readonly refuses: (value: string, isFirstStart: boolean) => boolean;
-      /** As a variable or a key of the file, it only causes a warning. etcd 3.7 ignores those. */
+      /**
+       * If set by a variable or the file, the option only causes a warning. etcd 3.7 ignores it.
+       */
       readonly isRefusedOnlyAsFlag?: true;
     }
 );
@@ -59,7 +61,7 @@ const NO_MLOCK = "Memory is not locked, so disable swap instead.";
 const OWN_GATEWAY = "The JSON gateway makes no connection that would need it.";
 const OBSOLETE = "etcd ignores it too.";
 const NO_V2 = "The v2 API is not supported.";
-/** The default of etcd. A hash by Quorate's scrypt takes about as long, and far more memory. */
+/** etcd's default cost. Quorate's scrypt hash takes about as long, and far more memory. */
 const BCRYPT_COST = 10;
 
 const discovery = refused(
@@ -261,7 +263,7 @@ export const etcdFlags: ReadonlyMap<string, EtcdFlag> = new Map<string, EtcdFlag
   ...OBSOLETE_FLAGS.map((name) => [name, accepted("text", OBSOLETE)] as const),
 ]);
 
-/** The flags that need no value, besides those of type `bool`. */
+/** Whether etcd ignores this obsolete flag. Like `bool` flags, these need no value. */
 export function isObsolete(name: string): boolean {
   return OBSOLETE_FLAGS.includes(name);
 }

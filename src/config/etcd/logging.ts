@@ -1,9 +1,9 @@
-/** Translates etcd's settings for its log. */
+/** Translates etcd's logging flags. */
 import { fileURLToPath } from "node:url";
 import { type Given, invalidValue } from "../config.ts";
 import type { Translation } from "./translation.ts";
 
-/** The level names of etcd's logger, with the nearest ones of Quorate. */
+/** Maps etcd's log levels to the closest Quorate levels. */
 const LEVELS = {
   debug: "debug",
   info: "info",

@@ -41,12 +41,12 @@ export function translateSecurity(to: Translation): void {
   if (seconds !== 0) to.set("authTokenTtl", seconds, "auth-token-ttl");
 }
 
-/** In etcd the scheme of a listen URL enables TLS. Templates set the other flags either way. */
+/** Ignores TLS flags if no listen URL uses https, as etcd does. Templates often set them anyway. */
 function dropUnusedTls(to: Translation): void {
   if (!to.listens("https", "clientListen") && !to.listens("https", "metricsListen")) {
     to.ignore(CLIENT_TLS_FLAGS, "no client URL uses TLS");
   }
-  // While a cluster moves to TLS, a member without it needs its certificate to reach the others.
+  // During a migration to TLS, a plaintext member still needs its certificate to reach the others.
   const hasFiles = PEER_FILE_FLAGS.every((flag) => existsSync(to.get(flag)?.text ?? ""));
   if (!to.listens("https", "peerListen") && !hasFiles) {
     to.ignore(PEER_TLS_FLAGS, "--listen-peer-urls does not use TLS");
@@ -55,7 +55,7 @@ function dropUnusedTls(to: Translation): void {
 
 function translateTls(to: Translation): void {
   const has = (flag: FlagName) => to.get(flag) !== null;
-  // In etcd an authority alone makes certificates mandatory, but does not make them users.
+  // In etcd, a CA file alone requires client certificates, but does not map them to users.
   const namesUsers = to.isOn("client-cert-auth");
   if (namesUsers || has("trusted-ca-file")) to.set("clientCertAuth", true, "client-cert-auth");
   to.set("clientCertUsers", namesUsers, "client-cert-auth");
@@ -76,12 +76,12 @@ function translateTls(to: Translation): void {
   if (years !== 0) to.set("autoTlsDays", 365 * Math.min(years, 100), "self-signed-cert-validity");
 }
 
-/** etcd takes entries that can never match. They are left out, which allows nothing more. */
+/** Translates `--host-whitelist`. Entries that can never match are dropped with a warning. */
 function translateHosts(to: Translation): void {
   // etcd checks the Host header only on connections without TLS.
   const given = to.listens("http", "clientListen") ? to.get("host-whitelist") : null;
   const hosts = (parseList(given?.text ?? "*", (entry) => entry) ?? []).flatMap((entry) => {
-    // Requests are compared without their port.
+    // The Host header is compared without its port.
     const name = isIPv6(entry) ? `[${entry}]` : entry.replace(/:\d+$/, "");
     const host = entry === "*" ? entry : hostOf(name);
     if (host === null)

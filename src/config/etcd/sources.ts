@@ -9,8 +9,8 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 /** What the operator has configured. */
 export interface EtcdInput {
   /**
-   * By the name of the flag. A bool is `true` or `false`, a number is decimal, and a duration is a
-   * number of milliseconds. Empty text means the default.
+   * Keyed by flag name. A bool is `true` or `false`, a number is decimal, and a duration is in
+   * milliseconds. An empty string means the default.
    */
   readonly values: ReadonlyMap<string, Given>;
   readonly warnings: readonly string[];
@@ -24,7 +24,7 @@ const MUST: Readonly<Record<FlagType, string>> = {
   duration: "use a duration such as 500ms, 5s or 1h30m",
 };
 
-/** Checks a value, and brings it into the form of `EtcdInput`. Throws ConfigError. */
+/** Validates a value and normalizes it as `EtcdInput.values` describes. Throws ConfigError. */
 export function normalized(type: FlagType, { text, where }: Given): Given {
   const value = type === "text" ? text : PARSERS[type](text.trim());
   if (value !== null) return { text: String(value), where };
@@ -40,7 +40,7 @@ function goInteger(text: string): number | null {
   return sign === "-" ? -value : value;
 }
 
-/** Go also has a bare zero, a sign, numbers such as `.5`, and units below a millisecond. */
+/** Parses a Go duration, including a bare zero, a sign, `.5`, and sub-millisecond units. */
 export function goDurationMs(text: string): number | null {
   if (/^[+-]?0$/.test(text)) return 0;
   const parts = /(?<![\d.])(\d+\.?\d*|\.\d+)([nuµμ]s)?/g;
@@ -81,14 +81,14 @@ function strayArgument(arg: string): ConfigError {
   return new ConfigError(`${JSON.stringify(arg)} is not a valid flag${advice}`);
 }
 
-/** The variables that set a flag, by its name. Empty ones count as unset. */
+/** The values of the `ETCD_*` variables, keyed by flag name. Empty variables count as unset. */
 export function flagVariables(env: Environment): ReadonlyMap<string, Given> {
   const values = new Map<string, Given>();
   for (const name of etcdFlags.keys()) {
     const where = etcdVariableOf(name);
-    // The first name in a file may start with a byte order mark.
+    // The first variable of an environment file may start with a byte order mark.
     const text = trimEnvValue(env[where] ?? env[`\ufeff${where}`] ?? "");
-    // Images set ETCD_VERSION to say what they contain.
+    // Docker images set ETCD_VERSION as metadata, not as `--version`.
     if (text !== "" && name !== "version") values.set(name, { text, where });
   }
   return values;
@@ -107,7 +107,7 @@ export function withVariables(flags: ReadonlyMap<string, Given>, env: Environmen
     values.set(name, normalized(etcdFlags.get(name)?.type ?? "text", given));
   }
   const known = new Set([...etcdFlags.keys()].map(etcdVariableOf));
-  // Values are not logged: ETCD_ROOT_PASSWORD is a common one.
+  // Log only the names, because values may be secrets such as ETCD_ROOT_PASSWORD.
   const unknown = Object.keys(env).filter((name) => {
     return name.startsWith("ETCD_") && !known.has(name) && env[name] !== "";
   });

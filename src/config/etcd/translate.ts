@@ -1,4 +1,4 @@
-/** Turns etcd's configuration into that of a node. */
+/** Translates etcd's flags, variables and YAML file into a Quorate configuration. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { nodeIdFor } from "../../cluster/member-names.ts";
@@ -23,7 +23,7 @@ import {
 import { Translation } from "./translation.ts";
 import { parseConfigFile } from "./yaml-file.ts";
 
-/** A member has data if its directory has one of these. A failed start leaves `member/` without. */
+/** Any of these files marks existing data. A failed start can leave `member/` without them. */
 const MEMBER_DATA = [
   "identity.json",
   "member/quorate/identity.json",
@@ -73,7 +73,7 @@ export function translate(flags: ReadonlyMap<string, Given>, env: Environment): 
     walDir: walDir === undefined ? null : resolve(walDir),
     forcesNewCluster: to.isOn("force-new-cluster") && !to.isFirstStart,
   };
-  // The image sets these two for quorate serve.
+  // The Docker image sets these two variables for `quorate serve`, so they get no warning.
   const shadowed = keys.filter((key) => key !== "dataDir" && key !== "clientListen");
   for (const key of shadowed.filter((each) => to.settings.has(each) && own(each) !== null)) {
     to.warn(`${own(key)?.where} is ignored, as etcd's configuration decides this setting`);
@@ -164,7 +164,7 @@ function translateCompaction(to: Translation): void {
   const mode = to.choice("auto-compaction-mode", ["periodic", "revision"]) ?? "periodic";
   const { text = "0", where = "" } = to.get("auto-compaction-retention") ?? {};
   const unit = mode === "periodic" ? UNIT_MS.h : 1;
-  // In the mode revision, etcd takes a duration as a count of nanoseconds.
+  // In revision mode, etcd reads a duration as its number of nanoseconds.
   const perMs = mode === "periodic" ? 1 : 1e6;
   const keep = /^\+?\d+$/.test(text) ? Number(text) * unit : (goDurationMs(text) ?? -1) * perMs;
   if (keep < 0) {

@@ -23,7 +23,7 @@ export class Translation {
     this.isFromFile = isFromFile;
   }
 
-  /** The value of a flag, also under its experimental name. Null: it has its default. */
+  /** The value of a flag or its `experimental-` alias. Returns null if neither is set. */
   get(flag: Name): Given | null {
     const given = this.#values.get(flag) ?? this.#values.get(`experimental-${flag}`);
     return given === undefined || given.text === "" ? null : given;
@@ -33,12 +33,12 @@ export class Translation {
     return this.get(flag)?.text === "true";
   }
 
-  /** Zero means the default, as it does for most numbers of etcd. */
+  /** Returns 0 if the flag is unset. For most of etcd's numeric flags, 0 selects the default. */
   number(flag: FlagName): number {
     return Number(this.get(flag)?.text ?? 0);
   }
 
-  /** Throws ConfigError if the flag has another value. */
+  /** Returns null if the flag is unset. Throws ConfigError if its value is not in `choices`. */
   choice<T extends string>(flag: FlagName, choices: readonly T[]): T | null {
     const given = this.get(flag);
     const choice = given && parseChoice(given.text, choices);
@@ -46,7 +46,7 @@ export class Translation {
     throw invalidValue(given, `use one of ${choices.join(", ")}`);
   }
 
-  /** `flag` is named if the value is wrong. */
+  /** Sets a Quorate setting. If the value is invalid, the error message names `flag`. */
   set(setting: Key, value: string | number | boolean, flag: FlagName): void {
     this.settings.set(setting, {
       text: String(value),
@@ -60,7 +60,7 @@ export class Translation {
     if (given !== null) this.settings.set(setting, given);
   }
 
-  /** Whether an address of the setting, which must be translated already, has this scheme. */
+  /** Whether any address of the setting has this scheme. The setting must be translated first. */
   listens(scheme: "http" | "https", setting: Key): boolean {
     return new RegExp(`(^|,)${scheme}[:+]`).test(this.settings.get(setting)?.text ?? "");
   }

@@ -20,7 +20,7 @@ const TLS_KEYS = [
   "skip-client-san-verification",
 ];
 
-/** The keys of the two TLS blocks, with the flags that they stand for. Null: no effect in etcd. */
+/** Maps the keys of the two TLS blocks to flags. Null marks a key that has no effect in etcd. */
 const TLS_BLOCKS: ReadonlyMap<string, ReadonlyMap<string, string | null>> = new Map([
   [
     "client-transport-security",
@@ -119,7 +119,7 @@ function parseYaml(text: string, path: string): unknown {
   }
 }
 
-/** The entries that have a value. As in etcd, keys may be in any case. */
+/** Returns the non-empty entries. Keys are case-insensitive, as in etcd. */
 function entriesOf(content: unknown, where: string): readonly Entry[] {
   if (content === null) return [];
   if (typeof content !== "object" || Array.isArray(content)) {

@@ -1,4 +1,4 @@
-/** How a node finds the other members after they, or it, have got new addresses. */
+/** Rediscovers the other members after peer addresses have changed. */
 import type { Dispatcher } from "undici";
 import { asCallError } from "../../cluster/leader-calls.ts";
 import type { Config } from "../../config/config.ts";
@@ -12,7 +12,7 @@ import type { Log } from "../../process/log.ts";
 import { isFoundedBy, ofAnotherCluster, withToken } from "../../bootstrap/first-start.ts";
 import { clusterAt, foundingIdOf, isToJoin } from "../../bootstrap/join.ts";
 
-/** How often a node asks for the addresses of the others, while it does not find them. */
+/** The interval between discovery attempts. */
 const ASK_MS = 1_000;
 
 /**
@@ -27,7 +27,7 @@ export function heedInitialCluster({ self, peers }: Parts, config: Config, log: 
   const isMember = ([id]: (typeof others)[number]) => members.has(id);
   const isOfMembers = others.some(isMember);
   const isKnown = isOfMembers || isFoundedBy(self, initialCluster, withToken(config));
-  // In etcd the list means nothing once the member has data, and it need not have the right names.
+  // etcd ignores the list once the member has data, so it may have outdated names.
   if (!isKnown && !config.ignoresStaleInitialCluster && !isToJoin(config))
     throw ofAnotherCluster(self, dataDir);
   for (const [id, peerUrl] of others) peers.suggest(id, peerUrl);
@@ -45,16 +45,17 @@ interface DiscoveryOptions {
 }
 
 /**
- * Asks other nodes for the addresses of all members: those that it knows at their peer URLs, and
- * all at their client URLs, which tell nothing without a token if the cluster has users. It does so
- * while this node knows no leader, or the configuration has another address of it. Two members that
- * have moved may know only the address of a third one. Two that have swapped addresses must find
- * each other to change both at once.
+ * Polls other nodes for the addresses of all members, while there is no known leader or the
+ * configuration has an outdated address for this node. It asks known members at their peer URLs,
+ * and at their client URLs, which require a token if authentication is enabled.
+ *
+ * This lets two moved members find each other through a third. It also lets two members that
+ * swapped addresses update both in one change.
  */
 export function findMembers(parts: Parts, { config, jobs, dispatcher }: DiscoveryOptions): void {
   const { join, joinToken: token, electionMs, keepsRecordedPeerUrl } = config;
   const { self, leaders, peers, opened } = parts;
-  // It never fires: the requests time out soon after the node has stopped.
+  // The signal never fires: the requests time out soon after the node has stopped.
   const { signal } = new AbortController();
   const isFound = () => {
     const member = memberOf(opened.node.currentMembers().configuration, self.id);
@@ -67,7 +68,8 @@ export function findMembers(parts: Parts, { config, jobs, dispatcher }: Discover
     if (isFound()) return;
     const told = await Promise.all(peers.members.map(({ id }) => toldBy(parts, id)));
     for (const { name, peerUrl } of told.flat()) peers.suggest(name, peerUrl);
-    // They get the token, and the address of a removed member may be anybody's by now.
+    // Ask only current members: the request carries the token, and a removed member's address may
+    // have been reassigned.
     const known = peers.members.flatMap(({ clientUrl }) => clientUrl ?? []);
     const urls = [...new Set([...join, ...known])];
     const answers = await Promise.all(
@@ -81,7 +83,7 @@ export function findMembers(parts: Parts, { config, jobs, dispatcher }: Discover
   jobs.every("member discovery", ASK_MS, look);
 }
 
-/** The addresses of all members, as this one knows them. Empty: it does not answer. */
+/** Asks a peer for the member addresses that it knows. Returns none if the call fails. */
 async function toldBy({ transport }: Parts, id: NodeId): Promise<NodeReport["members"]> {
   const report = await transport.calls.report(id, null, transport.callTimeoutMs).catch(asCallError);
   return report instanceof PeerCallError ? [] : report.members;

@@ -1,4 +1,4 @@
-/** What a node does about its own membership: when its address changes, it stops, or is removed. */
+/** Handles this node's own address change, leadership transfer at shutdown, and removal. */
 import type { Jobs } from "../../process/jobs.ts";
 import { memberOf } from "../../raft/membership.ts";
 import { ownCall } from "../../request/call.ts";
@@ -30,7 +30,7 @@ export function keepPeerUrl(
     const { configuration } = opened.node.currentMembers();
     const member = memberOf(configuration, self.id);
     if (member === undefined || member.peerUrl === self.peerUrl) return;
-    // The configuration may have another member at this address, which has moved too.
+    // Include other moved members, because one of them may still be recorded at this address.
     const places = [...peers.moved, self];
     const moves = places.map(({ id, peerUrl }) => ({ type: "move", id, peerUrl }) as const);
     try {
@@ -39,14 +39,14 @@ export function keepPeerUrl(
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
       failures += 1;
-      // Members that move together have to wait for each other.
+      // The first failure is normal when several members move together.
       if (failures > 1) tell(error.message);
     }
   };
   jobs.every("the peer URL update", LOOK_MS, look);
 }
 
-/** Transfers leadership before this node stops, so that nobody has to wait for an election. */
+/** Transfers leadership before shutdown, so that the cluster need not wait for an election. */
 export async function resignLeadership({ opened, service }: Parts, log: Log): Promise<void> {
   for (let attempt = 1; attempt <= TRANSFERS; attempt++) {
     const { role, configuration } = opened.node.status();

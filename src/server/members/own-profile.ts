@@ -27,10 +27,10 @@ export function publishProfile(
   const change = { type: "describe", id: self.id, profile: profileOf(config) } as const;
   const isDue = () => {
     const { configuration } = service.members.current();
-    // A node that is alone has nobody to tell.
+    // A single-member cluster has no peers that need the profile.
     if (store.format < FORMAT_3 || configuration.members.length === 1) return false;
     const member = memberOf(configuration, self.id);
-    // A node that has moved records its peer URL first, so a new client URL shows that it is done.
+    // Publish the profile after the peer URL, so that a new client URL implies a completed move.
     const isInPlace = config.keepsRecordedPeerUrl || member?.peerUrl === config.peerUrl;
     if (member?.epoch !== self.epoch || !isInPlace) return false;
     return !isJoint(configuration) && !isDone(configuration, change);
@@ -40,7 +40,7 @@ export function publishProfile(
     try {
       await service.members.change([change], ownCall(service.timeouts.requestMs));
     } catch (error) {
-      // The next look tries again.
+      // The next run of the job retries.
       if (!(error instanceof ServiceError)) throw error;
     }
   });

@@ -10,14 +10,14 @@ import type { EventLog } from "../monitoring/event-log.ts";
 import { addressText, isLoopback } from "../../config/values.ts";
 import type { Log } from "../../process/log.ts";
 
-/** A member that is silent for so many election timeouts is worth a look. */
+/** A member is reported as unreachable after this many election timeouts without contact. */
 const QUIET_ELECTIONS = 4;
-/** How often a node checks this. */
+/** The interval between reachability checks. */
 const LOOK_MS = 1_000;
 
 type Known = Pick<MemberView, "name" | "peerUrl" | "progress">;
 
-/** Finds members that the leader does not hear. Only a leader has `progress` of the members. */
+/** Tracks the members that do not respond to the leader. Only the leader has their `progress`. */
 export class SilentMembers {
   readonly #limitMs: number;
   #silent: ReadonlySet<NodeId> = new Set();
@@ -26,7 +26,7 @@ export class SilentMembers {
     this.#limitMs = limitMs;
   }
 
-  /** Those that have fallen silent since the last look, and those that were heard again. */
+  /** Returns the members that became silent, and those that came back, since the last call. */
   look(members: readonly Known[]): { readonly silent: readonly Known[]; readonly back: NodeId[] } {
     const before = this.#silent;
     const silent = members.filter(({ progress }) => {
@@ -48,7 +48,7 @@ export function silentLine({ name, peerUrl }: Known, silenceMs: number): string 
   );
 }
 
-/** Tells of silent members while this node leads. */
+/** Reports unreachable members while this node is the leader. */
 export function watchMembers(
   { service }: Parts,
   { log, config, monitoring, jobs }: WatchMembersOptions,
@@ -73,7 +73,7 @@ export interface WatchMembersOptions {
   readonly monitoring: { readonly eventLog: EventLog };
 }
 
-/** Warns if a node that has joined hears of no leader. */
+/** Warns if no leader contacts a node that has just joined. */
 export function awaitLeader(
   { self, leaders, service }: Parts,
   { log, jobs }: WatchMembersOptions,
@@ -87,7 +87,7 @@ export function awaitLeader(
   });
 }
 
-/** A warning if the settings say that other nodes cannot reach this one. */
+/** Returns a warning if this node listens only on loopback but advertises another host. */
 export function unreachableLine({ peerListen, peerUrl }: Config): string | null {
   const host = urlHostname(peerUrl);
   if (peerListen.some((at) => !isLoopback(at.host)) || isLoopback(host)) return null;

@@ -61,7 +61,7 @@ export const CLUSTER_METRICS: MetricTable<Parts & { readonly hasBackups: boolean
     "The used part of the quota.",
     ({ store }) => store.usedBytes,
   ),
-  // A smaller value would fire etcd's alert for fragmentation, of which there is none.
+  // Quorate has no fragmentation, and a smaller value would trigger etcd's alert for it.
   etcd_mvcc_db_total_size_in_use_in_bytes: gauge(
     "Equal to the total size.",
     ({ store }) => store.usedBytes,

@@ -8,14 +8,14 @@ import type { NodeEvent } from "../../transport/report-codec.ts";
 
 const EVENTS_MAX = 50;
 
-/** An event that all members see is added by the leader alone. */
+/** Cluster-wide events are recorded only by the leader, to avoid duplicates in the overview. */
 export class EventLog {
   readonly #node: NodeId;
   /** The newest first. */
   readonly #events: NodeEvent[] = [];
-  /** It begins with the time, so that ids from before a restart are not used again. */
+  /** Starts at the current time, so that ids are not reused after a restart. */
   #lastId = Date.now();
-  /** When this node last heard a leader, by `performance.now()`; null: never. */
+  /** The `performance.now()` of the last contact with a leader, or null if there was none. */
   #leaderHeardAt: number | null = null;
   #members: Configuration | null = null;
 

@@ -1,4 +1,4 @@
-/** The metrics and events of a node, and the overview of the cluster that is made of them. */
+/** Collects a node's metrics and events, and builds the cluster overview from them. */
 import { filesMax } from "../../process/descriptors.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { ETCD_VERSION } from "../../etcd/backend.ts";
@@ -18,7 +18,7 @@ import { counter, gauge, histogram, Metrics, type MetricTable } from "../../metr
 import { PROCESS_METRICS } from "../../metrics/process-metrics.ts";
 import type { Security } from "../../tls/security.ts";
 
-/** As etcd's first bound for them. */
+/** The first histogram bucket, as in etcd's fsync metric. */
 const FSYNC_FIRST_MS = 1;
 
 const SERVER_METRICS: MetricTable<Monitoring> = {
@@ -88,12 +88,12 @@ export class Monitoring {
     this.received.set(from, (this.received.get(from) ?? 0) + bytes);
   }
 
-  /** The state of all nodes. Null: this node is starting. */
+  /** The status of all nodes, or null while this node is starting. */
   get overview(): Promise<Overview> | null {
     return this.#overviews?.read() ?? null;
   }
 
-  /** Begins to look at these parts. Returns what this node tells others of itself. */
+  /** Registers the metrics of the open node. Returns the status report that it serves to peers. */
   watch(parts: Parts): SelfReport {
     const { service, leaders, opened, transport } = parts;
     this.metrics.register(CLUSTER_METRICS, {

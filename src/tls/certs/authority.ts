@@ -1,4 +1,4 @@
-/** Makes certificates: an authority, what it signs, and its list of revoked certificates. */
+/** Creates a certificate authority, the certificates that it signs, and its revocation list. */
 import "reflect-metadata"; // First, since the next module needs it.
 import {
   AuthorityKeyIdentifierExtension,
@@ -31,7 +31,7 @@ export interface Period {
 
 const DAY_MS = 86_400_000;
 
-/** So many days from now on; it begins a day early, as other clocks may be behind. */
+/** A validity period that ends in `days` days. It starts a day early, to allow for clock skew. */
 export function periodOf(days: number, now = Date.now()): Period {
   return { from: new Date(now - DAY_MS), until: new Date(now + days * DAY_MS) };
 }
@@ -39,14 +39,14 @@ export function periodOf(days: number, now = Date.now()): Period {
 /** Who a certificate is for. */
 export interface Subject {
   readonly name: string;
-  /** Names and IP addresses of a node. A user has none. */
+  /** The host names and IP addresses of a node. Empty for a user certificate. */
   readonly hosts: readonly string[];
 }
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const SERIAL_BYTES = 16;
 
-/** Makes an authority. With the key of an old one, all certificates of that stay valid. */
+/** Creates a CA. If `oldKey` is reused, the certificates signed by the old CA stay valid. */
 export async function makeAuthority(
   period: Period,
   oldKey: string | null = null,
@@ -89,7 +89,7 @@ export async function certify(
   return pemOf(certificate, keys);
 }
 
-/** Makes a certificate that is its own authority. */
+/** Creates a self-signed certificate. */
 export async function selfSign(subject: Subject, period: Period): Promise<Certified> {
   const keys = await newKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
@@ -123,7 +123,7 @@ export async function revocationList(
 }
 
 function fieldsOf({ from, until }: Period) {
-  // The first bit makes a number negative, and a first byte of zero is left out.
+  // Keep the first byte in 0x40-0x7f, so that the serial is positive and has a fixed length.
   const serial = randomBytes(SERIAL_BYTES);
   serial[0] = ((serial[0] ?? 0) & 0x3f) | 0x40;
   return {
@@ -134,7 +134,7 @@ function fieldsOf({ from, until }: Period) {
   };
 }
 
-/** Servers take a common name for that of a user, so a node has none. */
+/** Servers treat the common name as a user name, so node certificates have none. */
 function nameOf({ name, hosts }: Subject) {
   return hosts.length === 0 ? [{ CN: [name] }] : [{ O: ["Quorate"] }, { OU: [name] }];
 }

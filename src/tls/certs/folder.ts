@@ -1,4 +1,4 @@
-/** A folder with an authority and all that it has signed, as `quorate certs` keeps it. */
+/** The directory of `quorate certs`, which holds a CA and the certificates that it has issued. */
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,16 +14,16 @@ import {
   type Subject,
 } from "./authority.ts";
 
-/** An authority that ends takes the whole cluster with it. */
+/** The CA is long-lived, because its expiry would take down the whole cluster. */
 const AUTHORITY_DAYS = 3_650;
 const AUTHORITY = "ca";
 /** The names, hosts and serial numbers of all certificates. */
 const ISSUED_FILE = "issued.json";
 
-/** What was signed for one name. */
+/** The certificates issued for one name. */
 interface Issued {
   readonly hosts: readonly string[];
-  /** Also of certificates that were renewed, as the old ones stay valid until they end. */
+  /** Includes superseded certificates, which stay valid until they expire. */
   readonly serials: readonly string[];
   readonly revoked: readonly string[];
 }
@@ -38,7 +38,7 @@ export class CertsFolder {
   readonly #days: number;
   readonly #now: number;
 
-  /** New certificates are valid for so many days. */
+  /** New certificates are valid for `days` days. */
   constructor(path: string, days: number, now = Date.now()) {
     this.path = path;
     this.#days = days;
@@ -49,7 +49,7 @@ export class CertsFolder {
     return existsSync(this.#at(`${AUTHORITY}.crt`));
   }
 
-  /** All that have a certificate which is not revoked. */
+  /** The subjects that have an unrevoked certificate. */
   get subjects(): readonly Subject[] {
     const all = [...this.#issued];
     return all.flatMap(([name, { hosts, serials }]) => (serials.length > 0 ? { name, hosts } : []));
@@ -60,21 +60,21 @@ export class CertsFolder {
     this.#write(AUTHORITY, await makeAuthority(this.#period(AUTHORITY_DAYS), oldKey));
   }
 
-  /** Signs a certificate, which replaces the one of that name. Throws CertsError. */
+  /** Issues a certificate, replacing any existing one for that name. Throws CertsError. */
   async certify(subject: Subject): Promise<void> {
     const { name, hosts } = subject;
     if (name === AUTHORITY)
       throw new CertsError(`${name} is reserved for the certificate authority`);
     const certified = await certify(this.#authority, subject, this.#period());
     const { serials = [], revoked = [] } = this.#issued.get(name) ?? {};
-    // Noted first, so that every certificate that ever was can be revoked.
+    // Record the serial first, so that every certificate on disk can be revoked.
     this.#note(name, { hosts, serials: [...serials, serialOf(certified.certificate)], revoked });
     this.#write(name, certified);
   }
 
   /**
-   * Renews the certificate of the authority if it would end before those that it signs. The key
-   * stays, so all certificates stay valid. Returns whether it did.
+   * Renews the CA certificate if it would expire before a newly issued certificate. The key is
+   * kept, so existing certificates stay valid. Returns whether it was renewed.
    */
   async renewAuthority(): Promise<boolean> {
     const { certificate, key } = this.#authority;
@@ -135,7 +135,7 @@ function serialOf(certificate: string): string {
   return new X509Certificate(certificate).serialNumber.toLowerCase();
 }
 
-/** Nobody reads half of a file, and a key is never readable for others. */
+/** Replaces a file atomically. The mode is set at creation, so a key is never exposed. */
 function replace(file: string, text: string, mode = 0o644): void {
   const temporary = `${file}.tmp`;
   // An old temporary file would keep its mode.

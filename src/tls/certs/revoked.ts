@@ -3,20 +3,20 @@ import "reflect-metadata"; // First, since the next module needs it.
 import { PemConverter, X509Certificate, X509Crl } from "@peculiar/x509";
 import type { X509Certificate as NodeCertificate } from "node:crypto";
 
-/** As OpenSSL writes it. A file may have certificates, too. */
+/** The PEM label that OpenSSL uses. A file may also contain certificates. */
 const LIST_LABEL = "X509 CRL";
-/** The operator gives the lists. By default, the parser refuses more than about 1,000 entries. */
+/** The lists come from the operator, so lift the parser's default limit of about 1,000 entries. */
 const ANY_SIZE = { berOptions: { maxNodes: Infinity, maxContentLength: Infinity } };
 
 export interface RevocationCheck {
   (certificate: NodeCertificate): boolean;
-  /** When the first list is due to be replaced, in milliseconds since 1970. */
+  /** The earliest `nextUpdate` of the lists, in milliseconds since the Unix epoch. */
   readonly expiresAt: number;
 }
 
 /**
- * `pem` may have the lists of several authorities, also of some with the same name. The check does
- * not verify signatures. What it cannot read counts as revoked.
+ * `pem` may contain the lists of several CAs, including CAs with the same name. The returned check
+ * does not verify signatures, and treats an unparsable certificate as revoked.
  */
 export function revokedBy(pem: string): RevocationCheck {
   const blocks = PemConverter.decodeWithHeaders(pem).filter(({ type }) => type === LIST_LABEL);
@@ -34,7 +34,9 @@ export function revokedBy(pem: string): RevocationCheck {
   return Object.assign(isRevoked, { expiresAt });
 }
 
-/** Null: OpenSSL takes the certificate, but it is malformed, as its owner may have asked for. */
+/**
+ * Returns null for a malformed certificate that OpenSSL accepts, which its owner may have crafted.
+ */
 function idIn(raw: Uint8Array<ArrayBuffer>): string | null {
   try {
     const { issuer, serialNumber } = new X509Certificate(raw);

@@ -41,7 +41,7 @@ async function post(url: string, body: object, headers = {}) {
   return { status: response.statusCode, body: await response.body.json() };
 }
 
-test("--version and --help print what scripts parse", () => {
+test("--version and --help print the formats that scripts parse", () => {
   const link = linkIn(temporaryFolder());
   const print = (flag: string) => String(execFileSync(process.execPath, [link, flag]));
   expect(print("--version")).toMatch(/^etcd Version: 3\.\d+\.\d+\n/);
@@ -92,7 +92,7 @@ test("a node serves all its addresses, and a survivor can force a new cluster", 
   const stopSurvivor = await start(folder, joining);
   const read = async () => (await post(`${own}/v3/kv/range`, { key: pair.key })).body.kvs;
   expect(await read()).toMatchObject([pair]);
-  // A new member is a learner at first, without which the quorum would stay.
+  // A new member starts as a learner, and stopping a learner would not break the quorum.
   await until("the survivor votes", async () => {
     const member = await (await fetch(`${own}/v1/cluster/members/survivor`)).json();
     return member.role === "voter";

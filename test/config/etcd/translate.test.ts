@@ -193,13 +193,13 @@ test("certificates stay in use for a metrics address, and for connections to oth
   });
 });
 
-test("enable-v2 only causes a warning as a variable or a key", () => {
+test("enable-v2 in a variable or the file causes only a warning", () => {
   for (const { warnings } of [run("", { ETCD_ENABLE_V2: "true" }), fromFile("enable-v2: true")]) {
     expect(warnings).toEqual([expect.stringContaining("is ignored. The v2 API is not supported")]);
   }
 });
 
-test("a member with data ignores outdated flags for the first start", () => {
+test("a member with data ignores outdated bootstrap flags", () => {
   const outdated = "--initial-cluster=a=http://x:1 --discovery-srv=example.com";
   expect(run(`--data-dir=${usedDirectory()} ${outdated}`).config.initialCluster).toBeNull();
 });
@@ -210,7 +210,7 @@ test("--force-new-cluster applies only to a directory with data", () => {
   expect(forces(temporaryFolder()).forcesNewCluster).toBe(false);
 });
 
-test("any flag with any value is used or refused", () => {
+test("random flags and values are accepted or raise InputError, and never crash", () => {
   const values = [
     "",
     "0",
@@ -241,7 +241,7 @@ test("any flag with any value is used or refused", () => {
 });
 
 describe("variables", () => {
-  test("empty ones are unset, and unknown ones are named without their values", () => {
+  test("empty variables count as unset, and unknown ones are logged without their values", () => {
     const env = {
       ETCD_NAME: "a\r",
       ETCD_CERT_FILE: "",
@@ -254,28 +254,28 @@ describe("variables", () => {
     });
   });
 
-  test("one that a flag also sets is a conflict", () => {
+  test("setting both a flag and its variable is an error", () => {
     expect(() => run("--name=a", { ETCD_NAME: "a" })).toThrow("unset ETCD_NAME, or remove --name");
   });
 
-  test("a bad value names its variable", () => {
+  test("the error for an invalid value names its variable", () => {
     expect(() => run("", { ETCD_CORS: "a b" })).toThrow(/^ETCD_CORS cannot be/);
   });
 
-  test("those of Quorate set only what etcd's configuration leaves open", () => {
+  test("QUORATE_* variables apply only to settings that etcd's configuration leaves unset", () => {
     expect(run("", { QUORATE_BACKUP_TO: "/b", QUORATE_ELECTION_MS: "70" })).toMatchObject({
       config: { backupTo: "/b", electionMs: 1_000 },
       warnings: [expect.stringContaining("QUORATE_ELECTION_MS is ignored")],
     });
   });
 
-  test("quorate serve warns of those that etcd would use", () => {
+  test("quorate serve warns that it ignores ETCD_* variables", () => {
     expect(ignoredVariableWarnings({ ETCD_SERVICE_HOST: "a", ETCD_NAME: "" })).toEqual([]);
     expect(ignoredVariableWarnings({ ETCD_CERT_FILE: "c" }).join()).toContain("ETCD_CERT_FILE");
   });
 });
 
-describe("the file", () => {
+describe("the YAML configuration file", () => {
   const YAML = `# A comment
 name: no
 listen-client-urls: https://127.0.0.1:1
@@ -315,13 +315,13 @@ peer-transport-security:
     });
   });
 
-  test("replaces flags and variables", () => {
+  test("the file overrides all flags and variables", () => {
     const { config, warnings } = fromFile("max-wals: 5", "--name=a", { ETCD_NAME: "b" });
     expect(config.name).toBe("default");
     expect(warnings).toEqual([expect.stringMatching(/^ignored, .*: --name, ETCD_NAME$/)]);
   });
 
-  test("keys that etcd ignores do not stop the start", () => {
+  test("keys that etcd ignores do not prevent startup", () => {
     const { warnings } = fromFile("version: 3\npeer-transport-security:\n  ca-file: a");
     expect(warnings).toEqual([expect.stringContaining('unknown key "ca-file", which is ignored')]);
   });

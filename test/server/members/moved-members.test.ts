@@ -1,4 +1,4 @@
-/** Whom a node asks for the addresses of the members, while it knows no leader. */
+/** Member discovery on a node without a leader. */
 import { testJobs } from "../../support/jobs.ts";
 import { MockAgent } from "undici";
 import { expect, test } from "vitest";
@@ -15,7 +15,7 @@ function configurationOf(...ids: readonly NodeId[]) {
   return foundingConfiguration(new Map(ids.map((id) => [id, `http://${id}.test:5001`])));
 }
 
-test("the token for joining does not go to the address of a removed member", async () => {
+test("the join token is not sent to the address of a removed member", async () => {
   const hello = async (id: NodeId) => ({ clientUrl: `http://${id}.test` });
   const peers = new Peers(n1, () => {}, hello);
   peers.applyConfiguration(configurationOf(n1, n2, n3), configurationOf(n1, n2, n3));

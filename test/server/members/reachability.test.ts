@@ -1,4 +1,4 @@
-/** What is said of members that cannot be reached. */
+/** Warnings about unreachable members. */
 import { expect, test } from "vitest";
 import {
   silentLine,
@@ -18,7 +18,7 @@ const SILENT_MS = 10_000;
 const silent = SILENT_MS + 1;
 const NO_NEWS = { silent: [], back: [] };
 
-test("a member that is silent for long is told once, by name and peer URL", () => {
+test("an unresponsive member is reported once, with its name and peer URL", () => {
   const members = new SilentMembers(SILENT_MS);
   expect(members.look([member("n1", 0), member("n2", SILENT_MS)])).toEqual(NO_NEWS);
   const news = members.look([member("n1", 0), member("n2", silent)]);
@@ -31,14 +31,14 @@ test("a member that is silent for long is told once, by name and peer URL", () =
   expect(fresh.map(({ name }) => name)).toEqual(["n3"]);
 });
 
-test("it is told anew after it was heard", () => {
+test("a member is reported again if it comes back and then goes silent", () => {
   const members = new SilentMembers(SILENT_MS);
   expect(members.look([member("n2", silent)]).silent).toHaveLength(1);
   expect(members.look([member("n2", 5)])).toEqual({ silent: [], back: ["n2"] });
   expect(members.look([member("n2", silent)]).silent).toHaveLength(1);
 });
 
-test("who does not lead says nothing of anybody", () => {
+test("a node that is not the leader reports no members", () => {
   const members = new SilentMembers(SILENT_MS);
   expect(members.look([member("n2", silent)]).silent).toHaveLength(1);
   expect(members.look([member("n1", null), member("n2", null)])).toEqual(NO_NEWS);
@@ -48,7 +48,7 @@ test.each([
   ["127.0.0.1:5001", "http://10.0.0.4:5001"],
   ["localhost:5001", "http://n4.test:5001"],
   ["[::1]:5001", "http://[fd00::4]:5001"],
-])("--peer-listen %s does not go with --peer-url %s", (listen, url) => {
+])("--peer-listen %s with --peer-url %s causes a warning", (listen, url) => {
   const flags = { "peer-listen": listen, "peer-url": url };
   const line = unreachableLine(configWith(flags));
   expect(line).toMatch(/^--peer-listen \S+ is for this machine only, but --peer-url is http/);
@@ -61,7 +61,7 @@ test.each([
   ["127.0.0.1:5001", "http://[::1]:5001"],
   ["0.0.0.0:5001", "http://10.0.0.4:5001"],
   ["10.0.0.4:5001", "http://n4.test:5001"],
-])("--peer-listen %s goes with --peer-url %s", (listen, url) => {
+])("--peer-listen %s with --peer-url %s causes no warning", (listen, url) => {
   const flags = { "peer-listen": listen, "peer-url": url, insecure: "true" };
   expect(unreachableLine(configWith(flags))).toBeNull();
 });
