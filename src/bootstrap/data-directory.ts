@@ -23,7 +23,7 @@ import { decideStartup, LAYOUT_VERSION, type Repair } from "./startup-decision.t
 export interface DataDirectory {
   /** The directory of the node's files. */
   readonly path: string;
-  /** `convert`: the swap from etcd has yet to begin or to finish. */
+  /** `convert` means that the conversion of etcd's data has not started or not finished. */
   readonly action: "create" | "open" | "join" | "convert";
 }
 
@@ -37,12 +37,12 @@ export interface PrepareOptions {
   readonly files?: DurableFiles;
 }
 
-/** No directory needs this many. It ends the loop if another process keeps undoing a repair. */
+/** More repairs than any directory needs. Ends the loop if another process keeps undoing them. */
 const REPAIRS_MAX = 8;
 
 /**
- * Migrates the directory if it needs that, and says how the node starts. Rejects with StorageError
- * if the node must not start, and with the reason of the signal.
+ * Migrates the directory if necessary, and returns how the node should start. Rejects with
+ * StorageError if the node must not start, or with the signal's reason if aborted.
  */
 export async function prepareDataDirectory(options: PrepareOptions): Promise<DataDirectory> {
   const { dataDir } = options.config;
@@ -88,7 +88,7 @@ async function runRepair(
 ): Promise<void> {
   const { dataDir, member, quorate } = paths;
   const inMember = (work: () => void) => withDisk(quorate, async () => work());
-  // A node that runs on the files at the top holds this lock.
+  // Lock the data directory itself, in case a node is running on files at its top level.
   await withDisk(dataDir, async () => {
     switch (repair) {
       case "retire-etcd":

@@ -22,7 +22,7 @@ import { isSwapUnfinished } from "./swap-status.ts";
 
 const layoutSchema = z.object({ version: z.int().min(2) });
 
-/** Rejects with the error of a file that cannot be read, and with the reason of the signal. */
+/** Rejects if a file cannot be read, or with the signal's reason if aborted. */
 export async function describeDirectory(
   paths: MemberPaths,
   options: { readonly convertsEtcdData: boolean; readonly signal: AbortSignal },
@@ -31,7 +31,7 @@ export async function describeDirectory(
   const migration = migrationIn(paths);
   const top = migration ?? nodeFilesAmong(names);
   const member = isDirectory(paths.quorate) ? nodeFilesAmong(namesIn(paths.quorate)) : null;
-  // To `quorate serve`, any other `member/` is foreign, and need not be readable.
+  // `quorate serve` treats any other `member/` as foreign data, which may be unreadable.
   const readsEtcd = options.convertsEtcdData || member !== null || names.includes(ORIGIN_FILE);
   const etcd = readsEtcd ? etcdDataIn(paths) : "none";
   const hasEtcdData = etcd === "data";
@@ -48,7 +48,7 @@ export async function describeDirectory(
   };
 }
 
-/** Null: etcd has not been retired. Throws StorageError if the file is damaged. */
+/** The layout version, or null if etcd has not been retired. Throws StorageError on damage. */
 export function layoutIn({ layoutFile }: MemberPaths): number | null {
   if (!existsSync(layoutFile)) return null;
   const text = readFileSync(layoutFile, "utf8");
@@ -67,7 +67,7 @@ function etcdDataIn(paths: MemberPaths): DirectoryContents["etcd"] {
   return hasLog || !isBlank(paths.etcd.database) ? "data" : "none";
 }
 
-/** etcd creates its database before it fails to join a cluster. */
+/** Whether the database has no keys, leases or users, as after etcd failed to join a cluster. */
 function isBlank(database: string): boolean {
   const file = openFile(database);
   try {

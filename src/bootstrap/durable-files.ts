@@ -64,7 +64,7 @@ export function replace(files: DurableFiles, path: string, content: string | Uin
   files.rename(`${path}.tmp`, path);
 }
 
-/** The path itself, or else the first of `path.1`, `path.2` and so on that does not exist. */
+/** Returns the first of `path`, `path.1`, `path.2` and so on that does not exist. */
 export function unusedPath(path: string): string {
   for (let number = 0; ; number++) {
     const candidate = number === 0 ? path : `${path}.${number}`;

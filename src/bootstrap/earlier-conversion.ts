@@ -1,6 +1,7 @@
 /**
- * A conversion by version 0.2.0 whose node never served. Its files were set aside, and the swap
- * normally begins again. But other members may have agreed on that conversion and be running.
+ * Finds a conversion by version 0.2.0 whose node never served clients. Its files were set aside,
+ * and the swap normally starts over. They are needed again if the other members are already running
+ * the cluster from that conversion.
  */
 import { join } from "node:path";
 import { clusterIdEmbedding } from "../cluster/node-member-ids.ts";
@@ -15,11 +16,13 @@ import { oldDigest } from "./old-conversion.ts";
 
 export interface EarlierConversion {
   readonly identity: NodeIdentity;
-  /** Makes its files those of the node. They count once etcd's data is retired. */
+  /**
+   * Copies the set-aside files into the node's directory. They take effect once etcd is retired.
+   */
   reinstate(): void;
 }
 
-/** Null: there is none, or etcd's data has changed since. */
+/** Returns null if there is no such conversion, or if etcd's data has changed since. */
 export async function earlierConversionIn(
   paths: MemberPaths,
   source: EtcdSource,
@@ -28,7 +31,7 @@ export async function earlierConversionIn(
   const folder = new ReadOnlyNodeDisk(path);
   const identity = isDirectory(path) ? readIdentity(folder) : null;
   if (identity === null || identity.joined) return null;
-  // That version derived the id of the cluster from the data and the members.
+  // Version 0.2.0 derived the cluster id from the data and the members.
   const digest = await inSlices(oldDigest(source.database), source.progressOf("hashing the data"));
   const { members, voters } = identity.bootstrap;
   const list = members.map(({ id, peerUrl }) => `${id}=${peerUrl}=${voters.includes(id)}`);

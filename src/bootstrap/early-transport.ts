@@ -1,4 +1,4 @@
-/** Connections to other nodes, for a node that does not run Raft yet. */
+/** Creates a peer transport for use before Raft has started. */
 import type { Config } from "../config/config.ts";
 import { Prng } from "../lib/random.ts";
 import type { Security } from "../tls/security.ts";

@@ -6,25 +6,28 @@ import { majority } from "../raft/quorum.ts";
 import type { LogPosition, Plan, Report, SwapMember, SwapStatus } from "./swap-status.ts";
 
 export type Step =
-  /** This member has the most advanced log, and makes the first state. */
+  /** This member has the most up-to-date log, and builds the initial state. */
   | { readonly type: "build"; readonly term: number }
-  /** These members lack the state that this one has made. */
+  /** Send the state that this member has built to the members that lack it. */
   | { readonly type: "send"; readonly plan: Plan; readonly members: readonly string[] }
   | { readonly type: "receive"; readonly plan: Plan }
-  /** The point of no return. */
+  /** Retire etcd's files. This is the point of no return. */
   | { readonly type: "retire" }
   | { readonly type: "start" }
-  /** The cluster runs, and did not wait for this member. Raft will send it the data. */
+  /** The cluster has started without this member, which will receive the data through Raft. */
   | { readonly type: "follow"; readonly plan: Plan }
-  /** `absent`: they do not respond. `busy`: they have yet to finish a step. */
+  /** Wait for the listed members. */
   | { readonly type: "wait"; readonly why: WaitReason; readonly members: readonly string[] }
   | { readonly type: "refuse"; readonly why: RefusalReason; readonly member: string };
 
-/** `otherData`: they already serve a state that this member has not agreed to. */
+/**
+ * `absent`: the members do not respond. `busy`: they have not finished a step. `otherData`: they
+ * already serve a state that this member has not agreed to.
+ */
 export type WaitReason = "absent" | "busy" | "otherData";
 export type RefusalReason = "failed" | "differs" | "incomplete" | "removed";
 
-/** Raft's order: positive if `a` is more up to date. */
+/** Compares log positions as Raft does. The result is positive if `a` is more up to date. */
 export function comparePositions(a: LogPosition, b: LogPosition): number {
   return a.term - b.term || a.index - b.index;
 }
@@ -120,7 +123,7 @@ function contradicts(a: Report, b: Report): boolean {
   return a.revision > b.revision && a.applied <= b.applied;
 }
 
-/** Its source has given it up, so nobody would send it. */
+/** Whether the plan's source member has abandoned it, so that nobody would send its state. */
 function isWithdrawn(plan: Plan, all: readonly SwapStatus[]): boolean {
   return all.some((each) => idOf(each) === plan.source && !hasPlan(each, plan));
 }
@@ -129,7 +132,7 @@ function isCandidate({ members, memberId }: Report): boolean {
   return participantsOf(members).includes(memberId);
 }
 
-/** Among equal logs, the database that leaves the least to replay comes first. */
+/** Orders members as sources: by log position, then by the least log left to replay. */
 function byPreference(a: Report, b: Report): number {
   return (
     comparePositions(b.last, a.last) ||

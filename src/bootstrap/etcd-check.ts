@@ -13,12 +13,12 @@ import { describeFsError } from "../storage/node-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 
 export interface EtcdSnapshotReport {
-  /** Null: the file is damaged. */
+  /** The memory and disk space that the data needs, or null if the file is damaged. */
   readonly needs: (Requirements & { readonly data: DataSize }) | null;
-  /** Null: there is a problem. */
+  /** Null if there is a problem. */
   readonly content: ReturnType<typeof contentOf> | null;
   readonly warnings: readonly string[];
-  /** Why the conversion would be refused. Null: it would not. */
+  /** Why the conversion would be refused, or null if it would succeed. */
   readonly problem: string | null;
 }
 
@@ -37,8 +37,8 @@ function checkFits({ memoryBytes }: DataSize): void {
 }
 
 /**
- * Checks a snapshot, or a copy of `member/snap/db`. Null: the path is something else. Rejects with
- * StorageError if it cannot be read.
+ * Checks a snapshot, or a copy of `member/snap/db`. Resolves to null if the path is not a bbolt
+ * file. Rejects with StorageError if it cannot be read.
  */
 export async function inspectEtcdSnapshot(path: string): Promise<EtcdSnapshotReport | null> {
   try {

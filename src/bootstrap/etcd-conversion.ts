@@ -25,7 +25,7 @@ export interface ConversionOptions extends SwapOptions {
 
 /**
  * Waits for the other members without a time limit. Rejects with StorageError or StartError if the
- * node must not start, and with the reason of the signal.
+ * node must not start, or with the signal's reason if aborted.
  */
 export async function convertEtcdData(options: ConversionOptions): Promise<void> {
   const paths = memberPathsOf(options.config.dataDir, options.config.walDir);
@@ -62,7 +62,7 @@ async function convert(disk: Disk, paths: MemberPaths, options: ConversionOption
   }
 }
 
-/** A saved plan is void if etcd has run since, and its log has changed. */
+/** The status to resume from. A saved plan is discarded if etcd has since changed its log. */
 function resumedStatus(saved: SwapStatus | null, report: Report, isRetired: boolean): SwapStatus {
   const fresh = { report, stage: "waiting", plan: null } as const;
   if (saved === null || saved.plan === null) return fresh;

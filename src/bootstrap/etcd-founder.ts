@@ -1,4 +1,4 @@
-/** Founds a cluster with the members of an etcd cluster, so that clients see the same ids. */
+/** Builds the initial configuration from etcd's members, so that clients see the same ids. */
 import { distinctNodeId, nodeIdAt, nodeIdFor } from "../cluster/member-names.ts";
 import { hexId } from "../cluster/node-member-ids.ts";
 import type { EtcdCluster } from "../etcd-data/data-dir.ts";
@@ -18,7 +18,7 @@ export interface EtcdFounding extends Pick<EtcdCluster, "memberId" | "members"> 
 
 const URL_CHARS_MAX = 200;
 
-/** The identity of a member that has a log already. Throws StartError if there can be none. */
+/** The identity of a converted member. Throws StartError if etcd's membership is unusable. */
 export function etcdFounder({ cluster, memberId, members }: EtcdFounding): NodeIdentity {
   const bootstrap = foundingConfiguration(members);
   const own = bootstrap.members.find(({ profile }) => profile?.memberId === hexId(memberId));
@@ -30,7 +30,7 @@ export function etcdFounder({ cluster, memberId, members }: EtcdFounding): NodeI
   return { cluster, id: own.id, incarnation, joined: true, since: 0, voters, bootstrap };
 }
 
-/** Throws StartError if Quorate cannot have these members. */
+/** Throws StartError if there are too many members, or one has no HTTP peer URL. */
 export function foundingConfiguration(members: readonly EtcdMember[]): Configuration {
   if (members.length > MEMBERS_MAX) {
     throw new StartError(`etcd has ${members.length} members: Quorate can have ${MEMBERS_MAX}`);

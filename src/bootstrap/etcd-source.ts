@@ -1,4 +1,4 @@
-/** The files of a stopped etcd member, as the input of the swap. They are only read. */
+/** Opens the files of a stopped etcd member read-only, as the input of the swap. */
 import { hexId } from "../cluster/node-member-ids.ts";
 import { type EtcdCluster, type EtcdPaths, readCluster, stampOf } from "../etcd-data/data-dir.ts";
 import { EtcdDatabase } from "../etcd-data/database.ts";
@@ -32,7 +32,7 @@ export interface EtcdSource {
 
 const PROGRESS_MS = 2_000;
 
-/** Checks all data. Rejects with the errors that `explainEtcdError` takes, and with StartError. */
+/** Validates all data. Rejects with StartError, or with an error for `explainEtcdError`. */
 export async function openEtcdSource(
   paths: EtcdPaths,
   options: SourceOptions,
@@ -79,7 +79,7 @@ function membersOf({ memberId, members, removed }: EtcdCluster, isAlone: boolean
     throw new UnsupportedError(`${hexId(memberId)} is not a member of its cluster`);
   }
   const wanted = isAlone ? own.map((member) => ({ ...member, isLearner: false })) : members;
-  // Members that Quorate cannot have are reported now, before the others are stopped.
+  // Report unsupported members now, before the operator stops the other etcd members.
   foundingConfiguration(wanted);
   return wanted;
 }

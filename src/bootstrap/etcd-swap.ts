@@ -23,7 +23,7 @@ import {
 
 export interface SwapOptions extends SwapNetwork {
   readonly signal: AbortSignal;
-  /** Gets what the member waits for, as a noun, whenever that changes. */
+  /** Called whenever the reason for waiting changes, with a phrase that follows "waiting for". */
   readonly onWaiting: (what: string) => void;
 }
 
@@ -70,7 +70,7 @@ export class Swap {
   readonly #peers: SwapPeers;
   #status: SwapStatus;
   #receiver: StateReceiver | null = null;
-  /** Null once this member takes part in a plan. */
+  /** A conversion by version 0.2.0, if any. Cleared once this member takes part in a plan. */
   #earlier: EarlierConversion | null;
   #waiting = { what: "", loggedAt: 0 };
 
@@ -84,7 +84,7 @@ export class Swap {
     this.#peers = new SwapPeers({ disk: data.disk, report, earlier, handlers }, options);
   }
 
-  /** Rejects with StorageError or StartError, and with the reason of the signal. */
+  /** Rejects with StorageError or StartError, or with the signal's reason if aborted. */
   async run(): Promise<void> {
     const { members, memberId } = this.#status.report;
     const isAlone = members.length === 1 && members[0]?.id === memberId;
@@ -175,7 +175,7 @@ export class Swap {
     return { type: "refused", reason: "not_wanted" };
   };
 
-  /** Gives up the current plan before its files are removed. */
+  /** Abandons the current plan durably, and only then removes its files. */
   async #reset(): Promise<void> {
     const receiver = this.#receiver;
     this.#receiver = null;
@@ -209,11 +209,11 @@ export class Swap {
 
   async #linger(error: StorageError): Promise<void> {
     const { report } = this.#status;
-    // The others find the cause of a refusal themselves.
+    // A refusal is not published, because the other members detect its cause themselves.
     if (!(error instanceof Refusal)) {
       this.#status = { report, stage: "failed", plan: null, reason: error.message };
     }
-    // It responds for one more round of calls, so that the others learn why.
+    // Keep responding for one more polling round, so that the other members learn the reason.
     await sleep(this.#peers.timeoutMs, undefined, { signal: this.#options.signal });
   }
 
@@ -238,5 +238,5 @@ export class Swap {
   }
 }
 
-/** The statuses of the members rule the swap out. */
+/** The members' statuses show that the swap cannot proceed. */
 class Refusal extends StorageError {}

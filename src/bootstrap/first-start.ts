@@ -29,17 +29,17 @@ import { type Asker, incarnationOf, isToJoin, joinCluster, tellUnusedJoin } from
 import type { Log } from "../process/log.ts";
 import { profileOf, newIncarnation } from "./local-identity.ts";
 
-/** The time between two rounds of questions. */
+/** The interval between rounds of hello calls. */
 const PAUSE_MS = 200;
 
 const CLUSTER_ID_LENGTH = 16;
-/** It is the same as no token, so that members may differ in whether they give it. */
+/** Equivalent to no token, so that some members may pass it while others omit it. */
 const ETCD_DEFAULT_TOKEN = "etcd-cluster";
 
 /**
- * All founders compute the same id from their names and addresses. A single founder gets a random
- * one: if it loses its data and founds another cluster, the nodes that joined the old one must see
- * the difference. `beginning` identifies the data that a restored cluster starts with.
+ * Derives the founding id from the founders' names and addresses. A single founder gets a random
+ * id, so that former members notice if it loses its data and founds a new cluster. `salt`
+ * distinguishes clusters with the same founders, by their token or restored data.
  */
 export function clusterIdOf(founders: ReadonlyMap<NodeId, string>, beginning = ""): string {
   if (founders.size === 1) return newClusterId();
@@ -48,7 +48,7 @@ export function clusterIdOf(founders: ReadonlyMap<NodeId, string>, beginning = "
   return hash.digest("hex").slice(0, CLUSTER_ID_LENGTH);
 }
 
-/** The `beginning` of a cluster that is founded with these settings. */
+/** Adds `--initial-cluster-token` to the `salt` for `clusterIdOf`. */
 export function withToken(
   { initialClusterToken: token }: Pick<Config, "initialClusterToken">,
   beginning = "",
@@ -60,7 +60,9 @@ export function newClusterId(): string {
   return randomBytes(CLUSTER_ID_LENGTH / 2).toString("hex");
 }
 
-/** The ids for a new cluster that this node may come to lead: see cluster-id.ts. */
+/**
+ * The ids that this node proposes if it becomes a new cluster's first leader: see cluster-id.ts.
+ */
 export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds {
   // The founding id of a single founder is random already.
   const isKept = bootstrap.members.length === 1 || embedsEtcdId(cluster);
@@ -68,23 +70,23 @@ export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds 
 }
 
 /**
- * Reads the identity from the data directory. If that is new, makes the identity of a founder, or
- * joins a cluster. Throws StorageError if the directory belongs to another node, StartError if the
- * cluster refuses the node, and AbortError when the signal fires.
+ * Reads the identity from the data directory. For a new directory, creates a founder's identity or
+ * joins a cluster. Rejects with StorageError if the directory belongs to another node, StartError
+ * if the cluster refuses the node, and AbortError when the signal fires.
  */
 export async function identityFor(
   disk: Disk,
   config: Config,
   asker: Asker & {
     readonly log: Log;
-    /** As `joinByPeers`. */
+    /** Joins through the peer ports: see peer-join.ts. */
     readonly joinByPeers: (incarnation: string) => Promise<NodeIdentity>;
   },
 ): Promise<NodeIdentity> {
   const { log } = asker;
   const { name, peerUrl, initialCluster, join } = config;
   const fresh = founder(name, initialCluster ?? new Map([[name, peerUrl]]), withToken(config));
-  // Only a founder can derive its identity again.
+  // Only a founder can recreate a damaged identity from its settings.
   const founders = isToJoin(config) ? 1 : (initialCluster?.size ?? 1);
   const { identity: found, damage } = await readOrRecover(disk, fresh, founders);
   if (damage !== null)
@@ -102,7 +104,9 @@ export async function identityFor(
   return identity;
 }
 
-/** Clients of etcd see the ids that etcd would have. The HTTP API's cluster id stays random. */
+/**
+ * Gives a single founder the ids that etcd would derive. The HTTP API's cluster id stays random.
+ */
 function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
   const token = config.initialClusterToken || ETCD_DEFAULT_TOKEN;
   const { memberId, clusterId } = idsOfSingleMemberCluster(config.peerUrls, token);
@@ -115,7 +119,7 @@ function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
   };
 }
 
-/** The identity of a founder, before it has a log. `beginning`: see clusterIdOf. */
+/** Creates the identity of a founder that has no log yet. For `salt`, see `clusterIdOf`. */
 export function founder(
   id: NodeId,
   founders: ReadonlyMap<NodeId, string>,
@@ -134,8 +138,8 @@ export function founder(
 }
 
 /**
- * Records a new name, if the node is the only member or is at the member's current peer URL. A copy
- * of another member's directory must not pass for that member. Throws StorageError otherwise.
+ * Renames the node, if it is the only member or has the member's current peer URL. Otherwise throws
+ * StorageError, because the directory may be a copy of another member's.
  */
 async function rename(disk: Disk, found: NodeIdentity, config: Config): Promise<NodeIdentity> {
   const { name, dataDir, peerUrl, allowsRename } = config;
@@ -159,9 +163,8 @@ async function rename(disk: Disk, found: NodeIdentity, config: Config): Promise<
 }
 
 /**
- * Checks that the settings name the founders of a node that has not started yet. Whether
- * --initial-cluster lists the current members is checked when the log is open: see
- * heedInitialCluster.
+ * Before a node's first start, checks that the settings match the founders in its identity.
+ * `heedInitialCluster` checks --initial-cluster against the current members once the log is open.
  */
 function checkFounders(found: NodeIdentity, config: Config): void {
   const { dataDir, initialCluster } = config;
@@ -174,13 +177,14 @@ function checkFounders(found: NodeIdentity, config: Config): void {
   if (!hasToken || !isFoundedBy(found, initialCluster)) throw ofAnotherCluster(found, dataDir);
 }
 
-/** The settings that say which node an operator means. */
+/** The settings that identify the node that the operator intends to run. */
 export type Owner = Pick<Config, "name"> &
   Partial<Pick<Config, "etcdName" | "allowsRename" | "peerUrl">>;
 
 /**
- * A node's id differs from its name if another member had that name. A member of etcd can also get
- * another name, as long as it stays at its address: a copy elsewhere must not pass for it.
+ * Whether the identity matches the settings. A node's id can differ from its name if another member
+ * had that name. Under `quorate etcd`, a member may also be renamed, but only at the same peer URL,
+ * so that a copy of its directory cannot impersonate it.
  */
 export function isOwner({ id, bootstrap }: NodeIdentity, config: Owner): boolean {
   const { name, etcdName, allowsRename = false, peerUrl = "" } = config;
@@ -198,7 +202,7 @@ export function ofAnotherCluster({ cluster }: NodeIdentity, dataDir: string): St
   );
 }
 
-/** Whether these nodes have founded the cluster, as far as this node can know. */
+/** Whether `founders` is consistent with what the identity records about the cluster's founders. */
 export function isFoundedBy(
   { cluster, bootstrap }: NodeIdentity,
   founders: ReadonlyMap<NodeId, string>,
@@ -229,11 +233,11 @@ function readOrRecover(disk: Disk, fresh: NodeIdentity, voters: number): Promise
 export interface FirstQuestions {
   readonly identity: NodeIdentity;
   readonly voters: readonly NodeId[];
-  /** Resolves to null if the node does not answer. */
+  /** Resolves to null if the peer does not respond. */
   readonly hello: (peer: NodeId) => Promise<Answer | null>;
-  /** Called once, if there are not enough answers yet. */
+  /** Called once, if the first round yields too few responses. */
   readonly onWaiting: () => void;
-  /** A process that was heard within this time still runs. */
+  /** A process that was in contact within this time is considered to be running. */
   readonly inUseMs: number;
 }
 
@@ -242,10 +246,10 @@ interface Answer extends HelloResponse {
 }
 
 /**
- * Asks the others whether a node with a new data directory may start. `new`: this is its first
- * start. `lost`: it had another data directory before, and must recover. Rejects with StorageError
- * if the other directory is in use, or the node cannot recover, and with AbortError when the signal
- * fires.
+ * Asks the other voters whether a node with a new data directory may start. Resolves to `new` on a
+ * real first start, and to `lost` if the node had another directory and must recover. Rejects with
+ * StorageError if the other directory is in use or the cluster is too small for recovery, and with
+ * AbortError when the signal fires.
  */
 export async function permissionToStart(
   questions: FirstQuestions,
@@ -278,7 +282,7 @@ export async function permissionToStart(
   }
 }
 
-/** The other process runs if it is still heard after so many times `inUseMs`. */
+/** The name is in use if the other process is still active after this multiple of `inUseMs`. */
 const IN_USE_FACTOR = 3;
 
 function inUse(id: NodeId): StorageError {

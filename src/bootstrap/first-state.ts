@@ -1,4 +1,4 @@
-/** Fills an empty data directory with a state that comes from elsewhere. */
+/** Initializes an empty data directory with an existing state, such as a backup. */
 import { type NodeIdentity, writeIdentity } from "../node/identity.ts";
 import type { Write } from "../raft/message.ts";
 import type { SnapshotMeta } from "../raft/types.ts";
@@ -12,15 +12,15 @@ export interface FirstState {
   readonly identity: NodeIdentity;
   readonly position: Omit<SnapshotMeta, "configuration">;
   readonly chunks: Iterator<Uint8Array>;
-  /** What follows the snapshot. */
+  /** The hard state and the log entries that follow the snapshot. */
   readonly log: Pick<Write, "hardState" | "entries">;
-  /** Gets the bytes that are written so far. If it throws, the directory stays unfinished. */
+  /** Called with the bytes written so far. If it throws, the directory is left unfinished. */
   readonly onProgress?: (bytes: number) => void;
 }
 
 /**
- * The identity is written last: no node starts in an unfinished directory. Rejects with
- * StorageError if the disk is full, and with what `chunks` throws.
+ * Writes the identity last, so that no node starts in an unfinished directory. Rejects with
+ * StorageError if the disk is full, or with any error that `chunks` throws.
  */
 export async function writeFirstState(
   disk: Disk,
@@ -43,7 +43,7 @@ export async function saveFirstSnapshot(
 ): Promise<void> {
   const { meta, onProgress } = state;
   const snapshot = await new Promise((resolve, reject) => {
-    // The writer takes chunks in callbacks of the disk, where an exception would end the process.
+    // The writer pulls chunks inside disk callbacks, where an exception would crash the process.
     const chunks = function* () {
       try {
         let bytes = 0;

@@ -12,8 +12,8 @@ const ACCESSORY =
 const DEPTH_MAX = 6;
 
 /**
- * The path of some foreign data, relative to the data directory; null: there is none. `ignored`
- * lists paths that are not searched.
+ * Returns the relative path of the first file that belongs to another program, or null if there is
+ * none. `ignored` lists paths that are not searched.
  */
 export function foreignDataIn(dataDir: string, ignored: readonly string[]): string | null {
   const search = (path: string, depth: number): string | null => {
@@ -35,7 +35,7 @@ export function foreignDataIn(dataDir: string, ignored: readonly string[]): stri
       if (depth === 0 || !stats?.isFile()) return null;
       return name === "identity.json" || !ACCESSORY.test(name) ? path : null;
     } catch (error) {
-      // Only its owner can read etcd's directory.
+      // Count an unreadable path as foreign: etcd's directory is readable only by its owner.
       if ((error as NodeJS.ErrnoException).code === undefined) throw error;
       return path;
     }

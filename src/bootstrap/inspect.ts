@@ -1,4 +1,4 @@
-/** Reads a data directory without changing or locking it, so a node may run there. */
+/** Reads a data directory without changing or locking it, so it works while a node is running. */
 import { statSync } from "node:fs";
 import { SnapshotReader } from "../kv/snapshot/reader.ts";
 import { must } from "../lib/assert.ts";
@@ -22,19 +22,21 @@ interface InspectedSnapshot extends SnapshotFile {
 }
 
 export interface Inspected {
-  /** Null: it is missing or damaged. */
+  /** Null if the identity file is missing or damaged. */
   readonly identity: NodeIdentity | null;
-  /** The newest in the log, committed or not; without one, the newest snapshot's or the first. */
+  /**
+   * The newest configuration in the log, committed or not, or else in a snapshot or the identity.
+   */
   readonly configuration: Configuration | null;
   /** Oldest first. */
   readonly snapshots: readonly InspectedSnapshot[];
-  /** The log, up to where it is damaged. */
+  /** The log entries before any damage. */
   readonly entries: readonly Entry[];
   /** One line for each damaged file. */
   readonly problems: readonly string[];
 }
 
-/** A running node may remove a file before it is read. Then the directory is read again. */
+/** The number of attempts, because a running node may delete a file before it is read. */
 const READS_MAX = 5;
 
 /** Throws StorageError if the directory has no data of a node, or data of a newer version. */

@@ -1,17 +1,17 @@
-/** Logs why no member lets this node join. */
+/** Logs the reasons for failed attempts to join a cluster. */
 import { printable } from "../lib/text.ts";
 import type { Log } from "../process/log.ts";
 
 /** The time between two warnings. */
 const PAUSE_MS = 10_000;
-/** How many URLs a line names. */
+/** The maximum number of URLs in one message. */
 const URLS_MAX = 8;
-/** Limits the text of an answer, which may come from any server. */
+/** Limits the quoted response text, which may come from any server. */
 const WHY_CHARACTERS_MAX = 200;
 
 export class JoinTroubles {
   readonly #log: Pick<Log, "info" | "warn" | "debug">;
-  /** The last reason of each URL. */
+  /** The latest failure reason for each URL. */
   readonly #whys = new Map<string, string>();
   #toldAt = performance.now();
 
@@ -19,7 +19,7 @@ export class JoinTroubles {
     this.#log = log;
   }
 
-  /** The server at this URL has not let this node join. The first reason is logged at once. */
+  /** Records a failed attempt. The first failure for each URL is logged immediately. */
   add(url: string, why: string): void {
     const isFirst = !this.#whys.has(url);
     this.#whys.set(url, printable(why, WHY_CHARACTERS_MAX));

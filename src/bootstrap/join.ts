@@ -1,4 +1,4 @@
-/** How a node with an empty data directory becomes a member of a running cluster. */
+/** Joins a running cluster through its HTTP API (`--join`), from an empty data directory. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Dispatcher, request as httpRequest } from "undici";
 import { z } from "zod";
@@ -22,17 +22,17 @@ const PAUSE_MS = 500;
 
 const nodeId = z.string().refine(isNodeId);
 
-/** The cluster, as its members describe it. Later versions may have more fields. */
+/** The HTTP API's description of the cluster. Later versions may add fields. */
 const answerSchema = z.object({
   cluster_id: z.string().refine(isPlainName),
   founding_id: z.string().refine(isPlainName).optional(),
-  /** Another change of the members is running, and may still fail. */
+  /** Whether a membership change is in progress, which may still fail. */
   changing: z.boolean(),
   members: z.array(
     z.object({
       name: nodeId,
       role: z.enum(["voter", "learner", "leaving"]),
-      /** During a change, it still votes in the old configuration. */
+      /** Whether the member votes in the outgoing half of a joint configuration. */
       outgoing: z.boolean(),
       joining: z.boolean(),
       peer_url: z.string(),
@@ -51,14 +51,14 @@ export function foundingIdOf(answer: ClusterAnswer): string {
   return answer.founding_id ?? answer.cluster_id;
 }
 
-/** What requests to other nodes need. */
+/** Options for HTTP requests to other nodes. */
 export interface Asker {
   readonly signal: AbortSignal;
-  /** The timeouts follow from it. */
+  /** The request timeouts are derived from this value. */
   readonly electionMs: number;
-  /** Knows the certificates of this node. Left out: TLS needs none. */
+  /** Supplies this node's TLS credentials. If omitted, the default dispatcher is used. */
   readonly dispatcher?: Dispatcher;
-  /** Of an operator. Null: the cluster has no users. */
+  /** An operator's token, which is needed only if authentication is enabled. */
   readonly token?: string | null;
 }
 
@@ -67,9 +67,9 @@ type Attempt =
   | { readonly type: "taken"; readonly answer: ClusterAnswer }
   /** The cluster has a member of this name at this address, which has lost its data directory. */
   | { readonly type: "known"; readonly answer: ClusterAnswer }
-  /** Not now, but another member or a later attempt may succeed. */
+  /** A temporary failure: another member or a later attempt may succeed. */
   | { readonly type: "later"; readonly why: string }
-  /** The node that was asked was removed from the cluster. Only another one can help. */
+  /** The contacted node was removed from the cluster, so another node must be used. */
   | { readonly type: "removed"; readonly why: string };
 
 type Accepted = Extract<Attempt, { readonly answer: ClusterAnswer }>;
@@ -83,10 +83,10 @@ export function isToJoin({
 }
 
 /**
- * Asks the nodes in --join, in turn, until one has added this node as a learner, which becomes a
- * voter when it has caught up. A member that has lost its data directory stays a member, and
- * recovers. Rejects with StartError if the cluster refuses, or if all these nodes were removed from
- * it, and with AbortError when the signal fires. If it is interrupted, it can run again.
+ * Asks the nodes in --join in turn until one adds this node as a learner, which is promoted once it
+ * has caught up. An existing member that lost its data directory keeps its membership and recovers.
+ * Rejects with StartError if the cluster refuses or all listed nodes were removed, and with
+ * AbortError when the signal fires. It is safe to run again after an interruption.
  */
 export async function joinCluster(
   disk: Disk,
@@ -111,8 +111,8 @@ export async function joinCluster(
 }
 
 /**
- * Logs that --join is not used, as this node is a member already. It is no error if the nodes there
- * belong to another cluster, as those may be the wrong ones.
+ * Logs that --join is ignored because this node is already a member. If the listed nodes belong to
+ * another cluster, that is logged but not fatal, because the flag may be wrong.
  */
 export async function tellUnusedJoin(
   { cluster }: NodeIdentity,
@@ -131,7 +131,7 @@ export async function tellUnusedJoin(
   );
 }
 
-/** Asks the node at this client URL for its cluster. Resolves to null if it does not answer. */
+/** Fetches the cluster description from a client URL. Resolves to null if the request fails. */
 export async function clusterAt(url: string, asker: Asker): Promise<ClusterAnswer | null> {
   const timeoutMs = timeoutsFor(asker.electionMs).peerMs;
   const response = await request(`${url}/v1/cluster`, { ...asker, timeoutMs });
@@ -144,7 +144,7 @@ function allRemoved(urls: readonly string[]): StartError {
   return new StartError(`${whom} removed from the cluster: pass a current member to --join`);
 }
 
-/** The incarnation of a node that joins. It is on disk before any member hears it. */
+/** Reads or creates a joining node's incarnation, which is durable before any member sees it. */
 export async function incarnationOf(disk: Disk): Promise<string> {
   if (disk.list().includes(JOIN_FILE)) {
     const known = byteString(disk.read(JOIN_FILE)).trim();
@@ -178,14 +178,16 @@ async function ask(url: string, about: Asking): Promise<Attempt> {
   return (code === "MEMBER_EXISTS" && (await recognised(url, about))) || refused(url, why);
 }
 
-/** The server is not a Quorate node, or it is the peer URL of one. */
+/** Describes a response that did not come from a Quorate client port. */
 function strangeAnswer(status: number): string {
   const isNoNode =
     status < 500 ? "; that is not the client URL of a Quorate node (is it a peer URL?)" : "";
   return `it responds with ${status}${isNoNode}`;
 }
 
-/** Null: the member with this name has another address. */
+/**
+ * Checks whether the existing member with this name has this node's peer URL. Returns null if not.
+ */
 async function recognised(url: string, about: Asking): Promise<Attempt | null> {
   const response = await request(`${url}/v1/cluster`, about);
   if (response.type === "later") return response;
@@ -221,7 +223,7 @@ async function request(
     ...(token && { authorization: `Bearer ${token}` }),
   };
   try {
-    // The built-in fetch would load a second HTTP client, which holds the event loop at each start.
+    // The built-in fetch would load a second HTTP client, which blocks the event loop at startup.
     const { statusCode, body } = await httpRequest(url, {
       headers,
       ...(isChange && { method: "POST", body: JSON.stringify(fields) }),
@@ -245,7 +247,7 @@ function jsonOf(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // No node answers like this, so no schema accepts it.
+    // Null fails every schema, so invalid JSON is treated as an invalid response.
     return null;
   }
 }

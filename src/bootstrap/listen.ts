@@ -1,4 +1,4 @@
-/** Opens the listeners of a node, and closes them when their requests are done. */
+/** Opens a node's listeners, and drains them at shutdown. */
 import { once } from "node:events";
 import { existsSync, lstatSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
@@ -14,13 +14,13 @@ import { StartError } from "../process/lifetime.ts";
 /** An address of a listener. */
 export interface ListenAddress {
   readonly address: Address | SocketFile;
-  /** Null: the address is plain. */
+  /** Null for a plaintext listener. */
   readonly tls: TlsOptions | null;
 }
 
 /**
- * The addresses of a setting. `tls` is for those that use TLS. An address that is listed with and
- * without TLS gets one listener, which serves both.
+ * Pairs each address with `tls` if it uses TLS. An address that is listed both with and without TLS
+ * gets one listener, which serves both.
  */
 export function withTls(
   addresses: readonly Listen<Address | SocketFile>[],
@@ -36,7 +36,7 @@ export function withTls(
   });
 }
 
-/** Listens on all addresses. Throws StartError if it cannot. `flag` is the setting with them. */
+/** Listens on all addresses. Throws StartError, which names `flag`, if one cannot be used. */
 export async function listen(
   listener: Listener,
   addresses: readonly ListenAddress[],
@@ -61,9 +61,9 @@ async function prepareSocket({ path }: SocketFile): Promise<void> {
 }
 
 /**
- * Takes the addresses without responding there, so they are certain to be free before the node does
- * anything that cannot be undone. Returns how to free them, which may be called more than once.
- * Throws StartError as `listen` does.
+ * Binds the addresses without serving them, to ensure that they are available before the node does
+ * anything irreversible. Returns an idempotent function that releases them. Throws StartError as
+ * `listen` does.
  */
 export async function reserveAll(addresses: readonly Address[], flag: string) {
   const reserve = async (address: Address) => {
@@ -96,9 +96,9 @@ function refused(
 }
 
 /**
- * Counts the requests from now on. The returned function accepts no new connections, waits for the
- * running requests for `timeoutMs` at most, and closes all connections, also those without a
- * request.
+ * Starts counting in-flight requests, and returns a drain function. That function stops accepting
+ * connections, waits up to `timeoutMs` for in-flight requests, and then closes all connections,
+ * including idle ones.
  */
 export function drainable(app: FastifyInstance): (timeoutMs: number) => Promise<void> {
   let running = 0;

@@ -1,4 +1,4 @@
-/** Who this node is, as it tells the others. That changes when it loses its log. */
+/** The identity that this node presents to its peers. It changes when the node loses its log. */
 import type { Profile } from "../raft/types.ts";
 import { truncatedProfile } from "../raft/profile.ts";
 import { randomBytes } from "node:crypto";
@@ -13,15 +13,15 @@ import { addressText } from "../config/values.ts";
 /** The default of --initial-advertise-peer-urls. */
 const ETCD_PEER_URL = "http://localhost:2380";
 
-/** A random name for a data directory, so that the loss of one is noticed. */
+/** Generates a random id for a data directory, so that peers notice when it is replaced. */
 export function newIncarnation(): string {
   return randomBytes(12).toString("hex");
 }
 
 /**
- * The peer URL that this node tells the others. In etcd only an operator changes that of a member,
- * and the flag may be left as it was at the first start, or be left out. Another value means that
- * the node has moved, which its own log may not know yet.
+ * The peer URL that this node advertises. In etcd, only an operator changes a member's peer URL, so
+ * the flag may be omitted or still have its initial value. The recorded URL is then used. Any other
+ * value means that the node has moved, even if its own log does not show that yet.
  */
 export function ownPeerUrl(
   self: Pick<NodeIdentity, "id" | "bootstrap">,
@@ -41,15 +41,15 @@ interface Change {
   readonly done: () => void;
 }
 
-/** The current identity, always up to date for all that hold this object. */
+/** The current identity. All components share this object, and so see each change. */
 export class LocalIdentity implements NodeIdentity {
   /** Where other nodes reach this one. */
   peerUrl: string;
-  /** The number of this start. 0: the log is not open yet. */
+  /** The sequence number of this start, or 0 until the log is open. */
   start = 0;
   readonly format = FORMAT;
   #identity: NodeIdentity;
-  /** They are written one after the other. The first one is being written. */
+  /** Pending changes, written one at a time. The first is in flight. */
   readonly #changes: Change[] = [];
 
   constructor(identity: NodeIdentity, peerUrl: string) {
@@ -77,7 +77,7 @@ export class LocalIdentity implements NodeIdentity {
     return this.#identity.since;
   }
 
-  /** The entry that made this node a member. 0: it is a founder. */
+  /** The index of the entry that added this member, or 0 for a founder. */
   get epoch(): number {
     return memberOf(this.#identity.bootstrap, this.id)?.epoch ?? 0;
   }
@@ -90,17 +90,17 @@ export class LocalIdentity implements NodeIdentity {
     return this.#identity.voters;
   }
 
-  /** A copy that does not change. */
+  /** An immutable snapshot of the current identity. */
   get identity(): NodeIdentity {
     return this.#identity;
   }
 
-  /** Takes over an identity that is on disk. */
+  /** Switches to an identity that is already on disk. */
   become(identity: NodeIdentity): void {
     this.#identity = identity;
   }
 
-  /** Writes the change to disk, takes it over, and calls `done`. */
+  /** Writes the change to disk, applies it, and calls `done`. */
   change(disk: Disk, part: Change["part"], done: () => void = () => {}): void {
     this.#changes.push({ part, done });
     if (this.#changes.length === 1) this.#write(disk);
@@ -119,7 +119,7 @@ export class LocalIdentity implements NodeIdentity {
   }
 }
 
-/** What the settings say. The id of the member comes from the cluster. */
+/** The member profile from the settings. It has no member id, which the cluster assigns. */
 export function profileOf({ etcdName, name, peerUrls, clientUrls }: Config): Profile {
   return truncatedProfile({ name: etcdName ?? name, peerUrls, clientUrls });
 }

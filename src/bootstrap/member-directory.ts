@@ -27,7 +27,7 @@ import { LAYOUT_VERSION } from "./startup-decision.ts";
 
 const LAYOUT_FILE = "layout.json";
 
-/** The last log segment by name. It is a directory, so etcd fails to open its log. */
+/** A directory whose name sorts as the last WAL segment, so that etcd fails to open its log. */
 const WAL_BLOCKER = "ffffffffffffffff-ffffffffffffffff.wal";
 /** Receives the segments of a log directory that cannot be moved into `member/`. */
 const RETIRED_SEGMENTS = "before-quorate";
@@ -89,12 +89,12 @@ export interface RetireOptions {
 }
 
 /**
- * The point of no return: moves etcd's data aside, if there is any, and leaves the guard. Call it
- * when Quorate's first state is durable and before the node's first write, with `paths.quorate`
- * locked. It is idempotent, and the next start finishes it after a crash.
+ * The point of no return: moves any etcd data aside, and writes the guard file. Call it with
+ * `paths.quorate` locked, once Quorate's initial state is durable and before the node's first
+ * write. It is idempotent, and the next start finishes it after a crash.
  *
- * A directory cannot be replaced by a file atomically, and etcd would start between the two steps,
- * perhaps without its keys. So its log is blocked first.
+ * A directory cannot be replaced by a file atomically, and etcd could start between the two steps,
+ * perhaps without its keys. Its WAL is therefore blocked first.
  */
 export function retireEtcdData(paths: MemberPaths, options: RetireOptions = {}): void {
   const { files = durableFiles, verify } = options;
@@ -131,7 +131,7 @@ function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void)
     checkEtcdIsStopped(paths);
     verify?.();
   };
-  // The first check keeps the blocker away from a running etcd. The second closes the race.
+  // The first check avoids blocking the WAL of a running etcd. The second closes the race.
   check();
   if (existsSync(dirname(paths.etcd.wal))) {
     files.mkdir(paths.etcd.wal);
@@ -176,7 +176,7 @@ export function checkEtcdIsStopped({ dataDir, etcd }: MemberPaths): void {
   }
 }
 
-/** Not every system has the program `flock`, or shows all locks in /proc. */
+/** Checks both /proc/locks and the `flock` program, because a system may lack either. */
 function isLocked(path: string): boolean {
   const fd = openSync(path, "r");
   try {
@@ -194,7 +194,7 @@ export function isDirectory(path: string): boolean {
   return existsSync(path) && statSync(path).isDirectory();
 }
 
-/** Sorted. Empty if there is no such directory. */
+/** The sorted entries of a directory, or none if it does not exist. */
 export function namesIn(path: string): string[] {
   return isDirectory(path) ? readdirSync(path).toSorted() : [];
 }

@@ -21,13 +21,15 @@ const STAGED_IDENTITY = `${IDENTITY_FILE}.migrating`;
 /** The directory in `member/` for files that are no longer used. */
 export const SUPERSEDED = "superseded";
 
-/** It has a valid checksum. Earlier versions would take anything else for damage, and repair it. */
+/**
+ * The tombstone has a valid checksum, or earlier versions would treat it as damage and repair it.
+ */
 const TOMBSTONE = JSON.stringify({
   layout: LAYOUT_VERSION,
   checksum: crc32c(bytesOf(JSON.stringify({ layout: LAYOUT_VERSION }))),
 });
 
-/** The state of an interrupted migration. Null: there is none. */
+/** The state of an interrupted migration, or null if there is none. */
 export function migrationIn(paths: MemberPaths): "migrating" | "abandoned" | null {
   if (!hasTombstone(paths)) return null;
   return existsSync(join(paths.quorate, STAGED_IDENTITY)) ? "migrating" : "abandoned";

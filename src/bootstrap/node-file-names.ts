@@ -1,13 +1,13 @@
-/** Tells the files of a node from other files in its directory. */
+/** Recognizes a node's own files in its data directory. */
 import { IDENTITY_FILE, PEERS_FILE, QUARANTINE_FILE } from "../node/identity.ts";
 import { RESERVE } from "../storage/disk.ts";
 import { segmentSequence } from "../storage/segment.ts";
 import { snapshotPosition } from "../storage/snapshot-files.ts";
 import type { NodeFiles } from "./startup-decision.ts";
 
-/** Holds the incarnation. It is written first, so the cluster knows the node when it asks again. */
+/** Stores a joining node's incarnation, so that the cluster recognizes the node on a retry. */
 export const JOIN_FILE = "joining.txt";
-/** Lets a directory of version 0.1.0 start without TLS, also when it no longer looks like one. */
+/** Marks a directory from version 0.1.0, which may still start without TLS or `--insecure`. */
 export const INSECURE_FILE = "allow-insecure";
 
 const FIXED_NAMES: ReadonlySet<string> = new Set([

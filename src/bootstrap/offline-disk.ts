@@ -1,10 +1,10 @@
-/** Access to a data directory while no node runs there. */
+/** Locked access to a data directory whose node is not running. */
 import { type NodeDisk, openNodeDisk } from "../storage/node-disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 
 /**
- * Makes the directory if there is none, and locks it during the work. Rejects with StorageError if
- * a node uses the directory, or if the disk fails.
+ * Creates the directory if necessary, and locks it while `work` runs. Rejects with StorageError if
+ * a node is using the directory, or if the disk fails.
  */
 export async function withDisk<Result>(
   path: string,
@@ -16,7 +16,7 @@ export async function withDisk<Result>(
   };
   const disk = await openNodeDisk({ path, fail });
   try {
-    // After a failure of the disk, the work never ends.
+    // After a disk failure, the promise from `work` never settles.
     return await Promise.race([work(disk), failure.promise]);
   } finally {
     await disk.close();

@@ -29,7 +29,7 @@ export const ORIGIN_FILE = "etcd-origin.json";
 const originSchema = z.object({ stamp: z.string(), digest: z.string(), isComplete: z.boolean() });
 type Origin = z.output<typeof originSchema>;
 
-/** Null: there is no record. Rejects with the reason of the signal. */
+/** Resolves to null if there is no record. Rejects with the signal's reason if aborted. */
 export async function oldConversionIn(
   paths: MemberPaths,
   { hasEtcdData, signal }: { readonly hasEtcdData: boolean; readonly signal: AbortSignal },
@@ -50,7 +50,7 @@ export async function oldConversionIn(
   }
 }
 
-/** Null: it is damaged. */
+/** Returns null if the record is damaged. */
 function parseOrigin(text: string): Origin | null {
   try {
     return originSchema.parse(JSON.parse(text));

@@ -1,6 +1,6 @@
 /**
- * `--initial-cluster-state existing`: a node whose peer URL was added to a cluster joins it through
- * the peer ports of the members. cluster/joins.ts is the other side.
+ * Implements `--initial-cluster-state existing`: a node whose peer URL was added to a cluster joins
+ * through the members' peer ports. cluster/joins.ts handles these requests.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { asCallError } from "../cluster/leader-calls.ts";

@@ -1,4 +1,4 @@
-/** Makes a cluster of one from a surviving node, if a majority is lost permanently. */
+/** Turns a surviving node into a single-member cluster, after the permanent loss of a quorum. */
 import { existsSync } from "node:fs";
 import { decodeCommand, decodeType } from "../kv/commands/command.ts";
 import { catchMalformed } from "../lib/bytes.ts";
@@ -31,29 +31,29 @@ import { inspectSnapshot } from "./inspect.ts";
 import { durable, withDisk } from "./offline-disk.ts";
 import { bumpEntry } from "./restore.ts";
 
-/** The state of the survivor. */
+/** The result of a recovery. */
 export interface Recovered {
   readonly cluster: string;
   /** The last entry that is kept. */
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The node was recovering from a loss of its own, so more may be missing. */
+  /** The node was itself recovering from data loss, so more entries may be missing. */
   readonly wasRecovering: boolean;
 }
 
 type Survivor = Owner & Pick<Config, "dataDir"> & Partial<Pick<Config, "forcesNewCluster">>;
 
 export interface RecoverOptions {
-  /** Drops this entry and all later ones. Left out: the whole log is kept. */
+  /** Drops this entry and all later ones. If omitted, the whole log is kept. */
   readonly beforeEntry?: number | undefined;
 }
 
 /**
- * Makes this node the only member of a new cluster. The log that it keeps is committed, whether or
- * not it was ever acknowledged. Messages of the old members are refused, as the cluster id differs.
+ * Makes this node the only member of a new cluster. Every entry that it keeps is committed, even if
+ * it was never acknowledged. The cluster id changes, so messages from old members are refused.
  *
- * The identity is written first. If the command is interrupted after that, it can run again. Throws
- * StorageError if the directory is in use, damaged, or belongs to another node.
+ * The identity is written first, and an interrupted command can run again. Throws StorageError if
+ * the directory is in use, damaged, or belongs to another node.
  */
 export async function recover(
   config: Survivor,
@@ -74,7 +74,7 @@ export async function recover(
     const { index: lastIndex, term: lastTerm } = saved.entries.at(-1) ?? saved.base;
     const at = asIndex(lastIndex + 1);
     const identity = aloneInNewCluster(survivor, saved, at);
-    // New members may have the names of the old ones.
+    // Forget the old peers, because new members may reuse their names.
     disk.remove(PEERS_FILE);
     await durable((done) => writeIdentity(disk, identity, done));
     const first = recoveryEntry(saved, identity);
@@ -108,7 +108,9 @@ function before(saved: SavedState, index: number): SavedState {
   return { ...saved, entries: entries.slice(0, index - base.index - 1) };
 }
 
-/** The revision of the snapshot or of a later bump: the log is not applied, as that may fail. */
+/**
+ * The highest revision in the snapshot or a later bump. The log is not applied, as that may fail.
+ */
 function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): number {
   let revision = 0;
   const problem = catchMalformed(() => {
@@ -127,12 +129,12 @@ function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): numb
 }
 
 /**
- * The node is a member since the entry `at`, as if it had been removed and added again. New members
- * read the old configurations in the log, and must not take the old member for this one.
+ * Creates an identity whose membership starts at entry `at`, as if the node had been removed and
+ * re-added. New members replay the old configurations, and must not confuse the two memberships.
  */
 function aloneInNewCluster(survivor: NodeIdentity, saved: SavedState, at: Index): NodeIdentity {
   const { id } = survivor;
-  // With its profile, it keeps the name and the id that clients know.
+  // Keep the profile, which has the name and the member id that clients know.
   const { peerUrl = "", profile } = lastKnown(survivor, saved) ?? {};
   const incarnation = newIncarnation();
   const member = { id, peerUrl, incarnation, epoch: at, isJoining: false };
@@ -151,7 +153,7 @@ function aloneInNewCluster(survivor: NodeIdentity, saved: SavedState, at: Index)
   };
 }
 
-/** The survivor as the newest configuration describes it, or else as it has started. */
+/** The survivor's member entry in the newest configuration, or else in its initial one. */
 function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: SavedState) {
   const entry = entries.findLast(({ kind }) => kind === "config");
   const newest = entry === undefined ? snapshot?.configuration : decodeConfiguration(entry.data);
@@ -180,18 +182,18 @@ function survivorIn(disk: Disk, config: Survivor): NodeIdentity {
   return found;
 }
 
-/** Half of the largest number. No cluster reaches such a term or time without forged messages. */
+/** Half of the safe integer range. Only forged messages can raise a term or time this far. */
 const FORGED = 2 ** 52;
 
 /**
- * Lowers terms and times that forged messages have raised so far that no larger number could
- * follow. That is safe, as messages of the old cluster are refused.
+ * Lowers terms and times that forged messages have pushed toward overflow. This is safe because
+ * messages from the old cluster are refused.
  */
 function withoutForged(saved: SavedState, dataDir: string): SavedState {
   const { hardState, snapshot, base, entries } = saved;
   const last = entries.at(-1);
   if (Math.max(hardState.term, last?.time ?? 0) < FORGED) return saved;
-  // The snapshot is not changed, so they must not be lower than there.
+  // The snapshot is not rewritten, so its term and time are lower bounds.
   const term = asTerm(Math.max(FORGED, base.term));
   const time = Math.max(FORGED, snapshot?.time ?? 0) as ClusterTime;
   if (Math.max(term, time) === Number.MAX_SAFE_INTEGER) {
@@ -213,7 +215,7 @@ function lower<N extends number>(number: N, max: N): N {
   return number > max ? max : number;
 }
 
-/** The configuration with this node alone, in a term that had no leader. */
+/** The configuration entry that makes this node the only member, in a new term. */
 function recoveryEntry(
   { hardState, snapshot, base, entries }: SavedState,
   { bootstrap }: NodeIdentity,

@@ -1,4 +1,4 @@
-/** Makes the data directory of one member of a new cluster from a backup. */
+/** Creates the data directory for one member of a new cluster from a backup. */
 import { relative } from "node:path";
 import { encodeCommand } from "../kv/commands/command.ts";
 import { loweredChunks } from "../kv/snapshot/oldest-format.ts";
@@ -16,7 +16,7 @@ import { withDisk } from "./offline-disk.ts";
 
 /** The state of a restored member. */
 export interface Restored {
-  /** The backup, which a folder or a target in S3 may have chosen. */
+  /** The file that was restored. For a folder or an S3 prefix, this is the newest backup. */
   readonly file: string;
   readonly cluster: string;
   readonly revision: number;
@@ -31,17 +31,17 @@ export interface RestoreOptions extends ReadOptions {
   readonly keepRevisions?: boolean;
 }
 
-/** Lua prints 14 digits of a number, so its clients cannot use revisions from this one on. */
+/** Lua prints numbers with 14 digits, so Lua clients cannot use revisions this large. */
 const LONG_REVISION = 1e14;
 /** No cluster sustains this rate, and revisions stay below LONG_REVISION until 2056. */
 const REVISIONS_PER_MS = 100;
 const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
 
 /**
- * Makes the data directory of the member `name`. Its first snapshot is the state of the backup, at
- * the same position in the log. So all members that are restored from one file start with the same
- * log, and it never matches the log of a node that started without data. Cluster time continues
- * from the backup, so leases have as much time left as they had then.
+ * Creates the data directory of the member `name`. Its first snapshot is the backup's state, at the
+ * same log position. All members restored from one file therefore share a log prefix, which never
+ * matches that of a node that started empty. Cluster time continues from the backup, so leases keep
+ * their remaining time.
  *
  * Throws StartError if the backup is damaged, and StorageError if the directory cannot be used.
  */
@@ -66,11 +66,12 @@ async function restoreFrom(
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
   const frozen = store.freeze();
-  // A snapshot of etcd is read as it is written, and always has format 3.
+  // An etcd snapshot is streamed and is always in format 3, so it needs no lowering.
   const lowered = "view" in frozen ? loweredChunks(frozen.view, frozen.fields) : null;
   // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
   const state = `${backedUp.index} ${store.revision} ${store.digest}`;
-  // Members that disagree on the bump must not form a cluster, where an election would decide it.
+  // Members that differ in `keepRevisions` get different cluster ids. Otherwise an election would
+  // decide whether the revision is bumped.
   const beginning = keepRevisions ? `${state} kept` : state;
   // The node has a log already, so it need not ask the others whether it may start.
   const identity = { ...founder(name, founders, withToken(config, beginning)), joined: true };
@@ -93,9 +94,9 @@ async function restoreFrom(
 }
 
 /**
- * Each member has its own bump, in its own term, as if it had led that term and crashed before it
- * replicated the entry. The bump of the first elected leader is committed before anything else. So
- * the members need not agree on a time.
+ * Gives each member its own bump entry in its own term, as if it had led that term and crashed
+ * before replicating the entry. The first elected leader commits its bump before anything else, so
+ * the members' clocks need not agree.
  */
 function firstLog(
   { index, term, time }: SnapshotMeta,
@@ -109,16 +110,15 @@ function firstLog(
 }
 
 /**
- * Raises the revision far above all that clients of the old cluster have seen, as they may know
- * later revisions than the restored state has: docs/DESIGN-NOTES.md#revisions-after-a-restore.
- * `from` is the revision of that state.
+ * Creates an entry that raises the revision far above any that clients of the old cluster have
+ * seen: see docs/DESIGN-NOTES.md#revisions-after-a-restore. `from` is the restored revision.
  */
 export function bumpEntry(
   position: Pick<EntryFields, "index" | "term" | "time">,
   from: number,
 ): Entry {
   const now = Date.now();
-  // Long revisions come from a bump to the microseconds since 1970, and only that clock is ahead.
+  // Such a large revision came from an earlier bump to Unix microseconds, so keep that scale.
   const byClock =
     from >= LONG_REVISION ? now * 1_000 : (now - REVISION_EPOCH_MS) * REVISIONS_PER_MS;
   const revision = Math.max(0, byClock);

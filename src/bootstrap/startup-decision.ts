@@ -1,4 +1,4 @@
-/** Decides what a node does with its data directory. It is pure: see directory-contents.ts. */
+/** Decides what a node does with its data directory. directory-contents.ts gathers the input. */
 
 /** The files of a node in one directory. */
 export type NodeFiles =
@@ -13,28 +13,28 @@ export interface DirectoryContents {
   /** The node's files at the top of the data directory, where `quorate serve` keeps them. */
   readonly top:
     | NodeFiles
-    /** A migration has begun to move them into `member/quorate`. */
+    /** A migration has started to move the files into `member/quorate`. */
     | "migrating"
     /** A migration has begun, and `member/` was then replaced or deleted. */
     | "abandoned";
-  /** The node's files in `member/quorate`. Null: that directory does not exist. */
+  /** The node's files in `member/quorate`, or null if that directory does not exist. */
   readonly member: NodeFiles | null;
-  /** The layout version of `member/`. Null: etcd has not been retired there. */
+  /** The layout version of `member/`, or null if etcd has not been retired there. */
   readonly layout: number | null;
   readonly etcd:
     | "none"
     | "data"
     /** A log without a database. */
     | "log-only"
-    /** Its retirement has passed the point of no return, and was interrupted. */
+    /** The retirement of etcd passed the point of no return, and was interrupted. */
     | "retiring"
-    /** Its guard is in place. */
+    /** The guard file is in place, so etcd cannot start. */
     | "retired";
   /** `member/quorate` has the record of a swap from etcd that has not finished. */
   readonly isSwapping: boolean;
-  /** How etcd's data relates to a conversion by version 0.2.0. Null: there was none. */
+  /** How etcd's data relates to a conversion by version 0.2.0, or null if there was none. */
   readonly oldConversion: OldConversion | null;
-  /** A file of another program, as a path in the data directory. */
+  /** The relative path of a file that belongs to another program, if any. */
   readonly foreignFile: string | null;
 }
 
@@ -122,7 +122,8 @@ function decideAtTop(
 /** The files at the top come from version 0.2.0, `quorate serve` or `quorate restore`. */
 function decideMigration(contents: DirectoryContents): Decision {
   const { top, member, layout, etcd, oldConversion } = contents;
-  // An unfinished conversion does not count, nor does the moved part of a node without an identity.
+  // Ignore files in `member/` from an unfinished conversion, or from the partial move of a node
+  // without an identity.
   const hasFiles =
     top === "complete" ? member !== null && member !== "none" : member === "complete";
   if (hasFiles && (layout !== null || etcd === "retired")) return refuse("two-nodes");

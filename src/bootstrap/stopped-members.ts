@@ -37,7 +37,9 @@ export interface NewestState {
   readonly member: StoppedMember;
   /** Its state after the last entry. */
   readonly store: KvStore;
-  /** Voters that may have later writes. Empty: the directories that were read are a quorum. */
+  /**
+   * Unread voters that may have later writes. Empty if the directories that were read are a quorum.
+   */
   readonly unchecked: readonly string[];
 }
 

@@ -40,7 +40,7 @@ export interface SwapNetwork {
 interface Local {
   readonly disk: Disk;
   readonly report: Report;
-  /** See earlier-conversion.ts. Null: there is none. */
+  /** The identity from a conversion by version 0.2.0, if any: see earlier-conversion.ts. */
   readonly earlier: NodeIdentity | null;
   readonly handlers: Pick<PeerHandlers, "swap" | "snapshot">;
 }
@@ -49,8 +49,8 @@ interface Local {
 const CALL_TIMEOUT_FACTOR = 3;
 
 /**
- * Every decision rests on the responses from the members' own peer URLs. A caller can only push a
- * file, whose hash must match such a response.
+ * Decisions use only the responses to calls that this member makes to known peer URLs. An incoming
+ * call can only push a file, whose hash must match such a response.
  */
 export class SwapPeers {
   readonly #network: SwapNetwork;
@@ -138,7 +138,7 @@ export class SwapPeers {
     this.#transport.sendSnapshot(peer, snapshot, () => this.#sending.delete(memberId));
   }
 
-  /** Must precede the removal of the file. */
+  /** Call this before the state file is removed. */
   cancelTransfers(): void {
     this.#transport.setPeers(new Map());
   }
@@ -153,7 +153,7 @@ export class SwapPeers {
     await Promise.all([this.#server.app.close(), this.#transport.close()]);
   }
 
-  /** A member that was added recently may know the others only from --initial-cluster. */
+  /** Updates the peer URLs. A recently added member may know others only from --initial-cluster. */
   #route(): void {
     const { name, initialCluster } = this.#network.config;
     const { memberId } = this.#local.report;

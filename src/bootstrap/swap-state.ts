@@ -21,7 +21,7 @@ import { durable } from "./offline-disk.ts";
 import { etcdMembersOf, type Plan } from "./swap-status.ts";
 
 export const STATE_FILE = snapshotName(ETCD_POSITION);
-/** Storage removes files with such names. */
+/** The storage layer deletes leftover files with these names when it opens. */
 const INCOMING_FILE = "incoming-etcd";
 const DISCARDED_FILE = "discarded.tmp";
 
@@ -33,7 +33,7 @@ export interface StateDirectory {
 /** Removes the files of an earlier attempt, which must never have served a client. */
 export async function clearState(disk: Disk): Promise<void> {
   for (const name of disk.list().filter(isNodeFile)) {
-    // Unlike `remove`, this tells when the name is gone.
+    // Rename first, because unlike `remove`, `rename` reports when the change is durable.
     await durable((done) => disk.rename(name, DISCARDED_FILE, done));
   }
   disk.remove(DISCARDED_FILE);
@@ -84,7 +84,7 @@ export class StateReceiver {
   readonly #storage: OpenStorage;
   readonly #hash = createHash("sha256");
   #offset = 0;
-  /** Resolves when the accepted chunks are written. False: the disk is full. */
+  /** Resolves once the accepted chunks are written, to false if the disk is full. */
   #written = Promise.resolve(true);
 
   constructor(directory: StateDirectory, plan: Plan) {
@@ -134,7 +134,7 @@ function metaOf({ members, time }: Pick<Plan, "members" | "time">): SnapshotMeta
   return { ...ETCD_POSITION, time: time as ClusterTime, configuration };
 }
 
-/** The term continues, as some clients take a lower one for a sign of a stale member. */
+/** Continues from etcd's term, because some clients treat a lower term as a stale member. */
 function beginLog({ wal }: OpenStorage, reset: SnapshotMeta, term: number): Promise<void> {
   const hardState = { term: asTerm(Math.max(term, reset.term)), vote: null };
   return durable((done) => wal.write({ number: 0, reset, hardState, entries: [] }, done));

@@ -12,7 +12,7 @@ import type { PeerHandlers } from "../transport/peer-calls.ts";
 export const SWAP_FILE = "etcd-swap.json";
 
 const count = z.int().nonnegative();
-/** As `hexId` writes it. */
+/** An id of etcd, in the format of `hexId`. */
 const id = z.string().regex(/^[0-9a-f]{16}$/);
 const position = z.object({ term: count, index: count });
 const members = z.array(
@@ -44,9 +44,9 @@ const report = z.object({
   keysHash: z.string(),
 });
 
-/** The first state of the new cluster, which one member has made from its database and log. */
+/** Describes the new cluster's initial state, which one member built from its database and log. */
 const plan = z.object({
-  /** Quorate's id of the cluster. Each plan has its own. */
+  /** Quorate's cluster id, which is unique to each plan. */
   cluster: z.string().refine(isPlainName),
   source: id,
   /** The state includes etcd's log up to this entry. */
@@ -95,7 +95,7 @@ export function encodeStatus(value: SwapStatus): Uint8Array {
   return Buffer.from(`${JSON.stringify(value)}\n`);
 }
 
-/** Null: the bytes are not a status. */
+/** Returns null if the bytes are not a valid status. */
 export function decodeStatus(bytes: Uint8Array): SwapStatus | null {
   try {
     return status.parse(JSON.parse(Buffer.from(bytes).toString()));
@@ -104,7 +104,7 @@ export function decodeStatus(bytes: Uint8Array): SwapStatus | null {
   }
 }
 
-/** Null: the directory has none, or it is damaged. */
+/** Returns null if the status file is missing or damaged. */
 export function readStatus(disk: ReadableDisk): SwapStatus | null {
   return disk.list().includes(SWAP_FILE) ? decodeStatus(disk.read(SWAP_FILE)) : null;
 }

@@ -20,7 +20,7 @@ import { type Obstacles, quoted } from "./obstacles.ts";
 import { encodeFields, type Field, Fields } from "./protobuf.ts";
 import { uint64String } from "./records.ts";
 
-/** As the end of a range: all keys that follow. As its start: the first key. */
+/** As a range end, this byte means no upper bound. As a range start, it means the first key. */
 const ZERO = "\0";
 
 export interface AuthData {
@@ -100,7 +100,7 @@ function decodePermission(fields: Fields): Permission {
   return end === "" ? { right, key } : { right, key, end: end === ZERO ? null : end };
 }
 
-/** An empty range grants nothing. One that ends at ZERO would grant everything in etcd. */
+/** Whether the range is non-empty. In etcd, an empty range ending at ZERO would grant every key. */
 function hasKeys({ key, end }: Permission): boolean {
   return end === undefined ? key !== "" : end === null || end > (key || ZERO);
 }
@@ -129,7 +129,7 @@ export function authRecordsOf({ isEnabled, revision }: AuthData): NewRecord[] {
   ];
 }
 
-/** Without a bcrypt hash, no password signs the user in to etcd. */
+/** Encodes a user. A user without a bcrypt hash cannot sign in to etcd with a password. */
 export function userRecordOf({ name, passwordHash, roles }: User): NewRecord {
   const fields: Field[] = [
     [1, name],

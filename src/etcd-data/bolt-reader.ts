@@ -1,6 +1,6 @@
 /**
- * Reads a bbolt file, one page at a time. Every offset and length is checked, and no page is read
- * twice in one walk, so no file makes it loop. Everything throws MalformedError.
+ * Reads a bbolt file one page at a time. Every offset and length is checked, and a walk never reads
+ * a page twice, so a malicious file cannot cause a loop. All methods throw MalformedError.
  */
 import { MalformedError } from "../lib/bytes.ts";
 import {
@@ -25,7 +25,7 @@ export interface ByteSource {
 export interface BoltRecord {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** Of the value, in the file. */
+  /** The file offset of the value. */
   readonly offset: number;
   readonly isBucket: boolean;
 }
@@ -37,11 +37,14 @@ interface Page {
 
 const PAGE_BYTES_MIN = 512;
 const PAGE_BYTES_MAX = 64 * 1024;
-/** A page with its overflow is read at once. This has room for dozens of the largest values. */
+/**
+ * The maximum size of a page with its overflow, which is read at once. It fits dozens of the
+ * largest values.
+ */
 const SPAN_BYTES_MAX = 256 * 1024 * 1024;
-/** Each branch has two children at least, so no real tree is as deep. */
+/** Each branch has at least two children, so no valid tree is this deep. */
 const DEPTH_MAX = 48;
-/** etcd has about ten. */
+/** etcd has about ten buckets. */
 const BUCKETS_MAX = 1_000;
 
 export class BoltReader {
@@ -60,7 +63,7 @@ export class BoltReader {
     if (!isPowerOfTwo || this.#pageBytes < PAGE_BYTES_MIN || this.#pageBytes > PAGE_BYTES_MAX) {
       throw new MalformedError(`a page size of ${this.#pageBytes} bytes`);
     }
-    // bbolt would use the other meta page if one is damaged, and lose the last transaction.
+    // Require both meta pages. Falling back to one, as bbolt does, could lose the last transaction.
     const second = readMeta(source, this.#pageBytes);
     const transactionOf = (page: Buffer) => page.readBigUInt64LE(Meta.transaction);
     const meta = transactionOf(second) > transactionOf(first) ? second : first;
@@ -86,7 +89,7 @@ export class BoltReader {
     return root === undefined ? [] : this.#walk(root);
   }
 
-  /** For small buckets. Null: there is no such record. */
+  /** Looks up a key by linear scan, so use it only for small buckets. Returns null if absent. */
   get(bucket: string, key: string): Buffer | null {
     for (const record of this.records(bucket)) {
       if (record.key.toString("latin1") === key) return record.value;
@@ -178,7 +181,7 @@ function* recordsOf(page: Page): Generator<BoltRecord, void> {
   const { bytes, offset } = page;
   if (bytes.readUInt16LE(8) !== PageKind.leaf) throw damaged(page, "is of a wrong kind");
   const end = endOfElements(page);
-  // Records must not overlap, or a small page could stand for gigabytes.
+  // Records must not overlap, or a small page could expand to gigabytes.
   let free = end;
   for (let at = PAGE_HEADER_BYTES; at < end; at += ELEMENT_BYTES) {
     const keyAt = at + bytes.readUInt32LE(at + 4);

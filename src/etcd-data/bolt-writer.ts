@@ -20,16 +20,16 @@ import {
 export interface NewRecord {
   /** A byte string. */
   readonly key: string;
-  /** Of the value. */
+  /** The length of the value. */
   readonly length: number;
   /** Writes the value. */
   write(out: ByteWriter): void;
 }
 
-/** Records in the order of their keys. Null is a pause in long work. */
+/** Records in key order. A null item lets the consumer yield to the event loop. */
 export type NewRecords = Iterable<NewRecord | null>;
 
-/** By name. Each function is called twice, and must give the same records. */
+/** Buckets by name. Each function is called twice, and must return the same records both times. */
 export type NewBuckets = ReadonlyMap<string, () => NewRecords>;
 
 interface Child {
@@ -38,16 +38,16 @@ interface Child {
   readonly id: number;
 }
 
-/** A page whose place is known. `render` makes its bytes. */
+/** A page that has been assigned an id. `render` produces its bytes. */
 type PlacedPage = { render(): Uint8Array } | null;
 
 const PAGE_BYTES = 4096;
 const FREELIST_PAGE = 2;
-/** Leaves fill several pages, so that little is lost at their ends. bbolt splits them later. */
+/** A leaf spans several pages, to waste less space at its end. bbolt splits it later. */
 const LEAF_BYTES = 8 * PAGE_BYTES;
-/** So many of etcd's revision keys fit into one page. */
+/** The number of etcd's revision keys that fit in one branch page. */
 const BRANCH_CHILDREN = 118;
-/** `ByteWriter` moves to other memory unless it has room for the longest number. */
+/** Spare bytes, because `ByteWriter` reallocates unless it has room for the longest number. */
 const SLACK_BYTES = 16;
 const PAUSE = new Uint8Array();
 
@@ -55,7 +55,7 @@ export function recordOf(key: string, value: Uint8Array): NewRecord {
   return { key, length: value.length, write: (out) => out.bytes(value) };
 }
 
-/** The pages of the file. An empty piece is a pause in long work. */
+/** Yields the pages of the file. An empty chunk lets the consumer yield to the event loop. */
 export function* writeBolt(buckets: NewBuckets): Generator<Uint8Array, void> {
   const counted = new Layout();
   for (const _page of counted.pages(buckets)) yield PAUSE;
@@ -107,7 +107,7 @@ class Layout {
 
   *#add(levels: Child[][], level: number, child: Child): Generator<PlacedPage, void> {
     const children = (levels[level] ??= []);
-    // Two are left for the last branch: bbolt panics when it rebalances a branch with one child.
+    // Keep two children for the last branch: bbolt panics when rebalancing a branch with one.
     if (children.push(child) < BRANCH_CHILDREN + 2) return;
     yield* this.#branch(levels, level, children.splice(0, BRANCH_CHILDREN));
   }
@@ -132,7 +132,7 @@ interface Leaf {
   bytes: number;
 }
 
-/** At least one leaf, which is empty only if there are no records. */
+/** Groups records into leaves. Without records, it yields one empty leaf. */
 function* leavesOf(records: NewRecords): Generator<Leaf | null, void> {
   let leaf: Leaf = { records: [], bytes: 0 };
   for (const record of records) {
@@ -155,7 +155,7 @@ function pagesFor(contentBytes: number): number {
   return Math.ceil((PAGE_HEADER_BYTES + contentBytes) / PAGE_BYTES);
 }
 
-/** Zeros after the header, and SLACK_BYTES more than the page has. */
+/** Allocates a zeroed page with its header, plus SLACK_BYTES. */
 function newPage(
   { id, kind, count }: { readonly id: number; readonly kind: number; readonly count: number },
   contentBytes: number,
@@ -210,7 +210,7 @@ function metaPage(id: number, { root, pageCount }: Layout): Uint8Array {
   page.writeBigUInt64LE(BigInt(root), Meta.root);
   page.writeBigUInt64LE(BigInt(FREELIST_PAGE), Meta.freelist);
   page.writeBigUInt64LE(BigInt(pageCount), Meta.pageCount);
-  // bbolt writes each transaction to the meta page of its parity.
+  // bbolt writes even transactions to meta page 0, and odd ones to page 1.
   page.writeBigUInt64LE(BigInt(id), Meta.transaction);
   page.writeBigUInt64LE(metaChecksum(page), Meta.checksum);
   return page.subarray(0, PAGE_BYTES);

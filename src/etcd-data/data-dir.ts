@@ -29,7 +29,7 @@ export interface EtcdCluster {
   readonly clusterId: bigint;
   /** The member that the directory belongs to. */
   readonly memberId: bigint;
-  /** After the last entry of the log, sorted by id. */
+  /** The members as of the last log entry, sorted by id. */
   readonly members: readonly EtcdMember[];
   readonly removed: readonly bigint[];
   readonly log: LogSummary;
@@ -41,7 +41,7 @@ export function etcdPathsOf(dataDir: string, walDir: string | null): EtcdPaths {
   return { member, database: join(member, "snap", "db"), wal: walDir ?? join(member, "wal") };
 }
 
-/** Changes whenever etcd runs on the database, and may change when that is copied. */
+/** A fingerprint that changes whenever etcd runs on the database. Copying may also change it. */
 export function stampOf({ database }: EtcdPaths): string {
   const file = openFile(database);
   try {
@@ -51,7 +51,7 @@ export function stampOf({ database }: EtcdPaths): string {
   }
 }
 
-/** Reads the log. Throws MalformedError if a file is damaged, and UnsupportedError without one. */
+/** Reads the WAL. Throws MalformedError if it is damaged, and UnsupportedError if it is missing. */
 export function* readCluster(paths: EtcdPaths, database: EtcdDatabase): Steps<EtcdCluster> {
   const names = existsSync(paths.wal) ? readdirSync(paths.wal).toSorted() : [];
   const files = names.filter((name) => name.endsWith(".wal"));
@@ -84,7 +84,7 @@ function* opened(folder: string, names: readonly string[]): Generator<ByteSource
   }
 }
 
-/** Null: there is no such file. */
+/** Returns null if the file does not exist. */
 function readSnapFile(paths: EtcdPaths, term: number, index: number): RaftSnapshot | null {
   const name = [term, index].map((number) => number.toString(16).padStart(16, "0")).join("-");
   const path = join(dirname(paths.database), `${name}.snap`);

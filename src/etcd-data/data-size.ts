@@ -6,13 +6,13 @@ import type { Steps } from "./key-scan.ts";
 
 /** Upper bounds for keys, history and leases. Users and roles are small, and only estimated. */
 export interface DataSize {
-  /** In memory, as `--quota-bytes` counts it. */
+  /** The size in memory, as `--quota-bytes` counts it. */
   readonly memoryBytes: number;
-  /** As `--quota-backend-bytes` counts it. */
+  /** The size as `--quota-backend-bytes` counts it. */
   readonly backendBytes: number;
 }
 
-/** The least that the record of a put has besides its key and value. */
+/** The minimum size of a put's record, apart from its key and value. */
 const RECORD_OVERHEAD_BYTES = 8;
 
 /** Throws MalformedError. */

@@ -1,4 +1,4 @@
-/** Reads and checks the database of etcd 3.4 to 3.7, and turns it into a state of Quorate. */
+/** Reads and validates the database of etcd 3.4 to 3.7, and converts it to a Quorate state. */
 import { createHash } from "node:crypto";
 import { Digest } from "../kv/digest.ts";
 import { FORMAT_3 } from "../kv/format.ts";
@@ -24,13 +24,13 @@ const KNOWN_STORAGE_VERSIONS = /^(3\.[0-7]\.\d+)?$/;
 const ALARM_CORRUPT = 2;
 const EVERYTHING: ScanOptions = { isWanted: () => true, valueBytesMax: VALUE_BYTES_MAX };
 
-/** A database that was checked. Its file must stay open, and must not change. */
+/** A validated database. Its file must stay open, and must not change. */
 export class EtcdDatabase {
   readonly bolt: BoltReader;
   readonly keys: KeyScan;
   readonly leases = new Map<LeaseId, LeaseRecord>();
   readonly auth: AuthData;
-  /** What is left out or changed, each in one line for the operator. */
+  /** One line for the operator about each item that the conversion omits or changes. */
   readonly warnings: string[] = [];
   readonly #extras: Extras;
   readonly #obstacles = new Obstacles();
@@ -74,7 +74,7 @@ export class EtcdDatabase {
     return this.#extras.fields.time;
   }
 
-  /** The lease of a record. 0 also if the key still has a lease that does not exist. */
+  /** The lease of a record, or 0 if it is the key's current lease and that lease does not exist. */
   leaseOf({ key, lease }: KeyRecord): LeaseId {
     const isLost = lease !== 0 && !this.leases.has(lease) && this.keys.leaseOf(key) === lease;
     return isLost ? 0 : lease;
@@ -118,7 +118,7 @@ export class EtcdDatabase {
     return encodeSnapshot(this.#view(), this.#fields(digest));
   }
 
-  /** Whether no etcd has had this file: `etcdutl snapshot restore` adds the members. */
+  /** Whether Quorate wrote this file and etcd never restored it, which would have added members. */
   get #isFromQuorate(): boolean {
     const [member] = this.bolt.records("members");
     return this.#extras.revision > 0 && member === undefined;
@@ -153,7 +153,9 @@ export class EtcdDatabase {
     };
   }
 
-  /** As after a restart of etcd, a lease has its whole TTL again, unless its deadline is known. */
+  /**
+   * Converts a lease. As after a restart of etcd, its TTL restarts unless its deadline is known.
+   */
   #leaseFor({ id, ttlMs, leftMs }: LeaseRecord, hasDeadline: boolean): Lease {
     const own = this.#extras.leases.get(id);
     const deadline = Math.min(this.time + leftMs, Number.MAX_SAFE_INTEGER);
@@ -192,7 +194,7 @@ export class EtcdDatabase {
     }
   }
 
-  /** Without `prev`, so the snapshot has the version and the creation revision of each put. */
+  /** Omits `prev`, so that the snapshot stores each put's version and creation revision. */
   #versionOf(record: KeyRecord): Version {
     const { key, value: stored, version, createRevision, modRevision } = record;
     const plain = { key, stored, version, createRevision, modRevision, prev: null };

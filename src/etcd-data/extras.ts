@@ -24,7 +24,7 @@ const VERSION = 1;
 const EXPIRY = "expiry/";
 const LEASE = "lease/";
 const STATE = "state/";
-/** Changes that are looked at between two pauses. */
+/** The number of changes to scan before yielding to the event loop. */
 const PAUSE_CHANGES = 2048;
 
 const NO_KEYS: KeysView = {
@@ -35,14 +35,14 @@ const NO_KEYS: KeysView = {
   changes: () => [],
 };
 
-/** Those of an empty state, if the file has no such bucket. */
+/** The contents of the bucket, or the values of an empty state if the file has no such bucket. */
 export interface Extras {
-  /** When Quorate wrote the file; 0: it did not. */
+  /** The revision at which Quorate wrote the file, or 0 if Quorate did not write it. */
   readonly revision: number;
   readonly bumpRevision: number;
   readonly expiries: ReadonlySet<number>;
   readonly leases: ReadonlyMap<LeaseId, Lease>;
-  /** Without leases. */
+  /** The snapshot's fields, without the leases. */
   readonly fields: FrozenFields;
 }
 

@@ -14,18 +14,18 @@ export interface OpenFile extends ByteSource {
 }
 
 const SHA256_BYTES = 32;
-/** A bbolt file is a multiple of this, which tells whether a checksum follows. */
+/** A bbolt file's size is a multiple of this, so a remainder reveals an appended checksum. */
 const SECTOR_BYTES = 512;
 const HASHED_BYTES = 256 * 1024;
 const SLICE_MS = 20;
-/** The clock is read after so many steps. */
+/** The number of steps between two readings of the clock. */
 const CLOCK_STEPS = 64;
 
 export function openFile(path: string): OpenFile {
   return fileOf(openSync(path, "r"));
 }
 
-/** Copies a stream into a temporary file that has no name, so that no crash leaves it behind. */
+/** Copies a stream into an unlinked temporary file, which a crash cannot leave behind. */
 export async function spool(pieces: AsyncIterable<Uint8Array>): Promise<OpenFile> {
   const path = join(tmpdir(), `quorate-${randomUUID()}.db`);
   const fd = openSync(path, "wx+", 0o600);
@@ -75,7 +75,7 @@ export function* readSnapshot(file: ByteSource, options?: ScanOptions): Steps<Et
   return yield* EtcdDatabase.read({ size, read: (at, length) => file.read(at, length) }, options);
 }
 
-/** Does the steps, with other work in between. `onSlice` gets the bytes so far, and may throw. */
+/** Runs the steps, yielding to the event loop. `onSlice` gets the bytes so far, and may throw. */
 export async function inSlices<Result>(
   steps: Steps<Result>,
   onSlice: (bytes: number) => void = () => {},

@@ -1,6 +1,6 @@
 /**
- * The keys of an etcd database and their history. Values stay in the file: the memory that this
- * takes depends on the number and the length of the keys.
+ * Indexes the keys of an etcd database and their history. Values stay in the file, so memory use
+ * depends only on the number and length of the keys.
  */
 import { KEY_BYTES_MAX, type Key } from "../kv/mvcc/key.ts";
 import { BTree, compareKeys } from "../kv/mvcc/tree.ts";
@@ -11,27 +11,27 @@ import { type Obstacles, quoted } from "./obstacles.ts";
 import { decodeKeyRecord, decodePut, decodeRevision, type KeyRecord } from "./records.ts";
 
 export interface ScanOptions {
-  /** Other keys are left out, and not checked against limits. */
+  /** Selects the keys to include. Other keys are not checked against limits. */
   readonly isWanted: (key: Key) => boolean;
   readonly valueBytesMax: number;
 }
 
-/** What is known of one key. */
+/** The index entry of one key. */
 interface Slot {
-  /** Where its last put before the compaction revision is, or one of the two values below. */
+  /** The offset of the last put before the compaction revision, or NO_BASE or UNKNOWN_BASE. */
   baseOffset: number;
   baseLength: number;
   lastOffset: number;
   lastRevision: number;
-  /** The lease that it has after its last record; null: it is deleted. */
+  /** The key's lease as of its last record, or null if the key is deleted. */
   lease: LeaseId | null;
 }
 
 const NO_BASE = -1;
-/** The key was deleted at the compaction revision, and etcd has dropped what it was before. */
+/** The key was deleted at the compaction revision, and etcd has dropped its previous version. */
 const UNKNOWN_BASE = -2;
 
-/** Work in steps. Each yields the number of bytes of the file that it has read. */
+/** A long task as a generator. Each step yields the number of file bytes that it has read. */
 export type Steps<Result> = Generator<number, Result, void>;
 
 export class KeyScan {
@@ -102,7 +102,8 @@ export class KeyScan {
       slot.baseOffset = isPut ? stored.offset : NO_BASE;
       slot.baseLength = stored.value.length;
     } else if (modRevision === compactRevision && !this.#changedAtCompaction.has(key)) {
-      // Older records are dropped, so that it does not matter how far etcd's compaction has come.
+      // Drop older records, so that the result does not depend on the progress of etcd's
+      // compaction.
       this.#changedAtCompaction.add(key);
       const needsBase = !isPut && compactRevision > 2;
       slot.baseOffset = needsBase ? UNKNOWN_BASE : NO_BASE;
@@ -117,14 +118,14 @@ export class KeyScan {
     slot.lease = isPut ? lease : null;
   }
 
-  /** The last record of the key; null: etcd has none, not even of a deletion. */
+  /** The last record of the key, or null if etcd has none, not even a tombstone. */
   lastOf(key: Key): { revision: number; offset: number; isLive: boolean } | null {
     const slot = this.#slots.get(key);
     if (slot === undefined) return null;
     return { revision: slot.lastRevision, offset: slot.lastOffset, isLive: slot.lease !== null };
   }
 
-  /** The lease that the key has at the last revision; 0: none. */
+  /** The key's lease at the last revision, or 0 if it has none. */
   leaseOf(key: Key): LeaseId {
     return this.#slots.get(key)?.lease ?? 0;
   }
@@ -135,15 +136,15 @@ export class KeyScan {
     for (const [key, { baseOffset, baseLength }] of this.#slots.entries()) {
       if (baseOffset >= 0) yield decodePut(this.#source.read(baseOffset, baseLength));
       if (baseOffset !== UNKNOWN_BASE) continue;
-      // No read can see this version. It only gives the deletion a key to delete.
+      // A placeholder that no read can see. It exists only so that the deletion has a key.
       const value = new Uint8Array();
       yield { key, value, version: 1, createRevision: before, modRevision: before, lease: 0 };
     }
   }
 
   /**
-   * In the order of revisions, from `from` on: the changes from the compaction revision on, and
-   * before that the last put of each key that existed.
+   * Yields records from revision `from` on, in revision order: the last put of each key that
+   * existed before the compaction revision, and then all later changes.
    */
   *records(from = 0): Generator<KeyRecord & { readonly stored: BoltRecord }, void> {
     for (const stored of this.#bolt.records("key")) {

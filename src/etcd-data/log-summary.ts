@@ -1,5 +1,5 @@
 /**
- * What etcd's log says about its database: whose it is, and which requests it has yet to apply.
+ * Summarizes etcd's WAL: the member and cluster ids, and the requests not yet in the database.
  *
  * The database has all entries up to its consistent index. etcd 3.4 saves that index only together
  * with a change of keys or users, so it applies some entries again after a restart.
@@ -30,14 +30,14 @@ export interface LogSummary extends Omit<Extract<WalRecord, { type: "ids" }>, "t
   readonly applied: number;
   /** The requests after `applied` that can change data. */
   readonly pending: readonly PendingRequest[];
-  /** False: entries after `applied` are missing, as etcd crashed while installing a snapshot. */
+  /** False if entries after `applied` are missing, as etcd crashed while installing a snapshot. */
   readonly isComplete: boolean;
   readonly hasV2Writes: boolean;
 }
 
 /** The field of etcdserverpb.InternalRaftRequest with a request of the v2 API. */
 const V2 = 2;
-/** The id, the header, reads, sign-ins, and versions and URLs of members. */
+/** Request fields that change no data: id, header, reads, sign-ins, member versions and URLs. */
 const WITHOUT_DATA = new Set([
   1, 3, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900,
 ]);
@@ -75,7 +75,7 @@ export function* summarize(
   };
 }
 
-/** Raft's log, as the records of the files build it. */
+/** The Raft log, rebuilt from the WAL records. */
 class Log {
   readonly applied: number;
   readonly pending: PendingRequest[] = [];
@@ -93,7 +93,9 @@ class Log {
     return this.#base <= this.applied;
   }
 
-  /** The entry replaces all from its index on. `request`: null if it changes no data. */
+  /**
+   * Appends an entry, truncating any conflicting suffix. `request` is null if it changes no data.
+   */
   append({ term, index }: Position, request: Uint8Array | null): void {
     if (index > this.last.index + 1) this.#termStarts = [];
     if (index > this.last.index + 1 || index <= this.#base) this.#base = index - 1;
@@ -122,7 +124,7 @@ function changesData({ present }: Fields): boolean {
   return !present.includes(V2) && present.some((field) => !WITHOUT_DATA.has(field));
 }
 
-/** A request of the v2 API is an entry by itself, or a field of one. Clients' keys are below /1. */
+/** A v2 request is either the whole entry or one of its fields. Client keys are below /1. */
 function isV2Write(request: Fields): boolean {
   if (!request.present.includes(V2)) return false;
   const v2 = /^[A-Z]*$/.test(request.string(V2)) ? request : request.message(V2);

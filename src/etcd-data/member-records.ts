@@ -7,14 +7,14 @@ import { type ConfState, decodeConfState, Entry } from "./wal.ts";
 
 export interface EtcdMember {
   readonly id: bigint;
-  /** Empty: it was added, and has not started. */
+  /** Empty if the member was added but has not started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
   readonly isLearner: boolean;
 }
 
-/** A proposal. etcd validates it when it applies the entry, and may reject it. */
+/** A proposed membership change. etcd validates it when it applies the entry, and may reject it. */
 export type MemberChange =
   | ({ readonly type: "add" } & EtcdMember)
   | { readonly type: "promote" | "remove"; readonly id: bigint }
@@ -65,7 +65,7 @@ const v2StoreJson = z.object({
   }),
 });
 
-/** Null: the entry does not concern a member. Throws MalformedError. */
+/** Returns null if the entry does not change a member. Throws MalformedError. */
 export function decodeMemberChange(kind: number, data: Uint8Array): MemberChange | null {
   const fields = new Fields(data);
   return kind === Entry.memberChange ? decodeConfChange(fields) : decodePublish(fields);
@@ -144,7 +144,7 @@ function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString();
 }
 
-/** Null: it is not JSON. */
+/** Returns null if the text is not JSON. */
 function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);

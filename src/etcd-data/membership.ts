@@ -24,7 +24,7 @@ export interface Membership {
 
 export interface MembershipSources {
   readonly bolt: Pick<BoltReader, "get">;
-  /** Null: there is no file for this snapshot. */
+  /** Returns null if the snapshot's file does not exist. */
   readonly readSnapshot: (position: SnapshotRecord) => RaftSnapshot | null;
 }
 
@@ -48,7 +48,7 @@ export class MembershipLog {
     this.#sources = sources;
   }
 
-  /** Passes all records through. */
+  /** Yields all records unchanged, and remembers the snapshots and membership changes. */
   *collect(records: Iterable<WalRecord>): Generator<WalRecord, void> {
     for (const record of records) {
       if (record.type === "snapshot") this.#snapshots.push(record);
@@ -61,7 +61,7 @@ export class MembershipLog {
     }
   }
 
-  /** The newest snapshot up to this index. Null: there is none, or its file is missing. */
+  /** The newest snapshot up to this index, or null if there is none or its file is missing. */
   snapshotAt(index: number): RaftSnapshot | null {
     const record = this.#snapshotRecordAt(index);
     return record.index === 0 ? null : this.#sources.readSnapshot(record);
@@ -108,7 +108,7 @@ export class MembershipLog {
     return { members, removed: new Set(snapshot?.removed), updatedLearners };
   }
 
-  /** The log also has the changes that etcd rejected. */
+  /** Repeats etcd's validation, because the log also contains changes that etcd rejected. */
   #isAccepted({ members, removed, updatedLearners }: State, change: LoggedChange): boolean {
     const member = members.get(change.id);
     const others = [...members.values()].filter(({ id }) => id !== change.id);
@@ -131,7 +131,9 @@ export class MembershipLog {
     }
   }
 
-  /** The limit on learners is a setting, so only the effects of the change show the outcome. */
+  /**
+   * Whether etcd accepted another learner. Its limit is a setting, so infer this from the effects.
+   */
   #acceptedExtraLearner({ id, index }: LoggedChange): boolean {
     const stored = this.#stored(id);
     const later = this.#changes.filter((each) => each.id === id && each.index > index);
@@ -142,7 +144,9 @@ export class MembershipLog {
     return stored !== null || wasRemoved || later.some(({ type }) => type === "publish");
   }
 
-  /** The outcome depends on etcd's version. Since 3.5, the database has Raft's ConfState. */
+  /**
+   * Whether etcd promoted an updated learner. This varies by version, so use the stored ConfState.
+   */
   #promotedUpdatedLearner({ id, index }: LoggedChange): boolean {
     const { bolt } = this.#sources;
     const applied = bolt.get("meta", "consistent_index")?.readBigUInt64BE() ?? 0n;

@@ -1,4 +1,4 @@
-/** Collects what Quorate cannot hold of etcd's data, so that one error can name it. */
+/** Collects the items in etcd's data that exceed Quorate's limits, to report them in one error. */
 import { printable } from "../lib/text.ts";
 
 /** The data is intact, but cannot be used. The message says why, and what to do. */
@@ -9,7 +9,7 @@ export class UnsupportedError extends Error {
 const NAMED_MAX = 10;
 const NAME_CHARS_MAX = 80;
 
-/** A key or a name for a message. */
+/** Quotes and truncates a key or a name for use in a message. */
 export function quoted(name: string): string {
   return `"${printable(name, NAME_CHARS_MAX)}${name.length > NAME_CHARS_MAX ? "..." : ""}"`;
 }
@@ -23,7 +23,7 @@ export class Obstacles {
     else if (!this.#named.has(what)) this.#others++;
   }
 
-  /** Throws UnsupportedError if there are any. */
+  /** Throws UnsupportedError if any item was added. */
   check(): void {
     if (this.#named.size === 0) return;
     const others = this.#others === 0 ? [] : [`and ${this.#others} more`];

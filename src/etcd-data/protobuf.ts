@@ -1,4 +1,4 @@
-/** The protobuf messages that etcd stores, which have few fields and are not a part of its API. */
+/** A minimal protobuf codec for the internal messages that etcd stores on disk. */
 import { ByteReader, ByteWriter, byteString, MalformedError, type Uint64 } from "../lib/bytes.ts";
 
 const VARINT = 0;
@@ -6,7 +6,7 @@ const FIXED_64 = 1;
 const SIZED = 2;
 const FIXED_32 = 5;
 const NO_BYTES = new Uint8Array();
-/** No stored message of etcd comes near this, and each field takes memory. */
+/** Bounds memory use. No message that etcd stores has nearly this many fields. */
 const FIELDS_MAX = 1_000_000;
 
 type Value = Uint64 | Uint8Array;
@@ -95,7 +95,7 @@ function asBytes(value: Value): Uint8Array {
 /** A field number below 16, and a number, bytes or a byte string. */
 export type Field = readonly [field: number, value: Value | string];
 
-/** Leaves out zeros and empty strings, as proto3 does. Empty bytes stay: they may be a message. */
+/** Omits zeros and empty strings, as proto3 does. Empty bytes are kept: they may be a message. */
 export function writeFields(out: ByteWriter, fields: readonly Field[]): void {
   for (const [field, value] of fields) {
     if (value === 0 || value === "") continue;

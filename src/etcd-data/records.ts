@@ -28,26 +28,26 @@ import {
 /** A put or a deletion. */
 export interface KeyRecord {
   readonly key: Key;
-  /** Null: the key was deleted, and has version and createRevision 0. */
+  /** Null for a deletion, whose version and createRevision are 0. */
   readonly value: Uint8Array | null;
   readonly version: number;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** 0: none. */
+  /** 0 if the key has no lease. */
   readonly lease: LeaseId;
 }
 
 export interface LeaseRecord {
   readonly id: LeaseId;
   readonly ttlMs: number;
-  /** By etcd's last checkpoint, or else the whole TTL. */
+  /** The remaining time at etcd's last checkpoint, or else the whole TTL. */
   readonly leftMs: number;
 }
 
 const REVISION_BYTES = 17;
 const SEPARATOR = "_";
 const TOMBSTONE = "t";
-/** As in etcd. */
+/** etcd's maximum lease TTL. */
 const TTL_SECONDS_MAX = 9_000_000_000;
 const scratch = Buffer.alloc(8);
 
@@ -94,7 +94,7 @@ export function decodeKeyRecord({ key: name, value: bytes }: BoltRecord): KeyRec
   return put;
 }
 
-/** The value of a record that `decodeKeyRecord` has accepted as a put. */
+/** Decodes a record's value that `decodeKeyRecord` has already validated as a put. */
 export function decodePut(bytes: Uint8Array): KeyRecord {
   const fields = new Fields(bytes);
   return putOf(fields, fields.string(1) as Key);
@@ -111,7 +111,7 @@ function putOf(fields: Fields, key: Key): KeyRecord {
   };
 }
 
-/** The value is not read before the record is written. */
+/** Encodes a change. Its value is read lazily, when the record is written. */
 export function keyRecordOf(change: Version, position: number): NewRecord {
   const { key, createRevision, modRevision, version, lease = 0 } = change;
   const name = revisionString(modRevision, position);
@@ -134,7 +134,7 @@ export function keyRecordOf(change: Version, position: number): NewRecord {
   };
 }
 
-/** It is a deletion, so that etcd does not count it as a key. */
+/** A record that only advances the revision. It is a tombstone, so etcd does not count a key. */
 export function markerOf(revision: number): NewRecord {
   return recordOf(revisionString(revision) + TOMBSTONE, new Uint8Array());
 }
@@ -150,7 +150,7 @@ export function decodeLeaseRecord({ key, value }: BoltRecord): LeaseRecord {
   return { id, ttlMs, leftMs: left > 0 ? Math.min(ttlMs, left * 1_000) : ttlMs };
 }
 
-/** Without the remaining time: an etcd without checkpoints would use it for every renewal. */
+/** Omits the remaining time, which an etcd without checkpoints would use for every renewal. */
 export function leaseRecordOf({ id, ttlMs }: Lease): NewRecord {
   const fields = encodeFields([
     [1, id],

@@ -1,8 +1,8 @@
 /**
- * A frozen state as a snapshot of etcd: a bbolt file, and its SHA-256.
+ * Writes a frozen state as an etcd snapshot: a bbolt file followed by its SHA-256.
  *
- * The file names no storage version and no members, like one of etcd 3.4. So every version from 3.4
- * on restores it.
+ * Like a file from etcd 3.4, it has no storage version and no members, so every version from 3.4 on
+ * can restore it.
  */
 import { createHash } from "node:crypto";
 import { lacksBcrypt } from "../kv/auth/password-hash.ts";
@@ -25,14 +25,16 @@ const NAMED_USERS_MAX = 10;
 const EMPTY_BUCKETS = ["alarm", "cluster", "members", "members_removed"];
 
 interface Plan {
-  /** The keys from before the history, by revision. These are references, 10 to 20 bytes each. */
+  /**
+   * The key versions that precede the history, by revision. Each reference takes 10 to 20 bytes.
+   */
   readonly bases: BTree<Version, undefined>;
   /** For some keys, the revision before which their records are left out. */
   readonly cuts: ReadonlyMap<Key, number>;
   readonly compactRevision: number;
 }
 
-/** The bytes in pieces. An empty piece is a pause. The view must stay open until the last one. */
+/** Yields the snapshot in chunks, or empty chunks as pauses. Keep the view open until the end. */
 export function* etcdSnapshot(
   state: Omit<FrozenStore, "chunks" | "release">,
 ): Generator<Uint8Array, void> {
@@ -61,7 +63,7 @@ export function* etcdSnapshot(
   yield hash.digest();
 }
 
-/** Names the users who could not sign in to etcd with their password; null: there are none. */
+/** A warning that lists the users whose passwords etcd cannot verify, or null if there are none. */
 export function passwordWarning({ users }: FrozenFields): string | null {
   const names = users.flatMap((each) => {
     return each.type === "user" && lacksBcrypt(each.passwordHash) ? [quoted(each.name)] : [];
@@ -75,9 +77,9 @@ export function passwordWarning({ users }: FrozenFields): string | null {
 }
 
 /**
- * etcd takes the version and the creation revision of a key from its first record, and counts on
- * from there. If an import has set them in a later change, that change must be the first record of
- * its key, and the history before it counts as compacted.
+ * etcd reads a key's version and creation revision from its first record, and derives later ones.
+ * If an import set them in a later change, that change must become the key's first record, and the
+ * history before it is marked as compacted.
  */
 function* planOf(view: KeysView): Generator<Uint8Array, Plan> {
   const bases = new BTree<Version, undefined>(undefined, byRevision);

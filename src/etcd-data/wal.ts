@@ -17,7 +17,7 @@ import { Fields } from "./protobuf.ts";
 
 export type WalRecord =
   | { readonly type: "ids"; readonly memberId: Uint64; readonly clusterId: Uint64 }
-  /** It replaces the entries from its index on. */
+  /** An entry replaces all earlier entries with the same or a higher index. */
   | {
       readonly type: "entry";
       readonly index: number;

@@ -134,8 +134,9 @@ function onStatus(
 }
 
 /**
- * Detects a restored cluster: a founder with a snapshot that has never contacted a peer. Returns
- * the index after that snapshot, where a revision bump may be, or else 0.
+ * The last log index before the cluster's first election, or 0 unless it was just restored. A
+ * restored founder has a snapshot but no recorded peers, and a revision bump may follow the
+ * snapshot.
  */
 function foundedAt(parts: Pick<Parts, "self" | "book" | "opened" | "store">): number {
   const { self, book, opened, store } = parts;

@@ -79,7 +79,7 @@ describe("the migration", () => {
     expect(count).toBeGreaterThan(15);
   });
 
-  test("lets a restored member/ win, after a crash at every step", async () => {
+  test("prefers a restored member/ to the old files, after a crash at any step", async () => {
     const source = await oldDirectory("restored");
     const original = hashesIn(source, NODE_FILES);
     for (let count = 0, hasCrashed = true; hasCrashed; count++) {

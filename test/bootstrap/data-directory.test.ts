@@ -57,13 +57,13 @@ describe("quorate serve", () => {
     expect(await serve(dataDir)).toEqual({ path: dataDir, action: "create" });
   });
 
-  test("opens its own data beside any other, and moves nothing", async () => {
+  test("opens its own data despite foreign files, and moves nothing", async () => {
     const dataDir = await restoreInto(temporaryFolder());
     create(dataDir, "member/snap/db");
     expect(await serve(dataDir)).toEqual({ path: dataDir, action: "open" });
   });
 
-  test("M12: creates no cluster in a directory that was about to join one", async () => {
+  test("does not create a cluster in a directory with an unfinished join", async () => {
     const dataDir = temporaryFolder();
     create(dataDir, "joining.txt", "some-name\n");
     await expect(serve(dataDir)).rejects.toThrow("was about to join a cluster");
@@ -76,19 +76,22 @@ describe("quorate serve", () => {
 });
 
 describe("quorate etcd", () => {
-  test.for([false, true])("guards a new member, and warns of other files", async (joins) => {
-    const [dataDir, warnings] = [temporaryFolder(), []];
-    create(dataDir, "config");
-    create(dataDir, "member.old/snap/db");
-    expect(await prepare(dataDir, { joins, warnings })).toEqual({
-      path: join(dataDir, "member/quorate"),
-      action: joins ? "join" : "create",
-    });
-    expect(warnings).toEqual([`${dataDir} contains config, which is ignored`]);
-    expectGuard(dataDir);
-  });
+  test.for([false, true])(
+    "writes the guard file for a new member, and warns about foreign files",
+    async (joins) => {
+      const [dataDir, warnings] = [temporaryFolder(), []];
+      create(dataDir, "config");
+      create(dataDir, "member.old/snap/db");
+      expect(await prepare(dataDir, { joins, warnings })).toEqual({
+        path: join(dataDir, "member/quorate"),
+        action: joins ? "join" : "create",
+      });
+      expect(warnings).toEqual([`${dataDir} contains config, which is ignored`]);
+      expectGuard(dataDir);
+    },
+  );
 
-  test("restores if member/ is replaced, and starts empty if it is deleted", async () => {
+  test("converts a replaced member/, and starts empty if member/ is deleted", async () => {
     const dataDir = await migratedDirectory();
     expect(readdirSync(dataDir)).toEqual(["member"]);
     rmSync(join(dataDir, "member"), { recursive: true });
@@ -97,7 +100,7 @@ describe("quorate etcd", () => {
     expect((await prepare(dataDir)).action).toBe("convert");
   });
 
-  test("puts a removed guard back, but refuses etcd's data in its place", async () => {
+  test("recreates a deleted guard file, but refuses etcd's data in its place", async () => {
     const dataDir = await migratedDirectory();
     rmSync(join(dataDir, "member/snap"));
     expect((await prepare(dataDir)).action).toBe("open");
@@ -129,7 +132,7 @@ describe("quorate etcd", () => {
 });
 
 describe("the retirement of etcd", () => {
-  test("leaves nothing in --wal-dir that outlives member/", async () => {
+  test("leftovers in --wal-dir do not block a deleted or replaced member/", async () => {
     const { root, walDir } = await preparedMember("--wal-dir");
     const paths = pathsIn(root, walDir);
     const start = () => prepare(paths.dataDir, { walDir: paths.etcd.wal });
@@ -143,7 +146,7 @@ describe("the retirement of etcd", () => {
     expect((await start()).action).toBe("convert");
   });
 
-  test("is undone if etcd has run in the last moment", async () => {
+  test("is undone if etcd runs just before its WAL is blocked", async () => {
     const paths = pathsIn((await preparedMember("member/wal")).root, null);
     const before = hashesIn(paths.member);
     const verify = () => {
@@ -165,7 +168,7 @@ describe("the retirement of etcd", () => {
 });
 
 describe("the migration", () => {
-  test("does not take a copy of a restored and converted directory for a new restore", async () => {
+  test("does not mistake a copy of a converted directory for a new restore", async () => {
     const dataDir = await oldDirectory("restored", { ...ORIGIN, stamp: "16 86016 1" });
     expect((await prepare(dataDir)).action).toBe("open");
   });
@@ -175,7 +178,7 @@ describe("the migration", () => {
     expect((await prepare(dataDir)).action).toBe("open");
   });
 
-  test("is refused if etcd has written since, until one side is moved away", async () => {
+  test("is refused if etcd has written since, until one data set is moved away", async () => {
     const dataDir = await oldDirectory("ranAgain");
     const before = hashesIn(dataDir);
     await expect(prepare(dataDir)).rejects.toThrow("was used by etcd again");

@@ -1,4 +1,4 @@
-/** Data directories and backups as the tests of the offline commands make and read them. */
+/** Helpers that create and read data directories and backups for the offline commands. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,14 +15,14 @@ export const MEMBERS = new Map(
   ["n1", "n2", "n3"].map((name, at) => [name as NodeId, `http://127.0.0.1:500${at + 1}`]),
 );
 
-/** Removed with the test. */
+/** Creates a directory that is removed when the test ends. */
 export function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "quorate-test-"));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   return folder;
 }
 
-/** Writes a backup of a cluster of one with a bit of everything, and says what its store was. */
+/** Writes a backup with every kind of data. Returns the file and the store that it came from. */
 export async function backupIn(folder: string) {
   const lab = await Lab.start(["old"]);
   const { service, store } = await lab.leader();
@@ -44,7 +44,7 @@ export async function backupIn(folder: string) {
   return { file, store };
 }
 
-/** What a directory holds: what a node that starts there would know. */
+/** Reads the identity and the saved state, as a starting node would. */
 export async function contentsOf(path: string) {
   const disk = await openNodeDisk({
     path,
@@ -58,7 +58,7 @@ export async function contentsOf(path: string) {
   return { identity, saved, notes, snapshotName };
 }
 
-/** Every file of a directory but the identity, which is like no other. */
+/** The contents of all files except the identity, which differs in every directory. */
 export function filesIn(path: string): Record<string, string> {
   const names = readdirSync(path).filter((name) => name !== "identity.json");
   return Object.fromEntries(

@@ -20,7 +20,7 @@ const planOf = ({ report }, cluster = "x") => {
 };
 const at = (stage: string, status, plan) => ({ ...status, stage, plan });
 
-describe("the source", () => {
+describe("the member that builds the initial state", () => {
   const [a, b, c] = [waiting("a", 7), waiting("b", 9), waiting("c", 8)];
 
   test("is chosen only when all voters respond", () => {
@@ -39,7 +39,7 @@ describe("the source", () => {
     expect(nextStep(sameLog, [b, c])).toMatchObject({ type: "wait", members: ["b"] });
   });
 
-  test("decides who the members are", () => {
+  test("determines the membership", () => {
     const grown = waiting("b", 9, { members: [...VOTERS, member("d")] });
     expect(nextStep(a, [grown, c])).toMatchObject({ why: "absent", members: ["d"] });
     const shrunk = waiting("b", 9, { members: VOTERS.slice(0, 2) });
@@ -58,13 +58,16 @@ describe("the source", () => {
   });
 });
 
-test.for([{ isLearner: true }, { name: "" }])("a member with %o may come later", (kind) => {
-  const members = [...VOTERS, member("d", kind)];
-  const [a, b, c, d] = ["a", "b", "c", "d"].map((id) => waiting(id, 7, { members }));
-  expect(nextStep(a, [b, c])).toMatchObject({ type: "build" });
-  expect(nextStep(d, [at("prepared", a, planOf(a)), b, c])).toMatchObject({ type: "wait" });
-  expect(nextStep(d, [at("running", a, planOf(a))])).toMatchObject({ type: "follow" });
-});
+test.for([{ isLearner: true }, { name: "" }])(
+  "the swap does not wait for a member with %o",
+  (kind) => {
+    const members = [...VOTERS, member("d", kind)];
+    const [a, b, c, d] = ["a", "b", "c", "d"].map((id) => waiting(id, 7, { members }));
+    expect(nextStep(a, [b, c])).toMatchObject({ type: "build" });
+    expect(nextStep(d, [at("prepared", a, planOf(a)), b, c])).toMatchObject({ type: "wait" });
+    expect(nextStep(d, [at("running", a, planOf(a))])).toMatchObject({ type: "follow" });
+  },
+);
 
 test("voters that never started are awaited if there is no majority without them", () => {
   const a = waiting("a", 7, { members: [member("a"), member("b", { name: "" })] });
@@ -156,7 +159,7 @@ class Simulation {
   }
 }
 
-test("no member serves without an acknowledged write, and all serve in the end", () => {
+test("no acknowledged write is lost under random faults, and all members eventually serve", () => {
   for (let seed = 0; seed < sized(150, 5_000); seed++) {
     const simulation = new Simulation(seed);
     const { random, nodes } = simulation;

@@ -1,4 +1,4 @@
-/** etcd's data against a node's memory, which a heap limit makes small. */
+/** The check that etcd's data fits in memory, tested with a small heap limit. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -35,7 +35,7 @@ function largeMember() {
   return { dataDir, file, bytes };
 }
 
-test("more data than memory is refused, inspect says so, and etcd's files stay", async () => {
+test("inspect and startup refuse data too large for memory, and change no file", async () => {
   const { dataDir, file, bytes } = largeMember();
   const message = /77 MiB of data need 193 MiB of memory.*--max-old-space-size=193/;
   expect(await quorate(["inspect", file])).toMatchObject({ code: 0 });

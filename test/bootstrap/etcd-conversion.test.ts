@@ -1,4 +1,4 @@
-/** Data directories that real etcd has left become those of Quorate, or are refused. */
+/** Conversion of data directories written by real etcd. */
 import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { closeSync, existsSync, globSync, openSync, readFileSync, writeFileSync } from "node:fs";

@@ -86,7 +86,7 @@ describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () 
     await expectEverywhere(members, keys);
   });
 
-  test("a waiting member says for whom, and later takes what etcd wrote meanwhile", async () => {
+  test("a waiting member names the missing peer, and gets etcd's later writes", async () => {
     const members = await membersOf(3);
     await (await members.startAll(ETCD)).put("a", "1");
     await members.stop(0);

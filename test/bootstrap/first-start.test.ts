@@ -1,4 +1,4 @@
-/** Which data directory may be used by whom, and when a new one may be used at all (E15, M13). */
+/** Ownership checks on data directories, and the checks before a node's first start. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -45,21 +45,21 @@ function configOf(name: string, urls: Record<string, string> = URLS) {
   return configWith(flags);
 }
 
-test("the cluster is its members, in whatever order they are listed", () => {
+test("the cluster id depends on the members, but not on their order", () => {
   const idOf = (urls: Record<string, string>) =>
     clusterIdOf(configOf("n1", urls).initialCluster ?? new Map());
   expect(idOf(Object.fromEntries(Object.entries(URLS).reverse()))).toBe(idOf(URLS));
   expect(idOf({ ...URLS, n3: "http://h:5009" })).not.toBe(idOf(URLS));
 });
 
-test("M12: who founds alone founds another cluster each time", () => {
+test("a single founder gets a new random cluster id each time", () => {
   const { n1 } = URLS;
   const alone = () => clusterIdOf(configOf("n1", { n1 }).initialCluster ?? new Map());
   expect(alone()).toMatch(/^[0-9a-f]{16}$/);
   expect(alone()).not.toBe(alone());
 });
 
-test("the directory of who founded alone is used with any list that names it alone", async () => {
+test("a single founder's directory is accepted only with a single-member list", async () => {
   const { n1 } = URLS;
   const made = await identityFor(disk, configOf("n1", { n1 }), start);
   expect(await identityFor(disk, configOf("n1", { n1 }), start)).toEqual(made);
@@ -99,7 +99,7 @@ test("under quorate etcd, a lone member takes a new name and address, and keeps 
   expect(isOwner(readIdentity(disk), { name: "n2" })).toBe(true);
 });
 
-test("under quorate etcd, a copy of one of several members is refused elsewhere", async () => {
+test("under quorate etcd, one of several members cannot change name and address", async () => {
   await identityFor(disk, configOf("n1"), start);
   await expect(identityFor(disk, asEtcd(configOf("n2")), start)).rejects.toThrow(
     "belongs to node n1",
@@ -118,7 +118,7 @@ interface Answer {
   readonly silentMs: number | null;
 }
 
-/** Asks with these answers, one list for each round. The last one stays. */
+/** Runs the first-start check with one set of peer responses per round. The last set repeats. */
 async function ask(rounds: readonly Record<string, Answer | null>[], signal?: AbortSignal) {
   const identity = await identityFor(disk, configOf("n1"), start);
   const asked = new Map<NodeId, number>();
@@ -138,20 +138,20 @@ async function ask(rounds: readonly Record<string, Answer | null>[], signal?: Ab
 
 const nothing: Answer = { knowsAnother: false, silentMs: null };
 
-test("a new directory may be used when enough peers know of no other", async () => {
+test("a new directory may start once enough peers report no earlier incarnation", async () => {
   const { asked, waits, answer } = await ask([{ n2: nothing, n3: nothing }]);
   expect(answer).toBe("new");
   expect([...asked.keys()]).toEqual(["n2", "n3"]);
   expect(waits).toBe(0);
 });
 
-test("until then, the node asks again, and says once that it waits", async () => {
+test("the node retries until enough peers respond, and reports waiting once", async () => {
   const { asked, waits } = await ask([{}, { n2: nothing }, { n3: nothing }]);
   expect(asked.get("n2" as NodeId)).toBe(3);
   expect(waits).toBe(1);
 });
 
-test("one peer of two is not enough: the other may be the one that knows (M13)", async () => {
+test("a response from only one of two peers is not enough to start", async () => {
   const abort = new AbortController();
   const asking = ask([{ n2: nothing }], abort.signal);
   abort.abort();
@@ -160,12 +160,12 @@ test("one peer of two is not enough: the other may be the one that knows (M13)",
 
 const known = (silentMs: number | null): Answer => ({ knowsAnother: true, silentMs });
 
-test("one node that knows another directory is enough: that one is lost", async () => {
+test("one peer that knows an earlier incarnation marks the data as lost", async () => {
   const { answer } = await ask([{ n2: nothing, n3: known(null) }]);
   expect(answer).toBe("lost");
 });
 
-test("a directory is lost only when nobody has heard of it for a while", async () => {
+test("data counts as lost only after the old incarnation has gone silent", async () => {
   // If these rounds took too long, the name would count as in use.
   const now = vi.spyOn(performance, "now").mockReturnValue(performance.now());
   onTestFinished(() => now.mockRestore());
@@ -182,7 +182,7 @@ test("a name that is in use is refused", async () => {
   );
 });
 
-test("an identity that is damaged sets all aside, and the node is in doubt", async () => {
+test("a damaged identity sets the old files aside, and the node starts recovering", async () => {
   const made = await identityFor(disk, configOf("n1"), start);
   const damaged = readFileSync(join(path, "identity.json"), "utf8").replace("n1", "n2");
   writeFileSync(join(path, "identity.json"), damaged);
@@ -194,7 +194,7 @@ test("an identity that is damaged sets all aside, and the node is in doubt", asy
   expect(errors.at(-1)).toMatch(/^identity.json is damaged; set aside/);
 });
 
-test("a node that is stopped gives up asking", async () => {
+test("aborting the signal ends the wait for peers", async () => {
   const abort = new AbortController();
   const asking = ask([{}], abort.signal);
   abort.abort();

@@ -1,4 +1,4 @@
-/** `quorate inspect`: what it shows of directories that are whole, in use, damaged or none. */
+/** `quorate inspect` on intact, in-use, damaged and invalid directories. */
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -25,7 +25,7 @@ function damage(file: string, offset: number): void {
   writeFileSync(file, bytes);
 }
 
-test("a person sees the node, its members, the snapshots and the last entries", async () => {
+test("terminal output shows the node, members, snapshots and last entries", async () => {
   const { code, stdout } = await quorate(["inspect", GOLDEN, "--to", "33"], { terminal: true });
   expect(code).toBe(0);
   const lines = stdout.split("\n").map((line) => line.split(/ {2,}/));
@@ -47,7 +47,7 @@ test("a person sees the node, its members, the snapshots and the last entries", 
   expect(lines.at(-3)).toEqual(["32", "1", "command", "put key=color value=violet"]);
 });
 
-test("a program gets a line of JSON for each thing, also while a node runs there", async () => {
+test("piped output has one JSON line per item, even while the directory is locked", async () => {
   const folder = dataDirectory();
   const before = filesIn(folder);
   const disk = await openNodeDisk({ path: folder, fail: () => {} });
@@ -70,7 +70,7 @@ test("a program gets a line of JSON for each thing, also while a node runs there
   expect(filesIn(folder)).toEqual(before);
 });
 
-test("what is damaged is named, and the rest is shown", async () => {
+test("damaged files are reported, and the intact data is still shown", async () => {
   const folder = dataDirectory();
   damage(join(folder, SNAPSHOT), 20_000);
   damage(join(folder, LOG), readFileSync(join(folder, LOG)).length - 3_000);

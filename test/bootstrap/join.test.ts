@@ -1,4 +1,4 @@
-/** A node that joins asks one member after another, and none in vain forever. */
+/** Joining a cluster when some of the listed nodes have been removed. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -59,7 +59,7 @@ function joinBy(...urls: readonly string[]) {
   });
 }
 
-test("who was removed is passed over, and the next one asked", async () => {
+test("a removed node in --join is skipped, and the next one is used", async () => {
   const gone = await removed();
   const identity = await joinBy(gone, await member());
   expect(identity).toMatchObject({ cluster: "test", id: "n4", joined: false });
@@ -69,7 +69,7 @@ test("who was removed is passed over, and the next one asked", async () => {
   ]);
 });
 
-test("where all were removed there is nobody to ask, and it ends", async () => {
+test("joining fails if all nodes in --join were removed", async () => {
   const urls = [await removed(), await removed()];
   await expect(joinBy(...urls)).rejects.toThrow(
     new StartError(
@@ -78,7 +78,7 @@ test("where all were removed there is nobody to ask, and it ends", async () => {
   );
 });
 
-test("so it does where one is known, and that one was removed", async () => {
+test("joining fails if the only node in --join was removed", async () => {
   const url = await removed();
   await expect(joinBy(url)).rejects.toThrow(
     new StartError(`${url} was removed from the cluster: pass a current member to --join`),

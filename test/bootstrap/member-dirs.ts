@@ -1,4 +1,6 @@
-/** Data directories of `quorate etcd`, and crashes in the middle of their changes. */
+/**
+ * Helpers that create data directories for `quorate etcd`, and simulate crashes in file changes.
+ */
 import { hash } from "node:crypto";
 import {
   cpSync,
@@ -101,7 +103,7 @@ export function expectGuard(dataDir: string): void {
   expect(() => readFileSync(join(dataDir, "member/snap/db"))).toThrow("ENOTDIR");
 }
 
-/** etcd's data, and a finished conversion of it. */
+/** Creates a member with etcd's data and a completed initial state, ready to retire etcd. */
 export async function preparedMember(log: "member/wal" | "--wal-dir" | "a link") {
   const root = temporaryFolder();
   const [dataDir, elsewhere] = [join(root, "data"), join(root, "wal")];

@@ -1,4 +1,4 @@
-/** `quorate recover`: a cluster of one out of a survivor (M13). */
+/** `quorate recover`, which turns a surviving node into a single-member cluster. */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
@@ -31,7 +31,7 @@ function recovered(options: { readonly name?: NodeId; readonly dataDir?: string 
   return recover({ name, dataDir, ...options });
 }
 
-test("keeps the state and the log, and nobody but this node decides", async () => {
+test("recover keeps the state and the log, and makes the node the only voter", async () => {
   writeFileSync(join(dataDir, "peers.json"), "whom it knew");
   const before = await contentsOf(dataDir);
   const { index, term: lastTerm } = must(before.saved.entries.at(-1), "a log");
@@ -47,16 +47,16 @@ test("keeps the state and the log, and nobody but this node decides", async () =
   expect(saved.hardState).toEqual({ term: term + 1, vote: null });
   const [entry, bump, ...more] = saved.entries.slice(before.saved.entries.length);
   expect(more).toEqual([]);
-  // Clients may have seen what this node did not get.
+  // The bump is needed because clients may have seen revisions that this node never received.
   expect(bump).toMatchObject({ index: index + 2, term: term + 1, kind: "command" });
   expect(decodeCommand(bump?.data ?? new Uint8Array()).type).toBe("bump");
   expect(entry).toMatchObject({ index: index + 1, term: term + 1, kind: "config" });
-  // Cluster time goes on, and never back: leases live by it.
+  // Cluster time must not go backward, because leases depend on it.
   expect(entry?.time).toBe(before.saved.snapshot?.time);
   const configuration = decodeConfiguration(entry?.data ?? new Uint8Array());
   expect(configuration.voters).toEqual([name]);
   const { incarnation } = identity;
-  // A new life of it: the log may name an earlier one, whom new members must not take for it (M8).
+  // The member has a new epoch, so that new members do not confuse it with its old membership.
   expect(configuration.members).toEqual([
     { id: name, peerUrl: MEMBERS.get(name), incarnation, epoch: index + 1, isJoining: false },
   ]);
@@ -64,11 +64,11 @@ test("keeps the state and the log, and nobody but this node decides", async () =
   expect(existsSync(join(dataDir, "peers.json"))).toBe(false);
 });
 
-test("can be done again, should it have been interrupted", async () => {
+test("recover can run again after an interruption", async () => {
   const first = await recovered();
   const second = await recovered();
   expect(second.lastIndex).toBe(first.lastIndex + 2);
-  // Who was heard under the first name is not heard under the second.
+  // Each run creates a new cluster id, so nodes that joined after the first run are refused.
   expect(second.cluster).not.toBe(first.cluster);
   const { saved } = await contentsOf(dataDir);
   expect(saved.entries.map(({ index }) => index)).toEqual([
@@ -86,7 +86,7 @@ test.each([
   ["term", MAX, 5],
   ["time", 9, MAX],
   ["term and time", MAX, MAX],
-])("copes with a %s that nothing can follow", async (_what, term, time) => {
+])("recover lowers a %s that is about to overflow", async (_what, term, time) => {
   const { saved: before } = await contentsOf(dataDir);
   const { index } = must(before.entries.at(-1), "a log");
   const kind = "command" as const;
@@ -106,7 +106,7 @@ test.each([
   });
   expect(await recovered()).toMatchObject({ lastIndex: index + 2, lastTerm: 9 });
   const { saved } = await contentsOf(dataDir);
-  // There is room for as many terms and milliseconds again.
+  // About half of the integer range is available again.
   expect(saved.hardState.term).toBeLessThan(2 ** 52 + 9);
   expect(saved.entries.at(-1)?.time).toBeLessThan(2 ** 52 + 9);
   expect(saved.entries.slice(0, before.entries.length)).toEqual(before.entries);
@@ -116,7 +116,7 @@ test.each([
   await recovered();
 });
 
-test("of a node in doubt ends the doubt, and says that there was one", async () => {
+test("recover clears a node's recovering state, and reports it", async () => {
   const { identity } = await contentsOf(dataDir);
   await withDisk(dataDir, (disk) =>
     durable((done) => writeIdentity(disk, { ...identity, since: null }, done)),
@@ -125,7 +125,7 @@ test("of a node in doubt ends the doubt, and says that there was one", async () 
   expect((await contentsOf(dataDir)).identity.since).not.toBeNull();
 });
 
-test("is refused where it would be of no use or of harm, and then changes nothing", async () => {
+test("recover refuses a wrong name or an unusable directory, and changes nothing", async () => {
   const before = filesIn(dataDir);
   await expect(recovered({ name: "n1" as NodeId })).rejects.toThrow(
     /belongs to node n2: use --name n2/,
@@ -161,7 +161,7 @@ async function append(...commands: readonly Uint8Array[]): Promise<number> {
   });
 }
 
-test("cancels a commit record that covers dropped entries", async () => {
+test("recover cancels a commit record that covers dropped entries", async () => {
   const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
   const commit = { index: index + 2, isFinal: true };
   const open = (disk) => openStorage(disk, { segmentBytesMax: 1e6 });
@@ -174,7 +174,7 @@ test("cancels a commit record that covers dropped entries", async () => {
   expect(await recorded()).toBe(null);
 });
 
-test("drops the entries from a given one on, which must be in the log", async () => {
+test("--before-entry drops the log from that entry on, which must be in the log", async () => {
   const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
   const before = await contentsOf(dataDir);
   const from = (beforeEntry: number) => recover({ name, dataDir }, { beforeEntry });
@@ -187,7 +187,7 @@ test("drops the entries from a given one on, which must be in the log", async ()
   expect(entries.at(-2)).toMatchObject({ index: index + 1, kind: "config" });
 });
 
-test("stays ahead of a revision that an earlier version has taken from the clock", async () => {
+test("the new revision exceeds one that an earlier version derived from the clock", async () => {
   const revision = (Date.now() - 86_400_000) * 1_000;
   await append(encodeCommand({ type: "bump", revision }));
   await recovered();

@@ -1,4 +1,4 @@
-/** `quorate restore`: members of a new cluster out of one backup (http-api.md, section 2). */
+/** `quorate restore`, which creates the members of a new cluster from one backup. */
 import { createHash } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -31,13 +31,13 @@ function configOf(name: string) {
   return { name: id, dataDir: join(folder, name), peerUrl, initialCluster: MEMBERS };
 }
 
-test("a member has the whole state, in a new cluster of which it is a part already", async () => {
+test("a restored member has the whole state, and belongs to a new cluster", async () => {
   const config = configOf("n1");
   const { store } = backup;
   const restored = await restore(backup.file, config);
   const { meta } = await readBackup(backup.file);
   const { cluster } = restored;
-  // All of its members find the same name for it, and nodes of the old cluster another one.
+  // All restored members derive the same cluster id, which differs from the old cluster's.
   expect(cluster).toBe((await restore(backup.file, configOf("n2"))).cluster);
   expect(cluster).not.toBe(clusterIdOf(MEMBERS));
   expect(restored).toEqual({
@@ -67,13 +67,13 @@ test("a member has the whole state, in a new cluster of which it is a part alrea
   const urls = identity.bootstrap.members.map(({ id, peerUrl }) => [id, peerUrl]);
   expect(new Map(urls as [NodeId, string][])).toEqual(MEMBERS);
   expect(saved.base).toEqual({ index, term });
-  // Values, versions, history, leases with their deadlines, and remembered answers.
+  // Compare values, versions, history, lease deadlines and stored responses.
   const found = (await readBackup(join(config.dataDir, snapshotName ?? ""))).store;
   expect(sums(chunksOf(found))).toEqual(sums(chunksOf(store)));
   expect(found.clusterTime).toBe(store.clusterTime);
 });
 
-test("members of one backup have the same state to the byte, and are others", async () => {
+test("restored members have identical snapshots and distinct incarnations", async () => {
   const configs = ["n1", "n2", "n3"].map(configOf);
   for (const config of configs) await restore(backup.file, config);
   const [first, ...others] = configs.map(({ dataDir }) => {
@@ -85,7 +85,7 @@ test("members of one backup have the same state to the byte, and are others", as
   expect(new Set(identities.map(({ identity }) => identity.incarnation)).size).toBe(3);
 });
 
-test("whoever leads first, its revisions go on far above all that were ever seen", async () => {
+test("each member has a revision bump in its own term, far above the old revisions", async () => {
   const { meta } = await readBackup(backup.file);
   const terms: number[] = [];
   for (const name of ["n1", "n2", "n3"]) {
@@ -95,7 +95,7 @@ test("whoever leads first, its revisions go on far above all that were ever seen
     const [entry, ...more] = saved.entries;
     expect(more).toEqual([]);
     expect(entry).toMatchObject({ index: meta.index + 1, time: meta.time, kind: "command" });
-    // No entry of another member has the same place and term, and nobody leads in these again.
+    // Each member's entry has a unique term, and no later election can reuse these terms.
     terms.push(entry?.term ?? 0);
     expect(saved.hardState).toEqual({ term: meta.term + 3, vote: null });
     const { store } = await readBackup(backup.file);
@@ -116,7 +116,7 @@ test("a revision of 16 digits is bumped to the microseconds since 1970", async (
   expect(bump.type === "bump" && bump.revision).toBeGreaterThanOrEqual(before);
 });
 
-test("with kept revisions, the log is empty and the cluster is another one", async () => {
+test("--keep-revisions leaves the log empty, and yields a different cluster id", async () => {
   const config = configOf("n1");
   const { cluster } = await restore(backup.file, config, { keepRevisions: true });
   const { saved } = await contentsOf(config.dataDir);
@@ -151,7 +151,7 @@ test("only etcd's padding and checksum may follow a backup", async () => {
 test.for([
   ["compressed with gzip", gzipSync("anything")],
   ["JSON", Buffer.from('{"result":{"blob":"UVNOUA=="}}')],
-] as const)("a file that is %s is named as such", async ([kind, bytes]) => {
+] as const)("the error for a file that is %s names its format", async ([kind, bytes]) => {
   writeFileSync(backup.file, bytes);
   await expect(readBackup(backup.file)).rejects.toThrow(`${backup.file} is ${kind}`);
 });
@@ -159,7 +159,7 @@ test.for([
 test.for([
   ["file", (bytes: Buffer) => bytes],
   ["file of etcdctl", withChecksum],
-] as const)("a %s that is damaged or cut off anywhere makes nothing", async ([, saved]) => {
+] as const)("a %s that is damaged or truncated anywhere restores nothing", async ([, saved]) => {
   const whole = saved(readFileSync(backup.file));
   const bad = join(folder, "bad");
   const config = configOf("n1");
@@ -180,7 +180,7 @@ test.for([
   expect(existsSync(config.dataDir)).toBe(false);
 });
 
-test("a member alone needs no list of members", async () => {
+test("a single member can be restored without --initial-cluster", async () => {
   const alone = { ...configOf("n1"), initialCluster: null };
   const { cluster } = await restore(backup.file, alone);
   expect(cluster).toMatch(/^[0-9a-f]{16}$/);
@@ -188,30 +188,33 @@ test("a member alone needs no list of members", async () => {
   expect(saved.snapshot?.configuration.voters).toEqual(["n1"]);
 });
 
-test.skipIf(!canMount())("a disk that is too small is refused, and can be used again", async () => {
-  const path = join(folder, "disk");
-  const disk = new SmallDisk(path, 1);
-  onTestFinished(() => disk[Symbol.dispose]());
-  const other = join(path, "other");
-  writeFileSync(other, new Uint8Array(800_000));
-  const config = { ...configOf("n1"), dataDir: join(path, "data") };
-  await expect(restore(backup.file, config)).rejects.toThrow(/has no space for the backup/);
-  rmSync(other);
-  expect(await restore(backup.file, config)).toMatchObject({ keys: 4 });
-});
+test.skipIf(!canMount())(
+  "a restore fails on a full disk, and succeeds after space is freed",
+  async () => {
+    const path = join(folder, "disk");
+    const disk = new SmallDisk(path, 1);
+    onTestFinished(() => disk[Symbol.dispose]());
+    const other = join(path, "other");
+    writeFileSync(other, new Uint8Array(800_000));
+    const config = { ...configOf("n1"), dataDir: join(path, "data") };
+    await expect(restore(backup.file, config)).rejects.toThrow(/has no space for the backup/);
+    rmSync(other);
+    expect(await restore(backup.file, config)).toMatchObject({ keys: 4 });
+  },
+);
 
-test("a file that is not there is no bug", async () => {
+test("a missing backup file causes a clear error", async () => {
   const missing = restore(join(folder, "none"), configOf("n1"));
   await expect(missing).rejects.toThrow(/^cannot read .*none: .*ENOENT/);
 });
 
-test("a directory without a backup is no bug", async () => {
+test("a directory without a backup causes a clear error", async () => {
   const refused = restore(folder, configOf("n1"));
   await expect(refused).rejects.toThrow(StartError);
   await expect(refused).rejects.toThrow(/^there is no backup in \S+$/);
 });
 
-test("of clusters that share a place, none is restored by chance", async () => {
+test("a directory with backups of several clusters is refused as ambiguous", async () => {
   const place = join(folder, "place");
   mkdirSync(place);
   const [one, other] = ["aaaa", "bbbb"].map((cluster, at) => backupName(cluster, at * 1_000)) as [
@@ -226,7 +229,7 @@ test("of clusters that share a place, none is restored by chance", async () => {
   expect(await restore(file, configOf("n1"))).toMatchObject({ file, keys: 4 });
 });
 
-test("a backup from the future does not count as the newest by itself", async () => {
+test("a backup dated in the future must be named explicitly", async () => {
   const place = join(folder, "place");
   mkdirSync(place);
   const [now, later] = [0, 3_600_000].map((ms) => backupName("aaaa", Date.now() + ms));
@@ -235,7 +238,7 @@ test("a backup from the future does not count as the newest by itself", async ()
   expect(await restore(join(place, String(later)), configOf("n1"))).toMatchObject({ keys: 4 });
 });
 
-test("a directory that is not empty is left alone", async () => {
+test("a non-empty data directory is refused and left unchanged", async () => {
   const config = configOf("n1");
   await restore(backup.file, config);
   const before = filesIn(config.dataDir);
@@ -250,7 +253,7 @@ test("a directory that is not empty is left alone", async () => {
   expect(Object.keys(filesIn(foreign.dataDir))).toEqual(["letter.txt"]);
 });
 
-test("a directory that a node uses is left alone", async () => {
+test("a data directory that is in use is refused", async () => {
   const config = configOf("n1");
   const disk = await openNodeDisk({ path: config.dataDir, fail: () => {} });
   await expect(restore(backup.file, config)).rejects.toThrow(/is in use by process \d+/);

@@ -94,7 +94,7 @@ function everyDirectory(): DirectoryContents[] {
   );
 }
 
-test("quorate etcd starts only behind the guard, and never empty beside data", () => {
+test("quorate etcd starts only with the guard file, and never ignores existing data", () => {
   for (const settings of [COMMANDS.etcd, COMMANDS["etcd existing"]]) {
     const starts = everyDirectory().flatMap((contents) => {
       const decision = decideStartup(contents, settings);

@@ -20,7 +20,7 @@ test("a quota too large for the memory causes a warning that suggests a smaller 
   expect(largeQuotaLine({ quotaBytes: most })).toBe(null);
 });
 
-test("connections use under half of a small node's memory, and 512 MiB allow 10,000 watchers", () => {
+test("connections use under half of 256 MiB, and 512 MiB allow 10,000 of them", () => {
   const MIB = 1024 * 1024;
   expect(19_000 * connectionsFor(256 * MIB)).toBeLessThan(128 * MIB);
   expect((connectionsFor(512 * MIB) * 10) / 11).toBeGreaterThan(10_000);

@@ -1,4 +1,4 @@
-/** The bbolt writer, read back by the reader, and what the reader refuses. */
+/** Round trips through the bbolt writer and reader, and the rejection of damaged files. */
 import { expect, test } from "vitest";
 import { Meta } from "../../src/etcd-data/bolt-format.ts";
 import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
@@ -55,7 +55,7 @@ test.for<[string, (file: Buffer, branch: number) => unknown]>([
   ],
   ["has a misplaced record", (file) => file.writeUInt32LE(2 ** 31, 4 * 4096 + 28)],
   ["checksum of the meta page", (file) => file.writeUInt8(9, 4096 + Meta.root + 1)],
-])("refuses a file in which something %s", ([problem, damage]) => {
+])("a damaged file is refused with the message: %s", ([problem, damage]) => {
   const file = fileOf(3, 20_000);
   damage(file, branchesOf(file)[0] ?? 0);
   const read = () => [...new BoltReader(sourceOf(file)).records("b")];

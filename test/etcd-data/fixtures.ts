@@ -1,4 +1,4 @@
-/** Files that real etcd has written (see make-fixtures.ts), and ways between them and a store. */
+/** Loads files written by real etcd (see make-fixtures.ts), and converts to and from a store. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";
@@ -81,7 +81,9 @@ export function snapshotFrom(store: KvStore): Buffer {
   return snapshot;
 }
 
-/** As `historyOf` in members.ts, from the compaction revision on. */
+/**
+ * The store's history since the compaction revision, in the format of `historyOf` in members.ts.
+ */
 export function historyIn(store: KvStore) {
   const { revision, compactRevision: from } = store;
   const keysAt = (at: number) => {

@@ -1,4 +1,4 @@
-/** From stopped members back to the etcd on the PATH. etcd 3.4 restores with its `etcdctl`. */
+/** Restores stopped Quorate members into the etcd on the PATH. For 3.4, this uses `etcdctl`. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { join } from "node:path";

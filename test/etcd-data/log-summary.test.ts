@@ -19,9 +19,14 @@ test.for([
   ["purged segments", [entries(1, [3, 4]), snapshot(1, 2)], [1, 4], [3, 4]],
   ["a snapshot that is not installed", [entries(1, [1, 2]), snapshot(2, 9)], [2, 9], null],
   ["a gap after the database", [entries(1, [4, 5])], [1, 5], null],
-])("a log with %s", ([, parts, [term, index], pending]) => {
-  const records = [{ type: "ids", memberId: 1, clusterId: 1 }, ...parts.flat()];
-  const summary = finish(summarize(records, { get: () => Buffer.from(uint64String(2), "latin1") }));
-  expect(summary.last).toEqual({ term, index });
-  expect(summary.isComplete ? summary.pending.map((each) => each.index) : null).toEqual(pending);
-});
+])(
+  "finds the last and the unapplied entries of a log with %s",
+  ([, parts, [term, index], pending]) => {
+    const records = [{ type: "ids", memberId: 1, clusterId: 1 }, ...parts.flat()];
+    const summary = finish(
+      summarize(records, { get: () => Buffer.from(uint64String(2), "latin1") }),
+    );
+    expect(summary.last).toEqual({ term, index });
+    expect(summary.isComplete ? summary.pending.map((each) => each.index) : null).toEqual(pending);
+  },
+);

@@ -1,4 +1,4 @@
-/** Processes of real etcd or of `quorate etcd`, and what clients see there. */
+/** Runs processes of real etcd or `quorate etcd`, and reads their data as a client. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { globSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
@@ -88,7 +88,7 @@ export async function keysAt({ kv }: Clients, revision = 0): Promise<string[]> {
   return kvs.map((each) => lineOf({ ...each, key: text(each.key), value: text(each.value) }));
 }
 
-/** The keys at `from` and now, and all events since. The last revision must have one. */
+/** The keys at `from` and now, and all events in between. The last revision must have an event. */
 export async function historyOf(clients: Clients, from: number) {
   const revision = Number((await clients.kv.range({ key: ALL.key })).header?.revision);
   const ending = new AbortController();

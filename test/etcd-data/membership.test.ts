@@ -139,7 +139,7 @@ describe("in a synthetic log", () => {
     expect(rolesAfter([...withLearner, [3, "promote", 2], [2, "add", 3]])).toBe("1, 3");
   });
 
-  test("a removed id cannot return", () => {
+  test("a removed member id cannot be added again", () => {
     expect(rolesAfter([...withLearner, [3, "remove", 2], [4, "add", 2]])).toBe("1");
   });
 

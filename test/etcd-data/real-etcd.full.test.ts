@@ -19,7 +19,7 @@ async function membersOf(size: number): Promise<Members> {
 }
 
 describe.skipIf(!hasEtcd)("with real etcd", { timeout: 120_000 }, () => {
-  test("three members that were stopped one after another are converted, and go back", async () => {
+  test("three members stopped one by one are converted, and restored into etcd", async () => {
     const members = await membersOf(3);
     let clients = await members.startAll(ETCD);
     const from = await fill(clients);
@@ -36,7 +36,7 @@ describe.skipIf(!hasEtcd)("with real etcd", { timeout: 120_000 }, () => {
     expect(after.header?.raftTerm).toBeGreaterThan(before.header?.raftTerm ?? 0n);
     await clients.auth.userChangePassword({ name: "root", password: "set in Quorate" });
     await clients.signIn("root", "set in Quorate");
-    // So many leaves need two levels of branches.
+    // This many leaves need two levels of branch pages.
     await Promise.all(
       Array.from({ length: 250 }, (_, at) => clients.put(`many/${at}`, "v".repeat(20_000))),
     );
@@ -68,7 +68,7 @@ describe.skipIf(!hasEtcd)("with real etcd", { timeout: 120_000 }, () => {
     expect(await keysAt(clients)).toContain(`app/3=in etcd 5 5 ${revision} 0`);
   });
 
-  test("an import brings the history, the leases and the users", async () => {
+  test("an import copies the history, the leases and the users", async () => {
     const [source, target] = [await membersOf(1), await membersOf(1)];
     const [theirs, own] = await Promise.all([source.startAll(ETCD), target.startAll(QUORATE)]);
     const from = await fill(theirs);

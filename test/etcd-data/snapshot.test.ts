@@ -1,4 +1,4 @@
-/** Snapshots of etcd become states of Quorate, and the other way round. */
+/** Conversion of etcd snapshots to Quorate states, and back. */
 import { createReadStream, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test, vi } from "vitest";
@@ -90,7 +90,7 @@ describe.for(VERSIONS)("a snapshot of etcd %s", (version) => {
     ]);
   });
 
-  test("is the same after a way out and in again", () => {
+  test("is unchanged by a round trip through Quorate's snapshot writer", () => {
     expect(historyIn(storeFrom(snapshotFrom(storeFrom(snapshot))))).toEqual(history);
   });
 });
@@ -126,7 +126,7 @@ describe("a snapshot of Quorate", () => {
     };
   };
 
-  test("loses nothing that only Quorate has", () => {
+  test("preserves the data that only Quorate has", () => {
     const store = filled();
     const copy = storeFrom(snapshotFrom(store));
     expect(historyIn(copy)).toEqual(historyIn(store));
@@ -134,7 +134,7 @@ describe("a snapshot of Quorate", () => {
     expect([...copy.changesFrom(copy.revision)]).toMatchObject([{ key: "short", expired: true }]);
   });
 
-  test("brings no token back after etcd has changed the users", () => {
+  test("does not restore API tokens after etcd has changed the users", () => {
     const changed = edited(snapshotFrom(filled()), {
       auth: { authRevision: bytesOf(uint64String(99)) },
     });
@@ -154,7 +154,7 @@ describe("a snapshot of Quorate", () => {
     expect(last?.key.readBigUInt64BE()).toBe(5_000_000_000n);
   });
 
-  test("begins the records of a key where an import has set its version", () => {
+  test("starts a key's records at the import that set its version", () => {
     const store = newStore();
     const change = {
       type: "put",
@@ -174,7 +174,7 @@ describe("a snapshot of Quorate", () => {
     expect(historyIn(storeFrom(snapshot))).toMatchObject({ from: 20, now: ["a=9 9 2 20 0"] });
   });
 
-  test("grants no key by an empty range", () => {
+  test("omits a permission with an empty range", () => {
     const store = newStore();
     const permissions = [{ right: "read", key: "", end: "\0" }];
     apply(store, {
@@ -186,7 +186,7 @@ describe("a snapshot of Quorate", () => {
     ]);
   });
 
-  test("is made in small pieces, of the state at its start", () => {
+  test("is written in small chunks, and ignores concurrent writes", () => {
     const store = newStore();
     for (let at = 0; at < 3_000; at++)
       apply(store, put(`${at % 2_000}`, at === 0 ? "x".repeat(1e6) : "v"));
@@ -245,12 +245,15 @@ describe("quorate restore", () => {
     ["CORRUPT alarm", edited(snapshot, { alarm: { "\x08\x01\x10\x02": new Uint8Array() } })],
     ['key "long/kkk', edited(snapshot, { key: putAt(history.revision + 1, longKey) })],
     ['key "long/kkk', edited(snapshot, { key: putAt(2, longKey) })],
-  ] as const)("writes nothing, and says: %s", async ([problem, content]) => {
-    const { done, dataDir } = restoring(content);
-    await expect(done).rejects.toMatchObject({
-      name: "StartError",
-      message: expect.stringContaining(problem),
-    });
-    expect(existsSync(dataDir)).toBe(false);
-  });
+  ] as const)(
+    "refuses an unusable snapshot without writing anything: %s",
+    async ([problem, content]) => {
+      const { done, dataDir } = restoring(content);
+      await expect(done).rejects.toMatchObject({
+        name: "StartError",
+        message: expect.stringContaining(problem),
+      });
+      expect(existsSync(dataDir)).toBe(false);
+    },
+  );
 });

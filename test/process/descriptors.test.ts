@@ -5,13 +5,16 @@ import { affordable, fewFilesLine, filesMax } from "../../src/process/descriptor
 
 const wanted = { clients: 12_288, peers: 512 };
 
-test.each([64, 256, 1_024, 4_096])("a limit of %i files reserves descriptors for peers and the disk", (files) => {
-  const { clients, peers } = affordable(wanted, files);
-  expect(clients).toBeGreaterThan(0);
-  expect(clients + refusedMax(clients)).toBeLessThanOrEqual(files - Math.min(1_024, files / 2));
-  expect(peers).toBe(Math.min(512, files / 4));
-  expect(fewFilesLine(wanted, files)).toContain(`limited to ${files} open files`);
-});
+test.each([64, 256, 1_024, 4_096])(
+  "a limit of %i files reserves descriptors for peers and the disk",
+  (files) => {
+    const { clients, peers } = affordable(wanted, files);
+    expect(clients).toBeGreaterThan(0);
+    expect(clients + refusedMax(clients)).toBeLessThanOrEqual(files - Math.min(1_024, files / 2));
+    expect(peers).toBe(Math.min(512, files / 4));
+    expect(fewFilesLine(wanted, files)).toContain(`limited to ${files} open files`);
+  },
+);
 
 test("a high descriptor limit leaves the connection limits unchanged, without a warning", () => {
   expect(affordable(wanted, 20_000)).toEqual(wanted);

@@ -71,7 +71,7 @@ test("a turn spent mostly in garbage collection is attributed to garbage collect
   await eventually(() => expect(long.longest).toMatchObject({ by: "garbage collection" }));
 });
 
-test("many small tasks in one turn are reported if they take half an election timeout", async () => {
+test("small tasks in one turn are reported if they total half an election timeout", async () => {
   const workOften = (times: number) => {
     for (let i = 0; i < times; i++) {
       turns.begin("a put");

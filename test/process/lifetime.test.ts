@@ -33,14 +33,17 @@ afterEach(() => {
 
 const signal = (name: NodeJS.Signals) => process.emit(name, name);
 
-test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s shuts down gracefully and exits with 0", async (name) => {
-  const stop = vi.fn(() => Promise.resolve());
-  const ended = runUntilSignal(log, () => Promise.resolve({ stop }));
-  signal(name);
-  await expect(ended).rejects.toThrow(new Ended("0"));
-  expect(stop).toHaveBeenCalledOnce();
-  expect(lines).toEqual([`${name}: shutting down gracefully`, "stopped"]);
-});
+test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)(
+  "%s shuts down gracefully and exits with 0",
+  async (name) => {
+    const stop = vi.fn(() => Promise.resolve());
+    const ended = runUntilSignal(log, () => Promise.resolve({ stop }));
+    signal(name);
+    await expect(ended).rejects.toThrow(new Ended("0"));
+    expect(stop).toHaveBeenCalledOnce();
+    expect(lines).toEqual([`${name}: shutting down gracefully`, "stopped"]);
+  },
+);
 
 test.each<[string, () => Promise<Running>]>([
   ["start", () => new Promise(() => {})],

@@ -65,7 +65,7 @@ function start({ commit = CRASHED, tail = clock, peers = "down", isNew = false }
   return { gate, core, parts, commitRecorder, catchUp: () => caughtUp[0]() };
 }
 
-test("with a quorum, requests wait for the node to catch up, or time out with the reason", async () => {
+test("with a quorum, requests wait for catch-up, or time out with the reason", async () => {
   const { gate, catchUp, commitRecorder } = start({ peers: "voting" });
   const quick = start({ peers: "voting" });
   const wait = quick.gate.catchingUp();

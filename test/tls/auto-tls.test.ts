@@ -1,4 +1,4 @@
-/** The certificate that a node makes for itself. */
+/** The self-signed certificates of `--auto-tls`. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Files for TLS that would end the node later are refused when they are read. */
+/** TLS files that would fail later are rejected when they are loaded. */
 import { generateKeyPairSync, X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

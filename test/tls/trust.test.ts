@@ -172,14 +172,17 @@ test.for<[string, x509.Extension[], string | null]>([
   ["ann", [usage(keyEncipherment, true)], "lacks the key usage digitalSignature"],
   ["ann", [usage(keyAgreement)], null],
   ["ann", [usage(digitalSignature | keyEncipherment, true)], null],
-])("startup warns about certificates that OpenSSL refuses but etcd accepts: %#", async ([name, extensions, reason]) => {
-  const { pem: cert, key } = await certify(name, root, extensions);
-  const { ask } = await clientPortWith({ "trusted-ca-file": root.pem });
-  const own = { "peer-cert-file": cert, "peer-key-file": key, "peer-trusted-ca-file": root.pem };
-  const { warnings } = await securityWith(own);
-  expect(warnings).toEqual(reason === null ? [] : [expect.stringContaining(reason)]);
-  expect(await ask({ cert, key })).toContain(reason ?? name);
-});
+])(
+  "startup warns about certificates that OpenSSL refuses but etcd accepts: %#",
+  async ([name, extensions, reason]) => {
+    const { pem: cert, key } = await certify(name, root, extensions);
+    const { ask } = await clientPortWith({ "trusted-ca-file": root.pem });
+    const own = { "peer-cert-file": cert, "peer-key-file": key, "peer-trusted-ca-file": root.pem };
+    const { warnings } = await securityWith(own);
+    expect(warnings).toEqual(reason === null ? [] : [expect.stringContaining(reason)]);
+    expect(await ask({ cert, key })).toContain(reason ?? name);
+  },
+);
 
 test("a short RSA key stops the start with that reason", async () => {
   const size = { modulusLength: 1_024, publicExponent: Uint8Array.of(1, 0, 1) };

@@ -20,12 +20,14 @@ export class Member {
   readonly name: string;
   readonly dataDir: string;
   readonly clientUrl: string;
-  /** It listens on both, so its peer URL can change without a restart. */
+  /**
+   * The member listens on two peer URLs, so that its advertised URL can change without a restart.
+   */
   readonly listenPeerUrls: readonly string[];
   peerUrls: readonly string[];
   id = 0n;
   isLearner = false;
-  /** False: it was added and is not started, or it was stopped to fall behind. */
+  /** False if the member was added but not started, or was stopped so that it falls behind. */
   isStarted = false;
   /** The --initial-* flags of its first start, which stay as in a real deployment. */
   initialFlags: string[] = [];
@@ -85,7 +87,7 @@ export class Member {
 
 /** Thrown when a member has exited by itself. */
 export class ExitError extends Error {
-  /** Whether it has given a reason, and has not crashed. */
+  /** Whether the process refused the conversion with a reason, rather than crashed. */
   readonly isRefusal: boolean;
 
   constructor({ name, output }: Member) {
@@ -148,7 +150,7 @@ export class Cluster {
       .join();
   }
 
-  /** It is not yet one of `members`. */
+  /** Creates a member without adding it to `members`. */
   async newMember(): Promise<Member> {
     const member = new Member(`m${this.#created.length}`, this.folder, await freePorts(3));
     this.#created.push(member);

@@ -17,7 +17,7 @@ export interface Context {
 }
 
 export class History {
-  /** By user. */
+  /** Passwords by user name. */
   readonly passwords = new Map<string, string>();
   /** The member that was stopped early, and has missed the end of the history. */
   behind: Member | null = null;
@@ -64,7 +64,7 @@ export class History {
     await change.remove(cluster, replaced);
   }
 
-  /** Not for a learner, which etcd 3.4 and 3.5 would then list as a voter. */
+  /** Updates a voter's peer URLs. etcd 3.4 and 3.5 would list an updated learner as a voter. */
   async #update(voter: Member): Promise<void> {
     const { cluster, random, note } = this.#context;
     note(`update ${voter.name}`);

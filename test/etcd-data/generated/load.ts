@@ -1,4 +1,4 @@
-/** Clients that write to every voter, whatever runs there, and remember what was acknowledged. */
+/** Clients that write to every voter, running etcd or Quorate, and track acknowledged writes. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { Prng } from "../../support/prng.ts";
@@ -8,17 +8,19 @@ import { type Member, Session } from "./cluster.ts";
 
 const PAUSE_MS = 15;
 const PAUSE_AFTER_ERROR_MS = 250;
-/** Above the ids of the leases of a history. */
+/** Higher than any lease id that history.ts uses. */
 const FIRST_LEASE = 2n ** 62n + 1n;
 
-/** A write that nobody repeats. Its subject is a key, a lease or a user that no other one has. */
+/** A write that is never retried, to a key, lease or user that no other write touches. */
 type Write = (clients: Clients) => Promise<void>;
 
 export class Load {
   readonly #random: Prng;
   /** The history up to this revision may be compacted. */
   readonly #compactable: number;
-  /** What acknowledged writes have left, by subject. Null: it was deleted. */
+  /**
+   * The expected state of each key, lease and user after acknowledged writes. Null means deleted.
+   */
   readonly #expected = new Map<string, string | null>();
   /** Keys that one transaction has tried to write. */
   readonly #pairs: [string, string][] = [];
@@ -89,7 +91,7 @@ export class Load {
     if (dice < 20) return this.#transaction(key, value);
     if (dice < 26) return this.#lease(FIRST_LEASE + BigInt(number), key, dice < 23);
     if (dice < 29) {
-      // These expire around the stop.
+      // These leases expire at about the time that etcd is stopped.
       return async ({ lease, put }) => {
         await put(`expiring/${number}`, value, (await lease.leaseGrant({ TTL: 1n })).ID);
       };

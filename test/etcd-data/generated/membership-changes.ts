@@ -98,7 +98,7 @@ export async function proposeRejected(cluster: Cluster): Promise<void> {
   }
 }
 
-/** Keeps the first voter alone. */
+/** Uses --force-new-cluster to make the first voter the only member. */
 export async function forceNewCluster(cluster: Cluster, etcd: readonly string[]): Promise<void> {
   // etcd 3.4 and 3.5 can overlook learners here, which then stay members.
   for (const member of cluster.members.filter(({ isLearner }) => isLearner)) {

@@ -1,4 +1,4 @@
-/** One seed of the generated test: a history in etcd, the swap under load, and the way back. */
+/** Runs one seed: a random history in etcd, the swap under load, and the return to etcd. */
 import { execFile } from "node:child_process";
 import { renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -14,12 +14,12 @@ import { dataBeforeLoad, Load } from "./load.ts";
 import { listMembers } from "./membership-changes.ts";
 import type { Release } from "./releases.ts";
 
-/** Not for Quorate, whose new processes are slower to respond on a busy machine. */
+/** Used only for etcd, because new Quorate processes respond more slowly on a busy machine. */
 const FAST_ELECTIONS = ["--heartbeat-interval=50", "--election-timeout=500"];
 const CLEAN_SIGNALS = ["SIGTERM", "SIGTERM", "SIGINT"] as const;
 const ALL_SIGNALS = ["SIGTERM", "SIGKILL", "SIGKILL"] as const;
 
-/** `refused`: Quorate did not start, and etcd then had everything. */
+/** `refused` means that Quorate did not start, and that the restarted etcd had all the data. */
 export type Outcome = "swapped" | "refused";
 
 export class RoundTrip {
