@@ -28,7 +28,7 @@ import type { Forwarded, LeaderCalls } from "../cluster/leader-calls.ts";
 import { LeaderRequest, type LeaderRequestSteps } from "../cluster/leader-request.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Load } from "../cluster/load.ts";
-import { accessRefused, isAuthError, noSpace } from "./refusals.ts";
+import { accessRefused, isAuthError, noSpace, refusalError } from "./refusals.ts";
 import { userOf } from "../request/call.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { checkedReplay } from "./replays.ts";
@@ -255,7 +255,9 @@ class PendingWrite implements LeaderRequestSteps {
     switch (outcome.kind) {
       case "applied": {
         const { result } = outcome;
-        return this.#finish(!result.ok && result.code === "NO_SPACE" ? noSpace() : result);
+        // Callers such as locks must not mistake these refusals for a failed comparison.
+        const isBlocked = !result.ok && ["NO_SPACE", "IMPORT_IN_PROGRESS"].includes(result.code);
+        return this.#finish(isBlocked ? refusalError(result) : result);
       }
       case "lost":
         // This entry will never be committed, so the command can be sent again.

@@ -98,3 +98,18 @@ test("the first waiter is not the holder until it claims the lock", async () => 
   await node.service.write({ type: "compact", revision: node.store.revision - 1 }, within());
   expect(await state()).toMatchObject({ holder: { owner: "b" }, waiting: 0 });
 });
+
+test("during an import, lock requests fail with its error instead of LOCK_HELD", async () => {
+  const { release } = await start();
+  const holding = { name, token: (await state()).holder?.token ?? 0 };
+  expect(await node.service.alarms.setImportLock(true, within())).toBe(true);
+  const refused = { code: "IMPORT_IN_PROGRESS" };
+  expect(await failure(acquire({ name: "free", owner: "b" }))).toMatchObject(refused);
+  expect(await failure(acquire({ owner: "b", waitMs: LONG_MS }))).toMatchObject(refused);
+  expect(await failure(node.service.locks.renew(holding, LONG_MS, within()))).toMatchObject(
+    refused,
+  );
+  expect(await failure(release())).toMatchObject(refused);
+  await node.service.alarms.setImportLock(false, within());
+  expect(await release()).toMatchObject({ released: true });
+});
