@@ -36,7 +36,7 @@ export function comparePositions(a: LogPosition, b: LogPosition): number {
  * The members that must take part: all voters, except a minority that has never started. etcd gives
  * a member its name at the first start.
  */
-export function participantsOf(members: readonly SwapMember[]): string[] {
+function participantsOf(members: readonly SwapMember[]): string[] {
   const voters = members.filter(({ isLearner }) => !isLearner);
   const started = voters.filter(({ name }) => name !== "");
   return (started.length >= majority(voters.length) ? started : voters).map(({ id }) => id);

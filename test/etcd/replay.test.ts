@@ -98,6 +98,16 @@ test("a request that only some versions of etcd permit is refused", async () => 
   );
 });
 
+test("root's revocation of a lease survives a change of users since etcd 3.6", async () => {
+  const entries = [request(1200, message("role")), request(9, message(LEASE))];
+  expect((await replayed(...entries)).get("leased")).toBeNull();
+  const older = finish(readSnapshot(sourceOf(fixtureOf("3.4").snapshot)));
+  const pending = entries.map((data, at) => ({ index: 500 + at, data }));
+  await expect(replay(older, pending, { digest: Buffer.alloc(32) })).rejects.toThrow(
+    /entry 501 .* only some versions of etcd permit it/,
+  );
+});
+
 test("a request of an unknown type is refused", async () => {
   await expect(replayed(request(77, message()))).rejects.toThrow("its type 77 is unknown");
 });

@@ -15,6 +15,8 @@ export interface Circumstances {
   readonly state: State;
   readonly author: Author | null;
   readonly hasNoSpace: boolean;
+  /** The database is from etcd 3.6 or later. */
+  readonly hasStorageVersion: boolean;
 }
 
 /** Throws UnsupportedError if the outcome depends on etcd's release. */
@@ -42,7 +44,8 @@ function verdictsOf(request: LoggedRequest, given: Circumstances): readonly [boo
     case "revoke": {
       if (leases.spanOf(request.id) === null) return [true, true];
       const strict = isCurrent && authorizeCommand(state, request, user) === null;
-      return [strict, strict || isRoot];
+      // Since 3.6, and in late releases of earlier versions, root skips this check.
+      return [strict || (isRoot && given.hasStorageVersion), strict || isRoot];
     }
     case "auth":
       return [isRoot, isRoot];

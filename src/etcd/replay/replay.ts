@@ -78,12 +78,14 @@ function* load(chunks: Iterable<Uint8Array>): Steps<Loaded> {
 class Machine {
   readonly #state: State;
   readonly #fields: StateFields;
+  readonly #hasStorageVersion: boolean;
   /** The members that have raised NOSPACE. */
   readonly #withoutSpace = new Set<string>();
 
   constructor({ bolt }: EtcdDatabase, { state, fields }: Loaded) {
     this.#state = state;
     this.#fields = fields;
+    this.#hasStorageVersion = bolt.get("meta", "storageVersion") !== null;
     for (const { key } of bolt.records("alarm")) {
       const alarm = new Fields(key);
       if (alarm.number(2) === +AlarmType.NOSPACE) this.#withoutSpace.add(`${alarm.uint64(1)}`);
@@ -93,9 +95,8 @@ class Machine {
   async apply(entry: Uint8Array): Promise<void> {
     const request = await decodeRequest(entry);
     const [state, hasNoSpace] = [this.#state, this.#withoutSpace.size > 0];
-    if (request === null || !isAdmitted(request, { state, author: authorOf(entry), hasNoSpace })) {
-      return;
-    }
+    const given = { state, hasNoSpace, hasStorageVersion: this.#hasStorageVersion };
+    if (request === null || !isAdmitted(request, { ...given, author: authorOf(entry) })) return;
     this.#run(request);
     state.leases.detachPending();
   }
