@@ -16,7 +16,7 @@ import { bodyOf, curlOf, headerParameters, type Operation, parametersOf } from "
 import { answerHeaders, responsesOf } from "./responses.ts";
 import { Histogram } from "../../src/lib/histogram.ts";
 
-const { ofService, ofNode } = routesOf(new Gate(), {
+const { serviceRoutes, nodeRoutes } = routesOf(new Gate(), {
   name: "",
   clientUrl: "",
   version: "",
@@ -27,7 +27,7 @@ const { ofService, ofNode } = routesOf(new Gate(), {
   overview: () => null,
 });
 /** All operations, in the order in which the document tells them. */
-export const OPERATIONS: readonly Operation[] = [...ofService, ...ofNode];
+export const OPERATIONS: readonly Operation[] = [...serviceRoutes, ...nodeRoutes];
 
 const DESCRIPTION =
   "A linearizable key-value store. Every node accepts every request. Every error reports the " +

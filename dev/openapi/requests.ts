@@ -1,12 +1,12 @@
 /** How the document describes requests: their parameters, headers and bodies, and an example. */
 import { z } from "zod";
 import { REQUEST_HEADERS, type RequestHeader } from "../../src/http/headers.ts";
-import type { Description, Example } from "../../src/http/route.ts";
+import type { RouteDescription, Example } from "../../src/http/route.ts";
 import { must } from "../../src/lib/assert.ts";
 import { PARAMETERS } from "./parameters.ts";
 
 /** A route as the document describes it. */
-export interface Operation extends Description {
+export interface Operation extends RouteDescription {
   readonly query: z.ZodObject;
   readonly body?: z.ZodType | undefined;
   /** The same path for clients that accept events. */
@@ -49,11 +49,11 @@ export function parametersOf({ headers, ...operation }: Operation) {
 }
 
 /** What the body must be: JSON by a schema, with the example, or bytes. */
-export function bodyOf(body: z.ZodType, { bytes = {}, mayLackBody, example }: Operation) {
+export function bodyOf(body: z.ZodType, { bytes = {}, isBodyOptional, example }: Operation) {
   const json = { schema: body, ...(example.body !== undefined && { example: example.body }) };
   const others = Object.entries(bytes).map(([type, schema]) => [type, { schema }] as const);
   const content = { [JSON_TYPE]: json, ...Object.fromEntries(others) };
-  return { required: mayLackBody !== true, content };
+  return { required: isBodyOptional !== true, content };
 }
 
 /** The example as a line of a shell. */
@@ -79,10 +79,13 @@ function pathParameters({ path }: Pick<Operation, "path">) {
 }
 
 /** Each parameter as it is checked, with what it means. Those for events say so. */
-function queryParameters({ query, watch, texts = {} }: Omit<Operation, "headers">) {
+function queryParameters({ query, watch, paramDescriptions = {} }: Omit<Operation, "headers">) {
   const shape: Record<string, z.ZodType> = {};
   for (const [name, schema] of Object.entries({ ...watch?.query.shape, ...query.shape })) {
-    const meaning = must(texts[name] ?? PARAMETERS[name], `no text for the parameter ${name}`);
+    const meaning = must(
+      paramDescriptions[name] ?? PARAMETERS[name],
+      `no text for the parameter ${name}`,
+    );
     const only = Object.hasOwn(query.shape, name) ? "" : "; with Accept: text/event-stream only";
     const type = schema as z.ZodType;
     const form = formOf(type);

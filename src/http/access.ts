@@ -1,8 +1,8 @@
 /**
- * Which host names a node goes by, and which web pages may use it: docs/SECURITY.md.
+ * Host and origin checks (see docs/SECURITY.md).
  *
- * A browser sends what any page asks it to, to any address. A page whose own name is bound to this
- * node after it was loaded (DNS rebinding) can even read the answers.
+ * Any web page can make a browser send requests to this node. With DNS rebinding, the page can also
+ * read the responses.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { isIPv4 } from "node:net";
@@ -10,9 +10,9 @@ import type { Gate } from "../service/gate.ts";
 import { HttpError } from "./errors.ts";
 
 export interface AccessRules {
-  /** Names and addresses of this node, as URLs write them; `*`: any name. */
+  /** The allowed host names and addresses, in URL syntax. `*` allows any host. */
   readonly hosts: readonly string[];
-  /** Whether requests may also name any IP address and any private name. */
+  /** Whether any IP address and any private host name is also allowed. */
   readonly allowPrivateHosts: boolean;
   /** Origins whose pages may read and write; `*`: pages of any origin may read. */
   readonly origins: readonly string[];
@@ -20,20 +20,20 @@ export interface AccessRules {
   readonly mayAnyOriginWrite?: boolean;
 }
 
-/** The names of every node on its own machine. */
+/** Loopback hosts, which are always allowed. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "[::1]"];
-/** Names below these cannot be registered, so no web page on the internet has one. */
+/** Top-level domains that cannot be registered, so no public web page uses them. */
 const PRIVATE_DOMAINS: ReadonlySet<string> = new Set(["internal", "local", "localhost", "svc"]);
 const ANY = "*";
 const READS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
 const DNS_NAME_CHARS_MAX = 255;
 
-/** An origin that is safe in a header. Client URLs come from other nodes. */
+/** Matches origins that are safe to put in a header. Client URLs come from other nodes. */
 const ORIGIN = /^https?:\/\/([\w.-]+|\[[\da-f:]+\])(:\d+)?$/;
 
 /**
- * The origins of the other members' client URLs. The console that one member served continues at
- * another when the first one fails.
+ * Returns the origins of the other members' client URLs. They are allowed so that the console can
+ * fail over from the member that served it.
  */
 export function memberOrigins({ service }: Gate): readonly string[] {
   if (service === null) return [];
@@ -44,15 +44,15 @@ export function memberOrigins({ service }: Gate): readonly string[] {
   });
 }
 
-/** Decides about each request by its headers. */
+/** Checks the `Host` and `Origin` headers of requests, and sets the CORS headers. */
 export class Access {
   readonly #hosts: ReadonlySet<string>;
   readonly #allowPrivateHosts: boolean;
   readonly #origins: ReadonlySet<string>;
   readonly #isOpenToAll: boolean;
   readonly #memberOrigins: () => readonly string[];
-  /** The host that was last found to be this node: most requests name the same. */
-  #known = "";
+  /** The last allowed host, cached because most requests use the same one. */
+  #lastAllowedHost = "";
 
   constructor(
     { hosts, allowPrivateHosts, origins, mayAnyOriginWrite = false }: AccessRules,
@@ -66,26 +66,26 @@ export class Access {
   }
 
   /**
-   * Returns the reason to refuse the request; null: it is allowed. If a page of another origin may
-   * read the response, this sets the headers that tell the browser so.
+   * Returns the error to reject the request with, or null if it is allowed. Sets the CORS headers
+   * for an allowed cross-origin request.
    */
   check(request: IncomingMessage, response: ServerResponse): HttpError | null {
     const { headers } = request;
-    // A health check may leave the name out or empty; a browser never does.
+    // Health checks may omit the Host header or leave it empty. Browsers never do.
     const { host = "", origin } = headers;
-    if (host !== this.#known && !isProbe(request)) {
+    if (host !== this.#lastAllowedHost && !isProbe(request)) {
       if (host !== "" && !this.#isOwnHost(host)) return hostRefused(host);
-      this.#known = host;
+      this.#lastAllowedHost = host;
     }
-    if (isOwnPage(headers) || isFollowedLink(request)) return null;
+    if (isSameOrigin(headers) || isNavigation(request)) return null;
     const isAllowed = origin !== undefined && this.#isAllowed(origin);
-    if (!isAllowed && !(this.#origins.has(ANY) && READS.has(wantedMethod(request)))) {
+    if (!isAllowed && !(this.#origins.has(ANY) && READS.has(targetMethod(request)))) {
       return originRefused(origin);
     }
     response.setHeader("access-control-allow-origin", isAllowed ? origin : ANY);
     response.setHeader("access-control-expose-headers", "*");
     response.setHeader("vary", "Origin");
-    if (request.method === "OPTIONS") allowRequests(response);
+    if (request.method === "OPTIONS") setPreflightHeaders(response);
     return null;
   }
 
@@ -100,31 +100,31 @@ export class Access {
   }
 }
 
-/** Probes and scrapers use any name that reaches the node, and get no keys or values. */
+/** Probes and metrics are exempt from the host check, because they expose no keys or values. */
 function isProbe({ method = "", url = "" }: IncomingMessage): boolean {
   return READS.has(method) && /^\/((livez|readyz)(\/\w+)?|health|metrics)(\?|$)/.test(url);
 }
 
-/** Whether the request comes from a page of this node, or from no web page at all. */
-function isOwnPage({ host, origin, "sec-fetch-site": site }: IncomingHttpHeaders): boolean {
+/** Whether the request is same-origin, or does not come from a web page. */
+function isSameOrigin({ host, origin, "sec-fetch-site": site }: IncomingHttpHeaders): boolean {
   if (site === "same-origin") return true;
   if (origin === undefined) return site === undefined || site === "none";
-  // Browsers leave `Sec-Fetch-Site` out where they trust neither the address nor the connection.
+  // Browsers omit `Sec-Fetch-Site` for plain HTTP to hosts other than localhost.
   return site === undefined && (origin === `http://${host}` || origin === `https://${host}`);
 }
 
-/** The browser shows the answer to its user; the page with the link cannot read it. */
-function isFollowedLink({ method, headers }: IncomingMessage): boolean {
+/** Whether this is a top-level navigation, whose response the linking page cannot read. */
+function isNavigation({ method, headers }: IncomingMessage): boolean {
   const { "sec-fetch-mode": mode, "sec-fetch-dest": target } = headers;
   return method === "GET" && mode === "navigate" && target === "document";
 }
 
 /** The method of the request, or the one that a preflight request (OPTIONS) announces. */
-function wantedMethod({ method = "", headers }: IncomingMessage): string {
+function targetMethod({ method = "", headers }: IncomingMessage): string {
   return method === "OPTIONS" ? (headers["access-control-request-method"] ?? method) : method;
 }
 
-function allowRequests(response: ServerResponse): void {
+function setPreflightHeaders(response: ServerResponse): void {
   response.setHeader("access-control-allow-methods", "GET, HEAD, PUT, POST, PATCH, DELETE");
   // `*` does not include Authorization, which a proxy in front may need.
   response.setHeader("access-control-allow-headers", "*, Authorization");
@@ -132,13 +132,13 @@ function allowRequests(response: ServerResponse): void {
   response.setHeader("access-control-max-age", "7200");
 }
 
-/** The name or address in a `Host` header. Of an IPv6 address, the brackets stay. */
+/** Strips the port from a `Host` header. An IPv6 address keeps its brackets. */
 function withoutPort(host: string): string {
   const colon = host.lastIndexOf(":");
   return colon > host.lastIndexOf("]") ? host.slice(0, colon) : host;
 }
 
-/** Whether no page on the internet can have this host: DNS rebinding needs a registered name. */
+/** Whether the host is safe from DNS rebinding, which needs a registered domain name. */
 function isPrivate(name: string): boolean {
   const domain = name.slice(name.lastIndexOf(".") + 1);
   return domain === name || PRIVATE_DOMAINS.has(domain) || isIPv4(name) || name.startsWith("[");

@@ -1,16 +1,15 @@
 /**
- * Finds the files of `/docs` and `/ui`. In the bundled program, `dev/build/bundle.ts` puts another
- * module in the place of this one, which contains the files: it then needs no packages and no
- * folder.
+ * Loads the static files of `/docs` and `/ui`. `dev/build/bundle.ts` replaces this module with one
+ * that embeds the files, so the bundle needs no packages or folders at run time.
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** What can be resolved in a package, and the file that is wanted, relative to it. */
+/** A module specifier to resolve, and the path of the file relative to the resolved module. */
 type PackageFile = readonly [anchor: string, file?: string];
 
-/** Each of these is one ES module, which imports only others of this list. */
+/** Single-file ES modules, which import only other modules in this list. */
 const MODULES = [
   "@codemirror/commands",
   "@codemirror/lang-json",
@@ -47,12 +46,12 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, P
   ...MODULES.map((name) => [`lib/${fileNameOf(name)}`, [name]] as const),
 ]);
 
-/** The files of `/ui`. The others come from packages. */
+/** The folder with the console's own files. */
 export const UI_FOLDER = join(import.meta.dirname, "..", "ui");
-/** Short, as the error for a long name would tell strangers the path. */
+/** The length is limited because ENAMETOOLONG would reveal the folder's path to clients. */
 const UI_FILE = /^[a-z-]{1,40}\.(js|css|html)$/;
 
-/** Null: there is no such file. */
+/** Returns the file's contents, or null if it does not exist. */
 export async function readAsset(name: string): Promise<Uint8Array | null> {
   const place = PACKAGE_FILES.get(name);
   if (place !== undefined) {

@@ -22,11 +22,11 @@ export type ReceiveBody = (
 ) => Promise<Received>;
 
 /**
- * Receives bodies of at most `usualLimit` bytes. A large body is paused until memory is reserved,
+ * Receives bodies of at most `defaultLimit` bytes. A large body waits until memory is reserved,
  * and is delivered in its own slice, because parsing it is slow. `onRead` is called for each chunk.
  */
-export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBody {
-  return (request, scope, limit = usualLimit) => {
+export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveBody {
+  return (request, scope, limit = defaultLimit) => {
     const declared = Number(request.headers["content-length"] ?? 0);
     if (declared > limit) return Promise.resolve(tooLarge(limit));
     return new Promise((resolve) => {
@@ -43,7 +43,7 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
         // After an error, the rest is dropped, so that the client can read the response.
         if (error !== null) request.resume();
         if (error !== null || length <= SMALL_BYTES) return resolve(error ?? joined(chunks));
-        resolve(inTurn(scope, wanted).then(() => joined(chunks), tooMuch));
+        resolve(reserveAndYield(scope, wanted).then(() => joined(chunks), overloadedError));
       };
       const reserve = () => {
         wanted = workBytes(declared > 0 ? declared : Math.min(2 * length, limit));
@@ -51,8 +51,8 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
         if (reserved === null) return;
         request.pause();
         const resume = () => scope.buffer(0) && request.resume();
-        scope.run(() => reserved.then(resume, () => finish(tooMuch())));
-        if (!scope.buffer(Math.min(declared || limit, PAUSED_BYTES))) finish(tooMuch());
+        scope.run(() => reserved.then(resume, () => finish(overloadedError())));
+        if (!scope.buffer(Math.min(declared || limit, PAUSED_BYTES))) finish(overloadedError());
       };
       const onData = (chunk: Buffer) => {
         if (isFinished) return;
@@ -62,26 +62,26 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
         count += 1;
         if (length > limit) finish(tooLarge(limit));
         else if (count > TINY_CHUNKS_MAX && length < count * TINY_BYTES) {
-          finish(inPieces());
+          finish(tinyChunksError());
           request.pause();
         } else if (workBytes(length) > wanted) reserve();
-        else if (wanted === 0 && !scope.buffer(length)) finish(tooMuch());
+        else if (wanted === 0 && !scope.buffer(length)) finish(overloadedError());
         if (!isFinished) scope.onInput(chunk.length);
       };
-      const onCut = () => isFinished || finish(cutOff());
+      const onAborted = () => isFinished || finish(incompleteBodyError());
       // A response before the end of the body closes the scope, but not the request.
-      scope.onClose(onCut);
-      request.on("timeout", () => finish(silent()));
+      scope.onClose(onAborted);
+      request.on("timeout", () => finish(bodyTimeoutError()));
       request
         .on("data", (chunk: Buffer) => scope.run(() => onData(chunk)))
         .on("end", () => scope.run(() => finish(null)))
-        .on("close", onCut)
-        .on("error", onCut);
+        .on("close", onAborted)
+        .on("error", onAborted);
     });
   };
 }
 
-async function inTurn(scope: RequestScope, bytes: number): Promise<void> {
+async function reserveAndYield(scope: RequestScope, bytes: number): Promise<void> {
   await scope.reserve(bytes);
   await scope.nextSlice("a large request");
 }
@@ -105,22 +105,22 @@ function append(chunks: Buffer[], chunk: Buffer): void {
   chunks.push(joined === chunk ? chunk : Buffer.alloc(joined.length, joined));
 }
 
-function tooMuch(): ServiceError {
+function overloadedError(): ServiceError {
   return new ServiceError("OVERLOADED", "this node is receiving too much data at once");
 }
 
-function cutOff(): HttpError {
+function incompleteBodyError(): HttpError {
   return new HttpError("INCOMPLETE_BODY", "the request ended before its body was complete");
 }
 
 /** Closes the connection, as the rest of the body is not read. */
-function inPieces(): HttpError {
+function tinyChunksError(): HttpError {
   const text = "the body arrives in thousands of tiny chunks: send larger ones";
   return withHeaders(new ServiceError("INVALID_REQUEST", text), { connection: "close" });
 }
 
 /** The rest of the body is missing, so the connection cannot take another request. */
-function silent(): HttpError {
+function bodyTimeoutError(): HttpError {
   const headers = { connection: "close" };
   return new HttpError("REQUEST_TIMEOUT", "timed out waiting for the rest of the body", {
     headers,

@@ -1,4 +1,4 @@
-/** Reads request bodies by their content type, and checks them by a schema. */
+/** Parses request bodies by content type, and validates them against schemas. */
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
@@ -18,23 +18,23 @@ export type Fields = Readonly<Record<string, unknown>>;
 
 /**
  * Reads a body that must be a JSON object. A body without a content type counts as JSON. If the
- * body is something else, `advice` is added to the error.
+ * body is something else, `errorHint` is added to the error.
  */
-export function jsonFields({ headers, body }: FastifyRequest, advice?: string): Fields {
+export function jsonFields({ headers, body }: FastifyRequest, errorHint?: string): Fields {
   const bytes = bytesIn(body);
   try {
     if (!isOneOf([JSON_TYPE], headers["content-type"])) throw wrongType([JSON_TYPE]);
     checkEncoding(headers);
     return parseObject(bytes);
   } catch (error) {
-    if (advice === undefined || !(error instanceof HttpError)) throw error;
-    throw new HttpError(error.code, `${error.message}; ${advice}`);
+    if (errorHint === undefined || !(error instanceof HttpError)) throw error;
+    throw new HttpError(error.code, `${error.message}; ${errorHint}`);
   }
 }
 
 /**
- * Returns the body if it is the bytes of a value; null: it is JSON. `curl -T` sends files by PUT
- * without a content type, so such a body is bytes even if the file contains JSON.
+ * Returns the body if it is a raw value, or null if it is JSON. `curl -T` sends files by PUT
+ * without a content type, so such a body is raw even if the file contains JSON.
  */
 export function rawBytes({ method, headers, body }: FastifyRequest): Uint8Array | null {
   const type = headers["content-type"];
@@ -47,25 +47,24 @@ export function rawBytes({ method, headers, body }: FastifyRequest): Uint8Array 
   return null;
 }
 
-/** Whether there is a body. */
 export function hasBody({ body }: FastifyRequest): boolean {
   return bytesIn(body).length > 0;
 }
 
-/** Refuses a body where the route reads none, as conditions in it would be ignored. */
-export function noBody(request: FastifyRequest): void {
+/** Rejects a body on a route that takes none, because conditions in it would be ignored. */
+export function rejectBody(request: FastifyRequest): void {
   if (!hasBody(request)) return;
   throw invalid("this request takes no body: give its conditions as parameters or headers");
 }
 
 /** Checks all fields of a body. Throws ServiceError that names the field and what is wrong. */
-export function checked<Schema extends z.ZodType>(
+export function validateBody<Schema extends z.ZodType>(
   schema: Schema,
   fields: unknown,
 ): z.output<Schema> {
   const result = schema.safeParse(fields);
   if (result.success) return result.data;
-  const issue = worst(result.error.issues);
+  const issue = mostRelevantIssue(result.error.issues);
   if (issue?.code === "unrecognized_keys") {
     const names = issue.keys.map((name) => `"${[...issue.path, name].join(".")}"`).join(", ");
     throw invalid(`the body has unknown fields: ${names}`);
@@ -79,11 +78,11 @@ export function checked<Schema extends z.ZodType>(
 }
 
 /** Selects the issue for the error. An unknown field often explains why another is missing. */
-function worst(issues: readonly z.core.$ZodIssue[]): z.core.$ZodIssue | undefined {
+function mostRelevantIssue(issues: readonly z.core.$ZodIssue[]): z.core.$ZodIssue | undefined {
   const issue = issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0];
   if (issue?.code !== "invalid_union") return issue;
-  // If a field can have several forms, the client meant the one with the deepest mistake.
-  const inside = issue.errors.flatMap((errors) => worst(errors) ?? []);
+  // For a union, report the deepest issue: that variant is the one the client most likely meant.
+  const inside = issue.errors.flatMap((errors) => mostRelevantIssue(errors) ?? []);
   const [deepest] = inside.toSorted((a, b) => b.path.length - a.path.length);
   if (deepest === undefined || deepest.path.length === 0) return issue;
   return { ...deepest, path: [...issue.path, ...deepest.path] };
@@ -95,7 +94,7 @@ function codeOf([name, ...inside]: readonly PropertyKey[]): ErrorCode {
   return isOfValue ? "INVALID_VALUE" : "INVALID_PARAM";
 }
 
-/** Encodes a text in UTF-8. Throws ServiceError if it has half of a surrogate pair. */
+/** Encodes a string as UTF-8. Throws ServiceError if it has an unpaired surrogate. */
 export function textValue(value: string): Uint8Array {
   if (value.isWellFormed()) return Buffer.from(value, "utf8");
   throw new ServiceError(
@@ -113,7 +112,7 @@ export function valueFrom(value: string, encoding: Encoding = "utf8"): Uint8Arra
   throw new ServiceError("INVALID_VALUE", '"value" is not base64');
 }
 
-/** The encoding of bytes in a text. */
+/** How bytes are encoded in a JSON string. */
 export type Encoding = "utf8" | "base64";
 
 /** Decodes a key. Throws ServiceError if it is not valid. */
@@ -125,7 +124,7 @@ export function keyFrom(text: string, encoding: Encoding = "utf8"): Key {
 
 /** Decodes the prefix of keys, which may be empty. Throws ServiceError. */
 export function prefixFrom(text: string, encoding: Encoding = "utf8"): Key {
-  // The encoder would silently replace it, and so change the key.
+  // The encoder would silently replace an unpaired surrogate, and so change the key.
   if (!text.isWellFormed()) {
     throw new ServiceError(
       "INVALID_KEY",
@@ -187,14 +186,14 @@ function utf8Of(body: Buffer): Buffer {
 /** Parses JSON within limits. */
 function parseJson(text: Buffer): unknown {
   const excess = checkJsonLimits(text);
-  if (excess !== null) throw noJson(excess);
+  if (excess !== null) throw invalidJsonError(excess);
   try {
     return JSON.parse(text.toString());
   } catch (error) {
-    throw noJson(error instanceof Error ? error.message : String(error));
+    throw invalidJsonError(error instanceof Error ? error.message : String(error));
   }
 }
 
-function noJson(why: string): HttpError {
+function invalidJsonError(why: string): HttpError {
   return new HttpError("INVALID_JSON", `the body cannot be read as JSON: ${why}`);
 }

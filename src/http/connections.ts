@@ -11,35 +11,43 @@ import {
   STATUS_CODES,
 } from "./errors.ts";
 
-/** Makes the complete headers and the body of an error outside the routes. */
-export type AnswerTo = (error: Failure) => {
+/** Builds the headers and body of an error response that is sent outside a route. */
+export type ErrorRenderer = (error: Failure) => {
   readonly headers: Headers;
   readonly body: string;
 };
 
-/** Answers a request that is refused before a route handles it. */
-export function refuseRequest(response: ServerResponse, error: Failure, answerTo: AnswerTo): void {
-  const { headers, body } = answerTo(error);
+/** Rejects a request before it reaches a route. */
+export function refuseRequest(
+  response: ServerResponse,
+  error: Failure,
+  renderError: ErrorRenderer,
+): void {
+  const { headers, body } = renderError(error);
   response.writeHead(STATUS_CODES[error.code], { ...headers }).end(body);
 }
 
 /**
- * Responds to invalid HTTP with an error, and closes the connection. If an earlier request on the
- * connection is in progress, there is no response: the client would take it for the response to
- * that request, and believe that a write was refused which may be applied.
+ * Responds to invalid HTTP with an error, and closes the connection. No response is sent if an
+ * earlier request is in flight: the client would match the error to that request, and conclude that
+ * a write was rejected although it may be applied.
  */
-export function answerParserError(error: ParserError, socket: Socket, answerTo: AnswerTo): void {
-  if (!socket.writable || isAtWork(socket)) {
+export function handleParserError(
+  error: ParserError,
+  socket: Socket,
+  renderError: ErrorRenderer,
+): void {
+  if (!socket.writable || hasRequestInFlight(socket)) {
     socket.destroy();
     return;
   }
-  socket.end(rawAnswer(asParserFailure(error), answerTo), () => socket.destroy());
+  socket.end(rawErrorResponse(asParserFailure(error), renderError), () => socket.destroy());
 }
 
-/** The bytes of a response after which the connection is closed. */
-export function rawAnswer(error: Failure, answerTo: AnswerTo): string {
+/** Serializes an error response with `Connection: close`, for writing directly to a socket. */
+export function rawErrorResponse(error: Failure, renderError: ErrorRenderer): string {
   const status = STATUS_CODES[error.code];
-  const { headers, body } = answerTo(error);
+  const { headers, body } = renderError(error);
   const head = [
     `HTTP/1.1 ${status} ${REASONS[status] ?? ""}`,
     ...Object.entries(headers).map(([name, value]) => `${name}: ${value}`),
@@ -49,7 +57,7 @@ export function rawAnswer(error: Failure, answerTo: AnswerTo): string {
 }
 
 /** Whether the client has sent a complete request, and still waits for the response. */
-function isAtWork(socket: Socket): boolean {
+function hasRequestInFlight(socket: Socket): boolean {
   const next = nextResponseOf(socket);
   return next !== null && (next.req.complete || next.headersSent);
 }

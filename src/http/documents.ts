@@ -1,4 +1,4 @@
-/** Constant responses, such as the files of a page: made and compressed once, for all clients. */
+/** Static responses, such as the console's files. Each is built and compressed once. */
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { FastifyRequest } from "fastify";
@@ -6,9 +6,9 @@ import { ServiceError } from "../request/errors.ts";
 import { readAsset } from "./asset-files.ts";
 import { asFailure, noRoute } from "./errors.ts";
 import type { ResponseHeader } from "./headers.ts";
-import type { Answer } from "./responses.ts";
+import type { HttpResponse } from "./responses.ts";
 
-/** Pages ask this server only. Style sheets contain their images as `data:` URLs. */
+/** Pages may load only from this server. Style sheets embed their images as `data:` URLs. */
 const CONTENT_SECURITY_POLICY = [
   "default-src 'self'",
   "img-src 'self' data:",
@@ -18,7 +18,7 @@ const CONTENT_SECURITY_POLICY = [
   "frame-ancestors 'none'",
 ].join("; ");
 
-/** The headers of a page, and of what it loads. */
+/** The security headers of pages and their assets. */
 export const PAGE_HEADERS: readonly ResponseHeader[] = [
   "Content-Security-Policy",
   "X-Content-Type-Options",
@@ -31,23 +31,23 @@ const TYPES: Readonly<Record<string, string>> = {
   js: "text/javascript",
 };
 
-/** A response with constant bytes, which are kept once. */
-export interface Document extends Answer {
+/** A static response, whose body is shared by all requests. */
+export interface Document extends HttpResponse {
   readonly body: Uint8Array;
 }
 
 type Serve = (request: FastifyRequest) => Promise<Document>;
 
-/** Serves a document that is made and compressed only once. */
-export function documentOf(make: () => Promise<Document>): Serve {
+/** Returns a handler that builds and compresses the document on first use. */
+export function documentHandler(make: () => Promise<Document>): Serve {
   const document = once(make);
   const compressed = once(async () => compress(await document()));
-  return (request) => (takesGzip(request) ? compressed() : document());
+  return (request) => (acceptsGzip(request) ? compressed() : document());
 }
 
-/** Serves a file of a page. It answers 404 if there is no such file. */
-export function assetOf(name: string): Serve {
-  return documentOf(async () => {
+/** Returns a handler for a static file. It responds with 404 if the file does not exist. */
+export function assetHandler(name: string): Serve {
+  return documentHandler(async () => {
     const body = await readAsset(name);
     if (body === null) throw noRoute();
     return page(TYPES[name.slice(name.lastIndexOf(".") + 1)] ?? "text/plain", body);
@@ -63,8 +63,8 @@ export function page(type: string, body: Uint8Array): Document {
   return { status: 200, headers, body };
 }
 
-/** Lets the scripts of a page also send requests to these origins. It loads nothing from them. */
-export function withConnections(document: Document, origins: readonly string[]): Document {
+/** Adds the origins to the page's `connect-src` policy, so that its scripts can call them. */
+export function withConnectSources(document: Document, origins: readonly string[]): Document {
   // The policy has no syntax for IPv6 addresses.
   const sources = origins.filter((origin) => !origin.includes("["));
   if (sources.length === 0) return document;
@@ -73,8 +73,8 @@ export function withConnections(document: Document, origins: readonly string[]):
 }
 
 /**
- * Makes a document on first use, and tries again after a failure. A missing file must not end the
- * node, as it works without its documents.
+ * Memoizes a document, but retries after a failure. A missing file must not crash the node, which
+ * works without its documents.
  */
 function once<Made>(make: () => Promise<Made>): () => Promise<Made> {
   let made: Promise<Made> | null = null;
@@ -89,16 +89,16 @@ function once<Made>(make: () => Promise<Made>): () => Promise<Made> {
   };
 }
 
-const GZIP_BYTES_MIN = 1_400; // What fits into one packet does not arrive sooner.
-const inThreadPool = promisify(gzip);
+const GZIP_BYTES_MIN = 1_400; // A body that fits into one packet gains nothing.
+const gzipAsync = promisify(gzip);
 
-function takesGzip({ headers }: FastifyRequest): boolean {
+function acceptsGzip({ headers }: FastifyRequest): boolean {
   return /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(headers["accept-encoding"] ?? "");
 }
 
-/** Compresses once for all clients, as the same threads write the log to the disk. */
+/** The result is cached, because gzip shares the thread pool with writes to the WAL. */
 async function compress(document: Document): Promise<Document> {
   if (document.body.length < GZIP_BYTES_MIN) return document;
   const headers = { ...document.headers, "content-encoding": "gzip" };
-  return { ...document, headers, body: await inThreadPool(document.body) };
+  return { ...document, headers, body: await gzipAsync(document.body) };
 }

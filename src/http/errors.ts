@@ -1,10 +1,10 @@
 /**
- * Errors as HTTP responses: each code has a status, and some have their own headers. The codes of
- * the service are explained in `src/request/errors.ts`.
+ * Maps errors to HTTP statuses and headers. The service's error codes are documented in
+ * `src/request/errors.ts`.
  */
 import { type ErrorCode, type FailureOutcome, MEANINGS, ServiceError } from "../request/errors.ts";
 
-/** The statuses of errors that only HTTP has. A request with one of them changed nothing. */
+/** The statuses of HTTP-specific errors. A request that fails with one has changed nothing. */
 const HTTP_STATUS = {
   INVALID_JSON: 400,
   INCOMPLETE_BODY: 400,
@@ -34,10 +34,10 @@ export const STATUS_CODES = {
 export type Headers = Readonly<Record<string, string>>;
 
 /** The fields of an error besides its message. */
-type Meaning = Pick<ServiceError, "outcome" | "retryable" | "details" | "isReplay">;
+type ErrorFields = Pick<ServiceError, "outcome" | "retryable" | "details" | "isReplay">;
 
-/** An error that only HTTP has, or an error of the service with response headers. */
-export class HttpError extends Error implements Meaning {
+/** An HTTP-specific error, or a service error with response headers. */
+export class HttpError extends Error implements ErrorFields {
   override readonly name = "HttpError";
   readonly code: Code;
   readonly headers: Headers;
@@ -49,7 +49,7 @@ export class HttpError extends Error implements Meaning {
   constructor(
     code: Code,
     message: string,
-    about: Partial<Meaning> & { readonly headers?: Headers } = {},
+    about: Partial<ErrorFields> & { readonly headers?: Headers } = {},
   ) {
     super(message);
     this.code = code;
@@ -68,14 +68,14 @@ export function isFailure(error: unknown): error is Failure {
   return error instanceof ServiceError || error instanceof HttpError;
 }
 
-/** The same error with headers for its response. */
+/** Returns a copy of the error with response headers. */
 export function withHeaders(error: ServiceError, headers: Headers): HttpError {
   const { code, message, outcome, retryable, details, isReplay } = error;
   return new HttpError(code, message, { outcome, retryable, details, isReplay, headers });
 }
 
-/** The errors of Fastify and Node that occur before a route is called. */
-const KNOWN: Readonly<Record<string, readonly [Code, string]>> = {
+/** Errors that Fastify and Node.js raise before a route is called. */
+const FRAMEWORK_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
   FST_ERR_BAD_URL: ["INVALID_KEY", "the path has an invalid percent-encoding"],
   FST_ERR_MAX_PARAM_LENGTH: ["URL_TOO_LONG", "the URL is too long"],
   HPE_INVALID_URL: ["INVALID_KEY", "the URL has characters that must be percent-encoded"],
@@ -91,11 +91,11 @@ export interface ParserError extends NodeJS.ErrnoException {
   readonly rawPacket?: unknown;
 }
 
-/** The error for the response; null: this error is a bug. */
+/** Converts an error to one that can be sent to the client. Returns null if it is a bug. */
 export function asFailure(error: unknown): Failure | null {
   if (isFailure(error)) return error;
   const { code, statusCode } = error as { code?: unknown; statusCode?: unknown };
-  const known = typeof code === "string" ? KNOWN[code] : undefined;
+  const known = typeof code === "string" ? FRAMEWORK_ERRORS[code] : undefined;
   if (known !== undefined) return new HttpError(...known);
   if (typeof statusCode !== "number" || statusCode < 400 || statusCode >= 500) return null;
   return new ServiceError("INVALID_REQUEST", (error as Error).message);
@@ -105,12 +105,12 @@ export function noRoute(): HttpError {
   return new HttpError("ROUTE_NOT_FOUND", "there is no such route: GET /docs shows all routes");
 }
 
-/** The first bytes of the PROXY protocol, versions 1 and 2, in which balancers name clients. */
+/** The signatures of the PROXY protocol of load balancers, versions 1 and 2. */
 const PROXY_PROTOCOL = /^(?:PROXY |\r\n\r\n\0\r\nQUIT\n)/;
 
 /** Translates an error of Node's HTTP parser. */
 export function asParserFailure(error: ParserError): Failure {
-  const known = KNOWN[error.code ?? ""];
+  const known = FRAMEWORK_ERRORS[error.code ?? ""];
   if (known !== undefined) return new HttpError(...known);
   const { rawPacket: bytes } = error;
   const isFromProxy =

@@ -1,4 +1,4 @@
-/** One HTTP request inside the request layer: its body, its user, and the sink of its response. */
+/** Adapts an HTTP request to the request layer: receives its body and authenticates its user. */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { Author } from "../kv/auth/users.ts";
 import { must } from "../lib/assert.ts";
@@ -8,23 +8,24 @@ import type { RequestHandler, RequestScope } from "../request/scope.ts";
 import type { Gate } from "../service/gate.ts";
 import type { ReceiveBody } from "./body-receiver.ts";
 import { type Failure, HttpError } from "./errors.ts";
-import { authorOf } from "./request.ts";
+import { authenticate } from "./request.ts";
 import type { Responder } from "./responses.ts";
 
 /**
- * What a route needs before its handler runs. `service`: a node that serves, and a user. `user`:
- * only a user. `rpc`: the handler begins a call in the request layer, and returns its scope.
+ * What a route needs before its handler runs. `service`: a serving node and an authenticated user.
+ * `user`: only the user. `rpc`: the handler starts its own call in the request layer, and returns
+ * the scope.
  */
 export type RouteNeed = "service" | "user" | "nothing" | "rpc";
 
 declare module "fastify" {
   interface FastifyContextConfig {
-    /** Left out: nothing. */
+    /** Defaults to `nothing`. */
     needs?: RouteNeed;
   }
 }
 
-/** What all requests of a route share. */
+/** The settings and dependencies shared by all requests to a route. */
 export interface RouteTarget {
   readonly name: string;
   readonly needs: RouteNeed;
@@ -34,7 +35,7 @@ export interface RouteTarget {
   readonly handler: (request: FastifyRequest, reply: FastifyReply) => unknown;
 }
 
-/** The property of a Fastify request that has its HttpExchange. */
+/** The property of a Fastify request that holds its HttpExchange. */
 export const EXCHANGE = "exchange";
 
 export function exchangeOf(request: FastifyRequest): HttpExchange {
@@ -45,7 +46,7 @@ export class HttpExchange implements RequestHandler {
   readonly name: string;
   readonly client: string;
   readonly isExempt: boolean;
-  /** Null: the client is anonymous. */
+  /** The authenticated user, or null for an anonymous client. */
   author: Author | null = null;
   readonly #target: RouteTarget;
   readonly #request: FastifyRequest;
@@ -73,11 +74,11 @@ export class HttpExchange implements RequestHandler {
     const hasBody = "content-length" in headers || "transfer-encoding" in headers;
     if (!hasBody) return this.#whenServing();
     if (method === "GET" || method === "HEAD") {
-      // The body is ignored, and a watch would keep it for long.
+      // Discard the body, or a watch would hold it in memory for its whole lifetime.
       raw.resume();
       return this.#whenServing();
     }
-    // An invalid timeout is refused later, with the other parameters.
+    // An invalid timeout is rejected later, with the other parameters.
     const timeoutMs = Number(headers["quorate-timeout-ms"]);
     if (timeoutMs >= 1 && timeoutMs <= TIMEOUT_MAX_MS) scope.timeoutMs = timeoutMs;
     return this.#target.receiveBody(raw, scope).then((body) => {
@@ -119,6 +120,6 @@ export class HttpExchange implements RequestHandler {
     const { needs, gate } = this.#target;
     const service = needs === "service" ? gate.open() : gate.service;
     if (needs === "nothing" || service?.authenticator.isEnabled !== true) return null;
-    return authorOf(service, this.#request).then((author) => (this.author = author));
+    return authenticate(service, this.#request).then((author) => (this.author = author));
   }
 }

@@ -1,4 +1,4 @@
-/** Counts large headers in the memory budget, for as long as a connection or a request has them. */
+/** Charges large headers to the memory budget while a connection or a request holds them. */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Client } from "../net/client.ts";
@@ -6,37 +6,37 @@ import { onHeaderLines } from "../net/node-internals.ts";
 import { cut } from "../net/pipelining.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { RequestLayer, RequestScope } from "../request/scope.ts";
-import { type AnswerTo, refuseRequest } from "./connections.ts";
+import { type ErrorRenderer, refuseRequest } from "./connections.ts";
 import { withHeaders } from "./errors.ts";
 
-/** So much is covered by the limits on connections and requests. */
+/** Headers up to this size are not charged: the connection and request limits bound them. */
 const FREE_BYTES = 4 * 1024;
-/** What a name or a value takes beside its characters. */
+/** The memory overhead of each header name or value. */
 const STRING_BYTES = 64;
 
-/** The requests whose headers are counted, with their scopes once they have begun. */
+/** The requests whose headers are charged. The scope is null until the request starts. */
 const scopes = new WeakMap<IncomingMessage, RequestScope | null>();
 
-/** Work can go on after the client has left, so the headers count until the scope is released. */
-export function noteScope(request: IncomingMessage, scope: RequestScope): void {
+/** Work can outlive the client, so the headers stay charged until the scope is released. */
+export function attachScope(request: IncomingMessage, scope: RequestScope): void {
   if (scopes.has(request)) scopes.set(request, scope);
 }
 
-/** Returns a function to call for each request, which returns false if it has refused it. */
+/** Returns an admission check for requests, which returns false after rejecting one. */
 export function countHeaders(
   server: Server,
   requests: RequestLayer,
-  answerTo: AnswerTo,
+  renderError: ErrorRenderer,
 ): (response: ServerResponse) => boolean {
-  /** Releases the incomplete headers of a connection. */
+  /** For each connection, the function that releases its partially received headers. */
   const releases = new WeakMap<Socket, () => void>();
   server.on("connection", (socket) => {
     onHeaderLines(socket, (lines, url) => {
       if (!releases.has(socket)) socket.once("close", () => releases.get(socket)?.());
       releases.get(socket)?.();
       const bytes = countedBytes(lines, url);
-      const release = bytes > 0 ? requests.keep(Client.of(socket).address, bytes) : nothing;
-      releases.set(socket, release ?? nothing);
+      const release = bytes > 0 ? requests.keep(Client.of(socket).address, bytes) : noop;
+      releases.set(socket, release ?? noop);
       if (release === null) cut(socket);
     });
   });
@@ -47,9 +47,9 @@ export function countHeaders(
     if (bytes <= 0) return true;
     const release = requests.keep(Client.of(socket).address, bytes);
     if (release !== null) whenDone(response, release);
-    // A response that waits behind others would keep the headers.
+    // A pipelined response would hold the headers while it is queued, so close instead.
     else if (response.socket === null) cut(socket);
-    else refuseRequest(response, noRoom(), answerTo);
+    else refuseRequest(response, noMemoryError(), renderError);
     return release !== null;
   };
 }
@@ -72,9 +72,9 @@ function whenDone(response: ServerResponse, run: () => void): void {
   response.on("close", () => (request.complete ? done() : request.on("end", done)));
 }
 
-function noRoom() {
+function noMemoryError() {
   const text = "this node has no memory for such large headers now: try again, or use another node";
   return withHeaders(new ServiceError("OVERLOADED", text), { connection: "close" });
 }
 
-function nothing(): void {}
+function noop(): void {}

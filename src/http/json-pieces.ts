@@ -4,10 +4,10 @@
  */
 import { PIECE_BYTES, SMALL_BYTES } from "../request/limits.ts";
 
-/** How much of a text is encoded at once. */
+/** How many characters of a string are encoded at once. */
 const PART_CHARS = 16 * 1024;
 
-/** JSON that is made piece by piece while the response is sent. */
+/** JSON that is serialized incrementally while the response is sent. */
 export class LargeJson {
   /** The approximate size of the keys and values, which stay in memory until the response ends. */
   readonly bytes: number;
@@ -19,7 +19,7 @@ export class LargeJson {
     this.#make = make;
   }
 
-  /** Every call yields the same pieces. `end` follows the JSON. */
+  /** Yields the JSON, followed by `end`. Every call yields the same pieces. */
   *pieces(end = ""): Generator<string, void, undefined> {
     this.#made ??= this.#make();
     let text = "";
@@ -36,19 +36,19 @@ export class LargeJson {
 /** An array whose items are converted one at a time during serialization. */
 export class LazyArray<Item> {
   readonly items: readonly Item[];
-  readonly describe: (item: Item) => unknown;
+  readonly serialize: (item: Item) => unknown;
 
-  constructor(items: readonly Item[], describe: (item: Item) => unknown) {
+  constructor(items: readonly Item[], serialize: (item: Item) => unknown) {
     this.items = items;
-    this.describe = describe;
+    this.serialize = serialize;
   }
 
   toJSON(): unknown[] {
-    return this.items.map((item) => this.describe(item));
+    return this.items.map((item) => this.serialize(item));
   }
 
   *entries(): Generator<[number, unknown], void> {
-    for (const item of this.items) yield [0, this.describe(item)];
+    for (const item of this.items) yield [0, this.serialize(item)];
   }
 }
 
@@ -63,14 +63,14 @@ function* partsOf(value: unknown): Generator<string, void, undefined> {
   } else if (typeof value !== "object" || value === null || isSmall(value)) {
     yield JSON.stringify(value);
   } else if (Array.isArray(value) || value instanceof LazyArray) {
-    yield* inside("[]", value.entries(), () => "");
+    yield* containerParts("[]", value.entries(), () => "");
   } else {
     const given = Object.entries(value).filter(([, each]) => each !== undefined);
-    yield* inside("{}", given, (name) => `${JSON.stringify(name)}:`);
+    yield* containerParts("{}", given, (name) => `${JSON.stringify(name)}:`);
   }
 }
 
-function* inside<Name>(
+function* containerParts<Name>(
   brackets: "[]" | "{}",
   entries: Iterable<[Name, unknown]>,
   label: (name: Name) => string,
@@ -85,7 +85,7 @@ function* inside<Name>(
   yield brackets.charAt(1);
 }
 
-/** Whether the object has no objects in it, and its texts are short. */
+/** Whether the object has no nested objects and only short strings. */
 function isSmall(value: object): boolean {
   let chars = 0;
   for (const each of Object.values(value)) {
@@ -99,7 +99,7 @@ function* stringParts(text: string): Generator<string, void, undefined> {
   yield '"';
   for (let from = 0; from < text.length; ) {
     let to = from + PART_CHARS;
-    // A cut within a surrogate pair would turn both halves into escapes.
+    // Splitting a surrogate pair would turn both halves into escapes.
     if (/[\uD800-\uDBFF]/.test(text.charAt(to - 1))) to += 1;
     yield JSON.stringify(text.slice(from, to)).slice(1, -1);
     from = to;

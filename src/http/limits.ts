@@ -1,19 +1,19 @@
 /**
- * The limits for clients of the HTTP API. Clients may connect through load balancers, proxies and
- * slow networks. So most timeouts are for silence, and many clients may share an address.
+ * The limits of the HTTP API. Clients may connect through load balancers, proxies and slow
+ * networks, so most timeouts are idle timeouts, and many clients may share an address.
  */
 
 export interface ClientServerLimits {
-  /** The time for the first request of a connection to begin, and for headers to arrive. */
+  /** The timeout for a connection's first request to start, and for headers to arrive. */
   readonly headersTimeoutMs: number;
-  /** The time for a whole request to arrive, even if it arrives steadily. */
+  /** The timeout for receiving a whole request, even if data keeps arriving. */
   readonly requestTimeoutMs: number;
   /** How long an idle connection is kept between two requests. */
   readonly keepAliveTimeoutMs: number;
-  /** How long a connection may be silent while a request arrives or is in progress. */
+  /** The idle timeout of a connection while a request is being received or handled. */
   readonly socketTimeoutMs: number;
   readonly connectionsMax: number;
-  /** How long a client may leave data unread while this node has no memory for more. */
+  /** How long a client may leave data unread while this node is short of memory. */
   readonly patienceMs: number;
 }
 
@@ -22,16 +22,16 @@ const MIB = 1024 * 1024;
 export const clientServerLimits: ClientServerLimits = {
   // Some balancers open connections before they need them, and keep them for a minute.
   headersTimeoutMs: 75_000,
-  // Enough for the largest body over a modem. Slower requests would hold memory for too long.
+  // Enough for the largest body on a very slow link. Slower requests would hold memory too long.
   requestTimeoutMs: 1_200_000,
-  // A request that is sent while this node closes the connection is lost, so the balancer has to be
-  // the first to close it: nginx and AWS do after a minute, Google after ten, Envoy after an hour.
+  // A request sent while this node closes the connection is lost, so the load balancer must close
+  // first. nginx and AWS close after a minute, Google after ten, Envoy after an hour.
   keepAliveTimeoutMs: 3_660_000,
-  // Longer than the longest time that a request may take.
+  // Longer than the maximum request timeout.
   socketTimeoutMs: 75_000,
   // Each watcher has its own connection, and there may be 10,000.
   connectionsMax: 12_288,
-  // A client that reads at all needs a second or two at most.
+  // A client that is still reading needs two seconds at most.
   patienceMs: 5_000,
 };
 
@@ -39,11 +39,11 @@ export const clientServerLimits: ClientServerLimits = {
 export const WAIT_MAX_MS = 60_000;
 
 export const PIPELINES = {
-  /** Requests of one connection in progress at once: a response may have some MiB. */
+  /** In-flight requests per connection. Each response can take several MiB. */
   atWorkMax: 8,
-  /** Waiting requests of one connection: far more than clients send ahead. */
+  /** Queued requests per connection, far more than clients normally pipeline. */
   aheadMax: 256,
-  /** Waiting requests of all connections: to begin all of them at once takes 15 ms. */
+  /** Queued requests on all connections. Starting all of them at once takes 15 ms. */
   waitingMax: 1_024,
 };
 
@@ -63,13 +63,13 @@ export const ERROR_CHARS_MAX = 500;
 /** Keys and common prefixes in a page of a list. */
 export const LIST_ENTRIES_DEFAULT = 100;
 export const LIST_ENTRIES_MAX = 1_000;
-/** Bytes of keys and values in a page. JSON can have six times as many. */
+/** The size of the keys and values in a page. Their JSON can be six times as large. */
 export const LIST_BYTES_MAX = 2 * MIB;
-/** The keys that can be read at once, and their bytes together with the values. */
+/** The number of keys in a batch read, and the total size of their keys and values. */
 export const BATCH_KEYS_MAX = 1_000;
 export const BATCH_BYTES_MAX = 4 * MIB;
-/** The keys of a lease in one response, and their bytes. JSON can have six times as many. */
+/** The number and size of a lease's keys per response. JSON can be six times as large. */
 export const LEASE_KEYS_MAX = 1_000;
 export const LEASE_KEY_BYTES_MAX = 256 * 1024;
-/** How often the deadlines are checked. Node's default of 30 s would be too rare. */
-export const CHECK_MS = 500;
+/** How often Node.js checks connection timeouts. Its default of 30 s is too coarse. */
+export const TIMEOUT_CHECK_INTERVAL_MS = 500;

@@ -20,20 +20,20 @@ export function flag() {
     });
 }
 
-/** A whole number, such as a revision. `bounds` limit it. */
+/** A non-negative integer, such as a revision, optionally within `bounds`. */
 export function wholeNumber(bounds?: { readonly min: number; readonly max: number }) {
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = bounds ?? {};
-  const must =
+  const message =
     bounds === undefined ? "use a whole number" : `use a whole number from ${min} to ${max}`;
   return z
     .string()
-    .regex(/^\d{1,16}$/, must)
+    .regex(/^\d{1,16}$/, message)
     .transform(Number)
-    .refine((number) => number >= min && number <= max, must)
+    .refine((number) => number >= min && number <= max, message)
     .describe(bounds === undefined ? "a whole number" : `from ${min} to ${max}`);
 }
 
-/** A key or a part of one, of at least so many bytes. */
+/** A key or a key prefix of at least `bytesMin` bytes. */
 export function keyText({ bytesMin = 0 } = {}) {
   return z
     .string()
@@ -42,56 +42,56 @@ export function keyText({ bytesMin = 0 } = {}) {
     .describe(bytesMin > 0 ? "a non-empty string" : "a text");
 }
 
-/** A time such as `500ms`, `2.5s` or `1m`, in milliseconds. */
+/** A duration such as `500ms`, `2.5s` or `1m`, parsed to milliseconds. */
 export function duration(bounds: { readonly minMs: number; readonly maxMs: number }) {
   const { minMs, maxMs } = bounds;
-  const must = `use a duration such as 500ms or 5s, from ${minMs} to ${maxMs} ms`;
+  const message = `use a duration such as 500ms or 5s, from ${minMs} to ${maxMs} ms`;
   return z
     .string()
     .transform((text) => parseDuration(text) ?? Number.NaN)
-    .refine((ms) => ms >= minMs && ms <= maxMs, must)
+    .refine((ms) => ms >= minMs && ms <= maxMs, message)
     .describe(`a duration such as 500ms, 2.5s or 1m, from ${minMs} to ${maxMs} ms`);
 }
 
-/** The leader checks for expired leases several times within this. */
+/** Several times the interval at which the leader checks for expired leases. */
 const TTL_MIN_MS = 100;
 /** A hundred years. */
 const TTL_MAX_MS = 100 * 366 * 24 * 3_600_000;
-const TTL_MUST = "use a number of seconds, from 0.1 to a hundred years";
+const TTL_MESSAGE = "use a number of seconds, from 0.1 to a hundred years";
 
-/** A time to live in seconds, decimals allowed; in milliseconds. */
+/** A TTL in seconds, which may be fractional, parsed to milliseconds. */
 export const ttl = z
-  .union([z.number(), z.string().regex(/^\d{1,10}(\.\d{1,9})?$/, TTL_MUST)], TTL_MUST)
+  .union([z.number(), z.string().regex(/^\d{1,10}(\.\d{1,9})?$/, TTL_MESSAGE)], TTL_MESSAGE)
   .transform((seconds) => Math.ceil(Number(seconds) * 1_000))
-  .refine((ms) => ms >= TTL_MIN_MS && ms <= TTL_MAX_MS, TTL_MUST)
+  .refine((ms) => ms >= TTL_MIN_MS && ms <= TTL_MAX_MS, TTL_MESSAGE)
   .describe("a number of seconds, which may be fractional, from 0.1 s to a hundred years");
 
-/** A `ttl`, or `keep` for the present lease of the key. */
-export const ttlOrKeep = z.union([z.literal("keep"), ttl], TTL_MUST);
+/** A TTL, or `keep` to keep the key's current lease. */
+export const ttlOrKeep = z.union([z.literal("keep"), ttl], TTL_MESSAGE);
 
-const LEASE_MUST = "use a lease id, which is a positive whole number";
+const LEASE_MESSAGE = "use a lease id, which is a positive whole number";
 
 /** The id of a lease in a path or a parameter. */
 export const leaseIdText = z
   .string()
-  .regex(/^[1-9]\d{0,19}$/, LEASE_MUST)
+  .regex(/^[1-9]\d{0,19}$/, LEASE_MESSAGE)
   .transform((digits) => uint64Of(BigInt(digits)))
-  .refine((id) => id < 1n << 64n, LEASE_MUST)
+  .refine((id) => id < 1n << 64n, LEASE_MESSAGE)
   .describe("the id of a lease");
 
-/** The id of a lease in a body: a text from 2^53 on, as most programs round such numbers. */
+/** A lease id in a body. Ids from 2^53 on are strings, because JSON parsers round them. */
 export const leaseId = z
-  .union([z.int().min(1), leaseIdText.refine((id) => typeof id === "bigint")], LEASE_MUST)
+  .union([z.int().min(1), leaseIdText.refine((id) => typeof id === "bigint")], LEASE_MESSAGE)
   .describe("the id of a lease; a string of digits from 2^53 on");
 
-/** Parameters of every request that takes time. */
-export const anyParams = {
+/** Parameters of every request that has a timeout. */
+export const commonParams = {
   timeout: duration({ minMs: 1, maxMs: TIMEOUT_MAX_MS }).optional(),
 };
 
 /** Parameters of every read of keys. */
 export const readParams = {
-  ...anyParams,
+  ...commonParams,
   consistency: z
     .enum(["linearizable", "lease", "stale"], "use linearizable, lease or stale")
     .optional(),
@@ -105,10 +105,10 @@ export const waitParams = {
   since: wholeNumber().optional(),
 };
 
-/** Parameters of the delete of a key. */
-export const deleteParams = { ...anyParams, version: wholeNumber().optional() };
+/** Parameters for deleting a key. */
+export const deleteParams = { ...commonParams, version: wholeNumber().optional() };
 
-/** Parameters of a write of a key. */
+/** Parameters for writing a key. */
 export const writeParams = {
   ...deleteParams,
   ttl: ttlOrKeep.optional(),

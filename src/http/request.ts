@@ -20,19 +20,19 @@ import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, WAIT_MAX_MS } from "./limits.ts";
 import type { Millis } from "../lib/clock.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 
-/** The URL as it was sent: nothing is decoded, and no path is resolved. */
+/** Returns the raw URL, neither decoded nor normalized. */
 export function urlOf({ raw }: FastifyRequest): string {
-  return raw.url ?? "/"; // A server's requests have one.
+  return raw.url ?? "/"; // Always set on a server's requests.
 }
 
-/** The path with the query. A proxy may send the whole URL. */
-export function fromPathOf(url: string): string {
+/** Returns the path and query. Proxies may send an absolute URL. */
+export function pathAndQueryOf(url: string): string {
   return url.startsWith("/") ? url : url.replace(/^[a-z]+:\/\/[^/?#]*/i, "");
 }
 
 /** The path without the query. */
 export function pathOf(url: string): string {
-  const path = fromPathOf(url);
+  const path = pathAndQueryOf(url);
   const query = path.indexOf("?");
   return query === -1 ? path : path.slice(0, query);
 }
@@ -59,20 +59,21 @@ export function keyFromPath(path: string, prefix: string): Key {
   return key;
 }
 
-/** The bytes of a text with escapes. All other characters of a URL are ASCII. */
+/** Decodes percent-escapes to bytes. All other characters of a URL are ASCII. */
 function unescaped(text: string): Uint8Array {
-  if (/%(?![0-9a-f]{2})/i.test(text)) throw notText("a % must be followed by two hex digits");
+  if (/%(?![0-9a-f]{2})/i.test(text))
+    throw invalidPathKey("a % must be followed by two hex digits");
   const byteOf = (_: string, digits: string) => String.fromCharCode(Number.parseInt(digits, 16));
   const key = Buffer.from(text.replace(/%(..)/g, byteOf), "latin1");
-  if (!isUtf8(key)) throw notText("it is not UTF-8");
+  if (!isUtf8(key)) throw invalidPathKey("it is not UTF-8");
   return key;
 }
 
-function notText(why: string): ServiceError {
+function invalidPathKey(why: string): ServiceError {
   return new ServiceError("INVALID_KEY", `the key in the path is invalid: ${why}`);
 }
 
-/** Makes the error for an invalid parameter or field. A long text is cut. */
+/** Creates the error for an invalid parameter or field, truncating a long message. */
 export function invalid(text: string): ServiceError {
   const isShort = text.length <= ERROR_CHARS_MAX;
   return new ServiceError("INVALID_PARAM", isShort ? text : `${text.slice(0, ERROR_CHARS_MAX)}…`);
@@ -114,10 +115,10 @@ function decode(text: string): string {
 }
 
 /**
- * Who sends the request; null: this cluster needs no users. Rejects with a ServiceError if that is
- * no user.
+ * Authenticates the request. Resolves to null if authentication is disabled, and rejects with a
+ * ServiceError if the credentials are missing or invalid.
  */
-export async function authorOf(
+export async function authenticate(
   { authenticator, permissions }: Pick<KvService, "authenticator" | "permissions">,
   { raw, headers }: FastifyRequest,
 ): Promise<Author | null> {
@@ -136,11 +137,11 @@ interface CallSettings {
   readonly timeout: number | undefined;
   /** The timeout if the request sets none. */
   readonly defaultMs: number;
-  /** False: a malformed `Idempotency-Key` is ignored. */
+  /** If false, a malformed `Idempotency-Key` is ignored. */
   readonly checksKey: boolean;
 }
 
-/** Makes the context for the service. */
+/** Builds the call context that service methods take, and sets the scope's deadline. */
 export function callOf(
   { method, headers }: FastifyRequest,
   { author, client, scope }: Pick<Call, "author" | "client"> & { readonly scope: RequestScope },
@@ -155,7 +156,7 @@ export function callOf(
   return {
     deadline,
     scope,
-    // Reads have no result to remember.
+    // Reads need no deduplication.
     idempotencyKey:
       method === "GET" || method === "HEAD" ? null : idempotencyKeyOf(headers, checksKey),
     mayForward: forward === undefined,
@@ -174,7 +175,7 @@ function timeoutOf(headers: IncomingHttpHeaders, inQuery: number | undefined): n
   throw invalid(`Quorate-Timeout-Ms must be a whole number from 1 to ${TIMEOUT_MAX_MS}`);
 }
 
-/** The client's own name for its write; null: none. */
+/** Returns the request's idempotency key, or null if it has none. */
 function idempotencyKeyOf(headers: IncomingHttpHeaders, isChecked: boolean): string | null {
   const key = headers["idempotency-key"];
   if (key === undefined) return null;
@@ -214,7 +215,7 @@ export function tagsOf(headers: IncomingHttpHeaders): {
 } {
   return {
     match: readTag("If-Match", headers["if-match"]),
-    // It compares weakly (RFC 9110), and proxies that compress a response make its ETag weak.
+    // If-None-Match uses weak comparison (RFC 9110). Compressing proxies make ETags weak.
     noneMatch: readTag("If-None-Match", headers["if-none-match"]?.replace(/^W\/(?=")/, "")),
   };
 }

@@ -8,46 +8,46 @@ import type { Gate } from "../service/gate.ts";
 import type { Expiry, ReadResult, WithExpiry } from "../service/reads.ts";
 import { type Failure, type Headers, HttpError, STATUS_CODES } from "./errors.ts";
 import { LargeJson } from "./json-pieces.ts";
-import { acceptsEvents, fromPathOf, pathOf, urlOf } from "./request.ts";
+import { acceptsEvents, pathAndQueryOf, pathOf, urlOf } from "./request.ts";
 import { PIECE_BYTES, SMALL_BYTES, workBytes } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import type { RequestScope } from "../request/scope.ts";
 import { noMemoryForResult } from "../service/refusals.ts";
 
-/** A response. */
-export interface Answer {
+/** A response that a route handler returns. */
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
-  /** Null: no body. Text and bytes are JSON, unless the headers have another type. */
+  /** Null for no body. The content type is JSON unless the headers set another. */
   readonly body: string | Uint8Array | LargeJson | null;
 }
 
 /** The headers of a response in plain text. */
 export const TEXT = { "content-type": "text/plain; charset=utf-8" };
 
-/** A response of success whose body is JSON. */
-export function jsonAnswer(body: unknown, headers: Headers = {}): Answer {
+/** A 200 response with a JSON body. */
+export function jsonResponse(body: unknown, headers: Headers = {}): HttpResponse {
   return { status: 200, headers, body: JSON.stringify(body) };
 }
 
-/** As `jsonAnswer`, for a body with a LazyArray of any size. */
-export function listAnswer(body: unknown): Answer {
+/** Like `jsonResponse`, but serialized incrementally, for a body that holds a LazyArray. */
+export function listResponse(body: unknown): HttpResponse {
   return { status: 200, headers: {}, body: new LargeJson(PIECE_BYTES, () => body) };
 }
 
 /** A request that a route has handled. */
-export interface Handled {
+export interface ResponseTarget {
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
   readonly scope: RequestScope;
 }
 
 /** A response whose body is complete. */
-interface Made extends Answer {
+interface BufferedResponse extends HttpResponse {
   readonly body: string | Uint8Array | null;
 }
 
-/** How long to wait before the next attempt, in seconds: an election takes about one. */
+/** The default `Retry-After`, in seconds. An election takes about one second. */
 const RETRY_AFTER = "1";
 const JSON_TYPE = "application/json; charset=utf-8";
 const NO_LEADERSHIP = { leader: null, term: 0 } as const;
@@ -63,21 +63,21 @@ export class Responder {
   }
 
   /** Sends the response. Throws or rejects with a ServiceError if there is no memory for it. */
-  send(handled: Handled, answer: Answer): Promise<void> | void {
-    const { request, reply, scope } = handled;
-    const { body } = answer;
+  send(target: ResponseTarget, response: HttpResponse): Promise<void> | void {
+    const { request, reply, scope } = target;
+    const { body } = response;
     if (body instanceof LargeJson || (body instanceof Uint8Array && body.length > SMALL_BYTES)) {
-      return this.#sendLarge(handled, answer, largeBodyOf(request, body));
+      return this.#sendLarge(target, response, largeBodyOf(request, body));
     }
-    if (!scope.buffer(body?.length ?? 0, "response")) throw noRoomFor(request);
-    this.write(request, reply, answer as Made);
+    if (!scope.buffer(body?.length ?? 0, "response")) throw noMemoryError(request);
+    this.write(request, reply, response as BufferedResponse);
   }
 
-  /** Sends a small response, which is not counted. */
-  write(request: FastifyRequest, reply: FastifyReply, answer: Made): void {
-    const { status, headers } = answer;
-    const list = this.#listWith(headers, request.id);
-    const body = withLineEnd(request, answer.body);
+  /** Sends a small response without charging it to the memory budget. */
+  write(request: FastifyRequest, reply: FastifyReply, response: BufferedResponse): void {
+    const { status, headers } = response;
+    const list = this.#headerList(headers, request.id);
+    const body = withLineEnd(request, response.body);
     const length = body === null ? 0 : Buffer.byteLength(body);
     if (body !== null) {
       if (headers["content-type"] === undefined) list.push("content-type", JSON_TYPE);
@@ -92,26 +92,26 @@ export class Responder {
   begin(
     request: FastifyRequest,
     reply: FastifyReply,
-    { status, headers }: Omit<Answer, "body">,
+    { status, headers }: Omit<HttpResponse, "body">,
   ): ServerResponse {
-    return reply.hijack().raw.writeHead(status, this.#listWith(headers, request.id));
+    return reply.hijack().raw.writeHead(status, this.#headerList(headers, request.id));
   }
 
   fail(request: FastifyRequest, reply: FastifyReply, error: Failure): void {
     const { leader, term } = this.#gate.service?.leadership ?? NO_LEADERSHIP;
     const body = errorBody(error, { leader, term, requestId: request.id });
-    if (isPassing(error) && request.method === "GET" && acceptsEvents(request.headers)) {
+    if (isTransient(error) && request.method === "GET" && acceptsEvents(request.headers)) {
       return this.write(request, reply, errorEvent(error, body));
     }
-    const moved = error instanceof NotLeaderError ? locationOf(error, request) : null;
+    const moved = error instanceof NotLeaderError ? leaderRedirect(error, request) : null;
     this.write(request, reply, { ...(moved ?? statusOf(error)), body });
   }
 
   /**
-   * Makes the headers and the body of an error outside the routes. They contain nothing about the
-   * cluster, as the client may have no right to use it.
+   * Builds the headers and body of an error that is sent outside a route. They omit cluster
+   * information, because the client may be unauthorized.
    */
-  outsideRoutes(error: Failure, requestId: string): { headers: Headers; body: string } {
+  renderError(error: Failure, requestId: string): { headers: Headers; body: string } {
     const body = errorBody(error, { ...NO_LEADERSHIP, requestId });
     const headers = {
       ...this.#ownHeaders(requestId),
@@ -123,8 +123,8 @@ export class Responder {
   }
 
   async #sendLarge(
-    { request, reply, scope }: Handled,
-    { status, headers }: Answer,
+    { request, reply, scope }: ResponseTarget,
+    { status, headers }: HttpResponse,
     body: LargeBody,
   ): Promise<void> {
     const begin = (length: number) => {
@@ -135,13 +135,13 @@ export class Responder {
     try {
       await scope.response.send(body, begin);
     } catch (error) {
-      throw error instanceof ServiceError ? noRoomFor(request) : error;
+      throw error instanceof ServiceError ? noMemoryError(request) : error;
     }
     reply.raw.end();
   }
 
-  /** Adds those about the node. Node takes a list of names and values faster than an object. */
-  #listWith(headers: Headers, requestId: string): string[] {
+  /** Adds the node's headers. Returns a flat list, which Node.js handles faster than an object. */
+  #headerList(headers: Headers, requestId: string): string[] {
     const list: string[] = [];
     addTo(list, headers);
     addTo(list, this.#ownHeaders(requestId));
@@ -193,8 +193,11 @@ function errorBody(
   });
 }
 
-/** Texts of `/v1` end with a line feed, for terminals; the bodies of `/keys` are exact. */
-function withLineEnd(request: FastifyRequest, body: Made["body"]): Made["body"] {
+/** Appends a newline to `/v1` responses, for terminals. `/keys` bodies must stay exact. */
+function withLineEnd(
+  request: FastifyRequest,
+  body: BufferedResponse["body"],
+): BufferedResponse["body"] {
   return typeof body === "string" && urlOf(request).startsWith("/v1/") ? `${body}\n` : body;
 }
 
@@ -203,8 +206,8 @@ function isRead(request: FastifyRequest): boolean {
   return method === "GET" || method === "HEAD" || pathOf(urlOf(request)) === "/v1/batch/get";
 }
 
-/** A write is applied already, so its error must not say that it was refused. */
-function noRoomFor(request: FastifyRequest): ServiceError {
+/** A write has already been applied at this point, so its error must not say "not applied". */
+function noMemoryError(request: FastifyRequest): ServiceError {
   if (!isRead(request)) return noMemoryForResult();
   return new ServiceError(
     "OVERLOADED",
@@ -212,19 +215,19 @@ function noRoomFor(request: FastifyRequest): ServiceError {
   );
 }
 
-/** In whole seconds. */
+/** Returns the value of `Retry-After`, in whole seconds. */
 function retryAfter({ details }: Failure): string {
   const { retry_after_ms: ms } = details;
   return typeof ms === "number" ? String(Math.ceil(ms / 1_000)) : RETRY_AFTER;
 }
 
 /** Whether the client should send the same request again later. */
-function isPassing({ code }: Failure): boolean {
+function isTransient({ code }: Failure): boolean {
   return STATUS_CODES[code] === 503 || STATUS_CODES[code] === 429;
 }
 
-/** A browser's EventSource reconnects when a stream ends, but only after status 200. */
-function errorEvent(error: Failure, body: string): Made {
+/** Sends an error as an event, because EventSource reconnects only after status 200. */
+function errorEvent(error: Failure, body: string): BufferedResponse {
   const retryMs = 1_000 * Number(retryAfter(error));
   return {
     status: 200,
@@ -233,9 +236,9 @@ function errorEvent(error: Failure, body: string): Made {
   };
 }
 
-function statusOf(error: Failure): Omit<Answer, "body"> {
+function statusOf(error: Failure): Omit<HttpResponse, "body"> {
   const status = STATUS_CODES[error.code];
-  const later = isPassing(error);
+  const later = isTransient(error);
   return {
     status,
     headers: {
@@ -246,32 +249,32 @@ function statusOf(error: Failure): Omit<Answer, "body"> {
   };
 }
 
-/** Redirects to the leader by 307, which keeps the body. Null: the leader's URL is unknown. */
-function locationOf(
+/** Redirects to the leader with 307, which keeps the body. Returns null if its URL is unknown. */
+function leaderRedirect(
   { leaderUrl }: NotLeaderError,
   request: FastifyRequest,
-): Omit<Answer, "body"> | null {
+): Omit<HttpResponse, "body"> | null {
   if (leaderUrl === null) return null;
-  return { status: 307, headers: { location: `${leaderUrl}${fromPathOf(urlOf(request))}` } };
+  return { status: 307, headers: { location: `${leaderUrl}${pathAndQueryOf(urlOf(request))}` } };
 }
 
-/** The headers about a key; null: the key does not exist. */
+/** Returns the metadata headers of a key. Pass null for a key that does not exist. */
 export function keyHeaders(key: Metadata | null): Headers {
   if (key === null) return { "quorate-version": "0" };
   return {
-    // Versions start again after a delete, so they cannot identify a value.
+    // Versions restart after a delete, so they cannot serve as ETags.
     etag: `"${key.modRevision}"`,
     "quorate-version": String(key.version),
     "quorate-revision": String(key.modRevision),
   };
 }
 
-/** The remaining time of a key that expires. */
+/** Returns the header with a key's remaining TTL, if the key expires. */
 export function expiryHeaders({ expiry }: { readonly expiry?: Expiry }): Headers {
   return expiry === undefined ? {} : { "quorate-ttl-ms": String(Math.ceil(expiry.ttlMs)) };
 }
 
-/** The headers about the state that a read was answered from. */
+/** Returns the headers with the revision and consistency of a read. */
 export function readHeaders(reading: Omit<ReadResult<null>, "found">): Headers {
   const headers: Record<string, string> = {
     "quorate-store-revision": String(reading.storeRevision),
@@ -288,7 +291,7 @@ export function replayHeaders({ isReplay }: { readonly isReplay?: boolean }): He
   return isReplay ? { "idempotency-replayed": "true" } : {};
 }
 
-/** The headers about an applied write. */
+/** Returns the headers that describe an applied write. */
 export function writeHeaders(done: WithExpiry<Done>): Headers {
   const revision = String(done.revision);
   const headers: Record<string, string> = {
@@ -296,7 +299,7 @@ export function writeHeaders(done: WithExpiry<Done>): Headers {
     "quorate-store-revision": revision,
     "quorate-consistency": "linearizable",
   };
-  // Every write calls this, and most have neither of the last two.
+  // This is a hot path, and most writes are not replays and have no TTL.
   Object.assign(headers, keyHeaders(done.current));
   if (done.isReplay === true) Object.assign(headers, replayHeaders(done));
   return done.expiry === undefined ? headers : Object.assign(headers, expiryHeaders(done));

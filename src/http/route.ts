@@ -1,4 +1,4 @@
-/** Routes: each is one declaration, which both the server and `docs/openapi.json` are made from. */
+/** Route declarations, from which both the server's routes and `docs/openapi.json` are built. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { z } from "zod";
 import { must } from "../lib/assert.ts";
@@ -6,68 +6,68 @@ import type { Call } from "../request/call.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
-import { checked, hasBody, jsonFields, noBody, rawBytes } from "./body.ts";
+import { validateBody, hasBody, jsonFields, rejectBody, rawBytes } from "./body.ts";
 import { type Code, HttpError } from "./errors.ts";
 import {
-  ANY_ERRORS,
+  COMMON_ERRORS,
   AUTH_ERRORS,
-  NAMED_WRITE,
+  IDEMPOTENT_WRITE_REQUEST,
   NODE_REQUEST,
   REQUEST,
   type Success,
-} from "./openapi/parts.ts";
+} from "./openapi/common.ts";
 import type { RequestHeader, ResponseHeader } from "./headers.ts";
-import { anyParams } from "./params.ts";
-import { acceptsEvents, authorOf, callOf, invalid, pathOf, queryOf, urlOf } from "./request.ts";
-import type { Answer, Responder } from "./responses.ts";
+import { commonParams } from "./params.ts";
+import { acceptsEvents, authenticate, callOf, invalid, pathOf, queryOf, urlOf } from "./request.ts";
+import type { HttpResponse, Responder } from "./responses.ts";
 import type { RequestScope } from "../request/scope.ts";
 import { exchangeOf } from "./exchange.ts";
 
 export type Method = "get" | "put" | "post" | "patch" | "delete";
 
-/** A request that can be sent as it is. */
+/** A valid example request. */
 export interface Example {
   readonly url: string;
   readonly body?: Readonly<Record<string, unknown>>;
 }
 
 /** The part of a route that is in `docs/openapi.json`. */
-export interface Description {
-  /** The operation id, with the first method in it: from `putValue` follows `postValue`. */
+export interface RouteDescription {
+  /** The operation id for the first method. Others are derived: `putValue` gives `postValue`. */
   readonly id: string;
-  /** All of them do the same. */
+  /** All listed methods behave the same. */
   readonly methods: readonly [Method, ...Method[]];
-  /** May have one part such as `{key}`, which the client chooses, and which may have slashes. */
+  /** May contain one parameter such as `{key}`, whose value may contain slashes. */
   readonly path: string;
   readonly tag: string;
   readonly summary: string;
   readonly description?: string;
-  /** Describes parameters that differ from their text in `dev/openapi/parameters.ts`. */
-  readonly texts?: Readonly<Record<string, string>>;
-  /** How long a request may take unless it says so. Left out: the usual time. */
+  /** Overrides the parameter descriptions in `dev/openapi/parameters.ts`. */
+  readonly paramDescriptions?: Readonly<Record<string, string>>;
+  /** The route's default timeout. If omitted, the node's request timeout applies. */
   readonly timeoutMs?: number;
   /** The request headers that the route reads. */
   readonly headers: readonly RequestHeader[];
   /** The schemas of bodies that are not JSON, by media type. */
   readonly bytes?: Readonly<Record<string, z.ZodType>>;
   /** Added to the error if the body is not a valid JSON object. */
-  readonly advice?: string;
-  /** The body may be left out, which means `{}`. */
-  readonly mayLackBody?: true;
+  readonly errorHint?: string;
+  /** The body is optional, and defaults to `{}`. */
+  readonly isBodyOptional?: true;
   readonly successes: Readonly<Record<number, Success>>;
-  /** `route` adds those that follow from the path, the headers and the body. */
+  /** The error codes. `route` adds those implied by the path, the headers and the body. */
   readonly errors: readonly Code[];
-  /** The response headers of some errors, besides those that all errors have. */
+  /** Additional response headers, by error code. */
   readonly errorHeaders?: Readonly<Partial<Record<Code, readonly ResponseHeader[]>>>;
   readonly example: Example;
   /** The response is a stream, so there is no HEAD. */
   readonly isStream?: true;
 }
 
-/** What the handler of a route gets. The parameters and the body fit their schemas. */
+/** The argument of a route handler. The query and the body are already validated. */
 export interface RouteContext<Query = unknown, Body = unknown> {
   readonly service: KvService;
-  /** The id of the cluster; null: not known yet. */
+  /** Returns the cluster id, or null if it is not known yet. */
   readonly clusterId: () => string | null;
   readonly call: Call;
   readonly scope: RequestScope;
@@ -75,19 +75,19 @@ export interface RouteContext<Query = unknown, Body = unknown> {
   readonly path: string;
   readonly query: Query;
   readonly body: Body;
-  /** A body that is not JSON: then `body` has no fields. Null: there is none. */
+  /** The bytes of a non-JSON body, in which case `body` is empty. Otherwise null. */
   readonly raw: Uint8Array | null;
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
   readonly responder: Responder;
 }
 
-/** Says that the handler has sent the answer itself. */
+/** Returned by a handler that has already sent its response. */
 export const SENT = Symbol("sent");
 
 export type Handler<Query = unknown, Body = unknown> = (
   context: RouteContext<Query, Body>,
-) => Promise<Answer | typeof SENT>;
+) => Promise<HttpResponse | typeof SENT>;
 
 export type Values<Shape extends z.core.$ZodLooseShape> = z.output<
   z.ZodObject<Shape, z.core.$strict>
@@ -95,57 +95,57 @@ export type Values<Shape extends z.core.$ZodLooseShape> = z.output<
 type BodyOf<Schema> = Schema extends z.ZodType ? z.output<Schema> : undefined;
 
 interface Declaration<Shape extends z.core.$ZodLooseShape, Schema>
-  extends Omit<Description, "tag" | "methods" | "headers" | "example"> {
-  /** Left out: GET. */
-  readonly methods?: Description["methods"];
-  /** Left out: the usual ones of a read, or of a write with an `Idempotency-Key`. */
-  readonly headers?: Description["headers"];
-  /** Left out: the path, without a body. */
+  extends Omit<RouteDescription, "tag" | "methods" | "headers" | "example"> {
+  /** Defaults to GET. */
+  readonly methods?: RouteDescription["methods"];
+  /** Defaults to the common request headers, plus `Idempotency-Key` for writes. */
+  readonly headers?: RouteDescription["headers"];
+  /** Defaults to the path, without a body. */
   readonly example?: Example;
-  /** The query parameters. Any other one is refused. Left out: only `timeout`. */
+  /** The accepted query parameters; all others are rejected. Defaults to `timeout` only. */
   readonly query?: Shape;
-  /** The schema of the JSON body. Left out: the route takes no body. */
+  /** The schema of the JSON body. If omitted, the route takes no body. */
   readonly body?: Schema;
-  /** Serves clients that accept `text/event-stream`: a watch of what the route reads. */
+  /** Handles requests that accept `text/event-stream`, by watching the same resource. */
   readonly watch?: Route["watch"];
   readonly handle: Handler<Values<Shape>, BodyOf<Schema>>;
 }
 
 /** A route that needs the service. See `NodeRoute` for the others. */
-export interface Route extends Description {
+export interface Route extends RouteDescription {
   readonly query: z.ZodObject;
   readonly body?: z.ZodType | undefined;
   readonly watch?: { readonly query: z.ZodObject; readonly handle: Handler } | undefined;
   readonly handle: Handler;
 }
 
-/** Its tag comes from `SERVICE_ROUTES` in server.ts. */
+/** Declares a route. `SERVICE_ROUTES` in server.ts assigns its OpenAPI tag. */
 export function route<
-  const Shape extends z.core.$ZodLooseShape = typeof anyParams,
+  const Shape extends z.core.$ZodLooseShape = typeof commonParams,
   Schema extends z.ZodType | undefined = undefined,
 >(declared: Declaration<Shape, Schema>): Omit<Route, "tag"> {
-  const { path, methods = ["get"], query = anyParams } = declared;
-  const headers = methods[0] === "get" ? REQUEST : NAMED_WRITE;
+  const { path, methods = ["get"], query = commonParams } = declared;
+  const headers = methods[0] === "get" ? REQUEST : IDEMPOTENT_WRITE_REQUEST;
   const whole = { methods, headers, example: { url: path }, ...declared };
   const errors = [...declared.errors, ...inputErrors(whole), ...AUTH_ERRORS];
-  // Its handler only ever gets what these schemas have checked.
+  // The cast is safe, because the handler only receives input that these schemas validated.
   return { ...whole, errors, query: z.strictObject(query) } as unknown as Route;
 }
 
 type Input = Pick<Route, "methods" | "path" | "headers" | "body">;
 
-/** The errors that follow from where a route has its input: in its path, headers and body. */
+/** Returns the error codes implied by a route's path parameter, headers and body. */
 function inputErrors({ methods, path, headers, body }: Input) {
   const errors: Code[] = [];
   if (/\{(key|name)\}/.test(path)) errors.push("INVALID_KEY", "KEY_TOO_LONG", "ROUTE_NOT_FOUND");
   if (headers.includes("Idempotency-Key")) errors.push("IDEMPOTENCY_CONFLICT");
   if (body !== undefined) errors.push("INVALID_JSON", "UNSUPPORTED_MEDIA_TYPE");
-  // A body is received before it is known that there should be none.
+  // The body is received before the route can reject it as unexpected.
   if (methods[0] !== "get") errors.push("VALUE_TOO_LARGE");
   return errors;
 }
 
-/** What routes are served with. */
+/** The dependencies of route handlers. */
 export interface RouteDeps {
   readonly gate: Gate;
   readonly responder: Responder;
@@ -153,7 +153,7 @@ export interface RouteDeps {
 
 interface ServiceDeps extends RouteDeps, Pick<RouteContext, "clusterId"> {}
 
-/** Sends the answer itself. Fastify would wait for whatever this resolves to. */
+/** Sends the response itself and resolves to nothing, so that Fastify sends no second one. */
 type Serve = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
 
 /** Adds the routes to the server. */
@@ -162,14 +162,14 @@ export function addServiceRoutes(
   deps: ServiceDeps,
   routes: readonly Route[],
 ): void {
-  const places = routes.flatMap((each) => {
+  const bindings = routes.flatMap((each) => {
     return each.methods.map((method) => ({ method, url: patternOf(each), each }));
   });
-  for (const group of Map.groupBy(places, ({ method, url }) => `${method} ${url}`).values()) {
-    const [{ method, url, each: first }] = group as [(typeof places)[number]];
-    // `/v1/kv/{key}/increment` comes before `/v1/kv/{key}`, which also fits.
+  for (const group of Map.groupBy(bindings, ({ method, url }) => `${method} ${url}`).values()) {
+    const [{ method, url, each: first }] = group as [(typeof bindings)[number]];
+    // Try `/v1/kv/{key}/increment` before `/v1/kv/{key}`, which also matches.
     const choices = group
-      .map(({ each }) => ({ end: endOf(each), serve: serverOf(deps, each) }))
+      .map(({ each }) => ({ end: suffixOf(each), serve: handlerFor(deps, each) }))
       .toSorted((a, b) => b.end.length - a.end.length);
     app.route({
       method: method.toUpperCase(),
@@ -178,24 +178,24 @@ export function addServiceRoutes(
       exposeHeadRoute: method === "get" && first.isStream === undefined,
       handler(request, reply) {
         const path = pathOf(urlOf(request)).replace(/\/$/, "");
-        const fitting = choices.find(({ end }) => path.endsWith(end)) ?? choices[0];
-        return must(fitting, "a group has a route").serve(request, reply);
+        const match = choices.find(({ end }) => path.endsWith(end)) ?? choices[0];
+        return must(match, "a group has a route").serve(request, reply);
       },
     });
   }
 }
 
-function patternOf({ path }: Description): string {
+function patternOf({ path }: RouteDescription): string {
   return path.replace(/\{.*/, "*");
 }
 
-/** What follows the name in braces. */
-function endOf({ path }: Description): string {
+/** Returns the part of the path after its parameter. */
+function suffixOf({ path }: RouteDescription): string {
   return path.includes("{") ? path.replace(/.*\}/, "").replace(/\/$/, "") : "";
 }
 
-/** Reads a request as the route declares it, and sends what its handler answers. */
-function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route): Serve {
+/** Returns a Fastify handler that validates the request, runs the route and sends the response. */
+function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route): Serve {
   const { watch, headers, errors } = declared;
   const isAboutKey = headers.includes("If-Match");
   const isTimed = headers.includes("Quorate-Timeout-Ms");
@@ -207,7 +207,8 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
     const url = urlOf(request);
     const wantsEvents = refusesEvents && acceptsEvents(request.headers);
     const wanted = wantsEvents ? watch : declared;
-    if (wanted === undefined || (wantsEvents && request.method !== "GET")) throw noEvents();
+    if (wanted === undefined || (wantsEvents && request.method !== "GET"))
+      throw eventsNotAcceptable();
     const query = queryOf(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
     const timeout = query["timeout"] as number | undefined;
@@ -228,20 +229,20 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
       reply,
       responder,
     };
-    const answer = await answerOf(wanted.handle, context);
-    if (answer !== SENT) return responder.send(context, answer);
+    const response = await runHandler(wanted.handle, context);
+    if (response !== SENT) return responder.send(context, response);
   };
 }
 
-/** If authentication is enabled while a request is in progress, it begins again with its user. */
-async function answerOf(handle: Handler, context: RouteContext): ReturnType<Handler> {
+/** Runs the handler. If authentication was enabled meanwhile, authenticates and retries once. */
+async function runHandler(handle: Handler, context: RouteContext): ReturnType<Handler> {
   const { service, call, request } = context;
   try {
     return await handle(context);
   } catch (error) {
-    const isTooEarly = error instanceof ServiceError && error.code === "AUTH_REQUIRED";
-    if (!isTooEarly || call.author !== null) throw error;
-    const author = await authorOf(service, request);
+    const needsAuth = error instanceof ServiceError && error.code === "AUTH_REQUIRED";
+    if (!needsAuth || call.author !== null) throw error;
+    const author = await authenticate(service, request);
     return handle({ ...context, call: { ...call, author } });
   }
 }
@@ -254,49 +255,49 @@ const NO_BODY = { body: undefined, raw: null };
 
 function bodyOf(
   request: FastifyRequest,
-  { methods, body: schema, bytes, mayLackBody, advice }: Route,
+  { methods, body: schema, bytes, isBodyOptional, errorHint }: Route,
 ): Pick<RouteContext, "body" | "raw"> {
   if (schema === undefined) {
-    if (methods[0] !== "get") noBody(request);
+    if (methods[0] !== "get") rejectBody(request);
     return NO_BODY;
   }
   const raw = bytes === undefined ? null : rawBytes(request);
   if (raw !== null) return { body: {}, raw };
-  const fields = mayLackBody && !hasBody(request) ? {} : jsonFields(request, advice);
-  return { body: checked(schema, fields), raw };
+  const fields = isBodyOptional && !hasBody(request) ? {} : jsonFields(request, errorHint);
+  return { body: validateBody(schema, fields), raw };
 }
 
-function noEvents(): HttpError {
+function eventsNotAcceptable(): HttpError {
   const text =
     "event streams are available only from GET /v1/watch (for a key or a prefix) and GET of a " +
     "single key";
   return new HttpError("NOT_ACCEPTABLE", text);
 }
 
-/** What has no ETag cannot be compared with one: the condition would be ignored. */
+/** Rejects ETag conditions on a resource without an ETag, where they would be ignored. */
 function refuseConditions({ headers }: FastifyRequest): void {
   if (headers["if-match"] === undefined && headers["if-none-match"] === undefined) return;
   throw invalid("If-Match and If-None-Match apply only to requests for a single key");
 }
 
-/** A route that every node answers for itself, also before it serves clients. */
-export interface NodeRoute extends Description {
-  /** It tells nothing of the cluster, so it needs no user. */
+/** A route that each node handles locally, even before it serves clients. */
+export interface NodeRoute extends RouteDescription {
+  /** The route needs no authentication, because it reveals nothing about the cluster. */
   readonly isPublic?: true;
   readonly query: z.ZodObject;
   /** Returns the URL without the parameters that the route reads itself. */
   readonly checkedUrl?: (url: string) => string;
-  readonly answer: (
+  readonly handle: (
     request: FastifyRequest,
     query: Readonly<Record<string, unknown>>,
-  ) => Answer | Promise<Answer>;
+  ) => HttpResponse | Promise<HttpResponse>;
 }
 
-/** One that always works, unless `about` says otherwise. */
+/** Declares a GET route that is handled locally. `about` overrides the defaults. */
 export function nodeRoute(
   path: string,
   summary: string,
-  about: Pick<NodeRoute, "successes" | "answer"> & Partial<NodeRoute>,
+  about: Pick<NodeRoute, "successes" | "handle"> & Partial<NodeRoute>,
 ): NodeRoute {
   const name = path
     .replace("/v1", "")
@@ -309,7 +310,7 @@ export function nodeRoute(
     tag: "the node",
     query: z.strictObject({}),
     headers: NODE_REQUEST,
-    errors: ANY_ERRORS,
+    errors: COMMON_ERRORS,
     example: { url: path },
     ...about,
   };
@@ -320,11 +321,11 @@ export function addNodeRoutes(
   { responder }: RouteDeps,
   routes: readonly NodeRoute[],
 ): void {
-  for (const { query, answer, isPublic = false, checkedUrl = String, ...about } of routes) {
+  for (const { query, handle, isPublic = false, checkedUrl = String, ...about } of routes) {
     const config = { needs: isPublic ? "nothing" : "user" } as const;
     app.get(patternOf(about), { config }, async (request, reply) => {
-      const answered = await answer(request, queryOf(checkedUrl(urlOf(request)), query));
-      return responder.send({ request, reply, scope: exchangeOf(request).scope }, answered);
+      const response = await handle(request, queryOf(checkedUrl(urlOf(request)), query));
+      return responder.send({ request, reply, scope: exchangeOf(request).scope }, response);
     });
   }
 }

@@ -8,11 +8,16 @@ import { ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { Access, type AccessRules, memberOrigins } from "./access.ts";
 import { bodyReceiver, type ReceiveBody } from "./body-receiver.ts";
-import { answerParserError, type AnswerTo, rawAnswer, refuseRequest } from "./connections.ts";
-import { asFailure, type Failure, HttpError, noRoute } from "./errors.ts";
-import { countHeaders, noteScope } from "./header-memory.ts";
 import {
-  CHECK_MS,
+  handleParserError,
+  type ErrorRenderer,
+  rawErrorResponse,
+  refuseRequest,
+} from "./connections.ts";
+import { asFailure, type Failure, HttpError, noRoute } from "./errors.ts";
+import { countHeaders, attachScope } from "./header-memory.ts";
+import {
+  TIMEOUT_CHECK_INTERVAL_MS,
   type ClientServerLimits,
   HEADER_BYTES_MAX,
   JSON_BODY_BYTES_MAX,
@@ -36,9 +41,9 @@ import { keyRoutes } from "./routes/keys.ts";
 import { kvRoutes } from "./routes/kv.ts";
 import { leaseRoutes } from "./routes/leases.ts";
 import { lockRoutes } from "./routes/locks.ts";
-import { manyRoutes } from "./routes/many.ts";
+import { multiKeyRoutes } from "./routes/multi-key.ts";
 import { overviewRoute } from "./routes/overview.ts";
-import { type About, statusRoutes } from "./routes/status.ts";
+import { type NodeInfo, statusRoutes } from "./routes/status.ts";
 import { txnRoutes } from "./routes/txn.ts";
 import { uiRoutes } from "./routes/ui.ts";
 import { userRoutes } from "./routes/users.ts";
@@ -58,15 +63,15 @@ import {
 import { EXCHANGE, HttpExchange, type RouteTarget } from "./exchange.ts";
 
 export interface ClientServerOptions {
-  readonly about: About;
-  /** Gives the service to the routes. Until the node runs, their requests get NOT_READY. */
+  readonly about: NodeInfo;
+  /** Provides the service to routes. Requests fail with NOT_READY until the node has started. */
   readonly gate: Gate;
   readonly limits: ClientServerLimits;
   readonly requests: RequestLayer;
   readonly access: AccessRules;
-  /** gRPC shares the port. All other requests by HTTP/2 come to this server. */
+  /** gRPC shares the port. All other HTTP/2 requests go to this server. */
   readonly grpc: Pick<Http2Options, "grpcOf" | "onRefused">;
-  /** Returns where the requests of a route are counted. */
+  /** Returns the request statistics of a route. */
   readonly statsOf: (method: string, route: string) => RequestStats;
 }
 
@@ -75,7 +80,7 @@ type IsRefused = (request: FastifyRequest, reply: FastifyReply) => boolean;
 
 export interface ClientServer {
   readonly app: FastifyInstance;
-  /** It has no address yet. */
+  /** The listener is not bound to an address yet. */
   readonly listener: Listener;
   /** For routes that receive their bodies themselves. */
   readonly receiveBody: ReceiveBody;
@@ -85,55 +90,56 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
   const { about, gate, limits, requests } = options;
   const responder = new Responder({ name: about.name, gate });
   const nextId = requestIds();
-  const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
+  const handleError = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const known = asFailure(error);
     if (known === null) requests.report(error, "an HTTP request");
     responder.fail(request, reply, known ?? internalError());
   };
-  const answerTo = (error: Failure) => responder.outsideRoutes(error, nextId());
+  const renderError = (error: Failure) => responder.renderError(error, nextId());
   const access = new Access(options.access, () => memberOrigins(gate));
   const isRefused: IsRefused = (request, reply) => {
     const error = tlsRefusal(request.raw) ?? access.check(request.raw, reply.raw);
     if (error === null) return false;
-    const answer = () => responder.outsideRoutes(error, request.id);
-    refuseRequest(reply.hijack().raw, error, answer);
+    const render = () => responder.renderError(error, request.id);
+    refuseRequest(reply.hijack().raw, error, render);
     return true;
   };
   const app = Fastify({
-    ...bounds(limits),
-    genReqId: ({ headers }: IncomingMessage) => saneId(headers["request-id"]) ?? nextId(),
+    ...fastifyOptions(limits),
+    genReqId: ({ headers }: IncomingMessage) => safeRequestId(headers["request-id"]) ?? nextId(),
     clientErrorHandler: (error, socket) => {
-      answerParserError(error, socket, answerTo);
+      handleParserError(error, socket, renderError);
     },
     // Hooks do not run for these requests.
     frameworkErrors: (error, request, reply) => {
-      if (!isRefused(request, reply)) answerError(error, request, reply);
+      if (!isRefused(request, reply)) handleError(error, request, reply);
     },
   });
-  const admit = countHeaders(app.server, requests, answerTo);
+  const admit = countHeaders(app.server, requests, renderError);
   limitPipelines(app.server, { ...PIPELINES, admit }, requests.scheduler);
-  // Node.js would refuse these itself, outside all limits and without a body.
+  // Node.js would reject unknown `Expect` headers itself, bypassing limits and without a body.
   app.server.on("checkExpectation", (...exchange) => app.server.emit("request", ...exchange));
   const receiveBody = bodyReceiver(
     JSON_BODY_BYTES_MAX,
     limitReading(app.server, requests.scheduler),
   );
   runHandlers(app, options, { gate, responder, receiveBody });
-  app.setErrorHandler(answerError);
+  app.setErrorHandler(handleError);
   app.setNotFoundHandler(() => {
     throw noRoute();
   });
   checkRequests(app, responder, isRefused);
   addRoutes(app, { gate, responder }, about);
-  return { app, receiveBody, listener: listenerOf(app, options, answerTo) };
+  return { app, receiveBody, listener: listenerOf(app, options, renderError) };
 }
 
 function listenerOf(
   app: FastifyInstance,
   { gate, grpc, limits, requests }: ClientServerOptions,
-  answerTo: AnswerTo,
+  renderError: ErrorRenderer,
 ): Listener {
-  const refusal = (why: string) => rawAnswer(new ServiceError("OVERLOADED", why), answerTo);
+  const refusal = (why: string) =>
+    rawErrorResponse(new ServiceError("OVERLOADED", why), renderError);
   return new Listener({
     app,
     http2: {
@@ -152,7 +158,7 @@ function listenerOf(
 const SERVICE_ROUTES = {
   values: keyRoutes,
   keys: kvRoutes,
-  "many keys": [...manyRoutes, ...txnRoutes, ...watchRoutes],
+  "many keys": [...multiKeyRoutes, ...txnRoutes, ...watchRoutes],
   leases: leaseRoutes,
   locks: lockRoutes,
   "the cluster": clusterRoutes,
@@ -163,13 +169,13 @@ const SERVICE_ROUTES = {
 /** All routes, in the order of the OpenAPI document. */
 export function routesOf(
   gate: Gate,
-  about: About,
-): { readonly ofService: readonly Route[]; readonly ofNode: readonly NodeRoute[] } {
+  about: NodeInfo,
+): { readonly serviceRoutes: readonly Route[]; readonly nodeRoutes: readonly NodeRoute[] } {
   return {
-    ofService: Object.entries(SERVICE_ROUTES).flatMap(([tag, routes]) =>
+    serviceRoutes: Object.entries(SERVICE_ROUTES).flatMap(([tag, routes]) =>
       routes.map((route) => ({ ...route, tag })),
     ),
-    ofNode: [
+    nodeRoutes: [
       ...statusRoutes(gate, about),
       overviewRoute(gate, about),
       ...docsRoutes,
@@ -178,13 +184,13 @@ export function routesOf(
   };
 }
 
-export function addRoutes(app: FastifyInstance, deps: RouteDeps, about: About): void {
-  const { ofService, ofNode } = routesOf(deps.gate, about);
-  addServiceRoutes(app, { ...deps, clusterId: about.cluster }, ofService);
-  addNodeRoutes(app, deps, ofNode);
+export function addRoutes(app: FastifyInstance, deps: RouteDeps, about: NodeInfo): void {
+  const { serviceRoutes, nodeRoutes } = routesOf(deps.gate, about);
+  addServiceRoutes(app, { ...deps, clusterId: about.cluster }, serviceRoutes);
+  addNodeRoutes(app, deps, nodeRoutes);
 }
 
-function bounds(limits: ClientServerLimits) {
+function fastifyOptions(limits: ClientServerLimits) {
   return {
     logger: false,
     requestTimeout: limits.requestTimeoutMs,
@@ -192,30 +198,30 @@ function bounds(limits: ClientServerLimits) {
     keepAliveTimeout: limits.keepAliveTimeoutMs,
     // Each request has its own deadline.
     handlerTimeout: 0,
-    // While the server closes, the routes respond in JSON.
+    // During shutdown, the routes send their own JSON errors.
     return503OnClosing: false,
     routerOptions: { maxParamLength: URL_CHARS_MAX },
     rewriteUrl: ({ url = "/" }: IncomingMessage) => {
-      // Old clients of etcd know its gateway by the name that it had before version 3.4.
+      // Before etcd 3.4, the gateway's prefix was /v3beta. Old clients still use it.
       return url.replace(/^\/(docs|ui)\/$/, "/$1").replace(/^\/v3beta\//, "/v3/");
     },
     http: {
       headersTimeout: limits.headersTimeoutMs,
-      connectionsCheckingInterval: Math.min(CHECK_MS, limits.headersTimeoutMs),
+      connectionsCheckingInterval: Math.min(TIMEOUT_CHECK_INTERVAL_MS, limits.headersTimeoutMs),
       IncomingMessage: JoiningRequest,
       maxHeaderSize: HEADER_BYTES_MAX,
-      // Nobody listens for the end of a body that does not come.
+      // Skip the stream events of requests without a body, which have no listeners.
       optimizeEmptyRequests: true,
-      // Checked below, and answered in JSON.
+      // `checkHttp11Headers` checks this instead, so that the error is JSON.
       requireHostHeader: false,
     },
   };
 }
 
-/** For health checks, which often have no certificate. They tell nothing else. */
+/** URLs that need no client certificate, because health checks often have none. */
 const OPEN_URLS = /^\/(health|(livez|readyz)(\/\w+)?)(\?((exclude|serializable)=[\w-]*(&|$))*)?$/;
 
-/** Null: the connection is as the port demands. */
+/** Returns an error if the connection does not meet the port's TLS requirements, or else null. */
 function tlsRefusal({ socket, method, url = "" }: IncomingMessage): HttpError | null {
   const refusal = tlsConnectionOf(socket)?.refusal ?? null;
   if (refusal === null || (method === "GET" && OPEN_URLS.test(url))) return null;
@@ -228,8 +234,8 @@ function runHandlers(
   { requests, statsOf }: Pick<ClientServerOptions, "requests" | "statsOf">,
   shared: Pick<RouteTarget, "gate" | "responder" | "receiveBody">,
 ): void {
-  // Fastify's parsers cost more than the rest of a small request, and close connections while
-  // clients still send.
+  // Bypass Fastify's body parsers. They cost more than the rest of a small request, and close
+  // connections while clients are still sending.
   for (const method of ["PUT", "POST", "PATCH", "DELETE"]) {
     app.addHttpMethod(method, { hasBody: false, overrideExisting: true });
   }
@@ -245,9 +251,9 @@ function runHandlers(
       const { raw } = reply;
       stats.started += 1;
       raw.on("close", () => stats.end(raw.statusCode, startedAt, performance.now()));
-      if (needs === "rpc") return noteScope(request.raw, handler(request, reply) as RequestScope);
+      if (needs === "rpc") return attachScope(request.raw, handler(request, reply) as RequestScope);
       const scope = runRequest(requests, new HttpExchange(target, request, reply));
-      noteScope(request.raw, scope);
+      attachScope(request.raw, scope);
       onResponseClosed(raw, () => scope.close());
     };
   });
@@ -266,7 +272,7 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
       const text = `a URL has at most ${URL_CHARS_MAX} characters`;
       return done(new HttpError("URL_TOO_LONG", text));
     }
-    const problem = request.raw.httpVersion === "1.1" ? problemOfHeaders(request.raw) : null;
+    const problem = request.raw.httpVersion === "1.1" ? checkHttp11Headers(request.raw) : null;
     if (problem !== null) return done(problem);
     if (!request.is404) return done();
     const allowed = methodsFor(methods, pathOf(url));
@@ -284,14 +290,14 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
   });
 }
 
-/** The rules that HTTP/1.1 adds. Null: the request follows them. */
-function problemOfHeaders({ headers: { host, expect } }: IncomingMessage): Failure | null {
+/** Checks the `Host` and `Expect` rules of HTTP/1.1. Returns null if the request is valid. */
+function checkHttp11Headers({ headers: { host, expect } }: IncomingMessage): Failure | null {
   if (host === undefined) return new ServiceError("INVALID_REQUEST", "the Host header is missing");
   if (expect === undefined || /\b100-continue\b/i.test(expect)) return null;
   return new HttpError("EXPECTATION_FAILED", "the Expect header supports only 100-continue");
 }
 
-/** The value of `Allow` for a path; null: there is no such route. */
+/** Returns the `Allow` header for a path, or null if no route matches. */
 function methodsFor(routes: ReadonlyMap<string, readonly string[]>, path: string): string | null {
   for (const [route, methods] of routes) {
     const isHere = route.endsWith("*") ? path.startsWith(route.slice(0, -1)) : path === route;
@@ -300,7 +306,7 @@ function methodsFor(routes: ReadonlyMap<string, readonly string[]>, path: string
   return null;
 }
 
-/** Makes ids for requests without one, unique across nodes and starts. */
+/** Returns a generator of request ids that are unique across nodes and restarts. */
 function requestIds(): () => string {
   const prefix = randomBytes(6).toString("hex");
   let count = 0;
@@ -310,7 +316,7 @@ function requestIds(): () => string {
   };
 }
 
-/** The client's id of a request, if it is safe in a header and in a log. */
-function saneId(id: string | string[] | undefined): string | null {
+/** Returns the client's request id if it is safe in headers and logs, or else null. */
+function safeRequestId(id: string | string[] | undefined): string | null {
   return typeof id === "string" && /^[\w.:+/=~-]{1,128}$/.test(id) ? id : null;
 }

@@ -1,6 +1,6 @@
 /**
  * All uses of undocumented behaviour of Node.js. `test/net/listener.test.ts` and
- * `test/http/held-input.test.ts` check them.
+ * `test/http/input-memory.test.ts` check them.
  */
 import type { Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";

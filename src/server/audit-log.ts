@@ -1,7 +1,7 @@
 /** Writes the audit log as JSON lines to a file or to standard output. See docs/SECURITY.md. */
 import { fstatSync, openSync } from "node:fs";
 import { stat } from "node:fs/promises";
-import { describeKeys } from "../http/routes/describe.ts";
+import { serializeKeys } from "../http/routes/serializers.ts";
 import { BOUND_BYTES_MAX } from "../kv/mvcc/key.ts";
 import type { KeyRange } from "../kv/mvcc/query.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
@@ -150,7 +150,7 @@ function lineOf(node: string, record: AuditRecord) {
 /** In the result, `end` is exclusive, and null for an unbounded range. */
 function describeRange(range: KeyRange) {
   const { end } = range;
-  const { texts, encoding } = describeKeys(boundsOf(range));
+  const { texts, encoding } = serializeKeys(boundsOf(range));
   const [from, to] = texts;
   return { key: from, ...(end !== undefined && { end: end === null ? null : to }), ...encoding };
 }

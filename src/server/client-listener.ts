@@ -8,7 +8,7 @@ import { GrpcServer, messageBytesFor } from "../grpc/server.ts";
 import type { AccessRules } from "../http/access.ts";
 import { noRoute } from "../http/errors.ts";
 import { clientServerLimits } from "../http/limits.ts";
-import type { About } from "../http/routes/status.ts";
+import type { NodeInfo } from "../http/routes/status.ts";
 import { type ClientServer, createClientServer } from "../http/server.ts";
 import type { Listener } from "../net/listener.ts";
 import type { TlsOptions } from "../net/tls.ts";
@@ -47,7 +47,7 @@ const MEMBER_METRICS: MetricTable<{ gate: Gate; backend: Backend }> = {
 
 export class ClientListener {
   readonly #http: ClientServer;
-  #clusterId: About["cluster"] = () => null;
+  #clusterId: NodeInfo["cluster"] = () => null;
   #metrics: Listener | null = null;
   readonly #drain: (timeoutMs: number) => Promise<void>;
 
@@ -120,7 +120,7 @@ export class ClientListener {
   }
 }
 
-type HttpServerOptions = ClientListenerOptions & Pick<About, "cluster">;
+type HttpServerOptions = ClientListenerOptions & Pick<NodeInfo, "cluster">;
 
 function httpServer(
   gate: Gate,

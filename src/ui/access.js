@@ -10,7 +10,7 @@ import { change, notify, state } from "./store.js";
 
 export function LockButton() {
   const { isUnlocked } = state;
-  // The editor's files come from this page's node, which may be down by the time they are needed.
+  // Preload the editor, because the node that serves this page may be down when it is needed.
   if (isUnlocked) void loadCodeEditor();
   const toggle = () => change({ isUnlocked: !isUnlocked });
   return html`

@@ -1,11 +1,11 @@
-/** Requests to the cluster, and the session of the user. */
+/** API requests and the user's session. */
 import { bytesOfText } from "./bytes.js";
 import { change, refresh, state } from "./store.js";
 
 const SESSION = "quorate-session";
 const SESSION_SECONDS = 12 * 3_600;
 
-/** A failed request. `code` is that of the API, or `NO_RESPONSE`. */
+/** A failed request. `code` is the API's error code, or `NO_RESPONSE`. */
 export class ApiError extends Error {
   constructor(status, { code, error, details = {} }) {
     super(error);
@@ -51,7 +51,7 @@ export async function send(path, options = {}) {
   if (response.ok) return response;
   const unknown = { code: "", error: `the request failed with HTTP status ${response.status}` };
   const about = await response.json().catch(() => unknown);
-  // A response to an earlier session, or to other credentials, says nothing about this session.
+  // A 401 for an earlier session or for other credentials must not end the current session.
   if (response.status === 401 && session === sender && authorization === undefined) {
     setSession(null);
     change({ needsUser: true, user: null });
@@ -90,7 +90,7 @@ export function hasSession() {
   return session !== null;
 }
 
-/** Gets a token for this tab, so that the password need not be kept. */
+/** Exchanges the password for a session token, so that the password is not stored. */
 export async function signIn(name, password) {
   const { id, user, token } = await request("/v1/tokens", {
     method: "POST",

@@ -1,13 +1,13 @@
 /**
- * Keys and values are byte strings in the console: one character for each byte. They compare in the
- * order of the store, and are decoded only to be shown.
+ * The console holds keys and values as byte strings, with one character per byte. They sort in the
+ * same order as in the store, and are decoded only for display.
  */
 import { visible } from "./exact-text.js";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const NOT_ASCII = /[\u0080-\uffff]/;
-/** Fewer arguments than any browser's limit for one call. */
+/** Bytes per `String.fromCharCode` call, below every browser's limit on arguments. */
 const CHUNK = 8_192;
 
 export function bytesOfArray(array) {
@@ -43,7 +43,7 @@ export function decoded(text, encoding) {
   return encoding === "base64" ? atob(text) : bytesOfText(text);
 }
 
-/** Decodes an entry of a list of names, which is a string, or an object with base64. */
+/** Decodes a key from a list, which is either a string or an object with base64. */
 export function decodedName(name) {
   return typeof name === "string" ? bytesOfText(name) : atob(name.key);
 }
@@ -92,7 +92,7 @@ export function isPlain(bytes) {
   return text !== null && !/[\n\t]/.test(text) && visible(text) === text;
 }
 
-/** A key, or a part of one, as it is shown. */
+/** Formats a key or a part of one for display. */
 export function labelOf(bytes) {
   return isPlain(bytes) ? textOf(bytes) : escaped(bytes);
 }

@@ -70,7 +70,7 @@ function optionsOf(element) {
     axes: [{ show: false }, { show: false }],
     scales: {
       x: { time: false, range: (_plot, from, to) => [Math.min(from, to - SPAN_MIN_S), to] },
-      // It begins at zero, and leaves room above a line that is flat.
+      // Start at zero, and leave headroom above a flat line.
       y: { range: (_plot, _from, to) => [0, Math.max(1, to * 1.15)] },
     },
     series: [

@@ -3,7 +3,7 @@ import { html } from "./html.js";
 import { send } from "./api.js";
 import { Charts } from "./charts.js";
 import { Events } from "./events.js";
-import { bytes, count, span } from "./format.js";
+import { bytes, count, duration } from "./format.js";
 import { Health } from "./health.js";
 import { Members } from "./members.js";
 import { Card, Facts, saveFile } from "./parts.js";
@@ -32,7 +32,7 @@ function Storage() {
     ["Data", bytes(store.key_bytes)],
     ["History", bytes(store.history_bytes)],
     ["Watches", count(store.watchers)],
-    ["Scheduled backup", last === null ? "None" : `${span(Date.now() - new Date(last))} ago`],
+    ["Scheduled backup", last === null ? "None" : `${duration(Date.now() - new Date(last))} ago`],
   ];
   return html`
     <${Card} title="Storage" kind="storage">

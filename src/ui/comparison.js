@@ -10,7 +10,7 @@ import { Pager } from "./parts.js";
 const PAGE = 200;
 /** Unchanged lines that are shown on each side of a change. */
 const CONTEXT = 5;
-/** After this long, the values are shown as entirely different. */
+/** The timeout of the diff, after which the values are shown as entirely different. */
 const DIFF_MS = 500;
 
 /** The lines of both values. JSON is indented, unless that would hide the only difference. */
@@ -31,7 +31,7 @@ function linesOf(values) {
 /** Rows of `{ lines: [left, right], isChanged }`, or `{ skipped }` for a run of equal lines. */
 function rowsOf(values) {
   const { sides, isJson } = linesOf(values);
-  // In JSON, a comma at the end only says that another line follows.
+  // Ignore trailing commas in JSON, which change whenever a line is appended.
   const [a, b] = isJson ? sides.map((all) => all.map((line) => line.replace(/,$/, ""))) : sides;
   const parts = diffArrays(a, b, { timeout: DIFF_MS }) ?? [
     { removed: true, count: a.length },

@@ -19,6 +19,6 @@ export function curlOf({ route: { key, prefix, revision }, user, origin }) {
     const body = JSON.stringify({ keys: [{ key: btoa(key), encoding: "base64" }] });
     return `${command(pathOf("/v1/batch/get", { revision }))} --json ${quoted(body)}`;
   }
-  // As one segment, so that neither `a/../b` nor `a/` becomes another key.
+  // Encode the key as one segment, so that `a/../b` and `a/` are not normalized.
   return command(pathOf(`/v1/kv/${encodeURIComponent(text)}`, { revision }));
 }

@@ -18,7 +18,7 @@ export function newDraft(prefix) {
   return { ...empty, ...name, initial: { ...empty.initial, ...name } };
 }
 
-/** The text for a value, in the format that suits it. */
+/** Converts a value to editor text, and chooses the format that fits it. */
 export function contentOf(key, value) {
   const text = textOf(value);
   if (text === null) return { format: "hex", text: hexOf(value) };
@@ -45,7 +45,7 @@ export function isModified(draft) {
 
 /** The exact text after an edit. The editor reports all line endings as LF. */
 export function textAfter({ text, initial }, edited) {
-  // Undo must also bring back mixed line endings.
+  // Undo must also restore mixed line endings.
   if (text !== initial.text && edited === editable(initial.text)) return initial.text;
   return withEdit(text, edited);
 }
@@ -59,7 +59,7 @@ export function inFormat(draft, format) {
 }
 
 /** Why the value cannot be saved, or null. */
-export function valueProblem({ format, text }) {
+export function valueError({ format, text }) {
   if (format === "hex") {
     return bytesOfHex(text) === null ? "Invalid hex: use two digits for each byte." : null;
   }
@@ -74,14 +74,14 @@ export function valueProblem({ format, text }) {
 }
 
 /** Why the TTL cannot be saved, or null. */
-export function ttlProblem({ keepsExpiry, ttl }) {
+export function ttlError({ keepsExpiry, ttl }) {
   const text = ttl.trim();
   if (keepsExpiry || text === "" || (/^\d+(\.\d+)?$/.test(text) && Number(text) >= 0.1))
     return null;
   return "The TTL must be a number of seconds, at least 0.1.";
 }
 
-/** The change that saves a valid draft: see `guarded` in transactions.js. */
+/** Converts a valid draft to a change for `guarded` in transactions.js. */
 export function changeOf(draft) {
   const seconds = draft.ttl.trim() === "" ? undefined : Number(draft.ttl);
   const ttl = draft.keepsExpiry ? "keep" : seconds;

@@ -9,9 +9,9 @@ import {
   inFormat,
   keyOf,
   textAfter,
-  ttlProblem,
+  ttlError,
   valueOf,
-  valueProblem,
+  valueError,
 } from "./draft.js";
 import { editable, indented, jsonTree } from "./exact-text.js";
 import { bytes } from "./format.js";
@@ -20,7 +20,7 @@ import { Problem, timeLeft, whenUnlocked } from "./parts.js";
 import { discardDraft, navigate } from "./router.js";
 import { keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
-import { BODY_BYTES_MAX, guarded, sizeRefusal } from "./transactions.js";
+import { BODY_BYTES_MAX, guardedTxn, sizeError } from "./transactions.js";
 
 /** The module code-editor.js: undefined while it is loading, null if it could not be loaded. */
 let codeEditor;
@@ -44,12 +44,12 @@ function onEdit(edited) {
   update({ text: textAfter(state.draft, edited) });
 }
 
-/** `item` is the key as it is now: null if it does not exist, undefined while that is unknown. */
+/** `item` is the key's current state: null if it does not exist, undefined while loading. */
 export function Editor({ item }) {
   const { draft } = state;
   const [{ error, isSaving }, setStatus] = useState({ error: null, isSaving: false });
-  const invalid = useMemo(() => valueProblem(draft), [draft.text, draft.format]);
-  const problem = invalid ?? ttlProblem(draft);
+  const invalid = useMemo(() => valueError(draft), [draft.text, draft.format]);
+  const problem = invalid ?? ttlError(draft);
   const isStale = !isSaving && item !== undefined && (item?.revision ?? 0) !== draft.revision;
   const isReady = problem === null && !isStale && !isSaving;
   const run = async () => {
@@ -86,8 +86,8 @@ export function Editor({ item }) {
 async function save(draft) {
   const key = keyOf(draft);
   if (key === "") throw new Error("Enter a key.");
-  const transaction = guarded([changeOf(draft)]);
-  const refusal = sizeRefusal(transaction);
+  const transaction = guardedTxn([changeOf(draft)]);
+  const refusal = sizeError(transaction);
   if (refusal !== null) throw new Error(refusal);
   if (!(await commit(transaction))) {
     // For an existing key, the editor shows the conflict once the key has been read again.
@@ -95,7 +95,7 @@ async function save(draft) {
     return notify("Not saved: another client has changed this key.", true);
   }
   notify(`Saved ${labelOf(key)}`);
-  // The user may have gone on typing, or have left, while the request was in progress.
+  // The user may have kept typing, or navigated away, while the request was in flight.
   if (state.draft !== draft) return undefined;
   change({ draft: null });
   if (draft.key === null) navigate(keysHash({ key }));
@@ -194,7 +194,7 @@ function Code({ text, format }) {
   }, [codeEditor]);
   useLayoutEffect(() => editor.current?.setText(editable(text)), [text]);
   if (codeEditor !== null) return html`<div class="code" ref=${host}></div>`;
-  // The node that serves the editor's files is down.
+  // Fall back to a textarea if CodeMirror could not be loaded.
   return html`<textarea class="code" aria-label="Value" spellcheck=${false} value=${editable(text)}
     onInput=${({ target }) => onEdit(target.value)}></textarea>`;
 }

@@ -34,7 +34,7 @@ function nodeOf(tokens, depth) {
   return { brackets, entries };
 }
 
-/** A tree as indented JSON. */
+/** Formats a tree from `jsonTree` as indented JSON. */
 export function indented(node, indent = "") {
   if (typeof node === "string") return node;
   const { brackets, entries } = node;
@@ -54,14 +54,14 @@ export function visible(text) {
   });
 }
 
-/** The text as an editor holds it: all its line endings are LF. */
+/** Normalizes line endings to LF, as the editor does. */
 export function editable(text) {
   return text.replace(/\r\n?/g, "\n");
 }
 
 /**
- * Applies an edit to the original text. Line endings outside the edited part stay as
- * they are, and new ones are like the first one of the original.
+ * Applies an edit to the original text. Line endings outside the edited part are preserved, and new
+ * lines use the original's first line ending.
  */
 export function withEdit(original, edited) {
   if (!original.includes("\r")) return edited;

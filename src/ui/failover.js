@@ -1,4 +1,4 @@
-/** Continues at another member when the console's node stops responding. */
+/** Fails over to another member when the console's node stops responding. */
 import { connectTo, request } from "./api.js";
 import { isDialogOpen } from "./dialog.js";
 import { isModified } from "./draft.js";
@@ -40,8 +40,8 @@ async function overviewAt(origin) {
 }
 
 /**
- * Opens the same view at another member. This is for a page that was opened under another name,
- * such as `localhost`. It cannot read the other members' responses, but it sees that one arrives.
+ * Navigates to the same view on another member. A page opened under a name such as `localhost`
+ * cannot read other members' responses, but an opaque request still shows which member is up.
  */
 async function moveToOneOf(origins) {
   const probe = async (origin) => {

@@ -31,8 +31,8 @@ const UNITS = [
   ["s", 1],
 ];
 
-/** Such as `3 d 4 h`: the two largest units. */
-export function span(ms) {
+/** Formats a duration with its two largest units, such as `3 d 4 h`. */
+export function duration(ms) {
   const seconds = Math.max(0, Math.round(ms / 1_000));
   const first = UNITS.findIndex(([, size]) => seconds >= size);
   if (first === -1) return "0 s";
@@ -46,14 +46,14 @@ export function clock(at) {
   return time.format(new Date(at));
 }
 
-/** Such as `1 key` or `1,200 keys`. */
+/** Formats a count with its noun, such as `1 key` or `1,200 keys`. */
 export function plural(value, noun) {
   return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 }
 
 /** Turns a message of the API, which is in lower case, into a sentence. */
 export function sentence(text) {
-  // A first word such as `n1` is a name.
+  // Do not capitalize a member name such as `n1`.
   const capitalized = text.replace(/^[a-z](?=[a-z]*[ ,:])/, (first) => first.toUpperCase());
   return /[.?…]$/.test(text) ? capitalized : `${capitalized}.`;
 }

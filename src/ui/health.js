@@ -1,7 +1,7 @@
 /** The health of the cluster, and how many more members can fail. */
 import { html } from "./html.js";
 import { originOf } from "./failover.js";
-import { clock, NONE, plural, sentence, span } from "./format.js";
+import { clock, NONE, plural, sentence, duration } from "./format.js";
 import { Facts } from "./parts.js";
 import { leaderOf, state } from "./store.js";
 
@@ -13,7 +13,8 @@ export function healthOf({ overview, problem, heardAt }) {
     if (problem.code !== "NO_RESPONSE") {
       return { ...offline, title: `${node} is unavailable`, text: sentence(problem.message) };
     }
-    const last = `The last response was ${span(Date.now() - heardAt)} ago, at ${clock(heardAt)}.`;
+    const age = duration(Date.now() - heardAt);
+    const last = `The last response was ${age} ago, at ${clock(heardAt)}.`;
     const text = overview === null ? "Retrying every second." : last;
     return { ...offline, title: `${node} is not responding`, text };
   }
@@ -56,13 +57,13 @@ function Leadership() {
   const leader = leaderOf(overview);
   const facts = [
     ["Leader", leader ?? "None"],
-    ["Elected", leader === null || forMs === null ? NONE : `${span(forMs)} ago`],
+    ["Elected", leader === null || forMs === null ? NONE : `${duration(forMs)} ago`],
     ["Term", term],
   ];
   return html`<${Facts} facts=${facts} />`;
 }
 
-/** Links to the same view at other members, for when the console cannot reach them by itself. */
+/** Links to the same view on other members, shown when automatic failover is not possible. */
 export function OtherNodes() {
   const { overview, problem } = state;
   const others = (overview?.members ?? []).filter((member) => {

@@ -17,8 +17,8 @@ export function periodically() {
 
 /**
  * Calls `read(signal)`, and returns `{ data, error }`. When `subject` changes, the data is
- * undefined until it has been read. When `trigger` changes, the old data stays meanwhile. Reads
- * never overlap.
+ * undefined until it has been read. When `trigger` changes, the old data is kept during the reload.
+ * Reads never overlap.
  */
 export function useRead(read, subject, trigger) {
   const id = JSON.stringify(subject);
@@ -41,7 +41,7 @@ export function useRead(read, subject, trigger) {
           data = await latest.current(signal);
         } catch (failure) {
           error = failure;
-          // Old data is useful during an outage, but not after a refusal.
+          // Keep old data during an outage, but drop it after a client error.
           if (error.status >= 400 && error.status < 500) data = undefined;
         }
         if (!signal.aborted) setResult({ id, data, error });
@@ -55,7 +55,7 @@ export function useRead(read, subject, trigger) {
 }
 
 /** State that returns to `initial` when `subject` changes. */
-export function useStateOf(subject, initial) {
+export function useKeyedState(subject, initial) {
   const id = JSON.stringify(subject);
   const [held, setHeld] = useState({ id, value: initial });
   return [held.id === id ? held.value : initial, (value) => setHeld({ id, value })];
@@ -66,7 +66,7 @@ export function useStateOf(subject, initial) {
  * is the start of the following one, or null. The result also has the props for a `Pager`.
  */
 export function usePages(read, subject, trigger) {
-  const [starts, setStarts] = useStateOf(subject, [null]);
+  const [starts, setStarts] = useKeyedState(subject, [null]);
   const start = starts.at(-1);
   const readPage = async (signal) => ({ ...(await read(start, signal)), start });
   const result = useRead(readPage, subject, `${trigger} ${starts.length}`);

@@ -52,7 +52,7 @@ export async function listKeys({ prefix, from, revision, limit, isGrouped, withV
   return { items, next, revision: page.revision };
 }
 
-/** No key is longer, and the API refuses a longer `from`. */
+/** The maximum key size. The API also rejects a longer `from`. */
 const KEY_BYTES_MAX = 4_096;
 
 /** The first possible key after an entry of a list. */
@@ -110,7 +110,7 @@ export async function deletePrefix(prefix) {
   return (await write("DELETE", listPath(prefix, {}))).deleted;
 }
 
-/** What the user's roles permit reading: prefixes and single keys, and the number of ranges. */
+/** Returns the prefixes and keys that the user may read, and the number of readable ranges. */
 export async function readableKeys(signal) {
   const { user } = await request("/v1/auth", { signal });
   const { roles } = await request(namePath("users", user), { signal });

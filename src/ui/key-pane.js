@@ -1,4 +1,4 @@
-/** The selected key: its value, its history, and what can be done with it. */
+/** The selected key: its value, history and actions. */
 import { html, useRef } from "./html.js";
 import { arrayOf, labelOf } from "./bytes.js";
 import { Comparison } from "./comparison.js";
@@ -13,13 +13,13 @@ import { EditButton, Facts, Pager, saveFile, Status, Table, timeLeft } from "./p
 import { askToRestore } from "./restore.js";
 import { hashOf, keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
-import { guarded } from "./transactions.js";
+import { guardedTxn } from "./transactions.js";
 import { previewOf, useViews } from "./values.js";
 import { Changes, changes, useWatch } from "./watch.js";
 
 const HISTORY_PAGE = 8;
 
-/** The key as it is now. It is read again on each change, and periodically if it expires. */
+/** Reads the key's current state. It is reloaded on each change, and polled if it has a TTL. */
 function useCurrent(key) {
   useWatch({ key });
   const expires = useRef(false);
@@ -110,7 +110,7 @@ function askToDelete({ key, revision }) {
     action: "Delete",
     isDanger: true,
     async run() {
-      const isDone = await commit(guarded([{ key, revision, value: null }]));
+      const isDone = await commit(guardedTxn([{ key, revision, value: null }]));
       if (!isDone) throw new Error("Another client has changed this key, so it was not deleted.");
       notify(`Deleted ${label}`);
     },
@@ -156,7 +156,7 @@ async function readVersions({ key, revision }, signal) {
 function History({ item }) {
   const { key } = item;
   const read = (start, signal) => {
-    // The item's own revision may have been compacted, although the item is still there.
+    // The item's mod revision may be compacted even though the item still exists.
     return readVersions({ key, revision: start ?? state.route.revision }, signal);
   };
   const { data, error, pager } = usePages(read, [key, state.route.revision], item.revision);

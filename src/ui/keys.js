@@ -46,7 +46,7 @@ export function Keys() {
 function RevisionBar() {
   const { route, overview, minRevision } = state;
   const { data } = useRead((signal) => request("/v1/status", { signal }), [], periodically());
-  /** What is typed or dragged, until it is applied. */
+  /** The revision that the user is typing or dragging, before it is applied. */
   const [pending, setPending] = useState(null);
   const newest = Math.max(overview?.store.revision ?? 1, minRevision ?? 1);
   const oldest = Math.min(newest, Math.max(1, data?.compact_revision ?? 1));

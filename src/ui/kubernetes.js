@@ -24,7 +24,7 @@ export function kubernetesObject(value) {
     const object = value.startsWith(PROTOBUF) ? fromProtobuf(value) : fromJson(value);
     return object === null ? null : summaryOf(object);
   } catch {
-    // Any bytes can be in a value.
+    // Values are arbitrary bytes, so a parse error only means that this is not such an object.
     return null;
   }
 }

@@ -4,7 +4,7 @@ import { namePath, request, write } from "./api.js";
 import { bytesOfText, decodedName } from "./bytes.js";
 import { openDialog } from "./dialog.js";
 import { visible } from "./exact-text.js";
-import { count, NONE, plural, span } from "./format.js";
+import { count, NONE, plural, duration } from "./format.js";
 import { periodically, usePages } from "./hooks.js";
 import { Card, EditButton, Facts, KeyLink, Pager, Status, Table, timeLeft } from "./parts.js";
 import { navigate } from "./router.js";
@@ -36,7 +36,7 @@ async function readLeases(cursor, signal) {
   const page = await readPage("/v1/leases", { cursor, limit: PAGE }, signal);
   const withKeys = page.items.map(({ id }) => {
     return readLease(id, { limit: KEYS_IN_ROW }, signal).catch((error) => {
-      // It has expired since it was listed.
+      // The lease expired after it was listed.
       if (error.code === "LEASE_NOT_FOUND") return [];
       throw error;
     });
@@ -49,7 +49,7 @@ const leaseHash = (lease) => hashOf({ tab: "leases", lease });
 const LEASE_COLUMNS = [
   ["ID", ({ id }) => html`<a class="key" href=${leaseHash(id)}>${id}</a>`],
   ["Keys", keysInRow, "wrap"],
-  ["TTL", ({ ttl_ms: ms }) => span(ms), "number"],
+  ["TTL", ({ ttl_ms: ms }) => duration(ms), "number"],
   ["Expires in", remaining, "number"],
   ["", ({ id }) => html`<${RevokeButton} id=${id} />`, "action"],
 ];
@@ -92,7 +92,7 @@ function Lease({ id }) {
     ${data && html`<${RevokeButton} id=${id} />`}
   `;
   const facts = data && [
-    ["TTL", span(data.ttl_ms)],
+    ["TTL", duration(data.ttl_ms)],
     ["Expires in", timeLeft(data.expiresAt)],
     ["ID in etcdctl", BigInt(id).toString(16).padStart(16, "0")],
   ];

@@ -1,4 +1,4 @@
-/** What the lists of users, roles and tokens have in common. */
+/** Components and helpers shared by the lists of users, roles and tokens. */
 import { html } from "./html.js";
 import { namePath, write } from "./api.js";
 import { openDialog } from "./dialog.js";
@@ -29,7 +29,7 @@ export function ListCard({ noun, columns, rows, onCreate }) {
   `;
 }
 
-/** The API replaces an existing user or role, which a form for a new one must not do. */
+/** Rejects a name in use, because the API's PUT would overwrite the existing user or role. */
 export function mustBeNew(name, existing) {
   if (existing.some((each) => each.name === name)) throw new Error("This name is already in use.");
 }

@@ -1,4 +1,4 @@
-/** The console: its frame, and the view of each tab. */
+/** The console's entry point: the page layout and the view of each tab. */
 import { html, render } from "./html.js";
 import { LockButton, SignIn, User } from "./access.js";
 import { labelOf } from "./bytes.js";

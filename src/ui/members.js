@@ -2,11 +2,11 @@
 import { html } from "./html.js";
 import { write } from "./api.js";
 import { originOf } from "./failover.js";
-import { bytes, count, millis, NONE, sentence, span } from "./format.js";
+import { bytes, count, millis, NONE, sentence, duration } from "./format.js";
 import { EditButton, Table } from "./parts.js";
 import { notify, roleOf, state } from "./store.js";
 
-/** Figures above these are highlighted. */
+/** Values above these thresholds are highlighted. */
 const SLOW_MS = 100;
 const FAR_BEHIND = 1_000;
 
@@ -45,7 +45,7 @@ function Name({ member }) {
     role,
     !votes && role !== "learner" && "non-voting",
     isConnected && "connected",
-    !reachable && heardMs !== null && `last seen ${span(heardMs)} ago`,
+    !reachable && heardMs !== null && `last seen ${duration(heardMs)} ago`,
   ];
   return html`
     <span class="dot ${role}" aria-hidden="true"></span>

@@ -2,11 +2,11 @@
 import { html } from "./html.js";
 import { labelOf } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { sentence, span } from "./format.js";
+import { sentence, duration } from "./format.js";
 import { keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
 
-/** Its buttons stay focusable at both ends, so that the keyboard focus is not lost. */
+/** The buttons stay focusable on the first and last page, so keyboard focus is not lost. */
 export function Pager({ label, text, isNeeded, onPrevious, onNext }) {
   if (!isNeeded) return null;
   return html`
@@ -23,7 +23,7 @@ export function Problem({ error }) {
   return error && html`<p class="problem" role="alert">${sentence(error.message ?? error)}</p>`;
 }
 
-/** What a view shows while its data is loading, or could not be read. */
+/** Shows a loading indicator or an error in place of a view's data. */
 export function Status({ data, error }) {
   if (error !== null) return html`<${Problem} error=${error} />`;
   return data === undefined && html`<p class="hint loading">Loading…</p>`;
@@ -89,7 +89,7 @@ export function KeyLink({ name, revision, from = "" }) {
 }
 
 export function timeLeft(expiresAt) {
-  return span(expiresAt - Date.now());
+  return duration(expiresAt - Date.now());
 }
 
 /** A button that changes the cluster. While the console is read-only, it asks to enable editing. */
@@ -106,7 +106,7 @@ export function whenUnlocked(action) {
     action: "Enable editing",
     run() {
       change({ isUnlocked: true });
-      // The dialog must close first, as it returns the focus to its button.
+      // Let the dialog close first, because closing moves the focus back to the button.
       setTimeout(() => action());
     },
   });
@@ -123,7 +123,7 @@ export async function copy(text) {
   }
 }
 
-/** A download has started long before this. */
+/** How long to keep a blob URL, which is ample time for the download to start. */
 const BLOB_KEPT_MS = 60_000;
 
 export function saveFile(name, blob) {

@@ -22,11 +22,11 @@ export async function poll() {
   isPolling = true;
   const startedAt = performance.now();
   try {
-    take(await request("/v1/overview", { signal: AbortSignal.timeout(TIMEOUT_MS) }));
+    applyOverview(await request("/v1/overview", { signal: AbortSignal.timeout(TIMEOUT_MS) }));
   } catch (error) {
     const isOutage = error.status === 0 || error.status >= 500;
     const overview = isOutage ? await failOver() : null;
-    if (overview !== null) take(overview);
+    if (overview !== null) applyOverview(overview);
     else if (!state.needsUser) {
       addSample(null);
       change({ problem: error });
@@ -41,13 +41,13 @@ export function startPolling() {
   return poll();
 }
 
-function take(overview) {
+function applyOverview(overview) {
   if (state.needsUser) return;
   const leader = leaderOf(overview);
   const isFirst = state.overview === null;
   const isRecent = (overview.cluster.leader_for_ms ?? Infinity) < NEW_LEADER_MS;
   const isElected = leader !== null && leader !== state.lastLeader && (!isFirst || isRecent);
-  // After a restore, revisions of the earlier cluster mean nothing.
+  // A restore changes the cluster id, and invalidates the old cluster's revisions.
   if (!isFirst && overview.cluster.id !== state.overview.cluster.id) refresh(null);
   else if (state.problem !== null) refresh();
   if (isFirst || state.problem !== null) void readUser();
@@ -72,7 +72,7 @@ async function readUser() {
   if (auth !== null && !state.needsUser) change({ user: auth.user });
 }
 
-/** Keeps earlier events, as a node that fails takes its own events with it. */
+/** Merges new events with earlier ones, because a node's events are lost when it fails. */
 function addEvents(events) {
   const ids = new Set(events.map(({ id }) => id));
   const older = state.events.filter(({ id }) => !ids.has(id));

@@ -4,20 +4,20 @@ import { labelOf } from "./bytes.js";
 import { Comparison } from "./comparison.js";
 import { openDialog } from "./dialog.js";
 import { count, plural } from "./format.js";
-import { useRead, useSlice, useStateOf } from "./hooks.js";
+import { useRead, useSlice, useKeyedState } from "./hooks.js";
 import { commit, listKeys, readKey, readKeys, scanKeys } from "./key-api.js";
 import { PaneHead } from "./pane-head.js";
 import { EditButton, Pager, Problem, Status } from "./parts.js";
 import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
 import { notify, redrawSoon, refresh, state } from "./store.js";
-import { countRefusal, differing, restoring, sizeRefusal } from "./transactions.js";
+import { countError, differing, restoreTxn, sizeError } from "./transactions.js";
 
 const PAGE = 20;
 /** The values of this many keys are in memory at once during a comparison. */
 const BATCH = 100;
 
-/** Returns the keys whose values differ, without the values, and the revision that is current. */
+/** Returns the keys whose values differ, without their values, and the current revision. */
 async function compare({ prefix, revision, onProgress }, signal) {
   const { revision: present } = await listKeys({ prefix, limit: 1 }, signal);
   const scan = async function* (at) {
@@ -73,9 +73,9 @@ export function Differences() {
 function List({ all, present }) {
   const { prefix, revision } = state.route;
   const { shown, pager } = useSlice(all, PAGE);
-  const [excluded, setExcluded] = useStateOf([revision, present], new Set());
+  const [excluded, setExcluded] = useKeyedState([revision, present], new Set());
   const selectedCount = all.length - excluded.size;
-  const refusal = countRefusal(selectedCount);
+  const refusal = countError(selectedCount);
   const toggle = (key) => {
     const next = new Set(excluded);
     if (!next.delete(key)) next.add(key);
@@ -141,7 +141,7 @@ function Values({ name, revisions }) {
     titles=${[`Revision ${revisions[0]}`, "Current"]} />`;
 }
 
-/** Asks, puts back the old side of these differences, and goes to the view `target`. */
+/** Asks for confirmation, restores the old values, and navigates to the view `target`. */
 export function askToRestore(differences, target) {
   const { revision } = state.route;
   const countOf = (kind) => differences.filter((one) => kindOf(one) === kind).length;
@@ -162,8 +162,8 @@ export function askToRestore(differences, target) {
         differences.map(({ key }) => key),
         revision,
       );
-      const transaction = restoring(differences.map((one, at) => ({ ...one, old: olds[at] })));
-      const refusal = sizeRefusal(transaction);
+      const transaction = restoreTxn(differences.map((one, at) => ({ ...one, old: olds[at] })));
+      const refusal = sizeError(transaction);
       if (refusal !== null) throw new Error(refusal);
       if (!(await commit(transaction))) {
         throw new Error("Nothing was restored: a key has changed since the comparison.");

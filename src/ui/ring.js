@@ -1,4 +1,4 @@
-/** A picture of the members, with what they send to each other, such as votes. */
+/** A diagram of the members and the traffic between them: log entries or votes. */
 import { html, useEffect, useRef } from "./html.js";
 import { millis } from "./format.js";
 import { animate, leaderOf, roleOf, state } from "./store.js";
@@ -6,7 +6,7 @@ import { animate, leaderOf, roleOf, state } from "./store.js";
 const CENTER = { x: 220, y: 160 };
 const RADIUS = { x: 148, y: 100 };
 const NODE = 30;
-/** An election is over sooner than it can be read about. */
+/** Elections are too quick to see, so the diagram shows each one for this long. */
 const ELECTION_SHOWN_MS = 6_000;
 const DOT_GAP = 16;
 
@@ -14,7 +14,7 @@ export function Ring() {
   const { overview } = state;
   const canvas = useRef(null);
   useEffect(() => moveDots(canvas), []);
-  const places = placesOf(overview?.members ?? []);
+  const places = positionsOf(overview?.members ?? []);
   const isOld = state.problem !== null;
   return html`
     <section class="card ring ${isOld ? "old" : ""}">
@@ -33,15 +33,15 @@ function labelOf(overview) {
   return leader ? `${leader} is the leader` : "There is no leader";
 }
 
-/** Room for the nodes and their words, and none above or below. */
+/** Returns a viewBox that tightly fits the nodes and their labels. */
 function boxOf(places) {
   const all = places.length === 0 ? [CENTER.y] : places.map(({ y }) => y);
   const top = Math.min(...all) - NODE - 12;
   return `0 ${top} ${2 * CENTER.x} ${Math.max(...all) + NODE + 30 - top}`;
 }
 
-/** The first one is at the top. They keep their places whoever leads. */
-function placesOf(members) {
+/** Places members clockwise from the top by name, so that elections do not move them. */
+function positionsOf(members) {
   const { x: width, y: height } = members.length === 1 ? { x: 0, y: 0 } : RADIUS;
   const sorted = members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   return sorted.map((member, at) => {
@@ -69,12 +69,12 @@ function linksOf(places) {
   return others.map((other) => {
     if (!other.member.reachable) return { from: leader, to: other, kind: "cut", text: "" };
     if (isElecting()) return { from: other, to: leader, kind: "vote", text: "votes" };
-    return { from: leader, to: other, kind: "log", text: tripOf(leader.member, other.member) };
+    return { from: leader, to: other, kind: "log", text: roundTripOf(leader.member, other.member) };
   });
 }
 
-/** The node that answers knows its own connections only. */
-function tripOf(...ends) {
+/** Formats a link's round-trip time, which the responding node knows only for its own links. */
+function roundTripOf(...ends) {
   const own = state.overview.answered_by;
   if (!ends.some(({ name }) => name === own)) return "";
   const ms = ends.find(({ name }) => name !== own).round_trip_ms;
@@ -83,7 +83,7 @@ function tripOf(...ends) {
 
 function Link({ from, to, kind, text }) {
   const at = { x: (from.x + to.x) / 2, y: (from.y + to.y) / 2 };
-  // Beside the line, away from the middle.
+  // Put the label beside the line, away from the center.
   const side = at.x < CENTER.x - 4 ? -1 : 1;
   const isFlat = Math.abs(from.y - to.y) < 40;
   const label = isFlat ? { x: at.x, y: at.y + 20 } : { x: at.x + side * 14, y: at.y - 6 };
@@ -136,7 +136,7 @@ function Node({ member, x, y }) {
   `;
 }
 
-/** Moves all dots in steps. An animation would draw sixty times a second. */
+/** Moves the dots in coarse steps. A CSS animation would repaint sixty times a second. */
 function moveDots(canvas) {
   if (matchMedia("(prefers-reduced-motion: reduce)").matches) return undefined;
   let at = 0;

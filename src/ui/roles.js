@@ -10,7 +10,7 @@ import { EditButton, Pager } from "./parts.js";
 import { notify } from "./store.js";
 
 const RIGHTS = { read: "Read", write: "Write", readwrite: "Read and write" };
-/** By the field of the API that holds the first key. */
+/** Scope labels, by the API field that holds the permission's first key. */
 const SCOPES = { prefix: "Prefix", key: "Key", start: "Range" };
 const PAGE = 5;
 
@@ -63,7 +63,7 @@ function permissionOf({ right, scope, text, end, encoding }) {
 
 const NEW_ROW = { right: "read", scope: "prefix", text: "", end: "" };
 
-/** `role` is null for a new one. */
+/** Opens the role dialog. `role` is null to create one. */
 function editRole(role, roles) {
   const operates = "Operator: can change members and leadership, compact, and save snapshots";
   openDialog({

@@ -50,7 +50,7 @@ function decode(text) {
   });
 }
 
-/** A path of the API with a query, without the parameters that are null or undefined. */
+/** Builds an API path with a query, omitting parameters that are null or undefined. */
 export function pathOf(path, parameters) {
   const given = Object.entries(parameters).filter(([, value]) => (value ?? null) !== null);
   return `${path}?${new URLSearchParams(given)}`;

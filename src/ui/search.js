@@ -77,7 +77,7 @@ export function Search({ text }) {
   const { revision } = state.route;
   const [{ search, page }, setPlace] = useState({ search: null, page: 0 });
   const show = (current, wanted) => {
-    // One more than the page holds shows whether there is a next page.
+    // Find one extra result, to know whether there is a next page.
     void current.find((wanted + 1) * PAGE + 1);
     setPlace({ search: current, page: wanted });
   };

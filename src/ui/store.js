@@ -1,6 +1,6 @@
-/** The state that views share, and when the page is drawn. */
+/** The state shared by all views, and the scheduling of redraws. */
 
-/** Data from the cluster is drawn at most this often. */
+/** Frequent updates are redrawn at most once per interval. */
 const DRAW_MS = 125;
 const NOTICE_MS = 6_000;
 
@@ -13,7 +13,7 @@ export const state = {
   overview: null,
   /** When that response arrived. */
   heardAt: 0,
-  /** Why there is no newer response, or null. */
+  /** The error of the last poll, or null if it succeeded. */
   problem: null,
   /** One sample a second, for the charts. */
   samples: [],
@@ -23,7 +23,7 @@ export const state = {
   lastLeader: null,
   /** When the console learned of the last election, or null. */
   electedAt: null,
-  /** The revision of the store, updated at most every two seconds. Lists of keys follow it. */
+  /** The store's revision, updated at most every two seconds. Key lists reload when it changes. */
   revision: 0,
   /** Reads wait for this revision, so that they include the console's own writes. */
   minRevision: null,
@@ -40,7 +40,7 @@ export const state = {
   notice: null,
 };
 
-/** Without a quorum there is no leader, whatever a node still believes. */
+/** Returns the leader, or null without a quorum, even if the node still reports one. */
 export function leaderOf(overview) {
   if (overview === null || overview.health.state === "no_majority") return null;
   return overview.cluster.leader;
@@ -78,7 +78,7 @@ export function redrawSoon() {
   isDue = true;
 }
 
-/** Makes all views read again. `revision` is one that they must include. */
+/** Reloads all views. Their reads wait for at least `revision`. */
 export function refresh(revision = state.minRevision) {
   change({ minRevision: revision, refreshes: state.refreshes + 1 });
 }

@@ -1,9 +1,9 @@
-/** Tokens, with which programs sign in. */
+/** The list of API tokens, with dialogs to create and revoke them. */
 import { html } from "./html.js";
 import { basic, hasSession, isOwnToken, namePath, write } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { visible } from "./exact-text.js";
-import { NONE, span } from "./format.js";
+import { NONE, duration } from "./format.js";
 import { ListCard } from "./list-card.js";
 import { EditButton } from "./parts.js";
 import { notify } from "./store.js";
@@ -17,7 +17,7 @@ const COLUMNS = [
   ],
   ["User", ({ user }) => visible(user), "wrap"],
   ["Purpose", ({ purpose }) => visible(purpose) || NONE, "wrap"],
-  ["Expires in", ({ expires_in_ms: ms }) => span(ms), "number"],
+  ["Expires in", ({ expires_in_ms: ms }) => duration(ms), "number"],
   [
     "",
     (token) => html`<${EditButton} class="danger" onClick=${() => askToRevoke(token)}>Revoke…<//>`,

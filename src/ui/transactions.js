@@ -10,11 +10,11 @@ function named(key) {
 }
 
 /**
- * Each change is `{ key, revision, value, ttl }`. The key must have that mod revision, or must not
- * exist if it is 0. A version would not do, as it starts again when a key is deleted and created.
- * A value of null deletes the key.
+ * Builds a guarded transaction from changes of the form `{ key, revision, value, ttl }`. The key
+ * must have that mod revision, or must not exist if it is 0. Versions cannot be used, because they
+ * restart when a key is deleted and recreated. A null value deletes the key.
  */
-export function guarded(changes) {
+export function guardedTxn(changes) {
   return {
     compare: changes.map(({ key, revision }) => ({ ...named(key), mod_revision: revision })),
     success: changes.map(({ key, value, ttl }) => {
@@ -25,11 +25,11 @@ export function guarded(changes) {
 }
 
 /**
- * Puts back the old side of differences: `{ key, old, current }`, where null is a missing key. A
- * key that exists keeps its current expiry.
+ * Builds the transaction that restores the old values of `{ key, old, current }` differences, where
+ * null is a missing key. An existing key keeps its current expiry.
  */
-export function restoring(differences) {
-  return guarded(
+export function restoreTxn(differences) {
+  return guardedTxn(
     differences.map(({ key, old, current }) => {
       const value = old === null ? null : old.value;
       return { key, revision: current?.revision ?? 0, value, ttl: current ? "keep" : undefined };
@@ -37,16 +37,16 @@ export function restoring(differences) {
   );
 }
 
-/** Why so many keys cannot be restored at once, or null if they can. */
-export function countRefusal(keyCount) {
+/** Returns an error message if there are too many keys for one transaction, or else null. */
+export function countError(keyCount) {
   if (keyCount <= OPERATIONS_MAX) return null;
   const limit = `one transaction can change at most ${OPERATIONS_MAX}`;
   const advice = "Select fewer keys, or use a longer prefix.";
   return `${count(keyCount)} keys are selected, but ${limit}. ${advice}`;
 }
 
-/** Why this transaction is too large, or null if it is not. */
-export function sizeRefusal(transaction) {
+/** Returns an error message if the transaction is too large, or else null. */
+export function sizeError(transaction) {
   const size = JSON.stringify(transaction).length;
   if (size <= BODY_BYTES_MAX) return null;
   const limit = `the limit is ${bytes(BODY_BYTES_MAX)}`;

@@ -114,7 +114,7 @@ export function KeyRow({ name, text, isChanged }) {
   `;
 }
 
-/** The arrow keys move through the rows, so that Tab need not. */
+/** Moves the focus between rows with the arrow keys. Rows are not in the tab order. */
 export function moveInTree(event) {
   const rows = [...event.currentTarget.querySelectorAll("#search, .row")];
   const at = rows.indexOf(document.activeElement);

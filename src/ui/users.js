@@ -117,7 +117,7 @@ function UserList({ users, roles, isAdmin }) {
   return html`<${ListCard} noun="user" columns=${columns} rows=${users} onCreate=${create} />`;
 }
 
-/** `user` is null for a new one. */
+/** Opens the user dialog. `user` is null to create one. */
 function editUser(user, { users, roles }) {
   const hint = user
     ? "Leave it empty to keep the current one."

@@ -16,7 +16,7 @@ const PREVIEW_CHARS = 120;
 /** The types of JSON scalars other than numbers, by their first character. */
 const TYPES = { '"': "string", t: "boolean", f: "boolean", n: "null" };
 
-/** One line that stands for a value in a table. */
+/** Returns a one-line preview of a value, for tables. */
 export function previewOf({ value }) {
   const kind = kubernetesObject(value)?.kind;
   if (kind !== undefined) return html`<span class="badge">${visible(kind)}</span>`;

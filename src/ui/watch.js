@@ -9,10 +9,10 @@ import { KeyLink, Pager } from "./parts.js";
 import { keysHash, pathOf } from "./routes.js";
 import { redrawSoon, state } from "./store.js";
 
-const KEPT = 200;
+const CHANGES_MAX = 200;
 const PAGE = 8;
-/** With more events than this in a second, the watch pauses, so that it costs the node little. */
-const FLOOD = 50;
+/** Above this many events per second, the watch pauses to limit the load on the node. */
+const EVENTS_PER_SECOND_MAX = 50;
 const PAUSE_MS = 5_000;
 const RETRY_MS = 2_000;
 
@@ -49,7 +49,7 @@ function queryOf({ key, prefix }) {
   return { prefix: textOf(start) };
 }
 
-/** Reads one stream. Returns how long to wait before the next, or null if it would be refused. */
+/** Reads one stream. Returns the delay before reconnecting, or null after a permanent error. */
 async function follow(target, stopped) {
   const stream = new AbortController();
   const signal = AbortSignal.any([stopped, stream.signal]);
@@ -63,7 +63,7 @@ async function follow(target, stopped) {
     const isFlooded = floodMeter();
     const onEvent = ({ event, data }) => {
       if (signal.aborted || event === "progress") return;
-      take(target, event, JSON.parse(data));
+      recordEvent(target, event, JSON.parse(data));
       if (isFlooded()) stream.abort("flood");
     };
     const parser = createParser({ onEvent });
@@ -87,11 +87,11 @@ function floodMeter() {
   return () => {
     const now = Math.floor(performance.now() / 1_000);
     [second, count] = [now, now === second ? count + 1 : 1];
-    return count > FLOOD;
+    return count > EVENTS_PER_SECOND_MAX;
   };
 }
 
-function take(target, event, about) {
+function recordEvent(target, event, about) {
   if (event === "error") {
     changes.problem = sentence(about.error ?? "the watch has failed");
   } else {
@@ -99,8 +99,11 @@ function take(target, event, about) {
     if (target.key === undefined ? !key.startsWith(target.prefix) : key !== target.key) return;
     const { version, mod_revision: revision } = about;
     const what = event === "put" ? (version === 1 ? "created" : "updated") : `${event}d`;
-    if (changes.list.length === KEPT) changes.hasGaps = true;
-    changes.list = [{ key, what, revision, at: Date.now() }, ...changes.list.slice(0, KEPT - 1)];
+    if (changes.list.length === CHANGES_MAX) changes.hasGaps = true;
+    changes.list = [
+      { key, what, revision, at: Date.now() },
+      ...changes.list.slice(0, CHANGES_MAX - 1),
+    ];
     changes.count += 1;
   }
   redrawSoon();

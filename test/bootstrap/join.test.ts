@@ -42,7 +42,7 @@ async function removed(): Promise<string> {
 }
 
 async function member(): Promise<string> {
-  const { site, lab } = await Site.alone();
+  const { site, lab } = await Site.singleNode();
   ends.push(
     () => lab.close(),
     () => site.close(),

@@ -20,7 +20,7 @@ export async function startEtcdSite(
   { isEtcd = false, limits = {}, maxTxnOps = 128 } = {},
 ) {
   return serveEtcd(
-    await Site.alone({ lab: options, limits, access: { isEtcd } }),
+    await Site.singleNode({ lab: options, limits, access: { isEtcd } }),
     isEtcd,
     maxTxnOps,
   );
@@ -36,7 +36,7 @@ export async function startEtcdFollower(options: LabOptions = {}) {
 }
 
 async function serveEtcd(
-  { site, lab, node }: Awaited<ReturnType<typeof Site.alone>>,
+  { site, lab, node }: Awaited<ReturnType<typeof Site.singleNode>>,
   isEtcd: boolean,
   maxTxnOps = 128,
 ) {

@@ -38,7 +38,7 @@ function begin(method, request, headers = {}) {
 }
 
 test("a follower that can reach the leader but receives nothing from it is not ready", async () => {
-  const ask = async () => (await site.site.ask("/readyz/linearizable_read")).text;
+  const ask = async () => (await site.site.send("/readyz/linearizable_read")).text;
   expect(await ask()).toBe("ok\n");
   site.lab.isLost = ({ to }) => to === site.node.id;
   await eventually(() => expect(site.service.raftStatus().lastContactMs).toBeGreaterThan(50));
@@ -112,7 +112,7 @@ test("the gateway ends a call at its deadline", async () => {
 
 test("liveness probes pass, and readiness probes fail", async () => {
   const get = async (path: string) => {
-    const { status, text } = await site.site.ask(path);
+    const { status, text } = await site.site.send(path);
     return [status, text];
   };
   expect(await get("/health")).toEqual([503, '{"health":"false","reason":"RAFT NO LEADER"}']);

@@ -22,7 +22,7 @@ afterAll(async () => {
 });
 
 async function get(path: string) {
-  const { status, text } = await site.site.ask(path);
+  const { status, text } = await site.site.send(path);
   return [status, text];
 }
 

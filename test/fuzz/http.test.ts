@@ -35,7 +35,7 @@ let node: LabNode;
 
 beforeAll(async () => {
   const limits = { headersTimeoutMs: 300, requestTimeoutMs: 400, keepAliveTimeoutMs: 300 };
-  ({ site, lab, node } = await Site.alone({ limits }));
+  ({ site, lab, node } = await Site.singleNode({ limits }));
 });
 
 afterAll(async () => {
@@ -178,7 +178,7 @@ async function sendBytes(total: number): Promise<void> {
   assertPrototypesAreClean();
   expect(answers).toBeGreaterThan(connections / 2);
   expect(site.fatal).not.toHaveBeenCalled();
-  const reply = await site.askOverTcp("/livez");
+  const reply = await site.sendOverTcp("/livez");
   expect(reply.status).toBe(200);
   await expect.poll(() => site.listener.connectionCount).toBeLessThanOrEqual(1);
   await expect.poll(() => node.service.watches.count).toBe(0);

@@ -1,7 +1,7 @@
-/** Web pages of other origins, and those with a foreign name, neither read nor write. */
+/** Cross-origin requests and requests for unknown hosts can neither read nor write. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Lab, LabNode } from "../service/lab.ts";
-import { errorIn, failureIn, parseRaw, type Question, type Reply, Site } from "./site.ts";
+import { errorIn, failureIn, parseRaw, type RequestOptions, type Reply, Site } from "./site.ts";
 
 const HOST = "127.0.0.1:4001";
 const EVIL = "http://evil.example";
@@ -12,10 +12,10 @@ let site: Site;
 let lab: Lab;
 let node: LabNode;
 
-/** A node that listens on loopback, and is told of no other names or origins. */
+/** Starts a node with the access rules of a loopback listener: one host name, no origins. */
 beforeAll(async () => {
   const access = { hosts: ["n1.test"], allowPrivateHosts: false };
-  ({ site, lab, node } = await Site.alone({ access }));
+  ({ site, lab, node } = await Site.singleNode({ access }));
 });
 
 afterAll(async () => {
@@ -23,7 +23,7 @@ afterAll(async () => {
   await lab.close();
 });
 
-/** In front of the same node. */
+/** Runs a second server for the same node, with other access rules. */
 async function withAccess(
   access: NonNullable<ConstructorParameters<typeof Site>[2]>,
   run: (other: Site) => Promise<void>,
@@ -34,8 +34,8 @@ async function withAccess(
   await other.close();
 }
 
-/** The rule holds for whatever comes, whether or not a route would take it. */
-const REQUESTS: readonly (Question & { readonly url: string })[] = [
+/** Access rules apply to every request, whether or not it matches a route. */
+const REQUESTS: readonly (RequestOptions & { readonly url: string })[] = [
   { url: "/keys/k/" },
   { url: "/keys/k/", method: "PUT", body: { value: "evil" } },
   { url: "/keys/k/", method: "POST", body: '{"value":"evil"}' },
@@ -54,9 +54,9 @@ const REQUESTS: readonly (Question & { readonly url: string })[] = [
   { url: "/keys/%zz/" },
 ];
 
-/** A refusal, which an answer to HEAD tells by its status alone. */
+/** Asserts a rejection. A response to HEAD has no body, so only its status is checked. */
 function expectRefused(
-  { method }: Question,
+  { method }: RequestOptions,
   reply: Reply,
   refusal: { status: number; code: string },
 ) {
@@ -66,21 +66,21 @@ function expectRefused(
 
 describe.each(REQUESTS.map((one) => ({ method: "GET" as const, ...one })))(
   "$method $url",
-  ({ url, ...question }) => {
-    test("is refused to a page of another origin", async () => {
+  ({ url, ...options }) => {
+    test("is rejected from another origin", async () => {
       const { revision } = node.store;
-      const reply = await site.ask(url, { ...question, headers: { host: HOST, origin: EVIL } });
-      expectRefused(question, reply, { status: 403, code: "ORIGIN_NOT_ALLOWED" });
+      const reply = await site.send(url, { ...options, headers: { host: HOST, origin: EVIL } });
+      expectRefused(options, reply, { status: 403, code: "ORIGIN_NOT_ALLOWED" });
       expect(reply.headers).not.toHaveProperty("access-control-allow-origin");
       expect(node.store.revision).toBe(revision);
     });
 
-    test("is refused to a name that is bound to this address, which learns nothing", async () => {
+    test("is rejected for a DNS-rebound host, without revealing cluster details", async () => {
       const { revision } = node.store;
-      // To its browser that page is of this origin.
+      // After DNS rebinding, the browser treats the request as same-origin.
       const headers = { host: "evil.example:4001", origin: "http://evil.example:4001" };
-      const reply = await site.ask(url, { ...question, headers });
-      expectRefused(question, reply, { status: 421, code: "HOST_NOT_ALLOWED" });
+      const reply = await site.send(url, { ...options, headers });
+      expectRefused(options, reply, { status: 421, code: "HOST_NOT_ALLOWED" });
       expect(reply.headers).not.toHaveProperty("quorate-leader");
       expect(reply.headers).not.toHaveProperty("quorate-term");
       expect(reply.text).not.toContain("n1");
@@ -89,16 +89,16 @@ describe.each(REQUESTS.map((one) => ({ method: "GET" as const, ...one })))(
   },
 );
 
-test("refusals name the flag that allows it, and the request", async () => {
+test("rejections include the request id and the flag that would allow the request", async () => {
   const named = { "request-id": "mine", host: HOST };
-  const origin = errorIn(await site.ask("/livez", { headers: { ...named, origin: EVIL } }));
+  const origin = errorIn(await site.send("/livez", { headers: { ...named, origin: EVIL } }));
   expect(origin).toMatchObject({ outcome: "not_applied", retryable: false, request_id: "mine" });
   expect(origin.error).toBe(
     "requests from the origin http://evil.example are not allowed: to allow them, " +
       "start this node with " +
       "--allow-origin and that origin",
   );
-  const host = errorIn(await site.ask("/version", { headers: { host: "Evil.example:80" } }));
+  const host = errorIn(await site.send("/version", { headers: { host: "Evil.example:80" } }));
   expect(host.error).toBe(
     'the host name "Evil.example" is not allowed: to allow it, start this node with ' +
       "--allow-host " +
@@ -106,7 +106,7 @@ test("refusals name the flag that allows it, and the request", async () => {
   );
 });
 
-describe("what browsers say of a request that has no Origin", () => {
+describe("Sec-Fetch headers decide for requests without an Origin", () => {
   const image = { "sec-fetch-mode": "no-cors", "sec-fetch-dest": "image" };
   const link = { "sec-fetch-mode": "navigate", "sec-fetch-dest": "document" };
   const frame = { "sec-fetch-mode": "navigate", "sec-fetch-dest": "iframe" };
@@ -119,27 +119,27 @@ describe("what browsers say of a request that has no Origin", () => {
     ["a URL that was typed", { ...link, "sec-fetch-site": "none" }, 200],
     ["a page of this node", { ...image, "sec-fetch-site": "same-origin" }, 200],
   ])("%s", async (_name, headers, status) => {
-    expect((await site.ask("/docs", { headers: { host: HOST, ...headers } })).status).toBe(status);
+    expect((await site.send("/docs", { headers: { host: HOST, ...headers } })).status).toBe(status);
   });
 
-  test("a form that a page of another site sends is no link", async () => {
+  test("a cross-site form submission is not treated as a followed link", async () => {
     const headers = { host: HOST, ...link, "sec-fetch-site": "cross-site", origin: "null" };
-    const reply = await site.ask("/v1/cluster/leader", { method: "POST", headers });
+    const reply = await site.send("/v1/cluster/leader", { method: "POST", headers });
     expect(failureIn(reply)).toMatchObject({ status: 403, code: "ORIGIN_NOT_ALLOWED" });
   });
 });
 
 test.each([
-  ["as the browser says", { host: "127.0.0.1:1", origin: APP, "sec-fetch-site": "same-origin" }],
-  ["by its host", { host: "localhost:4002", origin: "http://localhost:4002" }],
+  ["by Sec-Fetch-Site", { host: "127.0.0.1:1", origin: APP, "sec-fetch-site": "same-origin" }],
+  ["by Origin and Host", { host: "localhost:4002", origin: "http://localhost:4002" }],
   ["behind a proxy with TLS", { host: "n1.test", origin: "https://n1.test" }],
-])("a page of this node may write: %s", async (_name, headers) => {
-  const reply = await site.ask("/keys/own/", { method: "PUT", headers, body: { value: "v" } });
+])("a same-origin page may write: %s", async (_name, headers) => {
+  const reply = await site.send("/keys/own/", { method: "PUT", headers, body: { value: "v" } });
   expect(reply.status).toBe(200);
   expect(reply.headers).not.toHaveProperty("access-control-allow-origin");
 });
 
-describe("the names of a node", () => {
+describe("allowed host names", () => {
   const always = ["localhost", "LOCALHOST:4001", "localhost.:4001", "127.0.0.1", "[::1]:4001"];
   const own = ["n1.test", "N1.test:80"];
   const addresses = ["10.1.2.3:4001", "[fd00::1]:4001"];
@@ -152,7 +152,7 @@ describe("the names of a node", () => {
   ] as const)("%s", async (_name, allowPrivateHosts, known, unknown) => {
     await withAccess({ hosts: ["n1.test"], allowPrivateHosts }, async (other) => {
       const statusFor = async (host: string) => {
-        return (await other.ask("/version", { headers: { host } })).status;
+        return (await other.send("/version", { headers: { host } })).status;
       };
       for (const host of known) expect(await statusFor(host), host).toBe(200);
       for (const host of unknown) expect(await statusFor(host), host).toBe(421);
@@ -162,29 +162,29 @@ describe("the names of a node", () => {
   test.each([
     ["of HTTP 1.0", "HTTP/1.0\r\n\r\n"],
     ["with an empty name", "HTTP/1.1\r\nhost:\r\nconnection: close\r\n\r\n"],
-  ])("a health check %s needs none", async (_name, rest) => {
+  ])("a health check %s needs no host name", async (_name, rest) => {
     const connection = await site.connect();
     connection.send(`GET /readyz ${rest}`);
     expect(parseRaw(await connection.untilClosed()).status).toBe(200);
   });
 });
 
-describe("an origin that is allowed", () => {
+describe("an allowed origin", () => {
   const CORS = {
     "access-control-allow-origin": APP,
     "access-control-expose-headers": "*",
     vary: "Origin",
   };
 
-  test("reads and writes, and is told of errors and events", async () => {
+  test("gets CORS headers on reads, writes, errors and event streams", async () => {
     await withAccess({ origins: [APP] }, async (other) => {
       const put = { method: "PUT", body: { value: "v" }, headers: APP_PAGE } as const;
       const answers = [
-        await other.ask("/keys/app/", put),
-        await other.ask("/keys/app/", { headers: APP_PAGE }),
-        await other.ask("/keys/app/?version=x", put),
-        await other.ask("/keys/%zz/", { headers: APP_PAGE }),
-        await other.ask("/nowhere", { headers: APP_PAGE }),
+        await other.send("/keys/app/", put),
+        await other.send("/keys/app/", { headers: APP_PAGE }),
+        await other.send("/keys/app/?version=x", put),
+        await other.send("/keys/%zz/", { headers: APP_PAGE }),
+        await other.send("/nowhere", { headers: APP_PAGE }),
       ];
       expect(answers.map(({ status }) => status)).toEqual([200, 200, 400, 400, 404]);
       for (const { headers } of answers) expect(headers).toMatchObject(CORS);
@@ -193,7 +193,7 @@ describe("an origin that is allowed", () => {
       const { head } = parseRaw(await connection.until(/event: progress/));
       expect(head.toLowerCase()).toContain(`access-control-allow-origin: ${APP}\r\n`);
       connection.destroy();
-      const evil = await other.ask("/keys/app/", { headers: { host: HOST, origin: EVIL } });
+      const evil = await other.send("/keys/app/", { headers: { host: HOST, origin: EVIL } });
       expect(evil.status).toBe(403);
     });
   });
@@ -203,9 +203,9 @@ describe("an origin that is allowed", () => {
     headers: { ...APP_PAGE, "access-control-request-method": method },
   });
 
-  test("is told before a request that it may send it", async () => {
+  test("passes the preflight check", async () => {
     await withAccess({ origins: [APP] }, async (other) => {
-      const reply = await other.ask("/keys/app/", preflight("PUT"));
+      const reply = await other.send("/keys/app/", preflight("PUT"));
       expect(reply.status).toBe(204);
       expect(reply.headers).toMatchObject({
         ...CORS,
@@ -216,21 +216,21 @@ describe("an origin that is allowed", () => {
     });
   });
 
-  test("*: pages of any origin read, and do not write", async () => {
+  test("* allows any origin to read, but not to write", async () => {
     await withAccess({ origins: ["*"] }, async (other) => {
-      const read = await other.ask("/keys/app/", { headers: APP_PAGE });
+      const read = await other.send("/keys/app/", { headers: APP_PAGE });
       expect(read.headers).toMatchObject({ ...CORS, "access-control-allow-origin": "*" });
-      expect((await other.ask("/keys/app/", preflight("GET"))).status).toBe(204);
-      expect((await other.ask("/keys/app/", preflight("PUT"))).status).toBe(403);
+      expect((await other.send("/keys/app/", preflight("GET"))).status).toBe(204);
+      expect((await other.send("/keys/app/", preflight("PUT"))).status).toBe(403);
       for (const method of ["PUT", "POST", "DELETE", "PATCH"] as const) {
-        const reply = await other.ask("/keys/app/", { method, headers: APP_PAGE });
+        const reply = await other.send("/keys/app/", { method, headers: APP_PAGE });
         expect(failureIn(reply)).toMatchObject({ status: 403, outcome: "not_applied" });
       }
     });
   });
 });
 
-test("a WebSocket of another origin is refused, and nothing is tunnelled", async () => {
+test("cross-origin WebSocket upgrades and CONNECT tunnels are rejected", async () => {
   const socket = await site.connect();
   const upgrade = `connection: upgrade\r\nupgrade: websocket\r\norigin: ${EVIL}\r\n`;
   socket.send(`GET /v1/watch?prefix= HTTP/1.1\r\nhost: ${HOST}\r\n${upgrade}\r\n`);
@@ -241,7 +241,7 @@ test("a WebSocket of another origin is refused, and nothing is tunnelled", async
   expect(await tunnel.untilClosed()).toBe("");
 });
 
-test("what cannot be read as a request tells nothing of the cluster", async () => {
+test("parser errors reveal nothing about the cluster", async () => {
   const connection = await site.connect();
   connection.send(`GET /livez HTTP/1.1\r\nhost: evil.example\r\nx: ${"y".repeat(20_000)}\r\n\r\n`);
   const { status, head, body } = parseRaw(await connection.untilClosed());
@@ -251,13 +251,13 @@ test("what cannot be read as a request tells nothing of the cluster", async () =
 });
 
 describe("the start page", () => {
-  test("leads browsers to the live page, and tells others the routes", async () => {
+  test("redirects browsers to the console, and lists the routes for other clients", async () => {
     const browser = { accept: "text/html,application/xhtml+xml,*/*;q=0.8" };
-    expect(await site.ask("/", { headers: browser })).toMatchObject({
+    expect(await site.send("/", { headers: browser })).toMatchObject({
       status: 302,
       headers: { location: "ui" },
     });
-    const { status, headers, text } = await site.ask("/", { headers: { accept: "*/*" } });
+    const { status, headers, text } = await site.send("/", { headers: { accept: "*/*" } });
     expect({ status, type: headers["content-type"] }).toEqual({
       status: 200,
       type: "text/plain; charset=utf-8",
@@ -266,7 +266,7 @@ describe("the start page", () => {
     expect(text.split("\n").length).toBeLessThan(12);
   });
 
-  test.each(["/docs", "/ui"])("%s may have a slash at its end", async (path) => {
-    expect((await site.ask(`${path}/`)).text).toBe((await site.ask(path)).text);
+  test.each(["/docs", "/ui"])("%s accepts a trailing slash", async (path) => {
+    expect((await site.send(`${path}/`)).text).toBe((await site.send(path)).text);
   });
 });

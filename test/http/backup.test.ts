@@ -1,4 +1,4 @@
-/** Backup, hash and snapshot by hand (http-api.md, section 2). */
+/** The admin routes for backups, hashes and manual snapshots. */
 import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { BACKUPS_MAX } from "../../src/service/backups.ts";
@@ -17,32 +17,32 @@ let node: LabNode;
 let views: Views;
 
 async function start(limits: SiteLimits = {}): Promise<void> {
-  ({ site, lab, node } = await Site.alone({ limits }));
+  ({ site, lab, node } = await Site.singleNode({ limits }));
   views = watchViews(node.store);
 }
 
 async function put(key: string, value: string): Promise<number> {
-  const reply = await site.ask(`/v1/kv/${key}`, { method: "PUT", body: { value } });
+  const reply = await site.send(`/v1/kv/${key}`, { method: "PUT", body: { value } });
   expect(reply.status).toBeLessThan(300);
   return Number(reply.headers["quorate-revision"]);
 }
 
-/** Bypasses HTTP, where a body might find no room beside a backup. */
+/** Bypasses HTTP, where a running backup may leave no memory for the request body. */
 async function putLarge(at: number): Promise<void> {
   const large = { key: keyFor(`large/${at}`), value: new Uint8Array(MIB - 1) };
   const put = { type: "put", ...large, conditions: [], returnPrevious: false } as const;
   await node.service.write(put, within(60_000));
 }
 
-/** More than sockets hold by themselves. */
+/** Stores enough data that a backup does not fit into the socket buffers. */
 async function fill(mebibytes: number): Promise<void> {
   for (let at = 0; at < mebibytes; at++) await putLarge(at);
 }
 
-/** A client that has asked for a backup, and reads nothing of it until it is resumed. */
-async function deaf(): Promise<Socket> {
+/** Requests a backup on a paused socket, which reads nothing until it is resumed. */
+async function stalledDownload(): Promise<Socket> {
   const socket = connect(await site.listen(), "127.0.0.1");
-  socket.on("error", () => {}); // A reset is an end, too.
+  socket.on("error", () => {}); // Ignore connection resets.
   socket.pause();
   socket.write(`GET ${BACKUP} HTTP/1.1\r\nhost: x\r\n\r\n`);
   return socket;
@@ -54,16 +54,16 @@ afterEach(async () => {
 });
 
 describe("a backup", () => {
-  test("is the state at one revision, with all that belongs to it, and says which", async () => {
+  test("contains the full state at one revision, which its headers report", async () => {
     await start();
     await put("a", "1");
-    await site.ask("/v1/kv/b", { method: "PUT", body: { value: "2", ttl: 60 } });
+    await site.send("/v1/kv/b", { method: "PUT", body: { value: "2", ttl: 60 } });
     const request = { method: "POST", headers: { "idempotency-key": "c" }, body: {} } as const;
-    const counted = await site.ask("/v1/kv/c/increment", request);
+    const counted = await site.send("/v1/kv/c/increment", request);
     expect(counted.status).toBe(200);
     await put("a", "3");
-    await site.ask("/v1/admin/compact", { method: "POST", body: { revision: 3 } });
-    const { status, headers, bytes } = await site.ask(BACKUP);
+    await site.send("/v1/admin/compact", { method: "POST", body: { revision: 3 } });
+    const { status, headers, bytes } = await site.send(BACKUP);
     expect(status).toBe(200);
     expect(headers).toMatchObject({
       "content-type": "application/octet-stream",
@@ -81,10 +81,10 @@ describe("a backup", () => {
     await eventually(() => expect(views).toEqual({ open: 0, most: 1 }));
   });
 
-  test("is not whole where any byte of it is another, or the end is missing", async () => {
+  test("fails verification if any byte is changed or the end is missing", async () => {
     await start();
     await put("a", "1");
-    const { bytes } = await site.ask(BACKUP);
+    const { bytes } = await site.send(BACKUP);
     expect(isWhole(bytes)).toBe(true);
     for (let at = 0; at < bytes.length; at++) {
       const damaged = bytes.slice();
@@ -95,17 +95,17 @@ describe("a backup", () => {
     expect(isWhole(Uint8Array.of(...bytes, 0))).toBe(false);
   });
 
-  test("that is not read is given up when it keeps too much in memory", async () => {
+  test("is aborted when an unread download retains too much memory", async () => {
     await start({ memoryBytesMax: 24 * MIB });
     await fill(24);
-    const socket = await deaf();
+    const socket = await stalledDownload();
     await eventually(() => expect(views.open).toBe(1));
     for (let round = 0; round < 26; round++) await putLarge(0);
     await eventually(() => expect(views.open).toBe(0));
     socket.destroy();
   });
 
-  test("comes over a network while others write, and has none of that", async () => {
+  test("excludes writes made during the download", async () => {
     await start();
     await fill(8);
     const url = `http://127.0.0.1:${await site.listen()}${BACKUP}`;
@@ -119,7 +119,7 @@ describe("a backup", () => {
     expect(views.open).toBe(0);
   });
 
-  test("waits for a client that does not read, and leaves the turns to others", async () => {
+  test("applies back pressure and yields to the event loop between chunks", async () => {
     await start();
     await fill(24);
     let made = 0;
@@ -145,66 +145,66 @@ describe("a backup", () => {
       if (!isOver) setImmediate(beginRound);
     };
     beginRound();
-    const connection = await deaf();
+    const connection = await stalledDownload();
     let before = -1;
     await eventually(() => {
       const stands = made === before && made > 0;
       before = made;
       expect(stands).toBe(true);
     });
-    // What is under way is in sockets, and in what streams hold ahead.
+    // Only the socket and stream buffers have been filled.
     expect(made).toBeLessThan(16 * MIB);
     expect(views.open).toBe(1);
     connection.resume();
     await eventually(() => expect(views.open).toBe(0));
     isOver = true;
     expect(made).toBeGreaterThan(24 * MIB);
-    // Everybody else has a turn between two of them, of which some come before and some behind.
+    // The event loop runs between chunks, so one iteration sees at most two of them.
     expect(inRoundMost).toBeLessThanOrEqual(2);
     connection.destroy();
   });
 
-  test("is given up, and its view released, when the client goes", async () => {
+  test("is aborted and releases its view when the client disconnects", async () => {
     await start();
     await fill(24);
-    const connection = await deaf();
+    const connection = await stalledDownload();
     await eventually(() => expect(views.open).toBe(1));
     connection.destroy();
     await eventually(() => expect(views.open).toBe(0));
-    expect((await site.ask("/livez")).status).toBe(200);
+    expect((await site.send("/livez")).status).toBe(200);
   });
 
-  test("is given up, and its view released, when the node stops", async () => {
+  test("is aborted and releases its view when the node stops", async () => {
     await start();
     await fill(24);
-    const connection = await deaf();
+    const connection = await stalledDownload();
     await eventually(() => expect(views.open).toBe(1));
     site.gate.stop();
     site.app.server.closeAllConnections();
     await eventually(() => expect(views.open).toBe(0));
-    expect(failureIn(await site.ask(BACKUP))).toMatchObject({ code: "SHUTTING_DOWN" });
+    expect(failureIn(await site.send(BACKUP))).toMatchObject({ code: "SHUTTING_DOWN" });
     connection.destroy();
   });
 
-  test("of which there are as many as may be: 503 OVERLOADED, which says what to do", async () => {
+  test("fails with 503 OVERLOADED at the limit of concurrent backups", async () => {
     await start();
     await fill(24);
     const connections = [];
-    for (let count = 1; count < BACKUPS_MAX; count++) connections.push(await deaf());
+    for (let count = 1; count < BACKUPS_MAX; count++) connections.push(await stalledDownload());
     await eventually(() => expect(views.open).toBe(BACKUPS_MAX - 1));
-    const reply = await site.ask(BACKUP);
+    const reply = await site.send(BACKUP);
     expect(failureIn(reply)).toEqual({ status: 503, code: "OVERLOADED", outcome: "not_applied" });
     expect(reply.headers["retry-after"]).toBe("1");
     expect(errorIn(reply).error).toMatch(/use another node/);
     for (const connection of connections) connection.destroy();
     await eventually(() => expect(views.open).toBe(0));
-    const small = await site.ask(BACKUP);
+    const small = await site.send(BACKUP);
     expect(small.status).toBe(200);
   });
 });
 
 describe("the hash", () => {
-  test("is of now or of a revision of the past, and the same of every node", async () => {
+  test("is equal on all nodes, for the current and for a past revision", async () => {
     await start();
     const three = await Lab.start(["n1", "n2", "n3"]);
     const leader = await three.leader();
@@ -214,17 +214,17 @@ describe("the hash", () => {
       return one;
     });
     const ask = async (query = "") => {
-      const replies = await Promise.all(sites.map((one) => one.ask(`${HASH}${query}`)));
+      const replies = await Promise.all(sites.map((one) => one.send(`${HASH}${query}`)));
       expect(replies.map(({ status }) => status)).toEqual([200, 200, 200]);
       const bodies = new Set(replies.map(({ text }) => text));
       expect(bodies.size).toBe(1);
       return JSON.parse([...bodies][0] ?? "") as Record<string, unknown>;
     };
     const behind = sites[three.nodes.indexOf(leader)];
-    await behind?.ask("/v1/kv/a", { method: "PUT", body: { value: "1" } });
+    await behind?.send("/v1/kv/a", { method: "PUT", body: { value: "1" } });
     const before = await ask();
     expect(before).toMatchObject({ revision: 2, compact_revision: 0 });
-    await behind?.ask("/v1/kv/a", { method: "PUT", body: { value: "2" } });
+    await behind?.send("/v1/kv/a", { method: "PUT", body: { value: "2" } });
     const after = await ask();
     expect(after["revision"]).toBe(3);
     expect(after["hash"]).not.toBe(before["hash"]);
@@ -233,27 +233,27 @@ describe("the hash", () => {
     await three.close();
   });
 
-  test("of a revision that is forgotten is a 410, and of one to come a 400", async () => {
+  test("fails with 410 for a compacted revision and 400 for a future one", async () => {
     await start();
     await put("a", "1");
     await put("a", "2");
-    await site.ask("/v1/admin/compact", { method: "POST", body: { revision: 3 } });
-    const gone = await site.ask(`${HASH}?revision=2`);
+    await site.send("/v1/admin/compact", { method: "POST", body: { revision: 3 } });
+    const gone = await site.send(`${HASH}?revision=2`);
     expect(failureIn(gone)).toMatchObject({ status: 410, code: "REVISION_COMPACTED" });
     expect(errorIn(gone).details).toEqual({ oldest: 3, current: 3 });
-    const later = await site.ask(`${HASH}?revision=4`);
+    const later = await site.send(`${HASH}?revision=4`);
     expect(failureIn(later)).toMatchObject({ status: 400, code: "REVISION_IN_FUTURE" });
-    const now = JSON.parse((await site.ask(`${HASH}?revision=3`)).text) as object;
+    const now = JSON.parse((await site.send(`${HASH}?revision=3`)).text) as object;
     expect(now).toMatchObject({ revision: 3, compact_revision: 3 });
   });
 });
 
-describe("a snapshot by hand", () => {
-  test("says how far it reaches, and how long it is", async () => {
+describe("a manual snapshot", () => {
+  test("reports its log index and size", async () => {
     await start();
     await put("a", "1");
     const { applied } = node.node.status();
-    const reply = await site.ask("/v1/admin/snapshot", { method: "POST" });
+    const reply = await site.send("/v1/admin/snapshot", { method: "POST" });
     expect(reply.status).toBe(200);
     const { index, bytes } = JSON.parse(reply.text) as Record<string, number>;
     expect(index).toBeGreaterThanOrEqual(applied);
@@ -267,7 +267,7 @@ describe("a snapshot by hand", () => {
     three.cut(follower.id);
     const own = new Site(follower.id);
     own.gate.serve(follower.service);
-    expect((await own.ask("/v1/admin/snapshot", { method: "POST" })).status).toBe(200);
+    expect((await own.send("/v1/admin/snapshot", { method: "POST" })).status).toBe(200);
     await own.close();
     await three.close();
   });

@@ -1,9 +1,9 @@
-/** Bad input in bodies: every route that takes one (http-api.md, sections 1, 2 and 7). */
+/** Invalid request bodies, for every route that takes a body. */
 import { afterAll, beforeAll, describe, test } from "vitest";
 import type { Code } from "../../src/http/errors.ts";
 import { sampled } from "../support/sized.ts";
 import { type Refusal, Refusals } from "./refusals.ts";
-import type { Question } from "./site.ts";
+import type { RequestOptions } from "./site.ts";
 
 let refusals: Refusals;
 
@@ -19,7 +19,7 @@ const KV = "/v1/kv/k";
 const json = { "content-type": "application/json" };
 const deep = (depth: number) => `${"[".repeat(depth)}${"]".repeat(depth)}`;
 
-/** Routes with a body that would be good. */
+/** Each route with a valid body. */
 const routes = [
   { method: "PUT", path: KEYS, good: '{"value":"after"}' },
   { method: "POST", path: KEYS, good: '{"value":"after"}' },
@@ -37,39 +37,39 @@ describe.each(routes)("$method $path", ({ method, path, good }) => {
   const refuse = (
     body: string | Uint8Array,
     refusal: Refusal,
-    headers: Question["headers"] = json,
+    headers: RequestOptions["headers"] = json,
   ) => refusals.expect(path, { method, headers, body }, refusal);
 
   test.each([
-    ["blanks", "  \n"],
-    ["no JSON", "value"],
+    ["whitespace", "  \n"],
+    ["plain text", "value"],
     ["JSON that is cut off", good.slice(0, -1)],
     ["JSON that is cut off within a string", good.slice(0, good.indexOf('"') + 2)],
-    ["more after the end", `${good}}`],
+    ["trailing characters", `${good}}`],
     ["two documents", `${good}${good}`],
     ["single quotes", good.replaceAll('"', "'")],
     ["a comment", `/* */${good}`],
-    ["a comma at the end", `${good.slice(0, -1)},}`],
-    ["half a character of UTF-16", Buffer.from(`\ufeff${good} `, "utf16le").subarray(0, -1)],
+    ["a trailing comma", `${good.slice(0, -1)},}`],
+    ["truncated UTF-16", Buffer.from(`\ufeff${good} `, "utf16le").subarray(0, -1)],
     ["an array", `[${good}]`],
     ["a string", '"after"'],
     ["null", "null"],
     ["a number", "7"],
     ["true", "true"],
     ["NaN", "NaN"],
-    ["what is not UTF-8", Buffer.from('{"value":"\xff"}', "latin1")],
+    ["invalid UTF-8", Buffer.from('{"value":"\xff"}', "latin1")],
     ["a surrogate in UTF-8", Buffer.from('{"value":"\xed\xa0\x80"}', "latin1")],
-    ["a property that is deep", `${good.slice(0, -1)},"x":${deep(16)}}`],
+    ["a property nested too deeply", `${good.slice(0, -1)},"x":${deep(16)}}`],
   ])("INVALID_JSON: %s", async (_name, body) => {
     await refuse(body, { code: "INVALID_JSON" });
   });
 
   const large = [
     ["deep arrays", () => deep(4_000_000)],
-    ["deep arrays that never end", () => "[".repeat(8_000_000)],
+    ["unclosed deep arrays", () => "[".repeat(8_000_000)],
     ["deep objects", () => `${'{"a":'.repeat(400_000)}1${"}".repeat(400_000)}`],
-    ["very many parts", () => `${good.slice(0, -1)},"x":[${"1,".repeat(3_000_000)}1]}`],
-    ["a string that never ends", () => `${good.slice(0, -1)},"x":"${'\\"'.repeat(3_000_000)}`],
+    ["millions of elements", () => `${good.slice(0, -1)},"x":[${"1,".repeat(3_000_000)}1]}`],
+    ["an unterminated string", () => `${good.slice(0, -1)},"x":"${'\\"'.repeat(3_000_000)}`],
   ] as const;
   const at = routes.findIndex((route) => route.method === method && route.path === path);
   test.each(sampled(large, large.length, at))("INVALID_JSON: %s", async (_name, make) => {
@@ -77,13 +77,13 @@ describe.each(routes)("$method $path", ({ method, path, good }) => {
   });
 
   test.each([
-    ["a property that nobody knows", '"vresion":1'],
+    ["an unknown property", '"vresion":1'],
     ["a prototype", '"__proto__":{"value":"x"}'],
     ["a constructor", '"constructor":{"prototype":{"x":1}}'],
     ["an empty name", '"":1'],
     ["a property in another case", '"TTL":30'],
     ["a deep property", `"x":${deep(15)}`],
-    ["a name that is longer than any sentence", `"${"x".repeat(100_000)}":1`],
+    ["a very long name", `"${"x".repeat(100_000)}":1`],
   ])("INVALID_PARAM: %s", async (_name, property) => {
     await refuse(`${good.slice(0, -1)},${property}}`, { code: "INVALID_PARAM" });
   });
@@ -115,11 +115,11 @@ describe.each(routes)("$method $path", ({ method, path, good }) => {
 const needsBody = routes.filter(({ path }) => !path.endsWith("/increment"));
 
 test.each(needsBody)("INVALID_JSON: $method $path without a body", async ({ method, path }) => {
-  const question = { method, headers: json, body: "" };
-  await refusals.expect(path, question, { code: "INVALID_JSON" });
+  const options = { method, headers: json, body: "" };
+  await refusals.expect(path, options, { code: "INVALID_JSON" });
 });
 
-/** Fields that are wrong on both presentations of a key. */
+/** Invalid fields for both `/keys` and `/v1/kv`. */
 const fields: readonly [string, Code][] = [
   [`{"value":${deep(15)}}`, "INVALID_VALUE"],
   ["{}", "INVALID_VALUE"],
@@ -151,12 +151,12 @@ describe.each([KEYS, KV])("the fields of PUT %s", (path) => {
 
   test.each([
     ["one byte too many", "x".repeat(MIB + 1)],
-    ["few characters of too many bytes", "€".repeat(MIB / 2)],
+    ["multi-byte characters over the byte limit", "€".repeat(MIB / 2)],
   ])("VALUE_TOO_LARGE: %s", async (_name, value) => {
     await refusals.expect(path, { method: "PUT", body: { value } }, { code: "VALUE_TOO_LARGE" });
   });
 
-  test("LEASE_NOT_FOUND: a lease that is not there", async () => {
+  test("LEASE_NOT_FOUND: an unknown lease", async () => {
     const body = { value: "after", lease: 987_654 };
     await refusals.expect(path, { method: "PUT", body }, { code: "LEASE_NOT_FOUND" });
   });
@@ -167,36 +167,39 @@ describe.each([KEYS, KV])("the fields of PUT %s", (path) => {
   });
 });
 
-describe("bytes", () => {
+describe("raw and base64 values", () => {
   test.each(["text/plain", "application/octet-stream"])(
-    "%s is not for the simple presentation",
+    "/keys rejects the content type %s",
     async (type) => {
-      const question = { method: "PUT", headers: { "content-type": type }, body: "after" } as const;
-      await refusals.expect(KEYS, question, { code: "UNSUPPORTED_MEDIA_TYPE" });
+      const options = { method: "PUT", headers: { "content-type": type }, body: "after" } as const;
+      await refusals.expect(KEYS, options, { code: "UNSUPPORTED_MEDIA_TYPE" });
     },
   );
 
-  test("VALUE_TOO_LARGE: one too many", async () => {
+  test("VALUE_TOO_LARGE: one byte over the limit", async () => {
     const headers = { "content-type": "application/octet-stream" };
-    const question = { method: "PUT", headers, body: new Uint8Array(MIB + 1) } as const;
-    await refusals.expect(KV, question, { code: "VALUE_TOO_LARGE" });
+    const options = { method: "PUT", headers, body: new Uint8Array(MIB + 1) } as const;
+    await refusals.expect(KV, options, { code: "VALUE_TOO_LARGE" });
   });
 
   test.each(["dGV4dA", "dGV4dA=", "dGV4dA===", "dGV4dB==", "dGV4 dA==", "_-8=", 7, null])(
-    "base64 that is none: %j",
+    "invalid base64 is rejected: %j",
     async (value) => {
-      const question = { method: "PUT", body: { value, encoding: "base64" } } as const;
-      await refusals.expect(KV, question, { code: "INVALID_VALUE" });
+      const options = { method: "PUT", body: { value, encoding: "base64" } } as const;
+      await refusals.expect(KV, options, { code: "INVALID_VALUE" });
     },
   );
 
-  test.each(["hex", "", "UTF8", null, 64])("another encoding: %j", async (encoding) => {
-    const question = { method: "PUT", body: { value: "00", encoding } } as const;
-    await refusals.expect(KV, question, { code: "INVALID_VALUE" });
-  });
+  test.each(["hex", "", "UTF8", null, 64])(
+    "an unknown encoding is rejected: %j",
+    async (encoding) => {
+      const options = { method: "PUT", body: { value: "00", encoding } } as const;
+      await refusals.expect(KV, options, { code: "INVALID_VALUE" });
+    },
+  );
 
-  test("an encoding on the simple presentation", async () => {
-    const question = { method: "PUT", body: { value: "after", encoding: "utf8" } } as const;
-    await refusals.expect(KEYS, question, { code: "INVALID_PARAM" });
+  test("/keys rejects the encoding field", async () => {
+    const options = { method: "PUT", body: { value: "after", encoding: "utf8" } } as const;
+    await refusals.expect(KEYS, options, { code: "INVALID_PARAM" });
   });
 });

@@ -1,8 +1,8 @@
-/** Bad input in headers and paths (http-api.md, sections 1, 3, 4, 5 and 7). */
+/** Invalid request headers and paths. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Code } from "../../src/http/errors.ts";
 import { Refusals } from "./refusals.ts";
-import type { Question } from "./site.ts";
+import type { RequestOptions } from "./site.ts";
 
 let refusals: Refusals;
 
@@ -12,16 +12,16 @@ beforeAll(async () => {
 
 afterAll(() => refusals.close());
 
-type Method = NonNullable<Question["method"]>;
+type Method = NonNullable<RequestOptions["method"]>;
 
 const value = { value: "after" };
 const txn = { success: [{ put: { key: "k", value: "after" } }] };
 const lock = { owner: "a", ttl: 30 };
-const reads: readonly [Method, string, Question["body"]?][] = [
+const reads: readonly [Method, string, RequestOptions["body"]?][] = [
   ["GET", "/keys/k/"],
   ["GET", "/v1/kv/k"],
 ];
-const writes: readonly [Method, string, Question["body"]?][] = [
+const writes: readonly [Method, string, RequestOptions["body"]?][] = [
   ["PUT", "/keys/k/", value],
   ["POST", "/keys/k/", value],
   ["DELETE", "/keys/k/"],
@@ -29,8 +29,8 @@ const writes: readonly [Method, string, Question["body"]?][] = [
   ["POST", "/v1/kv/k", value],
   ["DELETE", "/v1/kv/k"],
 ];
-/** Requests about no single key, or about none: there is nothing that an ETag could mean. */
-const others: readonly [Method, string, Question["body"]?][] = [
+/** Requests that do not target a single key, so ETags do not apply. */
+const others: readonly [Method, string, RequestOptions["body"]?][] = [
   ["GET", "/v1/kv"],
   ["DELETE", "/v1/kv?all", undefined],
   ["POST", "/v1/kv/n/increment", {}],
@@ -45,14 +45,14 @@ const others: readonly [Method, string, Question["body"]?][] = [
   ["PUT", "/v1/locks/l", { token: 1, ttl: 30 }],
   ["DELETE", "/v1/locks/l?token=1"],
 ];
-/** Those that are done under a name, once. */
+/** Requests that accept an Idempotency-Key. */
 const named = [
   ...writes,
   ...others.filter(([method, path]) => {
     return /DELETE|incr|txn|leases$|POST.*locks/.test(`${method} ${path}`);
   }),
 ];
-/** Those that wait no longer than they are told. */
+/** Requests that accept a timeout. */
 const timed = [
   ...reads,
   ...writes,
@@ -62,13 +62,13 @@ const timed = [
 ];
 
 function refuse(
-  [method, path, body]: readonly [Method, string, Question["body"]?],
+  [method, path, body]: readonly [Method, string, RequestOptions["body"]?],
   headers: Record<string, string>,
   code: Code = "INVALID_PARAM",
 ): Promise<void> {
-  const question = { method, headers, ...(body !== undefined && { body }) };
-  if (body !== undefined) question.headers = { "content-type": "application/json", ...headers };
-  return refusals.expect(path, question, { code });
+  const options = { method, headers, ...(body !== undefined && { body }) };
+  if (body !== undefined) options.headers = { "content-type": "application/json", ...headers };
+  return refusals.expect(path, options, { code });
 }
 
 const tags = [
@@ -77,23 +77,26 @@ const tags = [
   ['"9007199254740992"', '"99999999999999999"'],
 ].flat();
 
-describe.each(["if-match", "if-none-match"])("%s (section 3)", (name) => {
-  test.each(tags)("%s is no ETag of this server", async (tag) => {
+describe.each(["if-match", "if-none-match"])("%s", (name) => {
+  test.each(tags)("the invalid ETag %s is rejected", async (tag) => {
     for (const route of [...reads, ...writes]) await refuse(route, { [name]: tag });
   });
 
-  test.each(others)("%s %s is not about one key, and does not pass it over", async (...route) => {
-    for (const tag of ['"1"', "*"]) await refuse(route, { [name]: tag });
-  });
+  test.each(others)(
+    "%s %s rejects it, because the target is not a single key",
+    async (...route) => {
+      for (const tag of ['"1"', "*"]) await refuse(route, { [name]: tag });
+    },
+  );
 });
 
-test.each(named)("%s %s: an Idempotency-Key is visible ASCII, and short", async (...route) => {
+test.each(named)("%s %s: Idempotency-Key must be short, visible ASCII", async (...route) => {
   for (const key of ["", "with spaces", "\u00e4", "a, a", "x".repeat(129)]) {
     await refuse(route, { "idempotency-key": key });
   }
 });
 
-test.each(timed)("%s %s: Quorate-Timeout-Ms is a whole number up to a minute", async (...route) => {
+test.each(timed)("%s %s: Quorate-Timeout-Ms must be an integer up to 60000", async (...route) => {
   const wrong = ["", "0", "-1", "+1", "60001", "5s", "1.5", "1e3", "0x10", "10, 10", "99999999999"];
   for (const ms of wrong) await refuse(route, { "quorate-timeout-ms": ms });
   const [method, path, body] = route;
@@ -111,7 +114,7 @@ test.each([...reads, ...writes, ...others])(
 );
 
 test.each(["abc", "-1", "+1", "1.5", "1e3", "0x1", "1, 2", "9007199254740992", "1".repeat(40)])(
-  "Last-Event-ID: %s is no id of an event (section 5)",
+  "the invalid Last-Event-ID %s is rejected",
   async (id) => {
     await refuse(["GET", "/v1/watch?key=k"], { "last-event-id": id });
     await refuse(["GET", "/keys/k/"], { "last-event-id": id, accept: "text/event-stream" });
@@ -121,16 +124,16 @@ test.each(["abc", "-1", "+1", "1.5", "1e3", "0x1", "1, 2", "9007199254740992", "
 test.each<[Method, string]>([
   ["GET", "/v1/kv"],
   ["HEAD", "/keys/k/"],
-])("%s %s: events are for a GET of a key", async (method, path) => {
+])("%s %s rejects Accept: text/event-stream", async (method, path) => {
   const headers = { accept: "text/event-stream" };
   if (method === "GET") {
     const says = /GET \/v1\/watch/;
-    return refusals.expect(path, { method, headers }, { code: "NOT_ACCEPTABLE", says });
+    return refusals.expect(path, { method, headers }, { code: "NOT_ACCEPTABLE", message });
   }
-  expect((await refusals.ask(path, { method, headers })).status).toBe(406);
+  expect((await refusals.send(path, { method, headers })).status).toBe(406);
 });
 
-describe("keys in paths (section 1)", () => {
+describe("keys in paths", () => {
   const long = "k".repeat(1_025);
   const paths: readonly [string, Code][] = [
     ["", "INVALID_KEY"],
@@ -152,7 +155,7 @@ describe("keys in paths (section 1)", () => {
 
   test.each(paths)("%.30s is refused with %s", async (key, code) => {
     const slash = key === "/" ? "" : key;
-    const methods: [Method, Question["body"]?][] = [["GET"], ["PUT", value], ["DELETE"]];
+    const methods: [Method, RequestOptions["body"]?][] = [["GET"], ["PUT", value], ["DELETE"]];
     for (const [method, body] of methods) {
       await refuse([method, `/keys/${slash}/`, body], {}, code);
       await refuse([method, `/v1/kv/${slash}/`, body], {}, code);
@@ -163,7 +166,7 @@ describe("keys in paths (section 1)", () => {
     await refuse(["GET", `/v1/locks/${slash}/`], {}, code);
   });
 
-  test("a key to be watched is held to the same", async () => {
+  test("keys and prefixes in the query are validated too", async () => {
     await refuse(["GET", "/v1/watch?key="], {}, "INVALID_KEY");
     await refuse(["GET", `/v1/watch?key=${"k".repeat(4_097)}`], {}, "KEY_TOO_LONG");
     await refuse(["GET", `/v1/watch?prefix=${"k".repeat(4_097)}`], {}, "KEY_TOO_LONG");
@@ -171,19 +174,19 @@ describe("keys in paths (section 1)", () => {
   });
 });
 
-describe("routes (section 7)", () => {
+describe("routes", () => {
   test.each(
     [
       ["/nowhere", "/keys", "/v1", "/v1/", "/v1/kvs", "/v1/txn/k", "/v1/lock", "/KEYS/k/"],
       ["/v1/KV/k", "/livez/", "/v2/kv/k", "//keys/k/", "/./keys/k/", "/v1//kv/k"],
     ].flat(),
-  )("%s is none", async (path) => {
+  )("%s fails with ROUTE_NOT_FOUND", async (path) => {
     for (const method of ["GET", "POST", "DELETE"] as const) {
       await refuse([method, path], {}, "ROUTE_NOT_FOUND");
     }
   });
 
-  test("a path that is none is not read for its body", async () => {
+  test("an unknown route fails before its body is checked", async () => {
     const headers = { "content-type": "text/html" };
     await refuse(["POST", "/nowhere", "x"], headers, "ROUTE_NOT_FOUND");
   });
@@ -202,15 +205,15 @@ describe("routes (section 7)", () => {
     ["/readyz", "DELETE", "GET, HEAD, OPTIONS"],
     ["/v1/status", "PUT", "GET, HEAD, OPTIONS"],
     ["/version", "PUT", "GET, HEAD, OPTIONS"],
-  ])("%s %s is not for it, and Allow says what is", async (path, method, allow) => {
+  ])("%s rejects %s, and lists its methods in Allow", async (path, method, allow) => {
     await refuse([method, path], {}, "METHOD_NOT_ALLOWED");
-    expect((await refusals.ask(path, { method })).headers["allow"]).toBe(allow);
-    const options = await refusals.ask(path, { method: "OPTIONS" });
+    expect((await refusals.send(path, { method })).headers["allow"]).toBe(allow);
+    const options = await refusals.send(path, { method: "OPTIONS" });
     expect(options).toMatchObject({ status: 204, text: "" });
     expect(options.headers["allow"]).toBe(allow);
   });
 
-  test("a URL that is too long", async () => {
+  test("an overlong URL fails with URL_TOO_LONG", async () => {
     const path = `/keys/k/?timeout=${"0".repeat(8_192)}`;
     await refuse(["GET", path], {}, "URL_TOO_LONG");
   });

@@ -1,4 +1,4 @@
-/** Bad input for leases and locks (http-api.md, sections 2, 6 and 7; X7). */
+/** Invalid input for leases and locks. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Refusals } from "./refusals.ts";
 
@@ -11,7 +11,7 @@ beforeAll(async () => {
 afterAll(() => refusals.close());
 
 const json = { "content-type": "application/json" };
-/** Times to live that are none: of at least 0.1 s, and at most a hundred years. */
+/** Invalid TTLs. A valid one is between 0.1 s and a hundred years. */
 const ttls = [
   ["0", "-1", "0.05", "1e-9", "3162240001", "1e300", "1e400", "null", "true", "[30]", "{}"],
   ['""', '"soon"', '"30s"', '"1e3"', '"-1"', '" 30"', '"0"', '"0x10"', '"Infinity"'],
@@ -23,22 +23,22 @@ async function refuse(method: "POST" | "PUT", path: string, body: string): Promi
 }
 
 describe("leases", () => {
-  test.each(ttls)("a ttl of %s is none", async (ttl) => {
+  test.each(ttls)("the ttl %s is rejected", async (ttl) => {
     await refuse("POST", "/v1/leases", `{"ttl":${ttl}}`);
   });
 
-  test("a lease has a ttl", async () => {
+  test("the ttl is required", async () => {
     await refuse("POST", "/v1/leases", "{}");
   });
 
-  test.each(ids)("an id of %s is none", async (id) => {
+  test.each(ids)("the id %s is rejected", async (id) => {
     await refuse("POST", "/v1/leases", `{"ttl":30,"id":${id}}`);
   });
 
-  test("LEASE_EXISTS: an id is given once", async () => {
-    const question = { method: "POST", body: { ttl: 30, id: 4711 } } as const;
-    expect((await refusals.ask("/v1/leases", question)).status).toBe(201);
-    await refusals.expect("/v1/leases", question, { code: "LEASE_EXISTS" });
+  test("LEASE_EXISTS: an id that is already in use", async () => {
+    const options = { method: "POST", body: { ttl: 30, id: 4711 } } as const;
+    expect((await refusals.send("/v1/leases", options)).status).toBe(201);
+    await refusals.expect("/v1/leases", options, { code: "LEASE_EXISTS" });
   });
 
   test.each(
@@ -52,17 +52,17 @@ describe("leases", () => {
     }
   });
 
-  test.each(["%ff", "%zz"])("INVALID_KEY: /v1/leases/%s cannot be read", async (id) => {
+  test.each(["%ff", "%zz"])("INVALID_KEY: /v1/leases/%s has an invalid escape", async (id) => {
     for (const method of ["GET", "PUT", "DELETE"] as const) {
       await refusals.expect(`/v1/leases/${id}`, { method }, { code: "INVALID_KEY" });
     }
   });
 
-  test("LEASE_NOT_FOUND: one that was revoked, whatever is asked of it", async () => {
-    const granted = await refusals.ask("/v1/leases", { method: "POST", body: { ttl: 30 } });
+  test("LEASE_NOT_FOUND: any use of a revoked lease", async () => {
+    const granted = await refusals.send("/v1/leases", { method: "POST", body: { ttl: 30 } });
     const { id } = JSON.parse(granted.text) as { id: number };
     const path = `/v1/leases/${id}`;
-    expect((await refusals.ask(path, { method: "DELETE" })).status).toBe(200);
+    expect((await refusals.send(path, { method: "DELETE" })).status).toBe(200);
     const code = "LEASE_NOT_FOUND";
     for (const method of ["GET", "PUT", "DELETE"] as const) {
       await refusals.expect(path, { method }, { code });
@@ -77,12 +77,12 @@ describe("leases", () => {
 
   test("renewing and revoking take no body", async () => {
     for (const method of ["PUT", "DELETE"] as const) {
-      const question = { method, body: { ttl: 30 } };
-      await refusals.expect("/v1/leases/4711", question, { code: "INVALID_PARAM" });
+      const options = { method, body: { ttl: 30 } };
+      await refusals.expect("/v1/leases/4711", options, { code: "INVALID_PARAM" });
     }
   });
 
-  test("keys are told by GET only", async () => {
+  test("only GET accepts the keys parameter", async () => {
     for (const method of ["PUT", "DELETE"] as const) {
       await refusals.expect("/v1/leases/4711?keys", { method }, { code: "INVALID_PARAM" });
     }
@@ -92,13 +92,13 @@ describe("leases", () => {
 describe("locks", () => {
   const path = "/v1/locks/l";
 
-  test.each(ttls)("a ttl of %s is none", async (ttl) => {
+  test.each(ttls)("the ttl %s is rejected", async (ttl) => {
     await refuse("POST", path, `{"owner":"a","ttl":${ttl}}`);
     await refuse("PUT", path, `{"token":1,"ttl":${ttl}}`);
   });
 
   test.each(['""', "7", "null", "true", '["a"]', '"\\ud800"', `"${"x".repeat(257)}"`])(
-    "an owner of %.20s is none",
+    "the owner %.20s is rejected",
     async (owner) => {
       await refuse("POST", path, `{"owner":${owner},"ttl":30}`);
     },
@@ -117,42 +117,42 @@ describe("locks", () => {
     '"5"',
     '"61s"',
     '"-5s"',
-  ])("a wait of %s is none", async (wait) => {
+  ])("the wait %s is rejected", async (wait) => {
     await refuse("POST", path, `{"owner":"a","ttl":30,"wait":${wait}}`);
   });
 
-  test.each(ids)("a token of %s is none", async (token) => {
+  test.each(ids)("the token %s is rejected", async (token) => {
     await refuse("PUT", path, `{"token":${token},"ttl":30}`);
   });
 
-  test("a token is named", async () => {
+  test("renewing and releasing require a token", async () => {
     await refuse("PUT", path, '{"ttl":30}');
     await refusals.expect(path, { method: "DELETE" }, { code: "INVALID_PARAM" });
-    const question = { method: "DELETE", body: { token: 1 } } as const;
-    await refusals.expect(`${path}?token=1`, question, { code: "INVALID_PARAM" });
+    const options = { method: "DELETE", body: { token: 1 } } as const;
+    await refusals.expect(`${path}?token=1`, options, { code: "INVALID_PARAM" });
   });
 
-  test("KEY_TOO_LONG: a name and an owner that make too long a key together", async () => {
+  test("KEY_TOO_LONG: the name and the owner together exceed the key limit", async () => {
     const name = "%C3%A4".repeat(500);
     const body = { owner: "\u20ac".repeat(256), ttl: 30 };
-    const question = { method: "POST", body } as const;
-    await refusals.expect(`/v1/locks/${name}`, question, { code: "KEY_TOO_LONG" });
+    const options = { method: "POST", body } as const;
+    await refusals.expect(`/v1/locks/${name}`, options, { code: "KEY_TOO_LONG" });
   });
 
-  test("LOCK_HELD: by another, who is named", async () => {
-    const first = await refusals.ask(path, { method: "POST", body: { owner: "a", ttl: 30 } });
+  test("LOCK_HELD: the error names the current holder", async () => {
+    const first = await refusals.send(path, { method: "POST", body: { owner: "a", ttl: 30 } });
     const { token } = JSON.parse(first.text) as { token: number };
     const other = { method: "PUT", body: { token: token + 1, ttl: 30 } } as const;
     await refusals.expect(path, other, { code: "LOCK_HELD", retryable: true });
     await refusals.expect("/v1/locks/none", other, { code: "LOCK_HELD", retryable: true });
-    const wrong = await refusals.ask(`${path}?token=${token - 1}`, { method: "DELETE" });
+    const wrong = await refusals.send(`${path}?token=${token - 1}`, { method: "DELETE" });
     expect({ status: wrong.status, text: wrong.text }).toEqual({
       status: 200,
       text: '{"released":false}\n',
     });
-    // To be refused, the other came and went: that is two changes of the store.
+    // The rejected request created and deleted its queue key, which takes two revisions.
     const { revision } = refusals.node.store;
-    const second = await refusals.ask(path, { method: "POST", body: { owner: "b", ttl: 30 } });
+    const second = await refusals.send(path, { method: "POST", body: { owner: "b", ttl: 30 } });
     expect(second.status).toBe(409);
     expect(JSON.parse(second.text)).toMatchObject({
       code: "LOCK_HELD",
@@ -161,7 +161,7 @@ describe("locks", () => {
       details: { owner: "a", token },
     });
     expect(refusals.node.store.revision - revision).toBe(2);
-    const state = JSON.parse((await refusals.ask(path)).text) as unknown;
+    const state = JSON.parse((await refusals.send(path)).text) as unknown;
     expect(state).toMatchObject({ holder: { owner: "a", token }, waiting: 0 });
   });
 });

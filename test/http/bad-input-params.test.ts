@@ -1,8 +1,8 @@
-/** Bad input in the query: every parameter of every route (http-api.md, sections 1, 2 and 7). */
+/** Invalid query parameters, for every parameter of every route. */
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { sampled } from "../support/sized.ts";
 import { Refusals, WRONG } from "./refusals.ts";
-import type { Question } from "./site.ts";
+import type { RequestOptions } from "./site.ts";
 
 let refusals: Refusals;
 
@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => refusals.close());
 
 const { wholeNumber, duration, flag } = WRONG;
-/** At least 1 ms, at most a minute. */
+/** Invalid timeouts. A valid one is between 1 ms and a minute. */
 const timeout = [...duration, "0s", "0ms", "0.9ms", "61s", "60001ms", "1.1m"];
 const any = { timeout };
 const reads = {
@@ -36,7 +36,7 @@ const ttl = [
   "1,5",
   "9999999999",
 ];
-/** Ids of leases have 64 bits, so some numbers that are too large elsewhere are none of these. */
+/** Lease ids have 64 bits, so some numbers that are too large elsewhere are valid ids. */
 const notLeases = wholeNumber.filter((text) => !/^9\d+$/.test(text));
 const lease = ["", "0", "18446744073709551616", ...notLeases];
 const writes = { ...any, version: wholeNumber, ttl: ["", "%201", ...ttl], lease };
@@ -50,11 +50,11 @@ const watches = {
 interface Route {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
   readonly path: string;
-  /** What the route takes, and what is wrong for each. */
+  /** The route's parameters, each with its invalid values. */
   readonly params: Readonly<Record<string, readonly string[]>>;
-  /** Without which there is nothing to ask. */
+  /** A required parameter, which is added to every request. */
   readonly with?: string;
-  readonly body?: Question["body"];
+  readonly body?: RequestOptions["body"];
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -131,49 +131,49 @@ const routes: readonly Route[] = [
   { method: "GET", path: "/v1/status", params: {} },
 ];
 
-/** Names that no route knows. */
+/** Parameters that no route accepts. */
 const unknown = ["unknown=1", "=1", "__proto__=1", "constructor=1", "%00=1", "timeout%20=1s"];
 const unreadable = ["%ff=1", "%zz=1", "unknown=%", "%ED%A0%80=1"];
 
 describe.each(routes)("$method $path $headers", (route) => {
   const { method, path, params, headers = {}, body } = route;
-  const question: Question = { method, headers, ...(body !== undefined && { body }) };
+  const options: RequestOptions = { method, headers, ...(body !== undefined && { body }) };
 
   async function refuse(query: string): Promise<void> {
     const whole = [route.with, query].filter((part) => part !== undefined).join("&");
-    await refusals.expect(`${path}?${whole}`, question, { code: "INVALID_PARAM" });
+    await refusals.expect(`${path}?${whole}`, options, { code: "INVALID_PARAM" });
   }
 
-  test.each(Object.entries(params))("%s: none of these values", async (name, values) => {
-    // A bound of staleness needs a stale read.
+  test.each(Object.entries(params))("%s: invalid values are rejected", async (name, values) => {
+    // max_stale is valid only for stale reads.
     const before = name === "max_stale" ? "consistency=stale&" : "";
-    // Routes share the lists of WRONG, so each tries a part of them.
+    // Routes share the lists in WRONG, so each route tests only a sample.
     const isShared = (wrong: string) => Object.values(WRONG).flat().includes(wrong);
     const shared = sampled(values.filter(isShared), 3, routes.indexOf(route));
     const tried = [...values.filter((wrong) => !isShared(wrong)), ...shared];
     for (const wrong of tried) await refuse(`${before}${name}=${wrong}`);
   });
 
-  test("a parameter in another case is another one", async () => {
+  test("uppercase or truncated parameter names are rejected", async () => {
     for (const name of Object.keys(params)) {
       await refuse(`${name.toUpperCase()}=1`);
       await refuse(`${name.slice(0, -1)}=1`);
     }
   });
 
-  test("a parameter is given once", async () => {
+  test("repeated parameters are rejected", async () => {
     for (const name of Object.keys(params)) {
       await refuse(`${name}=1&${name}=1`);
       await refuse(`${name}=1&%${name.charCodeAt(0).toString(16)}${name.slice(1)}=2`);
     }
   });
 
-  test("a parameter that nobody knows, or that cannot be read, is not passed over", async () => {
+  test("unknown or malformed parameters are rejected", async () => {
     for (const query of [...unknown, ...unreadable]) await refuse(query);
   });
 });
 
-describe("parameters that take the meaning from each other", () => {
+describe("conflicting or incomplete parameters are rejected", () => {
   test.each([
     ["GET", "/keys/k/?max_stale=1s"],
     ["GET", "/v1/kv/k?revision=1&since=1"],

@@ -1,4 +1,4 @@
-/** Bad input in `POST /v1/txn`, `/v1/batch/get` and counters (http-api.md, sections 2 and 7). */
+/** Invalid input for transactions, batch reads and increments. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Code } from "../../src/http/errors.ts";
 import { type Refusal, Refusals } from "./refusals.ts";
@@ -13,7 +13,7 @@ afterAll(() => refusals.close());
 
 const MIB = 1024 * 1024;
 const json = { "content-type": "application/json" };
-/** Half a surrogate pair: no text has it. */
+/** An unpaired surrogate, which is not valid text. */
 const HALF = "\\ud800";
 const LONG = "k".repeat(4_097);
 
@@ -25,7 +25,7 @@ const put = (key: string, more = "") => `{"put":{"key":${JSON.stringify(key)},"v
 const list = (count: number, each: (at: number) => string) =>
   `[${Array.from({ length: count }, (_, at) => each(at)).join()}]`;
 
-/** What is no compare, and what is no operation. */
+/** Invalid compares and operations. */
 const compares = [
   "1",
   "null",
@@ -96,18 +96,21 @@ const operations = [
 ];
 
 describe("POST /v1/txn", () => {
-  test.each(["1", "null", '"x"', "{}", "true"])("lists are arrays, and not %s", async (value) => {
-    for (const name of ["compare", "success", "failure"]) {
-      await txn(`{"${name}":${value}}`, { code: "INVALID_PARAM", says: new RegExp(name) });
-    }
-  });
+  test.each(["1", "null", '"x"', "{}", "true"])(
+    "compare, success and failure reject the non-array %s",
+    async (value) => {
+      for (const name of ["compare", "success", "failure"]) {
+        await txn(`{"${name}":${value}}`, { code: "INVALID_PARAM", message: new RegExp(name) });
+      }
+    },
+  );
 
-  test.each(compares)("no compare: %s", async (compare) => {
+  test.each(compares)("rejects the compare %s", async (compare) => {
     const body = `{"compare":[${compare}],"success":[${put("after")}]}`;
     await txn(body, { code: "INVALID_PARAM" });
   });
 
-  test.each(operations)("no operation: %s", async (operation) => {
+  test.each(operations)("rejects the operation %s", async (operation) => {
     for (const name of ["success", "failure"]) {
       await txn(`{"${name}":[${put("after")},${operation}]}`, { code: "INVALID_PARAM" });
     }
@@ -116,18 +119,18 @@ describe("POST /v1/txn", () => {
   test.each<[string, string]>([
     ["put twice", `${put("a")},${put("a")}`],
     ["put twice, once in base64", `${put("a")},${put("YQ==", ',"key_encoding":"base64"')}`],
-    ["put and counted", `${put("a")},{"increment":{"key":"a"}}`],
-    ["counted twice", '{"increment":{"key":"a"}},{"increment":{"key":"a"}}'],
+    ["put and incremented", `${put("a")},{"increment":{"key":"a"}}`],
+    ["incremented twice", '{"increment":{"key":"a"}},{"increment":{"key":"a"}}'],
     ["put and deleted", `${put("a")},{"delete":{"key":"a"}}`],
     ["deleted and put", `{"delete":{"key":"a"}},${put("a")}`],
     ["put below a prefix that is deleted", `${put("ab")},{"delete_prefix":{"prefix":"a"}}`],
-  ])("a key is written once: %s", async (_name, both) => {
+  ])("rejects two writes to one key: %s", async (_name, both) => {
     for (const name of ["success", "failure"]) {
-      await txn(`{"${name}":[${both}]}`, { code: "INVALID_PARAM", says: /twice/ });
+      await txn(`{"${name}":[${both}]}`, { code: "INVALID_PARAM", message: /twice/ });
     }
   });
 
-  test("128 compares or operations are the most, and no more are looked at", async () => {
+  test("rejects more than 128 compares or operations", async () => {
     for (const count of [129, 1_000]) {
       const refusal = { code: "INVALID_PARAM", says: new RegExp(`has ${count} parts`) } as const;
       const ops = list(count, (at) => put(`k${at}`));
@@ -137,12 +140,12 @@ describe("POST /v1/txn", () => {
     }
   });
 
-  test("8 MiB are the most, and all of them can be used", async () => {
+  test("accepts a body of up to 8 MiB, and rejects a larger one", async () => {
     const values = list(8, (at) => {
       return `{"put":{"key":"big/${at}","value":"${"x".repeat(MIB - 100)}"}}`;
     });
     const body = `{"success":${values}}`;
-    const reply = await refusals.ask("/v1/txn", { method: "POST", headers: json, body });
+    const reply = await refusals.send("/v1/txn", { method: "POST", headers: json, body });
     expect(reply.status).toBe(200);
     const before = '{"compare":[{"key":"big/0","exists":false}],"success":';
     await txn(`${before}${values},"failure":[${put("x".repeat(2_000))}]}`, {
@@ -150,10 +153,10 @@ describe("POST /v1/txn", () => {
     });
   });
 
-  test("what would read more than 16 MiB is refused", async () => {
+  test("rejects a transaction that would read more than 16 MiB", async () => {
     const value = "x".repeat(MIB / 4);
     for (const name of ["cut/a", "cut/b", "cut/c"]) {
-      const reply = await refusals.ask(`/v1/kv/${name}`, { method: "PUT", body: { value } });
+      const reply = await refusals.send(`/v1/kv/${name}`, { method: "PUT", body: { value } });
       expect(reply.status).toBe(201);
     }
     const gets = list(21, () => '{"get":{"prefix":"cut/"}}');
@@ -162,24 +165,24 @@ describe("POST /v1/txn", () => {
     await txn(body, { code: "VALUE_TOO_LARGE" });
   });
 
-  test("a value has 1 MiB at most", async () => {
+  test("rejects a value over 1 MiB", async () => {
     const body = `{"success":[{"put":{"key":"a","value":"${"x".repeat(MIB + 1)}"}}]}`;
     await txn(body, { code: "VALUE_TOO_LARGE" });
   });
 
-  test("LEASE_NOT_FOUND: nothing of the transaction is done", async () => {
+  test("LEASE_NOT_FOUND: no part of the transaction is applied", async () => {
     const body = `{"success":[${put("a")},${put("b", ',"lease":987654')}]}`;
     await txn(body, { code: "LEASE_NOT_FOUND" });
   });
 });
 
-/** Keys that are none, as bodies name them, and where they can stand. */
+/** Invalid keys as JSON fields, with their error codes. */
 const keys: readonly (readonly [string, string, Code])[] = [
   ["empty", '"key":""', "INVALID_KEY"],
   ["half a surrogate pair", `"key":"a${HALF}"`, "INVALID_KEY"],
-  ["no base64", '"key":"a","key_encoding":"base64"', "INVALID_KEY"],
+  ["invalid base64", '"key":"a","key_encoding":"base64"', "INVALID_KEY"],
   ["too long", `"key":"${LONG}"`, "KEY_TOO_LONG"],
-  ["few characters of too many bytes", `"key":"${"€".repeat(1_366)}"`, "KEY_TOO_LONG"],
+  ["too long in multi-byte text", `"key":"${"€".repeat(1_366)}"`, "KEY_TOO_LONG"],
   [
     "too long in base64",
     `"key":"${Buffer.from(LONG).toString("base64")}","key_encoding":"base64"`,
@@ -187,7 +190,7 @@ const keys: readonly (readonly [string, string, Code])[] = [
   ],
 ];
 
-describe.each(keys)("a key in a body: %s", (_name, key, code) => {
+describe.each(keys)("an invalid key in a body is rejected: %s", (_name, key, code) => {
   test.each([
     `{"compare":[{${key},"version":1}],"success":[${put("a")}]}`,
     `{"success":[${put("a")},{"put":{${key},"value":"v"}}]}`,
@@ -200,8 +203,8 @@ describe.each(keys)("a key in a body: %s", (_name, key, code) => {
 
   test("/v1/batch/get", async () => {
     const named = key.replace("key_encoding", "encoding");
-    const question = { method: "POST", headers: json, body: `{"keys":["k",{${named}}]}` } as const;
-    await refusals.expect("/v1/batch/get", question, { code });
+    const options = { method: "POST", headers: json, body: `{"keys":["k",{${named}}]}` } as const;
+    await refusals.expect("/v1/batch/get", options, { code });
   });
 });
 
@@ -239,18 +242,18 @@ describe("POST /v1/kv/<key>/increment", () => {
   const path = "/v1/kv/k/increment";
   const bad = ["1.5", '"1"', "null", "true", "[1]", "1e300", "9007199254740992"];
 
-  test.each(bad)("by and initial are whole numbers, and not %s", async (number) => {
+  test.each(bad)("by and initial reject the non-integer %s", async (number) => {
     for (const name of ["by", "initial"]) {
-      const question = { method: "POST", headers: json, body: `{"${name}":${number}}` } as const;
-      await refusals.expect(path, question, { code: "INVALID_PARAM" });
+      const options = { method: "POST", headers: json, body: `{"${name}":${number}}` } as const;
+      await refusals.expect(path, options, { code: "INVALID_PARAM" });
     }
   });
 
-  test("NOT_A_NUMBER: what is none is left alone, and so is what would not be exact", async () => {
+  test("NOT_A_NUMBER: a non-numeric value or an overflow leaves the key unchanged", async () => {
     const count = (by: number) => ({ method: "POST", body: { by } }) as const;
     await refusals.expect(path, count(1), { code: "NOT_A_NUMBER" });
     const most = Number.MAX_SAFE_INTEGER;
-    expect((await refusals.ask("/v1/kv/most/increment", count(most))).status).toBe(200);
+    expect((await refusals.send("/v1/kv/most/increment", count(most))).status).toBe(200);
     await refusals.expect("/v1/kv/most/increment", count(1), { code: "NOT_A_NUMBER" });
   });
 });

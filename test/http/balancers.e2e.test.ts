@@ -16,7 +16,7 @@ import { eventually } from "../support/eventually.ts";
 const GUIDE = join(import.meta.dirname, "..", "..", "docs", "CONFIGURATION.md");
 const guide = readFileSync(GUIDE, "utf8");
 
-/** The arguments that run a proxy with what it is told in a file, in the foreground. */
+/** How to run each proxy in the foreground with a configuration file. */
 const PROXIES = {
   nginx: {
     args: (file: string) => ["-e", "stderr", "-c", file],
@@ -39,8 +39,8 @@ let lab: Lab;
 let port: number;
 let folder: string;
 const running: ChildProcess[] = [];
-/** Passes requests on, and dies before it passes an answer back. */
-const mortal = createServer((socket) => {
+/** Simulates a node that crashes after it handles a request, but before it responds. */
+const crashingNode = createServer((socket) => {
   socket.once("data", (request) => {
     const onward = connect(port, "127.0.0.1");
     onward.write(request);
@@ -52,11 +52,11 @@ const mortal = createServer((socket) => {
 });
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
   port = await site.listen();
   folder = mkdtempSync(join(tmpdir(), "quorate-"));
-  mortal.listen(0, "127.0.0.1");
-  await once(mortal, "listening");
+  crashingNode.listen(0, "127.0.0.1");
+  await once(crashingNode, "listening");
 });
 
 afterAll(async () => {
@@ -64,13 +64,13 @@ afterAll(async () => {
     child.kill("SIGKILL");
     if (child.exitCode === null && child.signalCode === null) await once(child, "exit");
   }
-  mortal.close();
+  crashingNode.close();
   await site.close();
   await lab.close();
   rmSync(folder, { recursive: true });
 });
 
-/** Starts the example with the node in place of the three, but for those in `others`. */
+/** Starts the documented example. All backends point at the test node, except for `others`. */
 async function start(name: Name, others: Readonly<Record<string, number>> = {}): Promise<string> {
   const [, example = ""] = must(new RegExp(`\`\`\`${name}\n([^]*?)\`\`\``).exec(guide), name);
   const [own = 0] = await freePorts(1);
@@ -99,7 +99,7 @@ function isMissing(name: Name): boolean {
 describe.each(["nginx", "haproxy"] as const)("%s", (name) => {
   const missing = isMissing(name);
 
-  test.skipIf(missing)(`passes all on${missing ? `: ${name} is missing` : ""}`, async () => {
+  test.skipIf(missing)(`proxies the API${missing ? `: ${name} is missing` : ""}`, async () => {
     const url = await start(name);
     const client = new QuorateClient({ endpoints: [url], timeoutMs: 10_000 });
     const large = "\u0001".repeat(1024 * 1024);
@@ -117,21 +117,21 @@ describe.each(["nginx", "haproxy"] as const)("%s", (name) => {
     await client.close();
   });
 
-  test.skipIf(missing)("has a path for each node, below which keys stay as they are", async () => {
+  test.skipIf(missing)("routes a path prefix to each node without altering keys", async () => {
     const url = await start(name);
     const client = new QuorateClient({ endpoints: [`${url}/n2`] });
     await client.put("n1//q", name);
-    expect((await site.askOverTcp("/keys/n1//q/")).text).toBe(`{"value":"${name}"}`);
+    expect((await site.sendOverTcp("/keys/n1//q/")).text).toBe(`{"value":"${name}"}`);
     await client.close();
   });
 });
 
 describe.skipIf(isMissing("nginx"))("nginx alone", () => {
-  test("repeats a write of a node that died, and it is applied once", async () => {
-    const second = (mortal.address() as AddressInfo).port;
+  test("retries a write after a node crashes, and the write is applied once", async () => {
+    const second = (crashingNode.address() as AddressInfo).port;
     const url = await start("nginx", { "10.0.0.2:4001": second });
     const died = vi.fn();
-    mortal.on("connection", died);
+    crashingNode.on("connection", died);
     for (const key of ["x", "y", "z"]) {
       const put = await fetch(`${url}/keys/${key}/`, {
         method: "PUT",

@@ -1,4 +1,4 @@
-/** Bodies as they come in: what they take of the memory, and who gives way. */
+/** Receiving request bodies: memory use, back pressure and eviction. */
 import type { IncomingMessage } from "node:http";
 import { PassThrough } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -10,7 +10,7 @@ const LIMIT = 1024 * 1024;
 
 const receive = bodyReceiver(LIMIT, () => {});
 
-/** A request whose body comes piece by piece, and what becomes of it. */
+/** Starts receiving a body that the test feeds chunk by chunk. */
 function upload(layer = testLayer(), length?: number) {
   const headers = length === undefined ? {} : { "content-length": String(length) };
   const request = Object.assign(new PassThrough(), { headers });
@@ -24,7 +24,7 @@ function upload(layer = testLayer(), length?: number) {
   };
 }
 
-test("a large body is not read on until there is memory for it", async () => {
+test("a large body is paused until there is memory for it", async () => {
   const layer = testLayer({ bytesMax: 2 * LIMIT });
   const [first, second] = [upload(layer, 300_000), upload(layer, 300_000)];
   for (const { request } of [first, second]) request.emit("data", Buffer.alloc(60_000));
@@ -36,7 +36,7 @@ test("a large body is not read on until there is memory for it", async () => {
   expect(await second.received).toHaveLength(300_000);
 });
 
-test("an upload that has stopped gives way to one that waits", async () => {
+test("a stalled upload is evicted in favor of a waiting one", async () => {
   const layer = testLayer({ bytesMax: 2 * LIMIT, patienceMs: 0 });
   const [slow, quick] = [upload(layer, 300_000), upload(layer, 300_000)];
   slow.request.emit("data", Buffer.alloc(60_000));
@@ -46,7 +46,7 @@ test("an upload that has stopped gives way to one that waits", async () => {
   expect(slow.errors).toMatchObject([{ code: "OVERLOADED", outcome: "not_applied" }]);
 });
 
-test("a body in small chunks takes no more memory than another", async () => {
+test("a body in small chunks has bounded memory overhead", async () => {
   const { request, received } = upload();
   const chunks = Array.from({ length: 50_000 }, (_, at) => at % 256);
   const before = memoryInUse();

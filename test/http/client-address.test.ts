@@ -1,4 +1,4 @@
-/** Who a client is, as far as shares go. */
+/** How remote addresses are grouped for per-client limits. */
 import type { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { Client } from "../../src/net/client.ts";

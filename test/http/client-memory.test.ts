@@ -1,4 +1,4 @@
-/** What clients do not take is bounded for all of them together (http-api.md, sections 5 and 7). */
+/** The memory for unread responses is bounded across all clients. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { afterEach, beforeAll, afterAll, beforeEach, describe, expect, test } from "vitest";
@@ -10,20 +10,20 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 describe("clients that do not read", () => {
-  /** One response or event of a large value leaves no room in its pool. */
+  /** Small enough that one large response or event fills its pool. */
   const UNSENT_MAX = 8 * MIB;
-  /** One byte of these is six of JSON. */
+  /** Each of these bytes takes six in JSON. */
   const large = "\u0001".repeat(MIB);
   const sockets: Socket[] = [];
   let site: Site;
-  /** In front of the same node, for those who write: there is room for what they send. */
+  /** A second server for the same node, with its own memory budget, for writes. */
   let writers: Site;
   let lab: Lab;
   const opened: RawConnection[] = [];
 
   beforeAll(async () => {
     const limits = { memoryBytesMax: UNSENT_MAX, patienceMs: 60_000 };
-    const alone = await Site.alone({ limits });
+    const alone = await Site.singleNode({ limits });
     ({ site, lab } = alone);
     writers = new Site("n1");
     writers.gate.serve(alone.node.service);
@@ -46,13 +46,13 @@ describe("clients that do not read", () => {
   });
 
   function put(key: string, value: string) {
-    return writers.askOverTcp(`/v1/kv/${key}`, { method: "PUT", body: { value } });
+    return writers.sendOverTcp(`/v1/kv/${key}`, { method: "PUT", body: { value } });
   }
 
-  /** A connection that sends this, and reads nothing. */
-  async function deaf(text: string): Promise<void> {
+  /** Sends the text on a connection that never reads. */
+  async function sendWithoutReading(text: string): Promise<void> {
     const socket = connect(await site.listen(), "127.0.0.1");
-    socket.on("error", () => {}); // A reset is an end, too.
+    socket.on("error", () => {}); // Ignore connection resets.
     sockets.push(socket);
     await once(socket, "connect");
     socket.pause();
@@ -61,42 +61,43 @@ describe("clients that do not read", () => {
 
   const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`;
 
-  /** Asks for more than the buffers of the system take. */
+  /** Exhausts the memory budget with more unread responses than the kernel can buffer. */
   async function fill(): Promise<void> {
-    await deaf(get("/v1/kv?prefix=large/").repeat(8));
+    await sendWithoutReading(get("/v1/kv?prefix=large/").repeat(8));
     await eventually(async () => {
       for (let times = 0; times < 3; times++) {
-        expect((await site.askOverTcp("/v1/kv/large/a?timeout=50ms")).status).toBe(503);
+        expect((await site.sendOverTcp("/v1/kv/large/a?timeout=50ms")).status).toBe(503);
       }
     });
   }
 
-  test("large reads wait their turn until their deadline, and small ones do not", async () => {
+  test("large reads queue until their deadline, while small reads succeed", async () => {
     await fill();
     for (const path of ["/v1/kv?prefix=large/&timeout=50ms", "/keys/large/a/?timeout=50ms"]) {
-      const reply = await site.askOverTcp(path);
+      const reply = await site.sendOverTcp(path);
       expect(failureIn(reply)).toEqual({ status: 503, code: "OVERLOADED", outcome: "not_applied" });
       expect(reply.headers["retry-after"]).toBe("1");
     }
-    const patient = site.askOverTcp("/v1/kv?prefix=large/&timeout=60s");
+    const queued = site.sendOverTcp("/v1/kv?prefix=large/&timeout=60s");
     for (const path of ["/livez", "/keys/none/", "/v1/kv?prefix=none/"]) {
-      expect((await site.askOverTcp(path)).status).toBe(200);
+      expect((await site.sendOverTcp(path)).status).toBe(200);
     }
     for (const socket of sockets.splice(0)) socket.destroy();
-    expect(JSON.parse((await patient).text).items).toHaveLength(2);
+    expect(JSON.parse((await queued).text).items).toHaveLength(2);
   });
 
-  test("small writes go on, and one without memory for its result is not applied", async () => {
+  test("small writes succeed, but one with no memory for its result is rejected", async () => {
     await fill();
     const put = { method: "PUT", body: { value: "v" } } as const;
-    expect((await site.askOverTcp("/v1/kv/k", put)).status).toBe(201);
-    const reply = await site.askOverTcp("/v1/kv/large/a?prev=true&timeout=50ms", put);
+    expect((await site.sendOverTcp("/v1/kv/k", put)).status).toBe(201);
+    const reply = await site.sendOverTcp("/v1/kv/large/a?prev=true&timeout=50ms", put);
     expect(failureIn(reply)).toMatchObject({ code: "OVERLOADED", outcome: "not_applied" });
-    expect((await writers.ask("/keys/large/a/")).text.length).toBeGreaterThan(MIB);
+    expect((await writers.send("/keys/large/a/")).text.length).toBeGreaterThan(MIB);
   });
 
-  test("watches wait for their turn, and are told everything then (K8)", async () => {
-    for (let at = 0; at < 3; at++) await deaf(get(`/v1/watch?prefix=${"held".slice(0, at)}`));
+  test("watches pause while memory is short, and then deliver every event", async () => {
+    for (let at = 0; at < 3; at++)
+      await sendWithoutReading(get(`/v1/watch?prefix=${"held".slice(0, at)}`));
     const { watches } = site.gate.open();
     await eventually(() => expect(watches.count).toBe(3));
     for (let at = 0; at < 4; at++) await put(`held/${at}`, large);
@@ -107,8 +108,8 @@ describe("clients that do not read", () => {
     await reader.until(/event: progress/);
     await put("watched/0", large);
     await put("watched/1", "last");
-    // Time enough for many rounds of telling.
-    for (let round = 0; round < 50; round++) await site.askOverTcp("/livez");
+    // Give the watch many chances to deliver.
+    for (let round = 0; round < 50; round++) await site.sendOverTcp("/livez");
     expect(await reader.until(/progress/)).not.toContain("event: put");
     for (const socket of sockets.splice(0)) socket.destroy();
     const text = await reader.until(/"key":"watched\/1"/);

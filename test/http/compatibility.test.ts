@@ -12,7 +12,7 @@ let node: LabNode;
 const connections: RawConnection[] = [];
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone());
+  ({ site, lab, node } = await Site.singleNode());
 });
 
 afterEach(async () => {
@@ -27,12 +27,12 @@ afterAll(async () => {
 });
 
 async function put(key: string, value = "v"): Promise<number> {
-  const reply = await site.ask(`/v1/kv/${key}`, { method: "PUT", body: { value } });
+  const reply = await site.send(`/v1/kv/${key}`, { method: "PUT", body: { value } });
   return Number(reply.headers["quorate-revision"]);
 }
 
 function post(url: string, body: Record<string, unknown>, headers = {}): Promise<Reply> {
-  return site.ask(url, { method: "POST", body, headers });
+  return site.send(url, { method: "POST", body, headers });
 }
 
 async function watch(path: string, header = "accept: text/event-stream"): Promise<RawConnection> {
@@ -55,7 +55,7 @@ async function eventsUntil(connection: RawConnection, last: RegExp): Promise<str
 describe("Prefer: wait", () => {
   test.each(["/v1/kv/poll?", "/keys/poll/?", "/v1/kv?prefix=poll&"])("waits at %s", async (url) => {
     const headers = { prefer: "respond-async, wait=30" };
-    const waiting = site.ask(`${url}since=${await put("poll", "old")}`, { headers });
+    const waiting = site.send(`${url}since=${await put("poll", "old")}`, { headers });
     await eventually(() => expect(node.service.watches.count).toBe(1));
     await put("poll", "new");
     expect((await waiting).text).toContain('"value":"new"');
@@ -68,13 +68,13 @@ describe("Prefer: wait", () => {
     ["/v1/kv/poll?since=$&wait=0s", "wait=60", 304],
   ])("is ignored at %s with %s", async (url, prefer, status) => {
     const since = String(await put("poll"));
-    expect((await site.ask(url.replace("$", since), { headers: { prefer } })).status).toBe(status);
+    expect((await site.send(url.replace("$", since), { headers: { prefer } })).status).toBe(status);
   });
 });
 
 test("Accept: application/octet-stream returns the bytes, unless JSON is listed too", async () => {
   await put("bytes", "as is");
-  const get = (accept: string) => site.ask("/v1/kv/bytes", { headers: { accept } });
+  const get = (accept: string) => site.send("/v1/kv/bytes", { headers: { accept } });
   expect(await get("application/octet-stream")).toMatchObject({
     text: "as is",
     headers: { "content-type": "application/octet-stream", "x-content-type-options": "nosniff" },
@@ -82,7 +82,7 @@ test("Accept: application/octet-stream returns the bytes, unless JSON is listed 
   expect((await get("application/json, application/octet-stream")).text).toContain('"key"');
 });
 
-describe("initial", () => {
+describe("the watch parameter initial", () => {
   test("true sends the keys without ids, then synced, then changes", async () => {
     await put("i/a");
     await put("i/b");
@@ -105,7 +105,7 @@ describe("initial", () => {
     vi.spyOn(reads, "list")
       .mockImplementationOnce(list)
       .mockImplementationOnce(async (...asked) => {
-        await site.ask("/v1/kv/p/2", { method: "DELETE" });
+        await site.send("/v1/kv/p/2", { method: "DELETE" });
         await put("p/0");
         return list(...asked);
       });
@@ -149,7 +149,7 @@ describe("initial", () => {
   });
 
   test.each(["since=1", "events=delete"])("true is refused with %s", async (query) => {
-    const reply = await site.ask(`/v1/watch?key=k&initial=true&${query}`);
+    const reply = await site.send(`/v1/watch?key=k&initial=true&${query}`);
     expect(errorIn(reply)).toMatchObject({ error: expect.stringMatching(/^"initial"/) });
   });
 });
@@ -184,19 +184,19 @@ describe("a revision in the near future", () => {
   test.each(["linearizable", "stale"])("is awaited by a %s read", async (consistency) => {
     const url = `/keys/next/?consistency=${consistency}&min_revision=${node.store.revision + 1}`;
     const listen = vi.spyOn(node.store, "listen");
-    const waiting = site.ask(`${url}&timeout=60s`);
+    const waiting = site.send(`${url}&timeout=60s`);
     await eventually(() => expect(listen).toHaveBeenCalled());
     await put("next", consistency);
     expect((await waiting).text).toBe(`{"value":"${consistency}"}`);
   });
 
   test("is REVISION_NOT_REACHED if it is not written before the timeout", async () => {
-    const reply = await site.ask("/keys/next/?min_revision=9999&timeout=50ms&consistency=stale");
+    const reply = await site.send("/keys/next/?min_revision=9999&timeout=50ms&consistency=stale");
     expect(failureIn(reply)).toMatchObject({ status: 504, code: "REVISION_NOT_REACHED" });
   });
 
   test.each(["/v1/kv/next?", "/v1/kv/missing?", "/v1/kv?"])("is a 304 at %s", async (url) => {
-    expect((await site.ask(`${url}since=9999&wait=10ms`)).status).toBe(304);
+    expect((await site.send(`${url}since=9999&wait=10ms`)).status).toBe(304);
   });
 
   test("starts a watch after it", async () => {
@@ -207,8 +207,8 @@ describe("a revision in the near future", () => {
     expect(events.filter((event) => event.startsWith("put"))).toEqual([`put later ${revision}`]);
   });
 
-  test("resets a client's watch that got it from another cluster", async () => {
-    const other = await Site.alone();
+  test("resets a client's watch if the revision came from another cluster", async () => {
+    const other = await Site.singleNode();
     const client = new QuorateClient({ endpoints: [`http://127.0.0.1:${await site.listen()}`] });
     const events = client.watch({ key: "moved", since: await put("other") });
     try {
@@ -229,8 +229,8 @@ describe("a revision in the near future", () => {
 test("HEAD and GET of a large value have its Content-Length", async () => {
   await put("large", "ä\n".repeat(200_000));
   for (const url of ["/v1/kv/large", "/keys/large/"]) {
-    const { headers } = await site.askOverTcp(url, { method: "HEAD" });
-    const whole = await site.askOverTcp(url);
+    const { headers } = await site.sendOverTcp(url, { method: "HEAD" });
+    const whole = await site.sendOverTcp(url);
     expect(JSON.parse(whole.text)).toHaveProperty("value.length", 400_000);
     expect(Number(headers["content-length"])).toBe(whole.bytes.length);
     expect(whole.headers["content-length"]).toBe(headers["content-length"]);
@@ -241,13 +241,13 @@ test("a client can choose a lease id from 2^52 on, and attach several keys", asy
   const id = 2 ** 52 + 12_345;
   expect((await post("/v1/leases", { id, ttl: 900 })).status).toBe(201);
   for (const key of ["a", "b"]) await post(`/v1/kv/leased/${key}`, { value: "v", lease: id });
-  const { text } = await site.ask(`/v1/leases/${id}?keys`);
+  const { text } = await site.send(`/v1/leases/${id}?keys`);
   expect(JSON.parse(text)).toMatchObject({ id, keys: ["leased/a", "leased/b"] });
 });
 
 test("probes and metrics are served under any host name, and nothing else is", async () => {
   const statusOf = async (url: string) => {
-    return (await site.ask(url, { headers: { host: "kv.example.com" } })).status;
+    return (await site.send(url, { headers: { host: "kv.example.com" } })).status;
   };
   expect(await statusOf("/livez")).toBe(200);
   expect(await statusOf("/readyz?verbose")).toBe(200);
@@ -262,11 +262,11 @@ test("a malformed Idempotency-Key is ignored where the route has no use for one"
   const headers = { "idempotency-key": "two words" };
   await post("/v1/leases", { id: 7, ttl: 900 });
   expect((await post("/v1/batch/get", { keys: ["k"] }, headers)).status).toBe(200);
-  expect((await site.ask("/v1/leases/7", { method: "PUT", headers })).status).toBe(200);
+  expect((await site.send("/v1/leases/7", { method: "PUT", headers })).status).toBe(200);
   expect((await post("/v1/kv/k", { value: "v" }, headers)).status).toBe(400);
 });
 
 test("a JSON body may have any amount of whitespace", async () => {
   const body = `{"value":"v"${" \t\r\n".repeat(100_000)}}`;
-  expect((await site.ask("/keys/spaced/", { method: "PUT", body })).text).toBe('{"value":"v"}');
+  expect((await site.send("/keys/spaced/", { method: "PUT", body })).text).toBe('{"value":"v"}');
 });

@@ -1,4 +1,4 @@
-/** Below requests: what is no HTTP, comes too slowly, or too often. */
+/** Connection-level handling: invalid HTTP, slow clients and connection limits. */
 import { once } from "node:events";
 import { connect as dial } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
@@ -9,21 +9,21 @@ import { connectionsOf, parseRaw, type RawConnection, Site } from "./site.ts";
 import { eventually } from "../support/eventually.ts";
 
 const SHORT_TIMEOUTS = { headersTimeoutMs: 300, requestTimeoutMs: 600, keepAliveTimeoutMs: 300 };
-/** Of one address. */
+/** The limit per client address. */
 const CONNECTIONS_MAX = 6;
 const PUT_HEAD = "PUT /keys/k/ HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n";
 
 let site: Site;
-/** In front of the same node, with timeouts that a test can wait for. */
-let hasty: Site;
+/** A second server for the same node, with short timeouts. */
+let shortTimeouts: Site;
 let lab: Lab;
 let node: LabNode;
 const connections: RawConnection[] = [];
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone({ limits: { connectionsMax: 7 } }));
-  hasty = new Site("n1", SHORT_TIMEOUTS);
-  hasty.gate.serve(node.service);
+  ({ site, lab, node } = await Site.singleNode({ limits: { connectionsMax: 7 } }));
+  shortTimeouts = new Site("n1", SHORT_TIMEOUTS);
+  shortTimeouts.gate.serve(node.service);
 });
 
 afterEach(async () => {
@@ -32,7 +32,7 @@ afterEach(async () => {
 });
 
 afterAll(async () => {
-  await hasty.close();
+  await shortTimeouts.close();
   await site.close();
   await lab.close();
 });
@@ -43,7 +43,7 @@ async function connect(to = site): Promise<RawConnection> {
   return connection;
 }
 
-/** All that comes back for what is sent, until the server closes the connection. */
+/** Sends the bytes, and returns everything received until the server closes the connection. */
 async function exchange(text: string | Uint8Array): Promise<string> {
   const connection = await connect();
   connection.send(text);
@@ -59,25 +59,25 @@ function errorIn(text: string) {
   return { status, code, outcome };
 }
 
-describe("what is no request", () => {
+describe("invalid HTTP is rejected", () => {
   test.each([
     ["noise", Buffer.from("\u0000\u0001\u0002\r\n\r\n", "latin1")],
-    ["a greeting of TLS", Buffer.from("160301020001000", "hex")],
+    ["a TLS ClientHello", Buffer.from("160301020001000", "hex")],
     ["the PROXY protocol", "PROXY TCP4 10.0.0.1 10.0.0.2 5 4001\r\nGET /livez HTTP/1.1\r\n\r\n"],
     ["another protocol", "SSH-2.0-OpenSSH_9\r\n"],
     ["an unknown method", "BREW /keys/k/ HTTP/1.1\r\nhost: x\r\n\r\n"],
-    ["a line that ends wrongly", "GET /keys/k/ HTTP/1.1\nhost: x\n\n"],
+    ["bare LF line endings", "GET /keys/k/ HTTP/1.1\nhost: x\n\n"],
     ["a header without a name", "GET /keys/k/ HTTP/1.1\r\n: x\r\n\r\n"],
     ["a space before the colon", "GET /keys/k/ HTTP/1.1\r\nhost : x\r\n\r\n"],
     ["a folded header", "GET /keys/k/ HTTP/1.1\r\nhost: x\r\na: b\r\n c\r\n\r\n"],
     ["two lengths", `${PUT_HEAD}content-length: 9\r\ncontent-length: 10\r\n\r\n`],
-    ["a length that is none", `${PUT_HEAD}content-length: -1\r\n\r\n`],
+    ["a negative length", `${PUT_HEAD}content-length: -1\r\n\r\n`],
     [
       "a length and chunks",
       `${PUT_HEAD}content-length: 5\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n`,
     ],
     ["an unknown encoding", `${PUT_HEAD}transfer-encoding: chonked\r\n\r\n`],
-    ["a chunk that is none", `${PUT_HEAD}transfer-encoding: chunked\r\n\r\nzz\r\n{"value"`],
+    ["an invalid chunk size", `${PUT_HEAD}transfer-encoding: chunked\r\n\r\nzz\r\n{"value"`],
   ])("%s", async (_name, text) => {
     const { revision } = node.store;
     expect(errorIn(await exchange(text))).toEqual({
@@ -94,12 +94,12 @@ describe("what is no request", () => {
     expect(errorIn(text)).toMatchObject({ status: 431, code: "HEADERS_TOO_LARGE" });
   });
 
-  test("no host", async () => {
+  test("a missing Host header", async () => {
     const text = await exchange("GET /keys/k/ HTTP/1.1\r\nconnection: close\r\n\r\n");
     expect(errorIn(text)).toMatchObject({ status: 400, code: "INVALID_REQUEST" });
   });
 
-  test("an expectation that nobody can meet", async () => {
+  test("an unsupported Expect header", async () => {
     const text = await exchange(
       `${PUT_HEAD}expect: miracles\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`,
     );
@@ -112,13 +112,13 @@ test("OPTIONS * is answered for the whole server", async () => {
   expect(parseRaw(text)).toMatchObject({ status: 204, body: "" });
 });
 
-describe("a body that is cut off", () => {
+describe("a truncated body", () => {
   test.each([
-    ["by its length", `content-length: 30\r\n\r\n{"value":"after"}`],
+    ["before its length", `content-length: 30\r\n\r\n{"value":"after"}`],
     ["within a chunk", `transfer-encoding: chunked\r\n\r\n20\r\n{"value":"after"}`],
     ["before the last chunk", `transfer-encoding: chunked\r\n\r\n11\r\n{"value":"after"}\r\n`],
-  ])("%s is never written", async (_name, rest) => {
-    await site.ask("/keys/k/", { method: "PUT", body: { value: "before" } });
+  ])("is never written when it ends %s", async (_name, rest) => {
+    await site.send("/keys/k/", { method: "PUT", body: { value: "before" } });
     const connection = await connect();
     connection.send(PUT_HEAD + rest);
     connection.end();
@@ -127,22 +127,22 @@ describe("a body that is cut off", () => {
       code: "INCOMPLETE_BODY",
       outcome: "not_applied",
     });
-    expect((await site.ask("/keys/k/")).text).toBe('{"value":"before"}');
+    expect((await site.send("/keys/k/")).text).toBe('{"value":"before"}');
   });
 
-  test("by a reset is never written", async () => {
-    await site.ask("/keys/k/", { method: "PUT", body: { value: "before" } });
+  test("is never written after a connection reset", async () => {
+    await site.send("/keys/k/", { method: "PUT", body: { value: "before" } });
     const connection = await connect();
     connection.send(`${PUT_HEAD}content-length: 30\r\n\r\n{"value":"after"}`);
     await eventually(() => expect(connectionsOf(site.listener)).resolves.toBe(1));
     connection.destroy();
     await eventually(() => expect(connectionsOf(site.listener)).resolves.toBe(0));
-    expect((await site.ask("/keys/k/")).text).toBe('{"value":"before"}');
+    expect((await site.send("/keys/k/")).text).toBe('{"value":"before"}');
   });
 });
 
-describe("a whole request before something that is none", () => {
-  test("gets its own answer, or none: never that of the other (X9)", async () => {
+describe("a valid request followed by invalid HTTP", () => {
+  test("never gets the parser error as its response", async () => {
     const put = vi.spyOn(node.service, "write").mockReturnValueOnce(new Promise(() => {}));
     const connection = await connect();
     const body = '{"value":"v"}';
@@ -152,7 +152,7 @@ describe("a whole request before something that is none", () => {
     expect(await connection.untilClosed()).toBe("");
   });
 
-  test("is answered first where it is done", async () => {
+  test("gets its response before the parser error if it has finished", async () => {
     const connection = await connect();
     connection.send("GET /livez HTTP/1.1\r\nhost: x\r\n\r\n");
     await connection.until(/ok\n/);
@@ -163,8 +163,8 @@ describe("a whole request before something that is none", () => {
 });
 
 /**
- * Uploads a body for three times `silenceMs`, and returns the response. Null: the machine stalled
- * for so long that the connection really was silent, and the response says nothing.
+ * Uploads a body slowly for three times `silenceMs`, and returns the response. Returns null if the
+ * machine stalled so long that the connection was really idle, which proves nothing.
  */
 async function trickle(to: Site, silenceMs: number): Promise<string | null> {
   const times = [performance.now()];
@@ -184,14 +184,14 @@ async function trickle(to: Site, silenceMs: number): Promise<string | null> {
   return hasStalled && !response.includes("200 OK") ? null : response;
 }
 
-describe("what comes slowly", () => {
-  test("a connection that says nothing is closed", async () => {
-    const connection = await connect(hasty);
+describe("slow clients", () => {
+  test("a connection that sends nothing is closed", async () => {
+    const connection = await connect(shortTimeouts);
     expect(await connection.untilClosed()).toBe("");
   });
 
-  test("headers must come in time", async () => {
-    const connection = await connect(hasty);
+  test("slow headers time out", async () => {
+    const connection = await connect(shortTimeouts);
     connection.send("GET /keys/k/ HTTP/1.1\r\nhost: x\r\n");
     const timer = setInterval(() => connection.send("x: y\r\n"), 50);
     const text = await connection.untilClosed();
@@ -199,9 +199,9 @@ describe("what comes slowly", () => {
     expect(errorIn(text)).toMatchObject({ status: 408, code: "REQUEST_TIMEOUT" });
   });
 
-  test("a body that comes steadily must be whole in time, and is not written in part", async () => {
+  test("a slow body hits the request timeout, and nothing is written", async () => {
     const { revision } = node.store;
-    const connection = await connect(hasty);
+    const connection = await connect(shortTimeouts);
     connection.send(`${PUT_HEAD}content-length: 1000\r\n\r\n{"value":"`);
     const timer = setInterval(() => connection.send("x"), 50);
     const text = await connection.untilClosed();
@@ -214,15 +214,15 @@ describe("what comes slowly", () => {
     expect(node.store.revision).toBe(revision);
   });
 
-  test("a body that has stopped coming is refused, and one that goes on is not", async () => {
+  test("the idle timeout rejects a stalled body, but not a trickling one", async () => {
     const silenceMs = 500;
     const limits = { socketTimeoutMs: silenceMs };
-    const patient = await Site.alone({ limits });
+    const other = await Site.singleNode({ limits });
     try {
-      const silent = await patient.site.connect();
+      const silent = await other.site.connect();
       silent.send(`${PUT_HEAD}content-length: 1000\r\n\r\n{"value":"`);
-      let response = await trickle(patient.site, silenceMs);
-      while (response === null) response = await trickle(patient.site, silenceMs);
+      let response = await trickle(other.site, silenceMs);
+      while (response === null) response = await trickle(other.site, silenceMs);
       expect(response).toMatch(/200 OK/);
       const text = await silent.untilClosed();
       expect(errorIn(text)).toEqual({
@@ -231,24 +231,24 @@ describe("what comes slowly", () => {
         outcome: "not_applied",
       });
       expect(text).toMatch(/connection: close/i);
-      expect(patient.node.store.get(keyFor("slow"))).not.toBeNull();
-      expect(patient.node.store.get(keyFor("k"))).toBeNull();
+      expect(other.node.store.get(keyFor("slow"))).not.toBeNull();
+      expect(other.node.store.get(keyFor("k"))).toBeNull();
     } finally {
-      await patient.site.close();
-      await patient.lab.close();
+      await other.site.close();
+      await other.lab.close();
     }
   });
 
   test("an idle connection is closed after a while", async () => {
-    const connection = await connect(hasty);
+    const connection = await connect(shortTimeouts);
     connection.send("GET /livez HTTP/1.1\r\nhost: x\r\n\r\n");
     const text = await connection.untilClosed();
     expect(parseRaw(text)).toMatchObject({ status: 200, body: "ok\n" });
   });
 });
 
-describe("what comes too often", () => {
-  test("connections of one address", async () => {
+describe("connection limits", () => {
+  test("connections beyond the per-address limit get 503", async () => {
     for (let at = 0; at < CONNECTIONS_MAX; at++) await connect();
     const { revision } = node.store;
     const refused = await connect();
@@ -258,7 +258,7 @@ describe("what comes too often", () => {
     expect(text).toMatch(/retry-after: 1\r\n/i);
     expect(text).toMatch(/connection: close\r\n/i);
     expect(text).toContain("this address has reached its connection limit");
-    // What comes over it is not even looked at.
+    // The request on the rejected connection was not processed.
     expect(node.store.revision).toBe(revision);
     connections.pop();
     connections.pop()?.destroy();
@@ -268,8 +268,8 @@ describe("what comes too often", () => {
     expect(await connection.untilClosed()).toMatch(/200 OK/);
   });
 
-  test("connections in all: each beyond is told why, and there is room again", async () => {
-    const small = await Site.alone({ limits: { connectionsMax: 2 } });
+  test("connections beyond the total limit get 503 until one closes", async () => {
+    const small = await Site.singleNode({ limits: { connectionsMax: 2 } });
     try {
       const kept = [await small.site.connect(), await small.site.connect("127.0.0.2")];
       for (let round = 0; round < 3; round++) {
@@ -279,7 +279,7 @@ describe("what comes too often", () => {
       }
       kept[0]?.destroy();
       await eventually(async () => {
-        expect((await small.site.askOverTcp("/livez")).status).toBe(200);
+        expect((await small.site.sendOverTcp("/livez")).status).toBe(200);
       });
       kept[1]?.destroy();
     } finally {
@@ -288,11 +288,11 @@ describe("what comes too often", () => {
     }
   });
 
-  test("who is refused, and does not go, is not kept for long", async () => {
+  test("a rejected connection is closed even if the client keeps it open", async () => {
     for (let at = 0; at < CONNECTIONS_MAX; at++) await connect();
     const about = { port: await site.listen(), host: "127.0.0.1", allowHalfOpen: true };
     const stubborn = dial(about);
-    stubborn.on("error", () => {}); // A reset is an end, too.
+    stubborn.on("error", () => {}); // Ignore connection resets.
     stubborn.resume();
     await once(stubborn, "end");
     for (const connection of connections.splice(0)) connection.destroy();
@@ -301,8 +301,8 @@ describe("what comes too often", () => {
   });
 });
 
-test("bodies that are received at once are bounded together", async () => {
-  const small = await Site.alone({ limits: { memoryBytesMax: 200_000, patienceMs: 0 } });
+test("concurrent uploads share one memory budget", async () => {
+  const small = await Site.singleNode({ limits: { memoryBytesMax: 200_000, patienceMs: 0 } });
   try {
     const head = `${PUT_HEAD}content-length: 80000\r\n\r\n{"value":"${"x".repeat(30_000)}`;
     const first = await small.site.connect();
@@ -320,7 +320,7 @@ test("bodies that are received at once are bounded together", async () => {
     second.destroy();
     const body = { value: "y".repeat(9_000) };
     await eventually(async () => {
-      const reply = await small.site.ask("/keys/k/", { method: "PUT", body });
+      const reply = await small.site.send("/keys/k/", { method: "PUT", body });
       expect(reply.status).toBe(200);
     });
     expect(small.node.store.get(keyFor("k"))?.version).toBe(1);
@@ -330,20 +330,20 @@ test("bodies that are received at once are bounded together", async () => {
   }
 });
 
-test("a body that is too large is answered although the client goes on sending", async () => {
-  const patient = await Site.alone();
+test("an oversized body gets 413 while the client is still sending", async () => {
+  const other = await Site.singleNode();
   try {
     const body = JSON.stringify({ value: "x".repeat(20 * 1024 * 1024) });
     const length = Buffer.byteLength(body);
-    const connection = await patient.site.connect();
+    const connection = await other.site.connect();
     connection.send(`${PUT_HEAD}content-length: ${length}\r\n\r\n${body}`);
     const text = await connection.until(/VALUE_TOO_LARGE/);
     expect(errorIn(text)).toMatchObject({ status: 413, code: "VALUE_TOO_LARGE" });
-    // The connection is still good.
+    // The connection is still usable.
     connection.send("GET /livez HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
     expect(await connection.untilClosed()).toMatch(/ok\n$/);
   } finally {
-    await patient.site.close();
-    await patient.lab.close();
+    await other.site.close();
+    await other.lab.close();
   }
 });

@@ -1,13 +1,13 @@
-/** How a request wants to be served: consistency, time, and who is to serve it. */
+/** Request options for consistency, timeouts and forwarding. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { Lab, type LabNode, within } from "../service/lab.ts";
-import { errorIn, failureIn, type Question, type Reply, Site } from "./site.ts";
+import { errorIn, failureIn, type RequestOptions, type Reply, Site } from "./site.ts";
 import { eventually } from "../support/eventually.ts";
 
 let lab: Lab;
 let leader: LabNode;
 let follower: LabNode;
-/** In front of the follower. */
+/** The follower's HTTP server. */
 let site: Site;
 let startedAt: number;
 
@@ -30,15 +30,18 @@ const age = () => performance.now() - startedAt;
 
 /** Runs `requests`, and expects them to end before an earlier one with the default timeout. */
 async function beforeDefaultTimeout(requests: () => Promise<void>): Promise<void> {
-  const patient = site.ask("/keys/k/");
-  const first = await Promise.race([patient.then(() => "default"), requests().then(() => "own")]);
+  const withDefault = site.send("/keys/k/");
+  const first = await Promise.race([
+    withDefault.then(() => "default"),
+    requests().then(() => "own"),
+  ]);
   expect(first).toBe("own");
   lab.heal();
-  await patient;
+  await withDefault;
 }
 
-function put(value: string, url = "/keys/k/", more: Question = {}): Promise<Reply> {
-  return site.ask(url, { method: "PUT", body: { value }, ...more });
+function put(value: string, url = "/keys/k/", more: RequestOptions = {}): Promise<Reply> {
+  return site.send(url, { method: "PUT", body: { value }, ...more });
 }
 
 async function cutOff(node = follower): Promise<void> {
@@ -47,60 +50,60 @@ async function cutOff(node = follower): Promise<void> {
 }
 
 describe("any node", () => {
-  test("takes writes and linearizable reads, and names the leader", async () => {
+  test("serves writes and linearizable reads, and names the leader", async () => {
     const written = await put("v");
     expect(written.status).toBe(200);
     expect(written.headers).toMatchObject({
       "quorate-node": follower.id,
       "quorate-leader": `http://${leader.id}.test:4001`,
     });
-    const read = await site.ask("/keys/k/");
+    const read = await site.send("/keys/k/");
     expect(read.text).toBe('{"value":"v"}');
     expect(read.headers["quorate-consistency"]).toBe("linearizable");
     expect(Number(read.headers["quorate-term"])).toBeGreaterThan(0);
   });
 
-  test("reads its own writes, even stale", async () => {
+  test("reads its own writes, even with stale reads", async () => {
     for (let round = 0; round < 20; round++) {
       await put(String(round));
-      const read = await site.ask("/keys/k/?consistency=stale");
+      const read = await site.send("/keys/k/?consistency=stale");
       expect(read.text).toBe(`{"value":"${round}"}`);
     }
   });
 });
 
 describe("consistency=stale", () => {
-  test("works without a leader, and says how old it may be", async () => {
+  test("works without a leader, and reports the time since leader contact", async () => {
     await put("v");
-    const near = await site.ask("/keys/k/?consistency=stale");
+    const near = await site.send("/keys/k/?consistency=stale");
     expect(near.headers["quorate-consistency"]).toBe("stale");
     expect(Number(near.headers["quorate-last-contact-ms"])).toBeLessThan(age());
     await cutOff();
-    const read = await site.ask("/v1/kv/k?consistency=stale");
+    const read = await site.send("/v1/kv/k?consistency=stale");
     expect(JSON.parse(read.text)).toMatchObject({ value: "v" });
     expect(Number(read.headers["quorate-last-contact-ms"])).toBeGreaterThan(50);
     expect(read.headers).not.toHaveProperty("quorate-leader");
   });
 
-  test("max_stale bounds how old", async () => {
-    expect((await site.ask("/keys/k/?consistency=stale&max_stale=5s")).status).toBe(200);
+  test("max_stale limits the staleness", async () => {
+    expect((await site.send("/keys/k/?consistency=stale&max_stale=5s")).status).toBe(200);
     await cutOff();
-    const reply = await site.ask("/keys/k/?consistency=stale&max_stale=50ms");
+    const reply = await site.send("/keys/k/?consistency=stale&max_stale=50ms");
     expect(failureIn(reply)).toEqual({ status: 503, code: "TOO_STALE", outcome: "not_applied" });
     expect(reply.headers["retry-after"]).toBe("1");
   });
 
-  test("an ex-leader answers as a follower does (section 4)", async () => {
+  test("a deposed leader reports staleness like a follower", async () => {
     await put("v");
     const there = new Site(leader.id);
     there.gate.serve(leader.service);
     await cutOff(leader);
-    const read = await there.ask("/keys/k/?consistency=stale&max_stale=60s");
+    const read = await there.send("/keys/k/?consistency=stale&max_stale=60s");
     expect(read).toMatchObject({ status: 200, text: '{"value":"v"}' });
-    // It has led until it had heard nobody for as long as an election takes.
+    // The leader stepped down after an election timeout without contact.
     expect(Number(read.headers["quorate-last-contact-ms"])).toBeGreaterThan(50);
     expect(Number(read.headers["quorate-last-contact-ms"])).toBeLessThan(age());
-    const late = await there.ask("/keys/k/?consistency=stale&max_stale=50ms");
+    const late = await there.send("/keys/k/?consistency=stale&max_stale=50ms");
     expect(failureIn(late)).toMatchObject({ status: 503, code: "TOO_STALE" });
     await there.close();
   });
@@ -109,24 +112,24 @@ describe("consistency=stale", () => {
     ["/keys/none/?strict&", 404],
     ["/v1/kv/none?", 404],
     ["/v1/kv?prefix=none&since=0&wait=1ms&", 304],
-  ])("%s says so, too, where there is nothing (section 1)", async (url, status) => {
-    const reply = await site.ask(`${url}consistency=stale`);
+  ])("%s reports staleness in its %i response too", async (url, status) => {
+    const reply = await site.send(`${url}consistency=stale`);
     expect(reply.status).toBe(status);
     expect(reply.headers["quorate-consistency"]).toBe("stale");
     expect(Number(reply.headers["quorate-last-contact-ms"])).toBeLessThan(age());
-    const fresh = await site.ask(url);
+    const fresh = await site.send(url);
     expect(fresh.status).toBe(status);
     expect(fresh.headers).not.toHaveProperty("quorate-last-contact-ms");
   });
 
-  test("max_stale without it is a mistake", async () => {
-    const reply = await site.ask("/keys/k/?max_stale=5s");
+  test("is required for max_stale", async () => {
+    const reply = await site.send("/keys/k/?max_stale=5s");
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
   });
 });
 
 describe("min_revision", () => {
-  test("waits until the node has it", async () => {
+  test("waits until the node has reached the revision", async () => {
     const { revision } = await leader.service.write(
       {
         type: "put",
@@ -138,12 +141,12 @@ describe("min_revision", () => {
       within(5_000),
     );
     const url = `/keys/k/?consistency=stale&min_revision=${revision}`;
-    expect((await site.ask(url)).text).toBe('{"value":"v"}');
+    expect((await site.send(url)).text).toBe('{"value":"v"}');
   });
 
-  test("far ahead of the cluster is a 400, which says how far it is", async () => {
+  test("fails with 400 and the current revision if it is far ahead", async () => {
     for (const consistency of ["stale", "linearizable"]) {
-      const reply = await site.ask(`/keys/k/?consistency=${consistency}&min_revision=999999`);
+      const reply = await site.send(`/keys/k/?consistency=${consistency}&min_revision=999999`);
       expect(reply.status).toBe(400);
       expect(errorIn(reply)).toMatchObject({
         code: "REVISION_IN_FUTURE",
@@ -153,10 +156,10 @@ describe("min_revision", () => {
     }
   });
 
-  test("that a node cannot get to is a 504, which says how far it is", async () => {
+  test("fails with 504 and the current revision if the node cannot reach it", async () => {
     await cutOff();
     const query = "consistency=stale&min_revision=99&timeout=100ms";
-    const reply = await site.ask(`/keys/k/?${query}`);
+    const reply = await site.send(`/keys/k/?${query}`);
     expect(reply.status).toBe(504);
     expect(errorIn(reply)).toMatchObject({
       code: "REVISION_NOT_REACHED",
@@ -174,7 +177,7 @@ describe("without a leader", () => {
     const ask = async (method: "GET" | "PUT" | "DELETE") => {
       const began = performance.now();
       const body = method === "PUT" ? { body: { value: "lost" } } : {};
-      const reply = await site.ask(`/keys/k/?${query}`, { method, ...body });
+      const reply = await site.send(`/keys/k/?${query}`, { method, ...body });
       expect(failureIn(reply)).toEqual({ status: 503, code: "NO_LEADER", outcome: "not_applied" });
       expect(reply.headers["retry-after"]).toBe("1");
       expect(errorIn(reply)).toMatchObject({ leader: null, retryable: true });
@@ -184,16 +187,16 @@ describe("without a leader", () => {
       await Promise.all([ask("GET"), ask("PUT"), ask("DELETE")]);
     });
     await lab.leader();
-    expect((await site.ask("/keys/k/")).text).toBe('{"value":""}');
+    expect((await site.send("/keys/k/")).text).toBe('{"value":""}');
   });
 
-  test("so does Quorate-Timeout-Ms", async () => {
+  test("Quorate-Timeout-Ms ends a request", async () => {
     await cutOff();
-    const reply = await site.ask("/keys/k/", { headers: { "quorate-timeout-ms": "100" } });
+    const reply = await site.send("/keys/k/", { headers: { "quorate-timeout-ms": "100" } });
     expect(failureIn(reply)).toMatchObject({ status: 503, code: "NO_LEADER" });
   });
 
-  test("a write that may have gone through is never called not applied", async () => {
+  test("a forwarded write that may have been applied has outcome unknown", async () => {
     lab.onForwarded = () => {
       lab.cut(leader.id);
       return Promise.resolve();
@@ -208,30 +211,33 @@ describe("without a leader", () => {
 describe("Quorate-Forward: never", () => {
   const headers = { "quorate-forward": "never" };
 
-  test.each(["/keys/a%2Fb/?timeout=1s", "/v1/kv/k"])("%s: go there", async (url) => {
-    await eventually(() => {
-      for (const { ok } of follower.service.checks()) expect(ok).toBe(true);
-    });
-    lab.calls.length = 0;
-    for (const method of ["GET", "PUT", "DELETE"] as const) {
-      const body = method === "PUT" ? { body: { value: "v" } } : {};
-      const reply = await site.ask(url, { method, headers, ...body });
-      expect(reply.status).toBe(307);
-      expect(reply.headers["location"]).toBe(`http://${leader.id}.test:4001${url}`);
-      expect(errorIn(reply)).toMatchObject({ code: "NOT_LEADER", outcome: "not_applied" });
-    }
-    expect(lab.calls).toEqual([]);
-  });
+  test.each(["/keys/a%2Fb/?timeout=1s", "/v1/kv/k"])(
+    "a follower redirects %s to the leader",
+    async (url) => {
+      await eventually(() => {
+        for (const { ok } of follower.service.checks()) expect(ok).toBe(true);
+      });
+      lab.calls.length = 0;
+      for (const method of ["GET", "PUT", "DELETE"] as const) {
+        const body = method === "PUT" ? { body: { value: "v" } } : {};
+        const reply = await site.send(url, { method, headers, ...body });
+        expect(reply.status).toBe(307);
+        expect(reply.headers["location"]).toBe(`http://${leader.id}.test:4001${url}`);
+        expect(errorIn(reply)).toMatchObject({ code: "NOT_LEADER", outcome: "not_applied" });
+      }
+      expect(lab.calls).toEqual([]);
+    },
+  );
 
   test("a stale read needs no leader", async () => {
-    const reply = await site.ask("/keys/k/?consistency=stale", { headers });
+    const reply = await site.send("/keys/k/?consistency=stale", { headers });
     expect(reply.status).toBe(200);
   });
 
-  test("the leader serves it", async () => {
+  test("the leader serves the request", async () => {
     const there = new Site(leader.id);
     there.gate.serve(leader.service);
-    const reply = await there.ask("/keys/k/", { method: "PUT", body: { value: "v" }, headers });
+    const reply = await there.send("/keys/k/", { method: "PUT", body: { value: "v" }, headers });
     expect(reply.status).toBe(200);
     await there.close();
   });
@@ -244,16 +250,16 @@ describe("Quorate-Forward: never", () => {
     { method: "POST", url: "/v1/locks/k?", body: { ttl: 30 } },
     { method: "DELETE", url: "/v1/leases/7?" },
   ] as const;
-  const askAll = (at: Site, timeout: string) =>
-    needLeader.map(({ url, ...question }) =>
-      at.ask(`${url}timeout=${timeout}`, { ...question, headers }),
+  const sendAll = (at: Site, timeout: string) =>
+    needLeader.map(({ url, ...options }) =>
+      at.send(`${url}timeout=${timeout}`, { ...options, headers }),
     );
 
-  test("without a leader a request waits for one until its timeout (section 7)", async () => {
+  test("without a leader, a request waits until its timeout", async () => {
     await cutOff();
     await beforeDefaultTimeout(async () => {
       const began = performance.now();
-      for (const reply of await Promise.all(askAll(site, "200ms"))) {
+      for (const reply of await Promise.all(sendAll(site, "200ms"))) {
         expect(failureIn(reply)).toEqual({
           status: 503,
           code: "NO_LEADER",
@@ -264,10 +270,10 @@ describe("Quorate-Forward: never", () => {
     });
   });
 
-  test("and is told where to go when there is one again (section 7)", async () => {
+  test("a waiting request is redirected once there is a leader again", async () => {
     await cutOff();
     let answered = 0;
-    const waiting = askAll(site, "30s").map((asked) => asked.finally(() => (answered += 1)));
+    const waiting = sendAll(site, "30s").map((asked) => asked.finally(() => (answered += 1)));
     expect(failureIn(await put("v", "/keys/o/?timeout=50ms")).code).toBe("NO_LEADER");
     expect(answered).toBe(0);
     lab.heal();
@@ -277,7 +283,7 @@ describe("Quorate-Forward: never", () => {
     }
   });
 
-  test("of nodes that wait for a leader, the one that becomes it serves the request", async () => {
+  test("a waiting request is served if its node becomes the leader", async () => {
     const sites = lab.nodes.map(({ id, service }) => {
       const there = new Site(id);
       there.gate.serve(service);
@@ -287,8 +293,8 @@ describe("Quorate-Forward: never", () => {
     await eventually(() => {
       for (const { service } of lab.nodes) expect(service.leadership.leader).toBeNull();
     });
-    const question = { method: "PUT", body: { value: "v" }, headers } as const;
-    const waiting = sites.map((there) => there.ask("/keys/k/?timeout=30s", question));
+    const options = { method: "PUT", body: { value: "v" }, headers } as const;
+    const waiting = sites.map((there) => there.send("/keys/k/?timeout=30s", options));
     lab.heal();
     const statuses = (await Promise.all(waiting)).map(({ status }) => status);
     expect(statuses.sort((a, b) => a - b)).toEqual([200, 307, 307]);

@@ -8,7 +8,7 @@ let lab: Lab;
 
 const KEYS = ["a/1", "a/2", "a/dir/1", "a/dir/2", "a/z", "b", "\xff/1", "\xff/\xfe"];
 const base64 = (key: string) => encodeURIComponent(btoa(key));
-const list = async (query: string) => JSON.parse((await site.ask(`/v1/kv?${query}`)).text);
+const list = async (query: string) => JSON.parse((await site.send(`/v1/kv?${query}`)).text);
 
 beforeAll(async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
@@ -16,7 +16,7 @@ beforeAll(async () => {
   const success = KEYS.map((key) => ({
     put: { key: btoa(key), key_encoding: "base64", value: "" },
   }));
-  await site.ask("/v1/txn", { method: "POST", body: { success } });
+  await site.send("/v1/txn", { method: "POST", body: { success } });
 });
 
 afterAll(async () => {
@@ -44,13 +44,13 @@ describe("a list", () => {
     ["prefix=a&from=a&since=1&wait=1s", "INVALID_PARAM"],
     ["prefix=a!&key_encoding=base64", "INVALID_KEY"],
   ])("refuses %s", async (query, code) => {
-    expect(errorIn(await site.ask(`/v1/kv?${query}`)).code).toBe(code);
+    expect(errorIn(await site.send(`/v1/kv?${query}`)).code).toBe(code);
   });
 });
 
 test("a binary prefix can be deleted", async () => {
   const url = `/v1/kv?key_encoding=base64&prefix=${base64("\xff")}`;
-  expect(JSON.parse((await site.ask(url, { method: "DELETE" })).text).deleted).toBe(2);
+  expect(JSON.parse((await site.send(url, { method: "DELETE" })).text).deleted).toBe(2);
 });
 
 describe("the console of another member", () => {
@@ -60,7 +60,7 @@ describe("the console of another member", () => {
   };
   const write = (origin: string, host = "127.0.0.1:4001") => {
     const headers = { host, origin, "sec-fetch-site": "cross-site" };
-    return site.ask("/v1/kv/b", { method: "PUT", headers, body: { value: "v" } });
+    return site.send("/v1/kv/b", { method: "PUT", headers, body: { value: "v" } });
   };
 
   test("may use this node", async () => {
@@ -78,7 +78,7 @@ describe("the console of another member", () => {
   });
 
   test("may send requests to the other members, but load nothing from them", async () => {
-    const policy = (await site.ask("/ui")).headers["content-security-policy"].split("; ");
+    const policy = (await site.send("/ui")).headers["content-security-policy"].split("; ");
     expect(policy.filter((rule) => rule.includes("http"))).toEqual([
       `connect-src 'self' ${others().join(" ")}`,
     ]);
@@ -86,7 +86,7 @@ describe("the console of another member", () => {
 });
 
 test("the OpenAPI document has the security schemes for the Authorize button", async () => {
-  const { components, security, paths } = JSON.parse((await site.ask("/openapi.json")).text);
+  const { components, security, paths } = JSON.parse((await site.send("/openapi.json")).text);
   expect(components.securitySchemes).toMatchObject({
     password: { type: "http", scheme: "basic" },
     token: { type: "http", scheme: "bearer" },

@@ -1,4 +1,4 @@
-/** Rules of the HTTP API about nodes that do not lead, and about clusters without a leader. */
+/** The API's behavior on followers, and in a cluster without a leader. */
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { keyOf } from "../../src/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
@@ -25,7 +25,7 @@ afterAll(async () => {
 
 const OWN = ["/livez", "/readyz", "/v1/status", "/version", "/openapi.json", "/docs"];
 
-/** What came of a stream until all patterns were in it. */
+/** Reads a stream until the received text matches all patterns. */
 async function streamed(path: string, patterns: readonly RegExp[]): Promise<string> {
   const stop = new AbortController();
   const reply = await fetch(`http://127.0.0.1:${await site.listen()}${path}`, {
@@ -40,44 +40,44 @@ async function streamed(path: string, patterns: readonly RegExp[]): Promise<stri
   return text;
 }
 
-describe("a node that does not lead", () => {
-  test.each(OWN)("%s is answered by itself, and never forwarded (section 2)", async (url) => {
+describe("a follower", () => {
+  test.each(OWN)("serves %s locally, without forwarding", async (url) => {
     lab.calls.length = 0;
-    const reply = await site.ask(url, { headers: { "quorate-forward": "never" } });
+    const reply = await site.send(url, { headers: { "quorate-forward": "never" } });
     expect(reply.status).toBe(200);
     expect(reply.headers["quorate-node"]).toBe(follower.id);
     expect(lab.calls).toEqual([]);
   });
 
-  test("serves watches from its own state (section 5)", async () => {
-    await site.ask("/keys/w/", { method: "PUT", body: { value: "1" } });
+  test("serves watches from its own state", async () => {
+    await site.send("/keys/w/", { method: "PUT", body: { value: "1" } });
     const text = await streamed("/v1/watch?key=w&since=0", [/event: put/, /event: progress/]);
     expect(text).toMatch(/^retry: 1000\n\nid: \d+\nevent: put\ndata: \{"key":"w","value":"1"/);
   });
 
-  test("tells of an expiry, which is an entry of its own (section 6)", async () => {
+  test("emits an expire event with its own revision", async () => {
     const body = { value: "1", ttl: 0.2 };
-    const written = await site.ask("/keys/e/", { method: "PUT", body });
+    const written = await site.send("/keys/e/", { method: "PUT", body });
     const since = Number(written.headers["quorate-revision"]);
     const text = await streamed(`/v1/watch?key=e&since=${since}`, [/event: expire\ndata: .*\n\n/]);
     const [, id, data = ""] = /id: (\d+)\nevent: expire\ndata: (.*)\n/.exec(text) ?? [];
     expect(Number(id)).toBeGreaterThan(since);
     expect(JSON.parse(data)).toEqual({ key: "e", mod_revision: Number(id) });
-    // The same on every node, as it is in the log.
+    // The expiry is a log entry, so all nodes agree on its revision.
     await eventually(() => {
       for (const { store } of lab.nodes) expect(store.get(keyOf(Buffer.from("e")))).toBeNull();
     });
     expect(new Set(lab.nodes.map(({ store }) => store.revision))).toEqual(new Set([Number(id)]));
   });
 
-  test("answers a long poll when another node writes (section 2)", async () => {
+  test("answers a long poll when another node writes", async () => {
     const leader = await lab.leader();
     const there = new Site(leader.id);
     there.gate.serve(leader.service);
-    const { revision } = JSON.parse((await site.ask("/v1/status")).text) as { revision: number };
-    const waiting = site.ask(`/v1/kv/polled?since=${revision}&wait=20s`);
+    const { revision } = JSON.parse((await site.send("/v1/status")).text) as { revision: number };
+    const waiting = site.send(`/v1/kv/polled?since=${revision}&wait=20s`);
     await eventually(() => expect(follower.service.watches.count).toBe(1));
-    await there.ask("/keys/polled/", { method: "PUT", body: { value: "2" } });
+    await there.send("/keys/polled/", { method: "PUT", body: { value: "2" } });
     expect(JSON.parse((await waiting).text)).toMatchObject({ value: "2" });
     await there.close();
   });
@@ -89,23 +89,23 @@ describe("without a leader", () => {
     await eventually(() => expect(follower.service.leadership.leader).toBeNull());
   });
 
-  test("readyz is a 503 that names the check, and livez is not (section 2)", async () => {
-    const ready = await site.ask("/readyz?verbose");
+  test("/readyz fails with 503 and names the check, while /livez succeeds", async () => {
+    const ready = await site.send("/readyz?verbose");
     expect(ready.status).toBe(503);
     expect(ready.text).toContain("[-] leader\n");
     expect(ready.text).toContain("[+] started\n");
-    expect((await site.ask("/readyz")).status).toBe(503);
-    expect((await site.ask("/livez")).status).toBe(200);
+    expect((await site.send("/readyz")).status).toBe(503);
+    expect((await site.send("/livez")).status).toBe(200);
   });
 
-  test.each(OWN.filter((url) => url !== "/readyz"))("%s is answered (section 2)", async (url) => {
-    expect((await site.ask(url)).status).toBe(200);
+  test.each(OWN.filter((url) => url !== "/readyz"))("%s still succeeds", async (url) => {
+    expect((await site.send(url)).status).toBe(200);
   });
 
-  test("a request waits for one for 5 s, unless it says otherwise (sections 1 and 7)", async () => {
+  test("a request waits 5 s for a leader by default", async () => {
     const write = vi.spyOn(follower.service, "write");
     const began = performance.now();
-    const replied = site.ask("/keys/k/", { method: "PUT", body: { value: "lost" } });
+    const replied = site.send("/keys/k/", { method: "PUT", body: { value: "lost" } });
     await eventually(() => expect(write).toHaveBeenCalled());
     expect(write.mock.calls[0]?.[1].deadline).toBeLessThanOrEqual(nodeClock.now() + 5_000);
     write.mockRestore();

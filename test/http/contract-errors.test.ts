@@ -1,9 +1,9 @@
-/** The table of errors (section 7): every code, its status, and what it says of a write. */
+/** The HTTP status and write outcome of every error code. */
 import { describe, expect, test } from "vitest";
 import { type Code, HttpError, STATUS_CODES } from "../../src/http/errors.ts";
 import { type ErrorCode, ServiceError } from "../../src/request/errors.ts";
 
-/** As the contract has them, and those that it leaves to what is usual. */
+/** The expected error codes, by status. */
 const TABLE: Readonly<Record<number, readonly Code[]>> = {
   400: [
     "INVALID_JSON",
@@ -72,21 +72,21 @@ const TABLE: Readonly<Record<number, readonly Code[]>> = {
   507: ["NO_SPACE"],
 };
 
-/** Nobody knows what became of the write. */
+/** The codes after which a write's outcome is unknown. */
 const UNKNOWN: readonly Code[] = ["COMMIT_TIMEOUT", "FORWARD_FAILED", "INTERNAL"];
 
 describe.each(Object.entries(TABLE))("%s", (status, codes) => {
-  test.each(codes)("%s has this status (section 7)", (code) => {
+  test.each(codes)("%s has this status", (code) => {
     expect(STATUS_CODES[code]).toBe(Number(status));
   });
 });
 
-test("there is no other code (section 7)", () => {
+test("the table lists every error code", () => {
   expect(Object.keys(STATUS_CODES).sort()).toEqual(Object.values(TABLE).flat().sort());
 });
 
-/** Those that only a request over HTTP can get. */
-const OF_HTTP: ReadonlySet<Code> = new Set<Code>([
+/** The codes that only the HTTP API has. */
+const HTTP_ONLY: ReadonlySet<Code> = new Set<Code>([
   "INVALID_JSON",
   "INCOMPLETE_BODY",
   "TLS_REQUIRED",
@@ -104,13 +104,17 @@ const OF_HTTP: ReadonlySet<Code> = new Set<Code>([
   "HEADERS_TOO_LARGE",
 ]);
 
-test.each(Object.keys(STATUS_CODES) as Code[])("%s says what became of a write", (code) => {
-  const text = "something went wrong";
-  const { outcome, retryable } = OF_HTTP.has(code)
-    ? new HttpError(code, text)
-    : new ServiceError(code as ErrorCode, text);
-  expect(outcome).toBe(UNKNOWN.includes(code) ? "unknown" : "not_applied");
-  // What may have been applied is not to be repeated without a thought.
-  if (outcome === "unknown") expect(retryable).toBe(false);
-  if (STATUS_CODES[code] === 503) expect({ outcome, retryable }).toMatchObject({ retryable: true });
-});
+test.each(Object.keys(STATUS_CODES) as Code[])(
+  "%s has the right outcome and retryable flag",
+  (code) => {
+    const text = "something went wrong";
+    const { outcome, retryable } = HTTP_ONLY.has(code)
+      ? new HttpError(code, text)
+      : new ServiceError(code as ErrorCode, text);
+    expect(outcome).toBe(UNKNOWN.includes(code) ? "unknown" : "not_applied");
+    // A write that may have been applied must not be retried blindly.
+    if (outcome === "unknown") expect(retryable).toBe(false);
+    if (STATUS_CODES[code] === 503)
+      expect({ outcome, retryable }).toMatchObject({ retryable: true });
+  },
+);

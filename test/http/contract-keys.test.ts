@@ -1,7 +1,7 @@
-/** Rules of sections 1 and 3 of the HTTP API that hold for every route of a key. */
+/** Behavior shared by all single-key routes: options, headers and idempotency keys. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { Lab } from "../service/lab.ts";
-import { failureIn, type Question, type Reply, Site } from "./site.ts";
+import { failureIn, type RequestOptions, type Reply, Site } from "./site.ts";
 
 let site: Site;
 let lab: Lab;
@@ -9,7 +9,7 @@ let count = 0;
 let key: string;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 
 beforeEach(() => {
@@ -24,15 +24,15 @@ afterAll(async () => {
 type Json = Readonly<Record<string, unknown>>;
 
 function put(url: string, body: Json): Promise<Reply> {
-  return site.ask(url, { method: "PUT", body });
+  return site.send(url, { method: "PUT", body });
 }
 
-async function json(url: string, question: Question = {}): Promise<Json> {
-  return JSON.parse((await site.ask(url, question)).text) as Json;
+async function json(url: string, options: RequestOptions = {}): Promise<Json> {
+  return JSON.parse((await site.send(url, options)).text) as Json;
 }
 
 describe.each(["/keys/", "/v1/kv/"])("PUT %s", (prefix) => {
-  test("takes version, ttl and lease in the body (section 1)", async () => {
+  test("takes version, ttl and lease in the body", async () => {
     expect((await put(prefix + key, { value: "a", version: 0, ttl: 60 })).status).toBeLessThan(300);
     const short = Number((await json(`/v1/kv/${key}`))["ttl_ms"]);
     expect(short).toBeGreaterThan(30_000);
@@ -44,21 +44,21 @@ describe.each(["/keys/", "/v1/kv/"])("PUT %s", (prefix) => {
     expect(refused).toMatchObject({ status: 409, code: "VERSION_MISMATCH" });
   });
 
-  test("tells in Quorate-Ttl-Ms how long the key lives, and nothing where forever", async () => {
-    const mortal = await put(prefix + key, { value: "a", ttl: 60 });
-    expect(Number(mortal.headers["quorate-ttl-ms"])).toBeGreaterThan(30_000);
-    const immortal = await put(prefix + key, { value: "b" });
-    expect(immortal.headers).not.toHaveProperty("quorate-ttl-ms");
+  test("returns Quorate-Ttl-Ms only for a key that expires", async () => {
+    const expiring = await put(prefix + key, { value: "a", ttl: 60 });
+    expect(Number(expiring.headers["quorate-ttl-ms"])).toBeGreaterThan(30_000);
+    const permanent = await put(prefix + key, { value: "b" });
+    expect(permanent.headers).not.toHaveProperty("quorate-ttl-ms");
   });
 });
 
-test("both presentations say the same of a key in their headers (section 1)", async () => {
+test("/keys and /v1/kv return the same headers for a key", async () => {
   await put(`/keys/${key}/`, { value: "a", ttl: 60 });
-  const [simple, full] = [await site.ask(`/keys/${key}/`), await site.ask(`/v1/kv/${key}`)];
+  const [simple, full] = [await site.send(`/keys/${key}/`), await site.send(`/v1/kv/${key}`)];
   const perRequest = ["request-id", "date", "content-length", "quorate-ttl-ms"];
-  const told = ({ headers }: Reply) =>
+  const stableHeaders = ({ headers }: Reply) =>
     Object.fromEntries(Object.entries(headers).filter(([name]) => !perRequest.includes(name)));
-  expect(told(simple)).toEqual(told(full));
+  expect(stableHeaders(simple)).toEqual(stableHeaders(full));
   expect(Object.keys(simple.headers)).toEqual(
     expect.arrayContaining([
       "etag",
@@ -77,11 +77,11 @@ test("both presentations say the same of a key in their headers (section 1)", as
   expect(simple.headers["cache-control"]).toBe("no-store");
 });
 
-test("a key of 4 KiB, of any bytes, goes through /v1/txn, and a longer one does not", async () => {
+test("/v1/txn accepts a binary key of 4 KiB, and rejects a longer one", async () => {
   const bytes = Buffer.alloc(4_096, 0xff);
   const named = { key: bytes.toString("base64"), key_encoding: "base64" };
   const txn = (success: readonly Json[]) =>
-    site.ask("/v1/txn", { method: "POST", body: { success } });
+    site.send("/v1/txn", { method: "POST", body: { success } });
   expect((await txn([{ put: { ...named, value: "v" } }])).status).toBe(200);
   const read = JSON.parse((await txn([{ get: named }])).text) as Json;
   expect(read["results"]).toMatchObject([{ get: { count: 1, items: [{ value: "v" }] } }]);
@@ -89,8 +89,8 @@ test("a key of 4 KiB, of any bytes, goes through /v1/txn, and a longer one does 
   expect(failureIn(await txn([{ put: { ...longer, value: "v" } }]))).toMatchObject({ status: 414 });
 });
 
-describe("Idempotency-Key (section 3): a retry is done once, and answered as the first", () => {
-  const writes: readonly (readonly [string, Question, string])[] = [
+describe("Idempotency-Key: a retry returns the first response", () => {
+  const writes: readonly (readonly [string, RequestOptions, string])[] = [
     ["PUT /keys/", { method: "PUT", body: { value: "a" } }, "/keys/KEY/"],
     ["POST /keys/", { method: "POST", body: { value: "a" } }, "/keys/KEY/"],
     ["DELETE /keys/", { method: "DELETE" }, "/keys/KEY/"],
@@ -107,12 +107,12 @@ describe("Idempotency-Key (section 3): a retry is done once, and answered as the
     ["DELETE /v1/leases/", { method: "DELETE" }, "/v1/leases/LEASE"],
   ];
 
-  test.each(writes)("%s is done once", async (_name, question, url) => {
+  test.each(writes)("%s is applied once", async (_name, options, url) => {
     await put(`/keys/${key}/`, { value: "before" });
     const { id } = await json("/v1/leases", { method: "POST", body: { ttl: 600 } });
     const headers = { "idempotency-key": `once-${key}` };
     const path = url.replace("KEY", key).replace("LEASE", String(id));
-    const ask = () => site.ask(path, { ...question, headers });
+    const ask = () => site.send(path, { ...options, headers });
     const first = await ask();
     const revision = (await json("/v1/status"))["revision"];
     const second = await ask();
@@ -124,8 +124,8 @@ describe("Idempotency-Key (section 3): a retry is done once, and answered as the
   });
 });
 
-describe("Idempotency-Key (section 3): what was refused is refused again, as a replay", () => {
-  const refused: readonly (readonly [number, string, Question, string])[] = [
+describe("Idempotency-Key: a retry of a rejected write replays the error", () => {
+  const refused: readonly (readonly [number, string, RequestOptions, string])[] = [
     [412, "PUT", { method: "PUT", body: { value: "a" }, headers: { "if-match": '"1"' } }, "/keys/"],
     [412, "DELETE", { method: "DELETE", headers: { "if-none-match": "*" } }, "/v1/kv/"],
     [409, "PUT", { method: "PUT", body: { value: "a", version: 7 } }, "/v1/kv/"],
@@ -141,25 +141,25 @@ describe("Idempotency-Key (section 3): what was refused is refused again, as a r
     [400, "POST", { method: "POST", body: { revision: 1_000_000 } }, "/v1/admin/compact"],
   ];
 
-  test.each(refused)("%i of %s %o %s", async (status, _method, question, path) => {
+  test.each(refused)("%i of %s %o %s", async (status, _method, options, path) => {
     await put(`/keys/${key}/`, { value: "text" });
-    const headers = { ...question.headers, "idempotency-key": `refused-${key}` };
+    const headers = { ...options.headers, "idempotency-key": `refused-${key}` };
     const url = path.endsWith("/") ? `${path}${key}` : path.replace("KEY", key);
-    const first = await site.ask(url, { ...question, headers });
+    const first = await site.send(url, { ...options, headers });
     expect(failureIn(first)).toMatchObject({ status, outcome: "not_applied" });
-    // Some of them would be done now, under another name.
-    await site.ask(`/keys/${key}/`, { method: "DELETE" });
-    const second = await site.ask(url, { ...question, headers });
+    // After this delete, some of the writes would succeed under a new idempotency key.
+    await site.send(`/keys/${key}/`, { method: "DELETE" });
+    const second = await site.send(url, { ...options, headers });
     expect(failureIn(second)).toEqual(failureIn(first));
     expect(first.headers).not.toHaveProperty("idempotency-replayed");
     expect(second.headers["idempotency-replayed"]).toBe("true");
     const other = { ...headers, "idempotency-key": `other-${key}` };
-    const fresh = await site.ask(url, { ...question, headers: other });
+    const fresh = await site.send(url, { ...options, headers: other });
     expect(fresh.headers).not.toHaveProperty("idempotency-replayed");
   });
 });
 
-/** A lease that was granted a moment ago ends a moment sooner. */
+/** Omits a lease's remaining time, which decreases between responses. */
 function withoutTime({ text }: Reply): Json {
   const { deadline_ms: _, ...body } = JSON.parse(text) as Json;
   return body;

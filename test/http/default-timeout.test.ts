@@ -1,4 +1,4 @@
-/** The timeout of a request that sets none follows the election timeout. */
+/** The default request timeout scales with the election timeout. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Site } from "./site.ts";
 
@@ -8,14 +8,16 @@ test.each([
   { electionMs: 10_000, timeoutMs: 50_000 },
   { electionMs: 100_000, timeoutMs: 60_000 },
 ])("is $timeoutMs ms for an election timeout of $electionMs ms", async (row) => {
-  const { site, lab, node } = await Site.alone({ lab: { limits: { electionMs: row.electionMs } } });
+  const { site, lab, node } = await Site.singleNode({
+    lab: { limits: { electionMs: row.electionMs } },
+  });
   onTestFinished(async () => {
     await site.close();
     await lab.close();
   });
   const write = vi.spyOn(node.service, "write");
   const sentAt = performance.now();
-  await site.ask("/v1/kv/k", { method: "PUT", body: { value: "v" } });
+  await site.send("/v1/kv/k", { method: "PUT", body: { value: "v" } });
   const startedAt = (write.mock.calls[0]?.[1].deadline ?? 0) - row.timeoutMs;
   expect(startedAt).toBeGreaterThanOrEqual(sentAt);
   expect(startedAt).toBeLessThanOrEqual(performance.now());

@@ -1,4 +1,4 @@
-/** Keys in paths, sent as they are: no client between that would resolve them. */
+/** Keys in raw paths, sent without any normalization by a client. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { keyFromPath } from "../../src/http/request.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
@@ -10,7 +10,7 @@ let lab: Lab;
 let node: LabNode;
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone());
+  ({ site, lab, node } = await Site.singleNode());
 });
 
 afterAll(async () => {
@@ -18,7 +18,7 @@ afterAll(async () => {
   await lab.close();
 });
 
-/** What comes after `/keys/`, and the key that it names. */
+/** The path after `/keys/`, and the key that it decodes to. */
 const keys: readonly [string, string][] = [
   ["a", "a"],
   ["a/", "a"],
@@ -59,12 +59,12 @@ const keys: readonly [string, string][] = [
 describe.each(["/keys/", "/v1/kv/"])("%s", (prefix) => {
   test.each(keys)("%s is the key %j", async (path, key) => {
     const value = `${prefix}${path.slice(0, 100)}`;
-    const question = { method: "PUT", body: { value } } as const;
-    const reply = await site.askOverTcp(`${prefix}${path}`, question);
+    const options = { method: "PUT", body: { value } } as const;
+    const reply = await site.sendOverTcp(`${prefix}${path}`, options);
     expect([200, 201]).toContain(reply.status);
     const stored = node.store.get(keyFor(key))?.value ?? new Uint8Array();
     expect(Buffer.from(stored).toString()).toBe(value);
-    const read = await site.askOverTcp(`${prefix}${path}`);
+    const read = await site.sendOverTcp(`${prefix}${path}`);
     expect(JSON.parse(read.text)).toMatchObject({ value });
     if (prefix === "/v1/kv/") expect(JSON.parse(read.text)).toMatchObject({ key });
   });
@@ -82,11 +82,11 @@ describe.each(["/keys/", "/v1/kv/"])("%s", (prefix) => {
     [`${"x".repeat(1_025)}/`, 414, "KEY_TOO_LONG"],
     [`${"%41".repeat(1_025)}/`, 414, "KEY_TOO_LONG"],
     [`${"%C3%BC".repeat(513)}/`, 414, "KEY_TOO_LONG"],
-  ])("%s is no key", async (path, status, code) => {
+  ])("%s is rejected as a key", async (path, status, code) => {
     const { revision } = node.store;
     for (const method of ["GET", "PUT", "DELETE"] as const) {
       const body = method === "PUT" ? { body: { value: "x" } } : {};
-      const reply = await site.askOverTcp(`${prefix}${path}`, { method, ...body });
+      const reply = await site.sendOverTcp(`${prefix}${path}`, { method, ...body });
       expect(reply.status).toBe(status);
       expect(errorIn(reply)).toMatchObject({ code, outcome: "not_applied" });
     }
@@ -95,7 +95,7 @@ describe.each(["/keys/", "/v1/kv/"])("%s", (prefix) => {
 });
 
 describe("over a raw connection", () => {
-  test("a path that is not ASCII is no URL, and so no key", async () => {
+  test("a path with unescaped non-ASCII characters is rejected", async () => {
     const connection = await site.connect();
     connection.send("GET /keys/grüße/ HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
     const { status, body } = parseRaw(await connection.untilClosed());
@@ -103,8 +103,8 @@ describe("over a raw connection", () => {
     expect(JSON.parse(body)).toMatchObject({ code: "INVALID_KEY", outcome: "not_applied" });
   });
 
-  test("a URL may be whole", async () => {
-    await site.ask("/keys/a/", { method: "PUT", body: { value: "here" } });
+  test("an absolute URL is accepted", async () => {
+    await site.send("/keys/a/", { method: "PUT", body: { value: "here" } });
     const connection = await site.connect();
     connection.send(
       "GET http://x:1/keys/a/?strict HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n",
@@ -116,6 +116,6 @@ describe("over a raw connection", () => {
   });
 });
 
-test("a route that was found in spite of escapes is not guessed at", () => {
+test("a path with an escaped route prefix is rejected", () => {
   expect(() => keyFromPath("/%6beys/a/", "/keys/")).toThrow("no such route");
 });

@@ -1,4 +1,4 @@
-/** `/v1/kv/<key>`: the full presentation. */
+/** The key API with metadata at `/v1/kv/<key>`. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { Lab } from "../service/lab.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
@@ -10,7 +10,7 @@ let key: string;
 let path: string;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 
 beforeEach(() => {
@@ -24,11 +24,11 @@ afterAll(async () => {
 });
 
 function put(body: Readonly<Record<string, unknown>>, query = ""): Promise<Reply> {
-  return site.ask(path + query, { method: "PUT", body });
+  return site.send(path + query, { method: "PUT", body });
 }
 
 function putBytes(body: Uint8Array | string, type: string): Promise<Reply> {
-  return site.ask(path, { method: "PUT", headers: { "content-type": type }, body });
+  return site.send(path, { method: "PUT", headers: { "content-type": type }, body });
 }
 
 async function bodyOf(reply: Promise<Reply>): Promise<Record<string, unknown>> {
@@ -36,7 +36,7 @@ async function bodyOf(reply: Promise<Reply>): Promise<Record<string, unknown>> {
 }
 
 describe("writing", () => {
-  test("201 for a new key and 200 for an old one, with all that is known of it", async () => {
+  test("returns 201 for a new key and 200 for an existing one, with metadata", async () => {
     const first = await put({ value: "a" });
     const revision = Number(first.headers["quorate-revision"]);
     expect(first.status).toBe(201);
@@ -47,7 +47,7 @@ describe("writing", () => {
       mod_revision: revision,
     });
     expect(first.headers["etag"]).toBe(`"${revision}"`);
-    const second = await site.ask(path, { method: "POST", body: { value: "b" } });
+    const second = await site.send(path, { method: "POST", body: { value: "b" } });
     expect(second.status).toBe(200);
     expect(JSON.parse(second.text)).toEqual({
       key,
@@ -57,7 +57,7 @@ describe("writing", () => {
     });
   });
 
-  test("prev=true adds what the key was before", async () => {
+  test("prev=true adds the previous value", async () => {
     expect(await bodyOf(put({ value: "a" }, "?prev=true"))).toMatchObject({
       version: 1,
       prev: null,
@@ -70,9 +70,9 @@ describe("writing", () => {
     expect(await bodyOf(put({ value: "c" }, "?prev=false"))).not.toHaveProperty("prev");
   });
 
-  test("a replay has no prev, which would say that the key is new (section 3)", async () => {
+  test("a replay omits prev, because null would mean that the key is new", async () => {
     const ask = (method: "PUT" | "DELETE") =>
-      site.ask(`${path}?prev`, {
+      site.send(`${path}?prev`, {
         method,
         headers: { "idempotency-key": `${key}-${method}` },
         ...(method === "PUT" && { body: { value: "b" } }),
@@ -94,7 +94,7 @@ describe("writing", () => {
     ["base64", "//4=", "//4=", "base64"],
   ])("a value as %s %j is read as %j in %s", async (encoding, value, read, readEncoding) => {
     await put({ value, encoding });
-    expect(await bodyOf(site.ask(path))).toMatchObject({ value: read, encoding: readEncoding });
+    expect(await bodyOf(site.send(path))).toMatchObject({ value: read, encoding: readEncoding });
   });
 
   test.each(["application/octet-stream", "text/plain", "text/plain; charset=utf-8"])(
@@ -102,46 +102,46 @@ describe("writing", () => {
     async (type) => {
       const bytes = Buffer.from('{"value":"not JSON here"}\n\u0000');
       expect((await putBytes(bytes, type)).status).toBe(201);
-      expect((await site.ask(`${path}?raw`)).bytes).toEqual(new Uint8Array(bytes));
+      expect((await site.send(`${path}?raw`)).bytes).toEqual(new Uint8Array(bytes));
     },
   );
 
   test.each(["# notes\n", '{"value":"not an order"}', "\u0089PNG\r\n\u001a\n\u0000"])(
-    "what curl -T sends, a PUT without a type, is stored as it is: %j",
+    "a PUT without a content type (curl -T) is stored unchanged: %j",
     async (text) => {
       const bytes = Buffer.from(text, "latin1");
-      expect((await site.askOverTcp(path, { method: "PUT", body: bytes })).status).toBe(201);
-      expect((await site.ask(`${path}?raw`)).bytes).toEqual(new Uint8Array(bytes));
+      expect((await site.sendOverTcp(path, { method: "PUT", body: bytes })).status).toBe(201);
+      expect((await site.send(`${path}?raw`)).bytes).toEqual(new Uint8Array(bytes));
     },
   );
 
-  test("a PUT without a type and a body changes nothing", async () => {
-    expect(errorIn(await site.ask(path, { method: "PUT" }))).toMatchObject({
+  test("a PUT with neither a content type nor a body is rejected", async () => {
+    expect(errorIn(await site.send(path, { method: "PUT" }))).toMatchObject({
       code: "INVALID_JSON",
     });
-    expect((await site.ask(path)).status).toBe(404);
+    expect((await site.send(path)).status).toBe(404);
   });
 
-  test("the simple presentation says where files belong", async () => {
+  test("a file upload to /keys fails with a hint to use /v1/kv", async () => {
     const body = Buffer.from("# notes");
     for (const headers of [{}, { "content-type": "application/x-www-form-urlencoded" }]) {
-      const { error } = errorIn(await site.ask("/keys/notes/", { method: "PUT", headers, body }));
+      const { error } = errorIn(await site.send("/keys/notes/", { method: "PUT", headers, body }));
       expect(error).toContain("PUT /v1/kv/<key> stores files as they are");
     }
   });
 
-  test("a body of no bytes is a value of none", async () => {
+  test("an empty raw body stores an empty value", async () => {
     expect((await putBytes("", "application/octet-stream")).status).toBe(201);
-    expect(await bodyOf(site.ask(path))).toMatchObject({ value: "", version: 1 });
+    expect(await bodyOf(site.send(path))).toMatchObject({ value: "", version: 1 });
   });
 });
 
 describe("reading", () => {
-  test("a key with all that is known of it", async () => {
+  test("returns the value with its metadata", async () => {
     await put({ value: "a" });
     const { headers } = await put({ value: "b" });
     const revision = Number(headers["quorate-revision"]);
-    const reply = await site.ask(path);
+    const reply = await site.send(path);
     expect(reply.status).toBe(200);
     expect(JSON.parse(reply.text)).toEqual({
       key,
@@ -155,16 +155,16 @@ describe("reading", () => {
   });
 
   test("a missing key is a 404", async () => {
-    expect(failureIn(await site.ask(path))).toMatchObject({ status: 404, code: "KEY_NOT_FOUND" });
-    expect(await site.ask(path, { method: "HEAD" })).toMatchObject({ status: 404, text: "" });
+    expect(failureIn(await site.send(path))).toMatchObject({ status: 404, code: "KEY_NOT_FOUND" });
+    expect(await site.send(path, { method: "HEAD" })).toMatchObject({ status: 404, text: "" });
   });
 
   test.each(["?raw", "?raw=true"])(
-    "%s: the bytes, which no browser takes for a page",
+    "%s returns the bytes, with headers that stop browsers from rendering them",
     async (query) => {
       const bytes = Uint8Array.of(0, 0xff, 0x3c, 0x68);
       await putBytes(bytes, "application/octet-stream");
-      const reply = await site.ask(path + query);
+      const reply = await site.send(path + query);
       expect(reply.bytes).toEqual(bytes);
       expect(reply.headers).toMatchObject({
         "content-type": "application/octet-stream",
@@ -175,30 +175,30 @@ describe("reading", () => {
     },
   );
 
-  test("what the client has already is not sent again, whatever the form", async () => {
+  test("If-None-Match returns 304 for both JSON and raw reads", async () => {
     const { headers } = await put({ value: "a" });
     const etag = headers["etag"] ?? "";
     for (const url of [path, `${path}?raw`]) {
-      const reply = await site.ask(url, { headers: { "if-none-match": etag } });
+      const reply = await site.send(url, { headers: { "if-none-match": etag } });
       expect(reply).toMatchObject({ status: 304, text: "" });
     }
   });
 
   test("HEAD is GET without the body", async () => {
     await put({ value: "a" });
-    const head = await site.ask(path, { method: "HEAD" });
-    const got = await site.ask(path);
+    const head = await site.send(path, { method: "HEAD" });
+    const got = await site.send(path);
     expect(head).toMatchObject({ status: 200, text: "" });
     expect(head.headers["content-length"]).toBe(String(got.text.length));
     expect(head.headers["etag"]).toBe(got.headers["etag"]);
   });
 
-  test("revision=N reads the past", async () => {
+  test("revision=N reads a past version", async () => {
     const { headers } = await put({ value: "a" });
     const revision = Number(headers["quorate-revision"]);
     await put({ value: "b" });
-    await site.ask(path, { method: "DELETE" });
-    const at = (offset: number) => site.ask(`${path}?revision=${revision + offset}`);
+    await site.send(path, { method: "DELETE" });
+    const at = (offset: number) => site.send(`${path}?revision=${revision + offset}`);
     expect((await at(-1)).status).toBe(404);
     expect(JSON.parse((await at(0)).text)).toMatchObject({ value: "a", version: 1 });
     expect(JSON.parse((await at(1)).text)).toMatchObject({ value: "b", version: 2 });
@@ -212,22 +212,22 @@ describe("reading", () => {
 });
 
 describe("deleting", () => {
-  test("says how many keys are gone, and at which revision", async () => {
+  test("reports the number of deleted keys and the revision", async () => {
     const { headers } = await put({ value: "a" });
     const revision = Number(headers["quorate-revision"]) + 1;
-    const gone = await site.ask(path, { method: "DELETE" });
+    const gone = await site.send(path, { method: "DELETE" });
     expect(gone.status).toBe(200);
     expect(JSON.parse(gone.text)).toEqual({ deleted: 1, revision });
-    const again = await site.ask(path, { method: "DELETE" });
+    const again = await site.send(path, { method: "DELETE" });
     expect(JSON.parse(again.text)).toEqual({ deleted: 0, revision });
-    expect((await site.ask(path)).status).toBe(404);
+    expect((await site.send(path)).status).toBe(404);
   });
 
-  test("prev=true adds what the key was", async () => {
+  test("prev=true adds the deleted value", async () => {
     await put({ value: "a" });
-    const gone = await bodyOf(site.ask(`${path}?prev=true`, { method: "DELETE" }));
+    const gone = await bodyOf(site.send(`${path}?prev=true`, { method: "DELETE" }));
     expect(gone).toMatchObject({ deleted: 1, prev: { key, value: "a", version: 1 } });
-    const again = await bodyOf(site.ask(`${path}?prev=true`, { method: "DELETE" }));
+    const again = await bodyOf(site.send(`${path}?prev=true`, { method: "DELETE" }));
     expect(again).toMatchObject({ deleted: 0, prev: null });
   });
 });
@@ -235,13 +235,13 @@ describe("deleting", () => {
 test("a key that is created again is at version 1 again", async () => {
   await put({ value: "a" });
   await put({ value: "b" });
-  await site.ask(path, { method: "DELETE" });
+  await site.send(path, { method: "DELETE" });
   expect(await bodyOf(put({ value: "c" }))).toMatchObject({ version: 1 });
 });
 
-test("both presentations show one store", async () => {
+test("/keys and /v1/kv share one store", async () => {
   await put({ value: "text" });
-  expect((await site.ask(`/keys/${key}/`)).text).toBe('{"value":"text"}');
-  await site.ask(`/keys/${key}`, { method: "POST", body: { value: "other" } });
-  expect(await bodyOf(site.ask(path))).toMatchObject({ value: "other", version: 2 });
+  expect((await site.send(`/keys/${key}/`)).text).toBe('{"value":"text"}');
+  await site.send(`/keys/${key}`, { method: "POST", body: { value: "other" } });
+  expect(await bodyOf(site.send(path))).toMatchObject({ value: "other", version: 2 });
 });

@@ -1,4 +1,4 @@
-/** Large answers and bodies: made and read piece by piece, while others are served. */
+/** Large responses and bodies are processed incrementally, so other requests are not blocked. */
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { LargeJson, LazyArray } from "../../src/http/json-pieces.ts";
@@ -10,13 +10,13 @@ import { PIECE_BYTES } from "../../src/request/limits.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
-/** One byte of these is six of JSON. */
+/** Each of these bytes takes six in JSON. */
 const worst = (size: number) => "\u0001".repeat(size);
 
-describe("JSON in pieces", () => {
+describe("incremental JSON", () => {
   const piecesOf = (value: unknown) => [...new LargeJson(0, () => value).pieces()];
 
-  test("is what JSON.stringify makes", () => {
+  test("equals the result of JSON.stringify", () => {
     const long = fc.constantFrom("é", '"', "\u0001", "\u{1f600}", "x\u{1f600}").map((character) => {
       return character.repeat(20 * KIB);
     });
@@ -38,7 +38,7 @@ describe("JSON in pieces", () => {
     );
   });
 
-  test("has no piece that is much larger than the others, whatever the characters", () => {
+  test("has pieces of bounded size, even if every character is escaped", () => {
     const pieces = piecesOf({ items: [{ value: worst(MIB) }, { value: worst(MIB) }] });
     expect(pieces.length).toBeGreaterThan(40);
     for (const piece of pieces) expect(piece.length).toBeLessThan(2 * PIECE_BYTES);
@@ -50,12 +50,12 @@ describe("over a network", () => {
   let lab: Lab;
 
   beforeAll(async () => {
-    ({ site, lab } = await Site.alone());
+    ({ site, lab } = await Site.singleNode());
     for (const name of ["a", "b"]) {
       const body = worst(MIB - KIB);
       const headers = { "content-type": "text/plain" };
       expect(
-        (await site.ask(`/v1/kv/large/${name}`, { method: "PUT", headers, body })).status,
+        (await site.send(`/v1/kv/large/${name}`, { method: "PUT", headers, body })).status,
       ).toBe(201);
     }
   });
@@ -78,36 +78,33 @@ describe("over a network", () => {
       { method: "POST", body: { keys: ["large/a", "large/b"] } } as const,
     ],
     ["a value", "/v1/kv/large/a", {}],
-    ["a value as /keys tells it", "/keys/large/a", {}],
+    ["a value at /keys", "/keys/large/a", {}],
   ] as const;
   const tried = sampled(requests, 3);
-  test.each(tried)(
-    "who asks for little is answered while %s is made",
-    async (_, path, question) => {
-      const ended: string[] = [];
-      const large = Array.from({ length: 4 }, async () => {
-        const reply = await site.askOverTcp(path, question);
-        ended.push("large");
-        return reply;
-      });
-      const small = site.askOverTcp("/v1/kv/none").then(() => ended.push("small"));
-      const replies = await Promise.all(large);
-      await small;
-      expect(ended[0]).toBe("small");
-      for (const { status, text } of replies) {
-        expect(status).toBe(200);
-        expect(text).toContain(worst(KIB).replaceAll("\u0001", "\\u0001"));
-        expect(() => JSON.parse(text) as unknown).not.toThrow();
-      }
-    },
-  );
+  test.each(tried)("a small request is served while %s is serialized", async (_, path, options) => {
+    const ended: string[] = [];
+    const large = Array.from({ length: 4 }, async () => {
+      const reply = await site.sendOverTcp(path, options);
+      ended.push("large");
+      return reply;
+    });
+    const small = site.sendOverTcp("/v1/kv/none").then(() => ended.push("small"));
+    const replies = await Promise.all(large);
+    await small;
+    expect(ended[0]).toBe("small");
+    for (const { status, text } of replies) {
+      expect(status).toBe(200);
+      expect(text).toContain(worst(KIB).replaceAll("\u0001", "\\u0001"));
+      expect(() => JSON.parse(text) as unknown).not.toThrow();
+    }
+  });
 
   test("a response is encoded once, unless its JSON is much larger than its data", async () => {
-    await site.ask("/v1/kv/plain", { method: "PUT", body: { value: "v".repeat(900 * KIB) } });
+    await site.send("/v1/kv/plain", { method: "PUT", body: { value: "v".repeat(900 * KIB) } });
     const pieces = vi.spyOn(LargeJson.prototype, "pieces");
     const passes = [];
     for (const key of ["plain", "large/a"]) {
-      const { headers, text } = await site.askOverTcp(`/v1/kv/${key}`);
+      const { headers, text } = await site.sendOverTcp(`/v1/kv/${key}`);
       expect(Number(headers["content-length"])).toBe(Buffer.byteLength(text));
       passes.push(pieces.mock.calls.splice(0).length);
     }
@@ -116,15 +113,15 @@ describe("over a network", () => {
   });
 
   test("a HEAD has the headers, and no body", async () => {
-    const reply = await site.askOverTcp("/v1/kv/large/a", { method: "HEAD" });
+    const reply = await site.sendOverTcp("/v1/kv/large/a", { method: "HEAD" });
     expect([reply.status, reply.text]).toEqual([200, ""]);
     expect(reply.headers["etag"]).toBeDefined();
   });
 
-  test("a body of very much beside its strings is refused before it is parsed", async () => {
+  test("a body with too much JSON outside of strings is rejected before parsing", async () => {
     const headers = { "content-type": "application/json" };
     const body = `{"value":"x","ttl":1.${"0".repeat(JSON_NON_STRING_BYTES_MAX)}}`;
-    const reply = await site.ask("/v1/kv/a", { method: "PUT", headers, body });
+    const reply = await site.send("/v1/kv/a", { method: "PUT", headers, body });
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_JSON" });
     expect(reply.text).toMatch(/outside of strings/);
   });

@@ -1,10 +1,10 @@
-/** Reads by the leader's lease (http-api.md, section 4; reliability: R6, R7). */
+/** Reads that rely on the leader lease (`consistency=lease`). */
 import { afterEach, describe, expect, test } from "vitest";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { failureIn, type Reply, Site } from "./site.ts";
 import { eventually } from "../support/eventually.ts";
 
-/** Less than the election timeout of the lab. */
+/** Shorter than the test cluster's election timeout. */
 const LEASE_MS = 200;
 
 let lab: Lab;
@@ -26,10 +26,10 @@ async function start(leaseMs: number): Promise<{ leader: Site; follower: Site; n
   lab = await Lab.start(["n1", "n2", "n3"], { leaseMs });
   const node = await lab.leader();
   const leader = siteOf(node);
-  await leader.ask("/keys/k/", { method: "PUT", body: { value: "v" } });
+  await leader.send("/keys/k/", { method: "PUT", body: { value: "v" } });
   const follower = siteOf(await lab.follower());
-  // While the clock stands, no heartbeat would bring it the commit index.
-  await follower.ask("/keys/k/");
+  // Catch up now: once the clock is stopped, no heartbeat delivers the commit index.
+  await follower.send("/keys/k/");
   return { leader, follower, node };
 }
 
@@ -37,7 +37,7 @@ const PATHS = ["/keys/k/", "/v1/kv/k", "/v1/kv?prefix=k", "/v1/kv?prefix=k&count
 
 function leased(site: Site, path = "/keys/k/", timeout = "30s"): Promise<Reply> {
   const sign = path.includes("?") ? "&" : "?";
-  return site.ask(`${path}${sign}consistency=lease&timeout=${timeout}`);
+  return site.send(`${path}${sign}consistency=lease&timeout=${timeout}`);
 }
 
 /** Gives the leader a lease that does not expire, however slow the machine is. */
@@ -50,54 +50,58 @@ async function holdLease(leader: Site): Promise<void> {
   });
 }
 
-/** What comes of `ask` while the leader has a lease, and nobody can confirm that it leads. */
-async function alone(leader: Site, ask: () => Promise<readonly Reply[]>, expected: string) {
+/** Checks the responses to `ask` while the leader has a lease but cannot reach a quorum. */
+async function expectWithoutQuorum(
+  leader: Site,
+  ask: () => Promise<readonly Reply[]>,
+  expected: string,
+) {
   await holdLease(leader);
   lab.isLost = ({ type }) => type === "heartbeatResponse";
   const replies = await ask();
   expect([...new Set(replies.map(modeOf))]).toEqual([expected]);
 }
 
-/** How the reads were answered. */
+/** Returns a read's status and reported consistency. */
 function modeOf({ status, headers }: Reply): string {
   return `${status} ${headers["quorate-consistency"] ?? ""}`;
 }
 
 describe("with a lease", () => {
-  test("the leader answers by itself, and says so", async () => {
+  test("the leader serves reads without a quorum, and reports consistency lease", async () => {
     const { leader } = await start(LEASE_MS);
     const batch = { method: "POST", body: { keys: ["k"] } } as const;
     const ask = () =>
       Promise.all([
         ...PATHS.map((path) => leased(leader, path)),
-        leader.ask("/v1/batch/get?consistency=lease", batch),
+        leader.send("/v1/batch/get?consistency=lease", batch),
       ]);
-    await alone(leader, ask, "200 lease");
-    const asked = await leader.ask("/keys/k/?timeout=30ms");
+    await expectWithoutQuorum(leader, ask, "200 lease");
+    const asked = await leader.send("/keys/k/?timeout=30ms");
     expect(failureIn(asked)).toMatchObject({ status: 504, code: "READ_TIMEOUT" });
   });
 
-  test("another node asks the leader, whose lease will do", async () => {
+  test("a follower gets a read index from the leader's lease", async () => {
     const { leader, follower } = await start(LEASE_MS);
     const ask = async () => {
       lab.calls.length = 0;
       return [await leased(follower)];
     };
-    await alone(leader, ask, "200 lease");
+    await expectWithoutQuorum(leader, ask, "200 lease");
     expect(lab.calls.map(({ type }) => type)).toEqual(["readIndex"]);
   });
 
-  test("a linearizable read still asks a quorum, also beside one by lease", async () => {
+  test("a linearizable read needs a quorum, even when batched with a lease read", async () => {
     const { leader, follower } = await start(LEASE_MS);
     await holdLease(leader);
-    const [byLease, plain] = await Promise.all([leased(leader), leader.ask("/keys/k/")]);
+    const [byLease, plain] = await Promise.all([leased(leader), leader.send("/keys/k/")]);
     expect([byLease, plain].map(modeOf)).toEqual(["200 lease", "200 linearizable"]);
-    // Both share one call to the leader, which asks a quorum for both.
-    const both = await Promise.all([leased(follower), follower.ask("/keys/k/")]);
+    // Both reads share one request to the leader, which confirms with a quorum for both.
+    const both = await Promise.all([leased(follower), follower.send("/keys/k/")]);
     expect(both.map(modeOf)).toEqual(["200 linearizable", "200 linearizable"]);
   });
 
-  test("R6: it ends, and then nothing is answered by it", async () => {
+  test("reads fail after the lease expires", async () => {
     const { leader } = await start(LEASE_MS);
     await eventually(async () => expect(modeOf(await leased(leader))).toBe("200 lease"));
     lab.isLost = ({ type }) => type === "heartbeatResponse" || type === "heartbeat";
@@ -107,10 +111,10 @@ describe("with a lease", () => {
     expect([503, 504]).toContain(late.status);
   });
 
-  test("R7: a leader that hands over answers by it no more", async () => {
+  test("a leader stops using its lease during a leadership transfer", async () => {
     const { leader, node } = await start(LEASE_MS);
     await holdLease(leader);
-    // The one that is told to stand does not hear of it: leadership stays for a while.
+    // Drop timeoutNow, so that the transfer stays pending.
     lab.isLost = ({ type }) => type === "timeoutNow";
     node.node.transfer(null, () => {});
     const read = await leased(leader);
@@ -118,7 +122,7 @@ describe("with a lease", () => {
   });
 });
 
-test("without one, consistency=lease is answered as linearizable, and says so", async () => {
+test("without a leader lease, consistency=lease falls back to linearizable", async () => {
   const { leader, follower } = await start(0);
   for (const site of [leader, follower]) {
     for (const path of PATHS) expect(modeOf(await leased(site, path))).toBe("200 linearizable");
@@ -127,6 +131,6 @@ test("without one, consistency=lease is answered as linearizable, and says so", 
 
 test("max_stale is for stale reads only", async () => {
   const { leader } = await start(0);
-  const reply = await leader.ask("/keys/k/?consistency=lease&max_stale=1s");
+  const reply = await leader.send("/keys/k/?consistency=lease&max_stale=1s");
   expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
 });

@@ -1,7 +1,7 @@
-/** TTL and leases (http-api.md, sections 2 and 6). */
+/** TTLs and leases. */
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import type { Lab } from "../service/lab.ts";
-import { failureIn, type Question, Site } from "./site.ts";
+import { failureIn, type RequestOptions, Site } from "./site.ts";
 import { eventually } from "../support/eventually.ts";
 
 let site: Site;
@@ -10,7 +10,7 @@ let count = 0;
 let name: string;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 
 beforeEach(() => {
@@ -24,8 +24,8 @@ afterAll(async () => {
 
 type Json = Readonly<Record<string, unknown>>;
 
-async function json(url: string, question: Question = {}): Promise<Json> {
-  return JSON.parse((await site.ask(url, question)).text) as Json;
+async function json(url: string, options: RequestOptions = {}): Promise<Json> {
+  return JSON.parse((await site.send(url, options)).text) as Json;
 }
 
 function post(url: string, body: Json): Promise<Json> {
@@ -41,7 +41,7 @@ interface KeyPage {
 async function keyPages(url: string): Promise<readonly KeyPage[]> {
   const pages: KeyPage[] = [];
   for (let next = ""; pages.length < 100; ) {
-    const { text } = await site.ask(`${url}${next}`);
+    const { text } = await site.send(`${url}${next}`);
     const { keys, cursor } = JSON.parse(text) as { keys: unknown[]; cursor: string | null };
     pages.push({ keys, bytes: text.length });
     if (cursor === null) break;
@@ -51,13 +51,13 @@ async function keyPages(url: string): Promise<readonly KeyPage[]> {
 }
 
 async function isThere(key: string): Promise<boolean> {
-  return (await site.ask(`/v1/kv/${key}`)).status === 200;
+  return (await site.send(`/v1/kv/${key}`)).status === 200;
 }
 
-describe("a time to live", () => {
-  test("is told, and ends the key", async () => {
+describe("a TTL", () => {
+  test("is reported, and deletes the key when it expires", async () => {
     await json(`/v1/kv/${name}`, { method: "PUT", body: { value: "v", ttl: 300 } });
-    const reply = await site.ask(`/v1/kv/${name}`);
+    const reply = await site.send(`/v1/kv/${name}`);
     expect(Number(reply.headers["quorate-ttl-ms"])).toBeGreaterThan(0);
     expect((JSON.parse(reply.text) as Json)["ttl_ms"]).toBeLessThanOrEqual(300_000);
     const since = performance.now();
@@ -66,7 +66,7 @@ describe("a time to live", () => {
     expect(performance.now() - since).toBeGreaterThan(300);
   });
 
-  test("is told of the keys of a list and of a batch, too", async () => {
+  test("is reported in lists and batch reads", async () => {
     const lease = await post("/v1/leases", { ttl: 30 });
     await json(`/v1/kv/${name}/a?lease=${String(lease["id"])}`, {
       method: "PUT",
@@ -85,7 +85,7 @@ describe("a time to live", () => {
     }
   });
 
-  test("a plain put clears it, ttl=keep keeps it", async () => {
+  test("is cleared by a plain put, and kept by ttl=keep", async () => {
     const put = (body: Json) => json(`/v1/kv/${name}`, { method: "PUT", body });
     await put({ value: "1", ttl: 100 });
     expect(await put({ value: "2", ttl: "keep" })).toHaveProperty("ttl_ms");
@@ -95,10 +95,10 @@ describe("a time to live", () => {
 });
 
 describe("the lease of a key with a ttl", () => {
-  test("takes no id that a client has chosen, and can be looked up and renewed", async () => {
-    const other = await Site.alone();
-    const ask = async (url: string, question: Question = {}) => {
-      const { status, text } = await other.site.ask(url, question);
+  test("never takes a client-chosen id, and can be read and renewed", async () => {
+    const other = await Site.singleNode();
+    const ask = async (url: string, options: RequestOptions = {}) => {
+      const { status, text } = await other.site.send(url, options);
       return { status, body: JSON.parse(text) as Json };
     };
     const put = { method: "PUT", body: { value: "v", ttl: 30 } } as const;
@@ -141,8 +141,8 @@ describe("leases", () => {
     expect(ids).toContain(own);
   });
 
-  test("are granted, told of, renewed and revoked with their keys", async () => {
-    const reply = await site.ask("/v1/leases", { method: "POST", body: { ttl: 30 } });
+  test("are granted, read, renewed and revoked with their keys", async () => {
+    const reply = await site.send("/v1/leases", { method: "POST", body: { ttl: 30 } });
     expect(reply.status).toBe(201);
     const { id } = JSON.parse(reply.text) as { id: number };
     expect(reply.headers["location"]).toBe(`/v1/leases/${id}`);
@@ -155,11 +155,11 @@ describe("leases", () => {
     expect(await json(`/v1/leases/${id}`, { method: "PUT" })).toMatchObject({ id });
     expect(await json(`/v1/leases/${id}`, { method: "DELETE" })).toMatchObject({ deleted: 2 });
     expect(await isThere(`${name}/a`)).toBe(false);
-    const gone = await site.ask(`/v1/leases/${id}`);
+    const gone = await site.send(`/v1/leases/${id}`);
     expect(failureIn(gone)).toMatchObject({ status: 404, code: "LEASE_NOT_FOUND" });
   });
 
-  test("tell their keys in pages that are bounded by count and by bytes (section 2)", async () => {
+  test("list their keys in pages limited by count and size", async () => {
     const { id } = await post("/v1/leases", { ttl: 60 });
     const lease = Number(id);
     const names = Array.from({ length: 256 }, (_, at) => {
@@ -171,7 +171,7 @@ describe("leases", () => {
     }
     const pages = await keyPages(`/v1/leases/${lease}?keys`);
     expect(pages.flatMap(({ keys }) => keys)).toEqual(names);
-    // Of 256 KiB, 4 KiB each; as JSON, every byte of these takes six.
+    // A page holds 256 KiB of 4 KiB keys. Each of their bytes takes six in JSON.
     expect(pages.map(({ keys }) => keys.length)).toEqual([64, 64, 64, 64]);
     expect(Math.max(...pages.map(({ bytes }) => bytes))).toBeLessThan(2 * 1024 * 1024);
     const few = await json(`/v1/leases/${lease}?keys&limit=2`);
@@ -179,7 +179,7 @@ describe("leases", () => {
     expect(await json(`/v1/leases/${lease}`)).not.toHaveProperty("cursor");
   });
 
-  test("tell keys of any bytes, and go on behind one that is gone meanwhile", async () => {
+  test("list binary keys, and resume after a key that was deleted meanwhile", async () => {
     const { id } = await post("/v1/leases", { ttl: 60 });
     const lease = Number(id);
     const names = ["+PA=", "+vA=", "/PA=", "/v8="];
@@ -193,7 +193,7 @@ describe("leases", () => {
     expect(rest).toMatchObject({ keys: binary.slice(2), cursor: null });
   });
 
-  test("live as long as they are renewed, and not much longer", async () => {
+  test("stay alive while renewed, and expire afterwards", async () => {
     // Time passes only between the requests, so a slow fsync cannot use up the TTL.
     lab.stopClock();
     onTestFinished(() => lab.resumeClock());
@@ -210,19 +210,19 @@ describe("leases", () => {
     await eventually(async () => expect(await isThere(name)).toBe(false));
   });
 
-  test("many renewals at once share entries of the log", async () => {
+  test("batch concurrent renewals into few log entries", async () => {
     const { id } = await post("/v1/leases", { ttl: 60 });
     const entries = () => site.gate.open().raftStatus().lastIndex;
     const before = entries();
     const url = `/v1/leases/${String(id)}`;
-    await Promise.all(Array.from({ length: 200 }, () => site.ask(url, { method: "PUT" })));
+    await Promise.all(Array.from({ length: 200 }, () => site.send(url, { method: "PUT" })));
     expect(entries() - before).toBeLessThan(50);
   });
 
   test.each([{}, { ttl: 0 }, { ttl: "x" }, { ttl: 1e12 }, { ttl: 1, id: 0 }, { ttl: 1, more: 1 }])(
     "%o is refused",
     async (body) => {
-      const reply = await site.ask("/v1/leases", { method: "POST", body });
+      const reply = await site.send("/v1/leases", { method: "POST", body });
       expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
     },
   );

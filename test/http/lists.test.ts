@@ -1,7 +1,7 @@
-/** `GET /v1/kv`: lists of keys (section 2), and HEAD. */
+/** Key lists at `GET /v1/kv`, and HEAD requests. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { queryOver } from "../../src/kv/mvcc/query.ts";
-import { cursorFor } from "../../src/http/routes/cursor.ts";
+import { encodeCursor } from "../../src/http/routes/cursor.ts";
 import { LIST_BYTES_MAX } from "../../src/http/limits.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
@@ -24,11 +24,11 @@ const IN_ORDER = ["a", "b", "dir/1", "dir/2", "dir/sub/1", "dir/sub/2", "dir2/1"
 let site: Site;
 let lab: Lab;
 let node: LabNode;
-/** When all of KEYS were there, and nothing else. */
+/** The revision at which the store held exactly KEYS. */
 let full: number;
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone());
+  ({ site, lab, node } = await Site.singleNode());
   for (const each of KEYS.toReversed()) await write(each, `of ${each}`);
   full = node.store.revision;
 });
@@ -43,15 +43,15 @@ afterAll(async () => {
 });
 
 function write(key: string, value: string): Promise<Reply> {
-  return site.ask(`/v1/kv/${encodeURIComponent(key)}`, { method: "PUT", body: { value } });
+  return site.send(`/v1/kv/${encodeURIComponent(key)}`, { method: "PUT", body: { value } });
 }
 
 function remove(key: string): Promise<Reply> {
-  return site.ask(`/v1/kv/${encodeURIComponent(key)}`, { method: "DELETE" });
+  return site.send(`/v1/kv/${encodeURIComponent(key)}`, { method: "DELETE" });
 }
 
 function ask(query: string): Promise<Reply> {
-  return site.ask(`/v1/kv?${query}`);
+  return site.send(`/v1/kv?${query}`);
 }
 
 async function listed(query: string): Promise<Body> {
@@ -77,15 +77,15 @@ async function pages(query: string): Promise<readonly Body[]> {
 }
 
 describe("a list", () => {
-  test("of everything is in bytewise order, with all that is known of each key", async () => {
+  test("returns all keys in bytewise order, with their metadata", async () => {
     const body = await listed("");
     expect(body.items.map(({ key }) => key)).toEqual(IN_ORDER);
     expect(body).toMatchObject({ prefixes: [], cursor: null, revision: full, count: 9 });
-    const [single] = [JSON.parse((await site.ask("/v1/kv/a")).text) as unknown];
+    const [single] = [JSON.parse((await site.send("/v1/kv/a")).text) as unknown];
     expect(body.items[0]).toEqual(single);
   });
 
-  test("says in headers how it was read, and has no ETag", async () => {
+  test("has revision and consistency headers, but no ETag", async () => {
     const { headers } = await ask("prefix=dir/");
     expect(headers).toMatchObject({
       "quorate-store-revision": String(full),
@@ -122,7 +122,7 @@ describe("a list", () => {
     ]);
   });
 
-  test("keys and values that are not text are told as base64", async () => {
+  test("returns binary keys and values as base64", async () => {
     const name = keyOf(Uint8Array.of(0x78, 0x2f, 0xff, 0x2f, 0x01));
     const value = Uint8Array.of(0xfe);
     const put = { type: "put", key: name, value, conditions: [], returnPrevious: false } as const;
@@ -139,7 +139,7 @@ describe("a list", () => {
   });
 });
 
-/** Writes what paths cannot name. */
+/** Submits a command directly, for keys that a path cannot express. */
 async function committed(command: Uint8Array): Promise<void> {
   const { revision } = node.store;
   node.node.submit([command], () => {});
@@ -147,7 +147,7 @@ async function committed(command: Uint8Array): Promise<void> {
 }
 
 describe("delimiter", () => {
-  test("tells what is behind it as one prefix, as S3 does", async () => {
+  test("groups keys into common prefixes, like S3", async () => {
     const body = await listed("delimiter=/");
     expect(body.items.map(({ key }) => key)).toEqual(["a", "b", "é", "中"]);
     expect(body).toMatchObject({ prefixes: ["dir/", "dir2/"], count: 6 });
@@ -158,22 +158,22 @@ describe("delimiter", () => {
 
   test.each(["", "&reverse"])("counts each prefix once towards the limit%s", async (reverse) => {
     const all = await pages(`delimiter=/&limit=1${reverse}`);
-    const told = all.flatMap(({ items, prefixes }) => [
+    const entries = all.flatMap(({ items, prefixes }) => [
       ...items.map(({ key }) => key),
       ...prefixes,
     ]);
     const want = ["a", "b", "dir/", "dir2/", "é", "中"];
-    expect(told).toEqual(reverse === "" ? want : want.reverse());
+    expect(entries).toEqual(reverse === "" ? want : want.reverse());
   });
 
-  test("may be longer than one character, and is taken behind the prefix only", async () => {
+  test("may have several characters, and matches only after the prefix", async () => {
     expect((await listed("delimiter=sub/")).prefixes).toEqual(["dir/sub/"]);
     expect((await listed("prefix=dir/sub/&delimiter=dir")).items).toHaveLength(2);
   });
 });
 
 describe("since, revision and count_only", () => {
-  test("since has only what was changed after that revision", async () => {
+  test("since returns only keys modified after that revision", async () => {
     const { headers } = await write("x/1", "v");
     await write("x/2", "v");
     const before = Number(headers["quorate-revision"]);
@@ -182,7 +182,7 @@ describe("since, revision and count_only", () => {
     expect(await listed(`since=${before + 1}`)).toMatchObject({ items: [], count: 0 });
   });
 
-  test("revision reads the past", async () => {
+  test("revision lists a past state", async () => {
     await write("x/1", "first");
     const { headers } = await write("x/1", "second");
     const revision = Number(headers["quorate-revision"]);
@@ -196,7 +196,7 @@ describe("since, revision and count_only", () => {
     expect(await keysOf(`revision=${full}`)).toEqual(IN_ORDER);
   });
 
-  test("count_only counts, and sends nothing else", async () => {
+  test("count_only returns the count and no keys", async () => {
     const rest = { items: [], prefixes: [], cursor: null };
     const { revision } = node.store;
     expect(await listed("count_only")).toEqual({ ...rest, revision, count: 9 });
@@ -204,27 +204,30 @@ describe("since, revision and count_only", () => {
     expect(await listed(`count_only&since=${full - 2}`)).toMatchObject({ count: 2 });
   });
 
-  test("the count of a part is not told", async () => {
+  test("count is null if the list has several pages", async () => {
     const [first, ...more] = await pages("limit=5");
     expect(first?.count).toBeNull();
     expect(more.map(({ count }) => count)).toEqual([null]);
   });
 
-  test.each(["revision", "since"])("a %s that is not written yet is a 400", async (name) => {
+  test.each(["revision", "since"])("a future %s fails with 400", async (name) => {
     const reply = await ask(`${name}=${node.store.revision + 1}`);
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "REVISION_IN_FUTURE" });
   });
 });
 
 describe("a cursor", () => {
-  test.each(["", "&reverse", "&prefix=dir", "&keys_only"])("goes on%s", async (more) => {
-    const whole = await keysOf(more.slice(1));
-    for (const limit of [1, 2, 3, 4]) {
-      const all = await pages(`limit=${limit}${more}`);
-      expect(all.flatMap(({ items }) => items.map(({ key }) => key))).toEqual(whole);
-      expect(all).toHaveLength(Math.ceil(whole.length / limit));
-    }
-  });
+  test.each(["", "&reverse", "&prefix=dir", "&keys_only"])(
+    "pages through the whole list%s",
+    async (more) => {
+      const whole = await keysOf(more.slice(1));
+      for (const limit of [1, 2, 3, 4]) {
+        const all = await pages(`limit=${limit}${more}`);
+        expect(all.flatMap(({ items }) => items.map(({ key }) => key))).toEqual(whole);
+        expect(all).toHaveLength(Math.ceil(whole.length / limit));
+      }
+    },
+  );
 
   test("pins the revision of the first page", async () => {
     const first = await listed("limit=2&prefix=dir/");
@@ -238,7 +241,7 @@ describe("a cursor", () => {
     await write("dir/sub/1", "of dir/sub/1");
   });
 
-  test("takes another limit, and the revision that it pins", async () => {
+  test("accepts a different limit, but only its own revision", async () => {
     const { cursor, revision } = await listed("limit=2");
     expect(await keysOf(`limit=1&cursor=${cursor}&revision=${revision}`)).toEqual(["dir/1"]);
     const reply = await ask(`cursor=${cursor}&revision=${revision - 1}`);
@@ -246,7 +249,7 @@ describe("a cursor", () => {
   });
 
   test.each(["prefix=d", "start=a", "end=z", "reverse", "delimiter=/", "since=1"])(
-    "of another list than %s is a 400",
+    "fails with 400 if reused with the different query %s",
     async (other) => {
       const { cursor } = await listed("limit=1");
       const error = errorIn(await ask(`${other}&cursor=${cursor}`));
@@ -255,7 +258,7 @@ describe("a cursor", () => {
     },
   );
 
-  test("with any character changed, left out or added is a 400", async () => {
+  test("fails with 400 if any character is changed, removed or added", async () => {
     const cursor = (await listed("limit=1")).cursor ?? "";
     const changed = cursor
       .split("")
@@ -272,8 +275,8 @@ describe("a cursor", () => {
   });
 });
 
-describe("a page is cut by bytes", () => {
-  test("and a cursor goes on behind it", async () => {
+describe("the size limit of a page", () => {
+  test("splits a list, and the cursor resumes after the split", async () => {
     const size = LIST_BYTES_MAX / 4;
     for (let i = 0; i < 6; i++) await write(`x/${i}`, "v".repeat(size));
     const all = await pages("prefix=x/");
@@ -282,7 +285,7 @@ describe("a page is cut by bytes", () => {
   });
 });
 
-describe("what makes no sense is a 400 that says so", () => {
+describe("invalid requests fail with 400 and an explanation", () => {
   test.each([
     ["limit=0", /from 1 to 1000/],
     ["limit=1001", /from 1 to 1000/],
@@ -310,32 +313,35 @@ describe("what makes no sense is a 400 that says so", () => {
   });
 
   test.each(["if-match", "if-none-match"])("%s, as lists have no ETag", async (name) => {
-    const reply = await site.ask("/v1/kv", { headers: { [name]: "*" } });
+    const reply = await site.send("/v1/kv", { headers: { [name]: "*" } });
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
   });
 });
 
 describe("HEAD", () => {
-  test("of a key says what GET would, without the body", async () => {
+  test("of a key returns the headers of GET, without the body", async () => {
     const [get, head] = [
-      await site.ask("/v1/kv/a"),
-      await site.ask("/v1/kv/a", { method: "HEAD" }),
+      await site.send("/v1/kv/a"),
+      await site.send("/v1/kv/a", { method: "HEAD" }),
     ];
     expect(head).toMatchObject({ status: 200, text: "" });
     for (const name of ["etag", "quorate-version", "quorate-revision", "content-length"]) {
       expect(head.headers[name], name).toBe(get.headers[name]);
     }
-    expect(await site.ask("/keys/a/", { method: "HEAD" })).toMatchObject({ status: 200, text: "" });
+    expect(await site.send("/keys/a/", { method: "HEAD" })).toMatchObject({
+      status: 200,
+      text: "",
+    });
   });
 
-  test("of a list, too", async () => {
-    const reply = await site.ask("/v1/kv?count_only", { method: "HEAD" });
+  test("of a list has no body", async () => {
+    const reply = await site.send("/v1/kv?count_only", { method: "HEAD" });
     expect(reply).toMatchObject({ status: 200, text: "" });
   });
 });
 
-describe("consistency (section 4)", () => {
-  test("a follower lists what was written, and goes on where another node began", async () => {
+describe("consistency", () => {
+  test("a follower resumes the leader's cursor, and serves stale lists when cut off", async () => {
     const trio = await Lab.start(["n1", "n2", "n3"]);
     const [leader, follower] = [await trio.leader(), await trio.follower()];
     const sites = [leader, follower].map(({ id, service }) => {
@@ -345,37 +351,37 @@ describe("consistency (section 4)", () => {
     });
     const [first, second] = sites as [Site, Site];
     for (const each of ["a", "b", "c"]) {
-      await first.ask(`/v1/kv/${each}`, { method: "PUT", body: { value: each } });
+      await first.send(`/v1/kv/${each}`, { method: "PUT", body: { value: each } });
     }
-    const page = JSON.parse((await first.ask("/v1/kv?limit=1")).text) as Body;
+    const page = JSON.parse((await first.send("/v1/kv?limit=1")).text) as Body;
     const url = `/v1/kv?consistency=stale&cursor=${page.cursor}`;
-    const rest = JSON.parse((await second.ask(url)).text) as Body;
+    const rest = JSON.parse((await second.send(url)).text) as Body;
     expect(rest.items.map(({ key }) => key)).toEqual(["b", "c"]);
-    const away = await second.ask("/v1/kv", { headers: { "quorate-forward": "never" } });
+    const away = await second.send("/v1/kv", { headers: { "quorate-forward": "never" } });
     expect(away.status).toBe(307);
     trio.cut(follower.id);
-    const cut = await second.ask("/v1/kv?timeout=50ms");
+    const cut = await second.send("/v1/kv?timeout=50ms");
     expect(cut.status).toBeGreaterThanOrEqual(503);
-    expect((await second.ask("/v1/kv?consistency=stale")).status).toBe(200);
+    expect((await second.send("/v1/kv?consistency=stale")).status).toBe(200);
     for (const each of sites) await each.close();
     await trio.close();
   });
 });
 
-describe("a revision that is forgotten", () => {
-  test("is a 410, also under a cursor", async () => {
-    const other = await Site.alone();
+describe("a compacted revision", () => {
+  test("fails with 410, also through a cursor", async () => {
+    const other = await Site.singleNode();
     const { store, node: raft } = other.node;
     for (const each of ["a", "b"]) {
-      await other.site.ask(`/v1/kv/${each}`, { method: "PUT", body: { value: each } });
+      await other.site.send(`/v1/kv/${each}`, { method: "PUT", body: { value: each } });
     }
-    const page = JSON.parse((await other.site.ask("/v1/kv?limit=1")).text) as Body;
-    await other.site.ask("/v1/kv/c", { method: "PUT", body: { value: "c" } });
+    const page = JSON.parse((await other.site.send("/v1/kv?limit=1")).text) as Body;
+    await other.site.send("/v1/kv/c", { method: "PUT", body: { value: "c" } });
     const { revision } = store;
     raft.submit([encodeCommand({ type: "compact", revision })], () => {});
-    await other.site.ask("/v1/kv/d", { method: "PUT", body: { value: "d" } });
+    await other.site.send("/v1/kv/d", { method: "PUT", body: { value: "d" } });
     for (const query of [`cursor=${page.cursor}`, `revision=${revision - 1}`]) {
-      const reply = await other.site.ask(`/v1/kv?${query}`);
+      const reply = await other.site.send(`/v1/kv?${query}`);
       expect(failureIn(reply)).toMatchObject({ status: 410, code: "REVISION_COMPACTED" });
       expect(errorIn(reply).details).toEqual({ oldest: revision, current: revision + 1 });
     }
@@ -384,8 +390,8 @@ describe("a revision that is forgotten", () => {
   });
 });
 
-describe("a range that takes long", () => {
-  test("is given up at the deadline, and holds nothing after that", async () => {
+describe("a slow range read", () => {
+  test("is aborted at its deadline, and later reads still work", async () => {
     const { service, store } = node;
     const range = queryOver({ key: "" as Key, end: null });
     for (let i = 0; i < sized(8_000, 20_000); i++) {
@@ -410,7 +416,7 @@ describe("a range that takes long", () => {
 test("a cursor fits into a URL, whatever the key", () => {
   const position = "k".repeat(4_097) as Key;
   const range = queryOver({ key: "" as Key, end: null });
-  expect(cursorFor(range, { revision: Number.MAX_SAFE_INTEGER, position }).length).toBeLessThan(
+  expect(encodeCursor(range, { revision: Number.MAX_SAFE_INTEGER, position }).length).toBeLessThan(
     6_000,
   );
 });

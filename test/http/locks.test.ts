@@ -1,8 +1,8 @@
-/** Locks (http-api.md, section 2). */
+/** The lock routes. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { openRequest, testLayer } from "../request/layer.ts";
 import { type Lab, type LabNode, within } from "../service/lab.ts";
-import { connectionsOf, failureIn, type Question, Site } from "./site.ts";
+import { connectionsOf, failureIn, type RequestOptions, Site } from "./site.ts";
 import { eventually } from "../support/eventually.ts";
 
 let site: Site;
@@ -12,7 +12,7 @@ let count = 0;
 let name: string;
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone());
+  ({ site, lab, node } = await Site.singleNode());
 });
 
 beforeEach(() => {
@@ -28,16 +28,16 @@ type Json = Readonly<Record<string, unknown>>;
 
 const url = () => `/v1/locks/${name}`;
 
-async function json(path: string, question: Question = {}): Promise<Json> {
-  return JSON.parse((await site.ask(path, question)).text) as Json;
+async function json(path: string, options: RequestOptions = {}): Promise<Json> {
+  return JSON.parse((await site.send(path, options)).text) as Json;
 }
 
 function post(path: string, body: Json): Promise<Json> {
   return json(path, { method: "POST", body });
 }
 
-/** The key by which an owner stands in the row. */
-function place(owner: string): Promise<Json> {
+/** Reads an owner's key in the lock's queue. */
+function queueKey(owner: string): Promise<Json> {
   return json(`/v1/kv/locks/${name}/${owner}`);
 }
 
@@ -45,8 +45,8 @@ async function waiting(): Promise<number> {
   return Number((await json(url()))["waiting"]);
 }
 
-/** A wish on a connection of its own, which can break. */
-async function wish(body: Json) {
+/** Requests the lock on a separate connection, which the test can destroy. */
+async function acquireOverTcp(body: Json) {
   const connection = await site.connect();
   const text = JSON.stringify(body);
   const head = `POST ${url()} HTTP/1.1\r\nhost: x\r\ncontent-length: ${text.length}\r\n`;
@@ -54,22 +54,22 @@ async function wish(body: Json) {
   return connection;
 }
 
-/** A request whose client is gone when it arrives. */
-function late(owner: string, { ttlMs, waitMs }: { ttlMs: number; waitMs: number }) {
+/** Requests the lock for a client that disconnects immediately. */
+function abandonedAcquire(owner: string, { ttlMs, waitMs }: { ttlMs: number; waitMs: number }) {
   const { scope } = openRequest(testLayer());
   const taken = node.service.locks.acquire({ name, owner, ttlMs, waitMs }, { ...within(), scope });
-  // It leaves while its key is written.
+  // Disconnect while the queue key is being written.
   setImmediate(() => scope.close());
   return taken;
 }
 
 describe("locks", () => {
-  test("one holds it, with a token that grows from holder to holder", async () => {
+  test("a lock has one holder, and each new holder gets a higher token", async () => {
     const first = await post(url(), { owner: "a", ttl: 30 });
-    const second = await site.ask(url(), { method: "POST", body: { owner: "b", ttl: 30 } });
+    const second = await site.send(url(), { method: "POST", body: { owner: "b", ttl: 30 } });
     expect(failureIn(second)).toMatchObject({ status: 409, code: "LOCK_HELD" });
     expect(await json(url())).toMatchObject({ holder: { owner: "a" }, waiting: 0 });
-    // Whoever asks again has it already.
+    // A repeated request by the holder returns the same lock.
     expect(await post(url(), { owner: "a", ttl: 30 })).toEqual(first);
     const path = `${url()}?token=${String(first["token"])}`;
     expect(await json(path, { method: "DELETE" })).toEqual({ released: true });
@@ -78,7 +78,7 @@ describe("locks", () => {
     expect(Number(third["token"])).toBeGreaterThan(Number(first["token"]));
   });
 
-  test("those who wait get it in the order in which they came", async () => {
+  test("waiters acquire the lock in arrival order", async () => {
     const first = await post(url(), { owner: "a", ttl: 30 });
     const order: string[] = [];
     const waits = ["b", "c"].map(async (owner, at) => {
@@ -93,16 +93,16 @@ describe("locks", () => {
     expect(order).toEqual(["b", "c"]);
   });
 
-  test("a wait that is over leaves nothing behind", async () => {
+  test("a wait that times out leaves no queue entry", async () => {
     await post(url(), { owner: "a", ttl: 30 });
     const body = { owner: "b", ttl: 30, wait: 0.2 };
-    const reply = await site.ask(url(), { method: "POST", body });
+    const reply = await site.send(url(), { method: "POST", body });
     expect(failureIn(reply)).toMatchObject({ status: 409, code: "LOCK_HELD" });
     expect(JSON.parse(reply.text)).toMatchObject({ details: { owner: "a" } });
     expect(await json(url())).toMatchObject({ holder: { owner: "a" }, waiting: 0 });
   });
 
-  test("the same owner finds what it has, with all of its time (X7)", async () => {
+  test("a repeated request by the holder returns its lock and resets the TTL", async () => {
     const first = await post(url(), { owner: "a", ttl: 300 });
     const leftMs = async () => Number((await json(`/v1/kv/${String(first["key"])}`))["ttl_ms"]);
     await eventually(async () => expect(await leftMs()).toBeLessThan(299_700));
@@ -112,28 +112,28 @@ describe("locks", () => {
     expect((await leftMs()) + (performance.now() - since)).toBeGreaterThan(299_900);
   });
 
-  test("who goes away does not wait any more, unless it came again by another way", async () => {
+  test("a disconnected waiter leaves the queue, unless it has retried", async () => {
     await post(url(), { owner: "a", ttl: 30 });
-    const lost = await wish({ owner: "b", ttl: 30, wait: 30 });
+    const lost = await acquireOverTcp({ owner: "b", ttl: 30, wait: 30 });
     await eventually(async () => expect(await waiting()).toBe(1));
-    const entered = await place("b");
-    const again = await wish({ owner: "b", ttl: 30, wait: 30 });
+    const entered = await queueKey("b");
+    const again = await acquireOverTcp({ owner: "b", ttl: 30, wait: 30 });
     await eventually(async () => {
-      const { mod_revision: now } = await place("b");
+      const { mod_revision: now } = await queueKey("b");
       expect(now).toBeGreaterThan(entered["mod_revision"] as number);
     });
     const { revision } = node.store;
     lost.destroy();
-    const other = await wish({ owner: "c", ttl: 30, wait: 30 });
+    const other = await acquireOverTcp({ owner: "c", ttl: 30, wait: 30 });
     await eventually(async () => expect(await waiting()).toBe(2));
     other.destroy();
     await eventually(async () => expect(await waiting()).toBe(1));
-    expect(await place("b")).toMatchObject({ create_revision: entered["create_revision"] });
+    expect(await queueKey("b")).toMatchObject({ create_revision: entered["create_revision"] });
     expect(node.store.revision).toBe(revision + 2);
     again.destroy();
   });
 
-  test("a holder that is gone loses it, and its guarded writes are refused (X7)", async () => {
+  test("an expired holder loses the lock, and its fenced writes fail", async () => {
     const lost = await post(url(), { owner: "a", ttl: 0.2 });
     const held = await post(url(), { owner: "b", ttl: 30, wait: 10 });
     expect(held).toMatchObject({ owner: "b" });
@@ -146,80 +146,80 @@ describe("locks", () => {
     expect(await write(lost, "a, late")).toMatchObject({ succeeded: false });
     expect(await json(`/v1/kv/${name}/guarded`)).toMatchObject({ value: "b" });
     const body = { token: lost["token"], ttl: 30 };
-    const renewal = await site.ask(url(), { method: "PUT", body });
+    const renewal = await site.send(url(), { method: "PUT", body });
     expect(failureIn(renewal)).toMatchObject({ status: 409, code: "LOCK_HELD" });
   });
 });
 
-describe("requests of one owner, of which one is late or came twice", () => {
+describe("delayed or duplicate requests of one owner", () => {
   const long = { ttlMs: 30_000, waitMs: 0 };
 
   // A lock with a short TTL would expire during a later test, and change the revision there.
   afterEach(() => json(`/v1/kv?prefix=locks/${name}/`, { method: "DELETE" }));
 
-  test("a late one whose client is gone leaves the lock to its holder (X7)", async () => {
+  test("an abandoned duplicate does not release the holder's lock", async () => {
     const held = await post(url(), { owner: "o", ttl: 30 });
     for (const wanted of [long, { ttlMs: 1_000, waitMs: 0 }, { ttlMs: 100, waitMs: 100 }]) {
-      await expect(late("o", wanted)).rejects.toMatchObject({ code: "LOCK_HELD" });
+      await expect(abandonedAcquire("o", wanted)).rejects.toMatchObject({ code: "LOCK_HELD" });
       const { holder } = await json(url());
       expect(holder).toMatchObject({ owner: "o", token: held["token"] });
-      expect((await place("o"))["ttl_ms"]).toBeGreaterThan(10_000);
+      expect((await queueKey("o"))["ttl_ms"]).toBeGreaterThan(10_000);
     }
     expect(await post(url(), { owner: "p", ttl: 30 })).toMatchObject({ code: "LOCK_HELD" });
   });
 
-  test("a late one that asks for less time shortens nothing (X7)", async () => {
+  test("a duplicate with a shorter TTL does not shorten the lock", async () => {
     const held = await post(url(), { owner: "o", ttl: 30 });
     for (const body of [{ ttl: 1 }, { ttl: 0.1, wait: 0.1 }, { ttl: 1, wait: 10 }]) {
       expect(await post(url(), { owner: "o", ...body })).toEqual(held);
-      expect((await place("o"))["ttl_ms"]).toBeGreaterThan(10_000);
+      expect((await queueKey("o"))["ttl_ms"]).toBeGreaterThan(10_000);
     }
   });
 
-  test("one alone has the time of a holder, however long it would have waited", async () => {
+  test("a lock that is acquired at once has its TTL, without the wait added", async () => {
     await post(url(), { owner: "o", ttl: 2, wait: 60 });
-    expect((await place("o"))["ttl_ms"]).toBeLessThanOrEqual(2_000);
+    expect((await queueKey("o"))["ttl_ms"]).toBeLessThanOrEqual(2_000);
   });
 
-  test("one that is late and alone gives up the place that it made", async () => {
-    await expect(late("o", long)).rejects.toMatchObject({ code: "LOCK_HELD" });
+  test("an abandoned request removes the queue entry that it created", async () => {
+    await expect(abandonedAcquire("o", long)).rejects.toMatchObject({ code: "LOCK_HELD" });
     expect(await json(url())).toMatchObject({ holder: null, waiting: 0 });
   });
 
-  test("one that found a place leaves it to whoever made it", async () => {
+  test("a duplicate that times out keeps the first request's queue entry", async () => {
     const held = await post(url(), { owner: "a", ttl: 30 });
     const first = post(url(), { owner: "b", ttl: 30, wait: 30 });
     await eventually(async () => expect(await waiting()).toBe(1));
-    const entered = await place("b");
+    const entered = await queueKey("b");
     const over = await post(url(), { owner: "b", ttl: 1, wait: 0.1 });
     expect(over).toMatchObject({ code: "LOCK_HELD", details: { owner: "a" } });
-    expect(await place("b")).toMatchObject({ create_revision: entered["create_revision"] });
+    expect(await queueKey("b")).toMatchObject({ create_revision: entered["create_revision"] });
     await json(`${url()}?token=${String(held["token"])}`, { method: "DELETE" });
     expect(await first).toMatchObject({ owner: "b", token: entered["create_revision"] });
   });
 
-  test("one that came again while it waited has the time of a holder, and no more", async () => {
+  test("a lock acquired by a retried waiter has only the requested TTL", async () => {
     const held = await post(url(), { owner: "a", ttl: 30 });
-    const lost = await wish({ owner: "b", ttl: 2, wait: 40 });
+    const lost = await acquireOverTcp({ owner: "b", ttl: 2, wait: 40 });
     await eventually(async () => expect(await waiting()).toBe(1));
-    const entered = await place("b");
+    const entered = await queueKey("b");
     const again = post(url(), { owner: "b", ttl: 2, wait: 20 });
     await eventually(async () => {
-      const { mod_revision: now } = await place("b");
+      const { mod_revision: now } = await queueKey("b");
       expect(now).toBeGreaterThan(entered["mod_revision"] as number);
     });
     lost.destroy();
     await eventually(async () => expect(await connectionsOf(site.listener)).toBe(0));
     await json(`${url()}?token=${String(held["token"])}`, { method: "DELETE" });
     expect(await again).toMatchObject({ owner: "b", token: entered["create_revision"] });
-    expect((await place("b"))["ttl_ms"]).toBeLessThanOrEqual(2_000);
+    expect((await queueKey("b"))["ttl_ms"]).toBeLessThanOrEqual(2_000);
   });
 
-  test("one that waits for longer keeps the place after the first has timed out", async () => {
+  test("a duplicate with a longer wait stays queued after the first times out", async () => {
     const held = await post(url(), { owner: "a", ttl: 30 });
     const first = post(url(), { owner: "b", ttl: 30, wait: 2 });
     await eventually(async () => expect(await waiting()).toBe(1));
-    const entered = await place("b");
+    const entered = await queueKey("b");
     const again = post(url(), { owner: "b", ttl: 30, wait: 20 });
     expect(await first).toMatchObject({ code: "LOCK_HELD" });
     await json(`${url()}?token=${String(held["token"])}`, { method: "DELETE" });
@@ -227,14 +227,14 @@ describe("requests of one owner, of which one is late or came twice", () => {
   });
 });
 
-describe("Idempotency-Key (section 3)", () => {
+describe("Idempotency-Key", () => {
   const named = (key: string) => ({ "idempotency-key": `${name}-${key}` });
   const take = (key: string, body: Json, at = url()) =>
-    site.ask(at, { method: "POST", headers: named(key), body });
+    site.send(at, { method: "POST", headers: named(key), body });
   const release = (key: string, token: unknown) =>
-    site.ask(`${url()}?token=${String(token)}`, { method: "DELETE", headers: named(key) });
+    site.send(`${url()}?token=${String(token)}`, { method: "DELETE", headers: named(key) });
 
-  test.each([{}, { owner: "a" }])("a retry of %o has the lock, by the same token", async (body) => {
+  test.each([{}, { owner: "a" }])("a retry of %o returns the same lock and token", async (body) => {
     const first = await take("k", { ...body, ttl: 30 });
     const again = await take("k", { ...body, ttl: 30 });
     expect(again).toMatchObject({ status: 200, text: first.text });
@@ -244,7 +244,7 @@ describe("Idempotency-Key (section 3)", () => {
     expect(failureIn(await take("other", { ttl: 30 }))).toMatchObject({ code: "LOCK_HELD" });
   });
 
-  test("a retry of what came to nothing takes the lock, and is no replay", async () => {
+  test("a retry of a failed attempt acquires the lock, and is not a replay", async () => {
     const held = await post(url(), { owner: "a", ttl: 30 });
     expect(failureIn(await take("k", { ttl: 30 }))).toMatchObject({ code: "LOCK_HELD" });
     await json(`${url()}?token=${String(held["token"])}`, { method: "DELETE" });
@@ -254,7 +254,7 @@ describe("Idempotency-Key (section 3)", () => {
     expect(JSON.parse(again.text)).toMatchObject({ token: node.store.revision });
   });
 
-  test("one used for another lock, or another wish, is a 409", async () => {
+  test("reusing a key for another lock or other options fails with 409", async () => {
     await take("k", { ttl: 30 });
     const conflict = { status: 409, code: "IDEMPOTENCY_CONFLICT", outcome: "not_applied" };
     expect(failureIn(await take("k", { ttl: 30 }, `${url()}-too`))).toEqual(conflict);
@@ -263,7 +263,7 @@ describe("Idempotency-Key (section 3)", () => {
     expect(await json(`${url()}-too`)).toMatchObject({ holder: null, waiting: 0 });
   });
 
-  test("a release that comes again says what the first did", async () => {
+  test("a retried release replays the first result", async () => {
     const { token } = await post(url(), { owner: "a", ttl: 30 });
     const waits = post(url(), { owner: "b", ttl: 30, wait: 30 });
     await eventually(async () => expect(await waiting()).toBe(1));
@@ -277,16 +277,16 @@ describe("Idempotency-Key (section 3)", () => {
       expect(again.headers["idempotency-replayed"]).toBe("true");
     }
     expect(await json(url())).toMatchObject({ holder: { token: next["token"] } });
-    // Under another name it is another release, and there is nothing to release any more.
+    // With another idempotency key, this is a new release, and the lock is already released.
     expect((await release("other", token)).text).toBe('{"released":false}\n');
     expect((await release("other", token)).text).toBe('{"released":false}\n');
   });
 
-  test("a release that names a place behind the holder releases nothing", async () => {
+  test("a release with a waiter's token releases nothing", async () => {
     await post(url(), { owner: "a", ttl: 30 });
-    const lost = await wish({ owner: "b", ttl: 30, wait: 30 });
+    const lost = await acquireOverTcp({ owner: "b", ttl: 30, wait: 30 });
     await eventually(async () => expect(await waiting()).toBe(1));
-    const { create_revision: behind } = await place("b");
+    const { create_revision: behind } = await queueKey("b");
     for (let round = 0; round < 2; round++) {
       expect((await release("k", behind)).text).toBe('{"released":false}\n');
     }
@@ -295,7 +295,7 @@ describe("Idempotency-Key (section 3)", () => {
   });
 });
 
-test("all locks are listed in pages, whatever else lies below their prefix", async () => {
+test("locks are listed in pages, ignoring other keys under their prefix", async () => {
   const names = ["a/b", "ü", "z"].map((part) => `${name}-${part}`);
   for (const each of names) {
     await post(`/v1/locks/${encodeURIComponent(each)}`, { owner: "me", ttl: 30 });

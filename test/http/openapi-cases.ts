@@ -1,29 +1,32 @@
-/** What is asked of each operation of the document, and which status it must have. */
+/** Requests for each OpenAPI operation, with their expected statuses. */
 import type { Method } from "./openapi-check.ts";
-import type { Question } from "./site.ts";
+import type { RequestOptions } from "./site.ts";
 
-/** A request. */
-export type Asked = Question & { readonly url: string };
+export type CaseRequest = RequestOptions & { readonly url: string };
 
-/** A request, the statuses that it must have, and what must be done before. */
-export interface Case extends Asked {
+/** A request, its expected status, and the setup requests to send first. */
+export interface Case extends CaseRequest {
   readonly status: number;
-  readonly before?: readonly Asked[];
-  /** Of those of the operation; all, if it is not said. */
+  readonly before?: readonly CaseRequest[];
+  /** The operation's methods that this case applies to. Defaults to all. */
   readonly methods?: readonly Method[];
 }
 
 export const JSON_A = { value: "a" };
-const put = (url: string, value = "a"): Asked => ({ url, method: "PUT", body: { value } });
-const BINARY: Asked = {
+const put = (url: string, value = "a"): CaseRequest => ({ url, method: "PUT", body: { value } });
+const BINARY: CaseRequest = {
   url: "/v1/kv/bin",
   method: "PUT",
   headers: { "content-type": "application/octet-stream" },
   body: Uint8Array.of(0xff, 0),
 };
-const lease = (id: number): Asked => ({ url: "/v1/leases", method: "POST", body: { id, ttl: 60 } });
-/** Takes a lock. */
-export const locked = (name: string): Asked => ({
+const lease = (id: number): CaseRequest => ({
+  url: "/v1/leases",
+  method: "POST",
+  body: { id, ttl: 60 },
+});
+/** Returns a request that acquires a lock. */
+export const locked = (name: string): CaseRequest => ({
   url: `/v1/locks/${name}`,
   method: "POST",
   body: { owner: "me", ttl: 60 },
@@ -32,12 +35,12 @@ const MEMBERS = "/v1/cluster/members";
 const learner = (name: string, incarnation: string) => {
   return { name, peer_url: `http://${name}.test:5001`, role: "learner", incarnation };
 };
-const added = (name: string): Asked => {
+const added = (name: string): CaseRequest => {
   return { url: MEMBERS, method: "POST", body: learner(name, "a") };
 };
-/** Under a name of its own. */
-const named = (asked: Asked): Asked => {
-  return { ...asked, headers: { "idempotency-key": asked.url } };
+/** Adds an idempotency key to the request. */
+const idempotent = (request: CaseRequest): CaseRequest => {
+  return { ...request, headers: { "idempotency-key": request.url } };
 };
 const mixed = {
   compare: [{ key: "t", exists: true }],
@@ -62,7 +65,7 @@ const RIGHTS = [
   { right: "read", start: "", end: "//4=", key_encoding: "base64" },
 ];
 
-/** Requests that succeed, by the operation. */
+/** Requests that succeed, by operation id. */
 export const successes: Readonly<Record<string, readonly Case[]>> = {
   getValue: [
     { url: "/keys/none/", status: 200 },
@@ -89,8 +92,8 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
   putKey: [
     { url: "/v1/kv/f?prev", status: 201, body: JSON_A, methods: ["put"] },
     { url: "/v1/kv/f?prev", status: 200, body: JSON_A },
-    { ...named({ url: "/v1/kv/f2?prev" }), status: 201, body: JSON_A, methods: ["put"] },
-    { ...named({ url: "/v1/kv/f2?prev" }), status: 201, body: JSON_A, methods: ["put"] },
+    { ...idempotent({ url: "/v1/kv/f2?prev" }), status: 201, body: JSON_A, methods: ["put"] },
+    { ...idempotent({ url: "/v1/kv/f2?prev" }), status: 201, body: JSON_A, methods: ["put"] },
     { url: "/v1/kv/bin?prev", status: 200, body: JSON_A, before: [BINARY] },
     { url: "/v1/kv/f?ttl=60", status: 200, body: JSON_A },
   ],
@@ -147,11 +150,11 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
   ],
   renewLease: [{ url: "/v1/leases/73", status: 200, before: [lease(73)] }],
   revokeLease: [
-    { ...named({ url: "/v1/leases/74" }), status: 200, before: [lease(74)] },
-    { ...named({ url: "/v1/leases/74" }), status: 200 },
+    { ...idempotent({ url: "/v1/leases/74" }), status: 200, before: [lease(74)] },
+    { ...idempotent({ url: "/v1/leases/74" }), status: 200 },
   ],
-  takeLock: [locked("a"), named(locked("n")), named(locked("n"))].map((asked) => {
-    return { ...asked, status: 200 };
+  takeLock: [locked("a"), idempotent(locked("n")), idempotent(locked("n"))].map((request) => {
+    return { ...request, status: 200 };
   }),
   getLock: [
     { url: "/v1/locks/b", status: 200 },
@@ -159,8 +162,8 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
   ],
   releaseLock: [
     { url: "/v1/locks/c?token=1", status: 200 },
-    { ...named({ url: "/v1/locks/c2?token=1" }), status: 200 },
-    { ...named({ url: "/v1/locks/c2?token=1" }), status: 200 },
+    { ...idempotent({ url: "/v1/locks/c2?token=1" }), status: 200 },
+    { ...idempotent({ url: "/v1/locks/c2?token=1" }), status: 200 },
   ],
   addMember: [
     { url: MEMBERS, status: 201, body: learner("n4", "a") },
@@ -230,7 +233,7 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
   ],
 };
 
-/** Requests that fail, by the operation. */
+/** Requests that fail, by operation id. */
 export const errors: Readonly<Record<string, readonly Case[]>> = {
   getValue: [
     { url: "/keys/none/?strict", status: 404 },
@@ -246,8 +249,8 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
     { url: "/keys/c/", status: 400, body: "{" },
     { url: "/keys/none/?version=3", status: 404, body: JSON_A },
     { url: "/keys/c/?version=99", status: 409, body: JSON_A, before: [put("/keys/c/")] },
-    { ...named({ url: "/keys/none/?version=4" }), status: 404, body: JSON_A },
-    { ...named({ url: "/keys/none/?version=4" }), status: 404, body: JSON_A },
+    { ...idempotent({ url: "/keys/none/?version=4" }), status: 404, body: JSON_A },
+    { ...idempotent({ url: "/keys/none/?version=4" }), status: 404, body: JSON_A },
     { url: "/keys/none/", status: 412, body: JSON_A, headers: { "if-match": '"1"' } },
     { url: "/keys/c/?lease=999999999", status: 404, body: JSON_A },
     { url: "/keys/c/", status: 415, body: "x", headers: { "content-type": "text/html" } },

@@ -1,16 +1,16 @@
-/** Holds what the server answers against what its document says. */
+/** Validates responses against the OpenAPI document. */
 import { expect } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { OPERATIONS } from "../../dev/openapi/document.ts";
 import type { Operation } from "../../dev/openapi/requests.ts";
 import { answersOf } from "../../dev/openapi/responses.ts";
 import type { Method as DescribedMethod } from "../../src/http/route.ts";
-import type { Question, Reply, Site } from "./site.ts";
+import type { RequestOptions, Reply, Site } from "./site.ts";
 
 export type Method = DescribedMethod | "head";
 
-/** Of every connection, and of every body: not of this API. */
-const OF_HTTP = [
+/** Standard HTTP headers, which the document does not list. */
+const STANDARD_HEADERS = [
   "connection",
   "content-length",
   "content-type",
@@ -19,7 +19,7 @@ const OF_HTTP = [
   "transfer-encoding",
 ];
 
-/** The methods of an operation, and HEAD beside a GET that ends. */
+/** Returns an operation's methods, plus HEAD for a GET that does not stream. */
 function methodsOf({ methods, isStream }: Operation): readonly Method[] {
   const hasHead = methods.includes("get") && isStream === undefined;
   return hasHead ? [...methods, "head"] : methods;
@@ -41,37 +41,37 @@ export function operation(id: string): Operation {
   );
 }
 
-/** Asks for the operation, and takes no answer but one that the document describes. */
-export async function askAs(
+/** Calls the operation, and asserts that the response matches the document. */
+export async function callOperation(
   site: Site,
-  { operation: asked, method }: { readonly operation: Operation; readonly method: Method },
-  { url, ...question }: Question & { readonly url: string },
+  { operation: target, method }: { readonly operation: Operation; readonly method: Method },
+  { url, ...options }: RequestOptions & { readonly url: string },
 ): Promise<Reply> {
-  const upper = method.toUpperCase() as NonNullable<Question["method"]>;
-  const reply = await site.ask(url, { ...question, method: upper });
-  fits(asked, method, reply);
+  const upper = method.toUpperCase() as NonNullable<RequestOptions["method"]>;
+  const reply = await site.send(url, { ...options, method: upper });
+  expectDocumented(target, method, reply);
   return reply;
 }
 
-/** Fails where the document does not say that there may be such an answer. */
-export function fits(asked: Operation, method: Method, reply: Reply): void {
+/** Asserts that the response's status, headers and body are documented for the operation. */
+export function expectDocumented(target: Operation, method: Method, reply: Reply): void {
   const { status, headers, text } = reply;
-  const where = `${nameOf(asked, method)} ${status} ${text.slice(0, 300)}`;
-  const answer = answersOf(asked).find((one) => one.status === status);
-  expect(answer, `status of ${where}`).toBeDefined();
-  const told = (answer?.headers ?? []).map((name) => name.toLowerCase());
-  const more = Object.keys(headers).filter((name) => !told.includes(name));
+  const where = `${nameOf(target, method)} ${status} ${text.slice(0, 300)}`;
+  const response = answersOf(target).find((one) => one.status === status);
+  expect(response, `status of ${where}`).toBeDefined();
+  const documented = (response?.headers ?? []).map((name) => name.toLowerCase());
+  const more = Object.keys(headers).filter((name) => !documented.includes(name));
   expect(
-    more.filter((name) => !OF_HTTP.includes(name)),
+    more.filter((name) => !STANDARD_HEADERS.includes(name)),
     `headers of ${where}`,
   ).toEqual([]);
-  const isEmpty = method === "head" || Object.keys(answer?.content ?? {}).length === 0;
+  const isEmpty = method === "head" || Object.keys(response?.content ?? {}).length === 0;
   if (isEmpty) {
     expect(text, where).toBe("");
     return;
   }
   const [type = ""] = (headers["content-type"] ?? "").split(";");
-  const schema = must(answer?.content[type], `no content of type ${type}: ${where}`);
+  const schema = must(response?.content[type], `no content of type ${type}: ${where}`);
   const body: unknown = type === "application/json" ? JSON.parse(text) : text;
   const result = schema.safeParse(body);
   expect(result.error?.issues ?? [], where).toEqual([]);

@@ -1,4 +1,4 @@
-/** What the document says of requests is what the server takes: parameters, headers, bodies. */
+/** The server accepts exactly the parameters, headers and bodies in the OpenAPI document. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { z } from "zod";
 import { OPERATIONS } from "../../dev/openapi/document.ts";
@@ -6,17 +6,17 @@ import { REQUEST_HEADERS, type RequestHeader } from "../../src/http/headers.ts";
 import type { Lab } from "../service/lab.ts";
 import { sampled } from "../support/sized.ts";
 import { described, operation } from "./openapi-check.ts";
-import { errorIn, type Question, Site } from "./site.ts";
+import { errorIn, type RequestOptions, Site } from "./site.ts";
 
 let site: Site;
 let lab: Lab;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 
 beforeEach(async () => {
-  await site.ask("/v1/kv/k", { method: "PUT", body: { value: "1" } });
+  await site.send("/v1/kv/k", { method: "PUT", body: { value: "1" } });
 });
 
 afterAll(async () => {
@@ -24,7 +24,7 @@ afterAll(async () => {
   await lab.close();
 });
 
-/** A value of each parameter that makes sense everywhere. */
+/** A valid value for each parameter. */
 const VALUES: Readonly<Record<string, string>> = {
   all: "true",
   consistency: "stale",
@@ -59,31 +59,31 @@ const VALUES: Readonly<Record<string, string>> = {
 };
 
 const NOT_KNOWN = /unknown parameter/;
-const ended = described.filter(({ operation: { isStream } }) => isStream === undefined);
+const nonStreaming = described.filter(({ operation: { isStream } }) => isStream === undefined);
 
-function upper(method: string): NonNullable<Question["method"]> {
-  return method.toUpperCase() as NonNullable<Question["method"]>;
+function upper(method: string): NonNullable<RequestOptions["method"]> {
+  return method.toUpperCase() as NonNullable<RequestOptions["method"]>;
 }
 
-describe.each(ended)("$name", ({ operation: { query, example, path }, method }) => {
+describe.each(nonStreaming)("$name", ({ operation: { query, example, path }, method }) => {
   const [url = ""] = example.url.split("?");
-  const question = {
+  const options = {
     method: upper(method),
     ...(example.body !== undefined && { body: example.body }),
   };
 
-  test("knows each parameter that is described, under this very name", async () => {
+  test("accepts every documented parameter", async () => {
     for (const name of Object.keys(query.shape)) {
-      const { text } = await site.ask(`${url}?${name}=${VALUES[name]}`, question);
+      const { text } = await site.send(`${url}?${name}=${VALUES[name]}`, options);
       expect(text, `${path} ?${name}=`).not.toMatch(NOT_KNOWN);
     }
   });
 
-  test("knows no other parameter", async () => {
+  test("rejects undocumented parameters", async () => {
     const others = Object.keys(VALUES).filter((name) => !Object.hasOwn(query.shape, name));
     const names = [...others, "Timeout", "__proto__", "constructor"];
     for (const name of sampled(names, 4, path.length)) {
-      const reply = await site.ask(`${url}?${name}=${VALUES[name] ?? "1"}`, question);
+      const reply = await site.send(`${url}?${name}=${VALUES[name] ?? "1"}`, options);
       expect(reply.status, `${path} ?${name}=`).toBe(400);
       if (method === "head") continue;
       expect(errorIn(reply)).toMatchObject({ code: "INVALID_PARAM" });
@@ -97,28 +97,28 @@ describe.each(["getValue", "getKey", "watch"])("%s with events", (id) => {
   const parameters = Object.keys((watch?.query ?? query).shape);
   const url = path.replace("{key}", "k");
 
-  test("knows no other parameter", async () => {
+  test("rejects undocumented parameters", async () => {
     const headers = { accept: "text/event-stream" };
     const others = Object.keys(VALUES).filter((name) => !parameters.includes(name));
     for (const name of others) {
-      const reply = await site.ask(`${url}?${name}=${VALUES[name]}`, { headers });
+      const reply = await site.send(`${url}?${name}=${VALUES[name]}`, { headers });
       expect(errorIn(reply)).toMatchObject({ code: "INVALID_PARAM" });
       expect(reply.text).toMatch(NOT_KNOWN);
     }
   });
 
-  test("knows each parameter that is described", async () => {
+  test("accepts every documented parameter", async () => {
     const headers = { accept: "text/event-stream" };
     for (const name of parameters) {
-      // The second one is wrong, so that no stream begins.
-      const reply = await site.ask(`${url}?${name}=${VALUES[name]}&other=1`, { headers });
+      // Add an unknown parameter, so that no stream starts.
+      const reply = await site.send(`${url}?${name}=${VALUES[name]}&other=1`, { headers });
       expect(errorIn(reply).error).toBe('unknown parameter "other"');
     }
   });
 });
 
-/** A request whose answer shows that the header was read. */
-const EFFECTS: Readonly<Record<RequestHeader, Question & { url: string; status: number }>> = {
+/** For each header, a request whose response proves that the header was read. */
+const EFFECTS: Readonly<Record<RequestHeader, RequestOptions & { url: string; status: number }>> = {
   "If-Match": { url: "/v1/kv/k", status: 412, headers: { "if-match": '"999"' } },
   "If-None-Match": { url: "/v1/kv/k", status: 304, headers: { "if-none-match": "*" } },
   "Idempotency-Key": {
@@ -150,23 +150,23 @@ const EFFECTS: Readonly<Record<RequestHeader, Question & { url: string; status: 
 test.each(Object.keys(REQUEST_HEADERS) as RequestHeader[])(
   "the header %s is read",
   async (name) => {
-    const { url, status, ...question } = EFFECTS[name];
-    const reply = await site.ask(url, question);
+    const { url, status, ...options } = EFFECTS[name];
+    const reply = await site.send(url, options);
     expect(reply.status).toBe(status);
     if (name === "Request-Id") expect(reply.headers["request-id"]).toBe("mine");
   },
 );
 
-describe("each operation reads the headers that are described for it", () => {
+describe("each operation validates its documented headers", () => {
   const checked = ["If-Match", "Idempotency-Key", "Quorate-Forward", "Quorate-Timeout-Ms"] as const;
   const bad = { "If-Match": "x", "Idempotency-Key": "two words", "Quorate-Forward": "x" };
 
-  test.each(ended.filter(({ method }) => method !== "head"))("$name", async (one) => {
+  test.each(nonStreaming.filter(({ method }) => method !== "head"))("$name", async (one) => {
     const { example, headers: names } = one.operation;
     const { url, body } = example;
     for (const name of checked.filter((header) => names.includes(header))) {
       const headers = { [name]: { ...bad, "Quorate-Timeout-Ms": "0" }[name] };
-      const reply = await site.ask(url, {
+      const reply = await site.send(url, {
         method: upper(one.method),
         headers,
         ...(body !== undefined && { body }),
@@ -176,8 +176,8 @@ describe("each operation reads the headers that are described for it", () => {
   });
 });
 
-/** Values that a field may or may not have: schema and server must be of one mind. */
-const TRIED: readonly unknown[] = [
+/** Values to try in every field. The schema and the server must agree on each. */
+const FIELD_VALUES: readonly unknown[] = [
   "text",
   "",
   "keep",
@@ -207,15 +207,15 @@ const TRIED: readonly unknown[] = [
   {},
 ];
 
-/** Where the schema cannot say all there is to say, in words that the description has. */
-const FINER: Readonly<Record<string, readonly unknown[]>> = {
+/** Values to skip, because the server has rules for them that the schema cannot express. */
+const SKIPPED_VALUES: Readonly<Record<string, readonly unknown[]>> = {
   "takeLock.wait": ["text", "", "keep", "1", "1.5", "0", "1e3", "utf8", "base64"],
-  // A compare names one target, which this one does not.
+  // A compare needs a target, and this one has none.
   "transact.compare": [[{ key: "k" }]],
   "putValue.ttl": ["0"],
   "putKey.ttl": ["0"],
   "grantLease.ttl": ["0"],
-  // Which URLs there are, and that a change has something to change, no schema says.
+  // The schema cannot express valid peer URLs, or that the changes must not be empty.
   "addMember.peer_url": ["text", "", "keep", "1", "1.5", "0", "1e3", "5s", "utf8", "base64"],
   "changeMembers.add": [[]],
   // A permission names a key, a prefix or a range.
@@ -230,17 +230,17 @@ describe.each(withFields)("the body of %s", (id) => {
   const { example, methods, ...declared } = operation(id);
   const schema = declared.body as z.ZodObject;
   const ask = (body: Readonly<Record<string, unknown>>) =>
-    site.ask(example.url, { method: upper(methods[0]), body });
+    site.send(example.url, { method: upper(methods[0]), body });
 
   test("accepts its example", () => {
     expect(schema.safeParse(example.body ?? {}).success).toBe(true);
   });
 
-  test("has fields whose values are refused exactly where the schema refuses them", async () => {
+  test("rejects exactly the field values that the schema rejects", async () => {
     for (const name of Object.keys(schema.shape)) {
-      const finer = (FINER[`${id}.${name}`] ?? []).map((one) => JSON.stringify(one));
-      const values = TRIED.filter((one) => !finer.includes(JSON.stringify(one)));
-      // Each password that is accepted is hashed.
+      const finer = (SKIPPED_VALUES[`${id}.${name}`] ?? []).map((one) => JSON.stringify(one));
+      const values = FIELD_VALUES.filter((one) => !finer.includes(JSON.stringify(one)));
+      // Hashing makes valid passwords slow, so only a sample of them is tried.
       const isCheap = (value: unknown) =>
         name !== "password" || typeof value !== "string" || !value;
       const hashed = values.filter((value) => !isCheap(value));
@@ -256,7 +256,7 @@ describe.each(withFields)("the body of %s", (id) => {
     }
   });
 
-  test("has no other field", async () => {
+  test("rejects unknown fields", async () => {
     for (const name of ["more", "Value", "constructor"]) {
       const reply = await ask({ ...example.body, [name]: 1 });
       expect(errorIn(reply)).toMatchObject({ code: "INVALID_PARAM" });

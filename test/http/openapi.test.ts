@@ -1,4 +1,4 @@
-/** `/openapi.json`, `/docs` and `/ui` (section 2): valid, complete, and of this node alone. */
+/** `/openapi.json`, `/docs` and `/ui` are valid, complete and self-contained. */
 import { execFile } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { promisify } from "node:util";
@@ -28,7 +28,7 @@ let site: Site;
 let lab: Lab;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 
 afterAll(async () => {
@@ -36,49 +36,49 @@ afterAll(async () => {
   await lab.close();
 });
 
-describe("the document", () => {
+describe("the OpenAPI document", () => {
   const document = openApiDocument(packageJson.version);
 
   test("is valid OpenAPI 3.1", async () => {
-    const reply = await site.ask("/openapi.json");
+    const reply = await site.send("/openapi.json");
     const validator = new Validator();
     const result = await validator.validate(JSON.parse(reply.text) as Record<string, unknown>);
     expect(result).toEqual({ valid: true });
     expect(validator.version).toBe("3.1");
   });
 
-  test("is compressed where the client accepts that", async () => {
-    const plain = await site.ask("/openapi.json", { headers: { "accept-encoding": "gzip;q=0" } });
-    const small = await site.ask("/openapi.json", { headers: { "accept-encoding": "br, gzip" } });
+  test("is compressed if the client accepts gzip", async () => {
+    const plain = await site.send("/openapi.json", { headers: { "accept-encoding": "gzip;q=0" } });
+    const small = await site.send("/openapi.json", { headers: { "accept-encoding": "br, gzip" } });
     expect(small.headers["content-encoding"]).toBe("gzip");
     expect(gunzipSync(small.bytes).toString()).toBe(plain.text);
     expect(small.bytes.length).toBeLessThan(plain.bytes.length / 10);
   });
 
-  test("is told apart from one that is not valid", async () => {
+  test("fails validation if a required field is removed", async () => {
     const { info: _, ...without } = JSON.parse(JSON.stringify(document)) as Record<string, unknown>;
     expect((await new Validator().validate(without)).valid).toBe(false);
   });
 
-  test("is what the server serves, with its version", async () => {
-    const { status, text } = await site.ask("/openapi.json");
+  test("matches the one that the server serves", async () => {
+    const { status, text } = await site.send("/openapi.json");
     expect(status).toBe(200);
     const isCurrent = text.trim() === JSON.stringify(document);
     expect(isCurrent, "docs/openapi.json is not of these routes: npm run openapi").toBe(true);
   });
 
-  test("is served before the node runs, and when it stops, by every node for itself", async () => {
+  test("is served locally, even during startup and shutdown", async () => {
     const empty = new Site("n1");
     const headers = { "quorate-forward": "never" };
-    expect((await empty.ask("/openapi.json", { headers })).status).toBe(200);
+    expect((await empty.send("/openapi.json", { headers })).status).toBe(200);
     empty.gate.stop();
-    expect((await empty.ask("/openapi.json")).status).toBe(200);
+    expect((await empty.send("/openapi.json")).status).toBe(200);
     await empty.close();
   });
 
   test("has every route that the server has, and no other", async () => {
     const served = await servedRoutes();
-    // A key that ends so is a counter: the route of the key is the counter's, too.
+    // Fastify serves `/v1/kv/{key}/increment` through the same wildcard route as `/v1/kv/{key}`.
     const routes = described.map(({ operation, method }) => {
       const route = operation.path.replace(/\{.*$/, "*");
       return `${method.toUpperCase()} ${route}`;
@@ -87,7 +87,7 @@ describe("the document", () => {
     expect(served.length).toBeGreaterThan(30);
   });
 
-  test("names each operation once", () => {
+  test("has unique operation ids", () => {
     const ids = Object.values(document.paths ?? {}).flatMap((path) =>
       Object.values(path as Record<string, { operationId?: string }>).map((one) => one.operationId),
     );
@@ -96,10 +96,10 @@ describe("the document", () => {
     for (const id of ids) expect(id).toMatch(/^[a-z][a-zA-Z]+$/);
   });
 
-  test("knows every error code with its status, but for those of no route", () => {
-    const told = new Set(OPERATIONS.flatMap(({ errors }) => errors));
-    const missing = Object.keys(STATUS_CODES).filter((code) => !told.has(code as never));
-    // The others are for changes of users one by one, as etcd has them.
+  test("lists every error code that a route can return", () => {
+    const documented = new Set(OPERATIONS.flatMap(({ errors }) => errors));
+    const missing = Object.keys(STATUS_CODES).filter((code) => !documented.has(code as never));
+    // The last three occur only in etcd's user API.
     expect(missing).toEqual([
       "METHOD_NOT_ALLOWED",
       "AUTH_NOT_ENABLED",
@@ -108,7 +108,7 @@ describe("the document", () => {
     ]);
   });
 
-  test("has no meaning for a parameter that no route has", () => {
+  test("describes no unused parameter", () => {
     const known = new Set(
       OPERATIONS.flatMap(({ query, watch }) => [
         ...Object.keys(query.shape),
@@ -118,7 +118,7 @@ describe("the document", () => {
     expect(Object.keys(PARAMETERS).filter((name) => !known.has(name))).toEqual([]);
   });
 
-  test("fills in no header where a page sends what is given as an example", () => {
+  test("has no header examples, which Swagger UI would send by default", () => {
     const headers = Object.values(document.components?.parameters ?? {});
     expect(headers.length).toBeGreaterThan(5);
     for (const header of headers) expect(header).not.toHaveProperty("example");
@@ -138,9 +138,9 @@ describe("the document", () => {
     );
   });
 
-  test("has examples that a shell can run, and the server understands", async () => {
+  test("has curl examples that work against the server", async () => {
     const port = await site.listen();
-    // Keys are read after they are written, and so on: by method.
+    // Order by method, so that keys are written before they are read or deleted.
     const order = ["put", "post", "get", "delete"];
     const all = described
       .filter(({ method }) => method !== "head")
@@ -150,7 +150,7 @@ describe("the document", () => {
       const samples = paths[operation.path]?.[method]?.["x-codeSamples"];
       const [{ source }] = samples as [{ source: string }];
       const line = source.replace("http://127.0.0.1:4001", `http://127.0.0.1:${port}`);
-      // A stream does not end: curl gives up, and has the status nevertheless.
+      // Streams never end, so curl times out, but it still prints the status.
       const seconds = operation.isStream === undefined ? 30 : 5;
       const quiet = line.replace(
         "curl",
@@ -162,7 +162,7 @@ describe("the document", () => {
     }
   });
 
-  test("has no default that is refused when it is sent", async () => {
+  test("has only defaults that the server accepts", async () => {
     for (const operation of OPERATIONS.filter(({ isStream }) => isStream === undefined)) {
       const { example, path, methods, body } = operation;
       const [method] = methods;
@@ -173,7 +173,7 @@ describe("the document", () => {
         if (schema?.default !== undefined) url.searchParams.set(name, String(schema.default));
       }
       const filled = body?.parse(example.body);
-      const reply = await site.ask(`${url.pathname}${url.search}`, {
+      const reply = await site.send(`${url.pathname}${url.search}`, {
         method: method.toUpperCase() as "GET",
         ...(filled !== undefined && { body: filled as Record<string, unknown> }),
       });
@@ -191,7 +191,7 @@ describe("the pages", () => {
   test.each(files)(
     "%s is served, and lets the browser load from this server only",
     async (path) => {
-      const { status, headers, text } = await site.ask(path);
+      const { status, headers, text } = await site.send(path);
       expect(status).toBe(200);
       expect(text.length).toBeGreaterThan(50);
       expect(headers["content-security-policy"]).toMatch(
@@ -210,24 +210,24 @@ describe("the pages", () => {
     ["/docs", docs.slice(1)],
     ["/ui", ["/ui/main.js", ...styles.map((name) => `/ui/${name}.css`)]],
   ])("%s loads nothing from another host", async (path, wanted) => {
-    const { text } = await site.ask(path);
+    const { text } = await site.send(path);
     const loads = [...text.matchAll(/(?:src|href)="([^"]*)"/g)].map(([, target]) => target);
     expect(new Set(loads)).toEqual(new Set([...wanted, "data:,"]));
     expect(text).not.toMatch(/https?:|\/\/\w|<style|<script>|\son\w+=/);
     for (const style of wanted.filter((name) => name.endsWith(".css"))) {
-      const { text: rules } = await site.ask(style);
+      const { text: rules } = await site.send(style);
       expect(rules).not.toMatch(/@import|url\(\s*["']?(https?:)?\/\//);
     }
   });
 
-  test("the page of the API reads the document of this node", async () => {
-    const start = (await site.ask("/docs/start.js")).text;
+  test("the API reference loads this node's OpenAPI document", async () => {
+    const start = (await site.send("/docs/start.js")).text;
     expect(start).not.toMatch(/https?:|\/\/\w/);
     expect(start).toContain('url: "/openapi.json"');
     expect(start).toContain("validatorUrl: null");
   });
 
-  test("have no other files", async () => {
+  test("serve no other files", async () => {
     const others = ["/docs/package.json", "/docs/..%2fpackage.json", "/docs/static/x"];
     const inUi = [
       "/ui/none.js",
@@ -238,12 +238,12 @@ describe("the pages", () => {
       "/ui/lib",
     ];
     for (const path of [...others, ...inUi]) {
-      expect(errorIn(await site.ask(path)).code).toBe("ROUTE_NOT_FOUND");
+      expect(errorIn(await site.send(path)).code).toBe("ROUTE_NOT_FOUND");
     }
   });
 });
 
-/** `METHOD path` of every route, as Fastify is told of them. */
+/** Returns `METHOD path` for every route that is registered with Fastify. */
 async function servedRoutes(): Promise<string[]> {
   const app = Fastify();
   const served: string[] = [];

@@ -1,4 +1,4 @@
-/** Many requests on one connection, sent before the first is answered. */
+/** HTTP/1.1 pipelining: many requests on one connection, sent before the first response. */
 import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { connect } from "node:net";
@@ -22,10 +22,10 @@ let lab: Lab;
 let node: LabNode;
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone());
+  ({ site, lab, node } = await Site.singleNode());
   const value = "v".repeat(1024 * 1024);
   for (let at = 0; at < 3; at++) {
-    await site.ask(`/v1/kv/large/${at}`, { method: "PUT", body: { value } });
+    await site.send(`/v1/kv/large/${at}`, { method: "PUT", body: { value } });
   }
 });
 
@@ -34,16 +34,16 @@ afterAll(async () => {
   await lab.close();
 });
 
-test("for whom does not read, no more answers are made than fit", async () => {
+test("a client that does not read gets only a bounded number of responses built", async () => {
   const list = vi.spyOn(node.service.reads, "list");
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   socket.pause();
   socket.write(get("/v1/kv?prefix=large/").repeat(REQUESTS));
   await eventually(() => expect(list).toHaveBeenCalled());
-  // Time enough for all of them, if they were begun.
-  for (let round = 0; round < 20; round++) await site.askOverTcp("/keys/k/");
-  // Some that are made fit into the buffers of the system.
+  // Give the server time to start all requests, if it were going to.
+  for (let round = 0; round < 20; round++) await site.sendOverTcp("/keys/k/");
+  // Some responses fit into the kernel's socket buffers.
   expect(list.mock.calls.length).toBeLessThan(REQUESTS / 4);
   const { length } = list.mock.calls;
   socket.destroy();
@@ -52,7 +52,7 @@ test("for whom does not read, no more answers are made than fit", async () => {
   list.mockRestore();
 });
 
-test("for whom does read, all are answered, in their order", async () => {
+test("a client that reads gets all responses in order", async () => {
   const connection = await site.connect();
   const ids = Array.from({ length: REQUESTS }, (_, at) => `request-${at}`);
   const head = "GET /keys/k/ HTTP/1.1\r\nhost: x\r\nrequest-id:";
@@ -63,7 +63,7 @@ test("for whom does read, all are answered, in their order", async () => {
   connection.destroy();
 });
 
-test("requests that wait share a listener, and no warning tells of many", async () => {
+test("waiting requests cause no MaxListeners warning", async () => {
   const warned = vi.fn<(warning: Error) => void>();
   process.on("warning", warned);
   const connection = await site.connect();
@@ -76,7 +76,7 @@ test("requests that wait share a listener, and no warning tells of many", async 
   expect(warned.mock.calls.map(([{ name }]) => name)).toEqual([]);
 });
 
-test("a connection that brings too many at once is closed, and others are not", async () => {
+test("only the connection that exceeds the pipelining limit is closed", async () => {
   const app = Fastify();
   limitPipelines(
     app.server,
@@ -95,7 +95,7 @@ test("a connection that brings too many at once is closed, and others are not", 
     await eventually(() => expect(parsed).toHaveBeenCalledTimes(5));
     greedy.resume().write(get("/").repeat(1_000));
     await closed(greedy);
-    // Of what comes after the one too many, nothing is looked at.
+    // Parsing stops at the first request over the limit.
     expect(parsed).toHaveBeenCalledTimes(8);
     other.write(get("/").repeat(3));
     await eventually(() => expect(parsed).toHaveBeenCalledTimes(11));
@@ -108,7 +108,7 @@ test("a connection that brings too many at once is closed, and others are not", 
   await app.close();
 });
 
-test("without time in an iteration, requests wait, and the connections take turns", async () => {
+test("queued requests of several connections start in round-robin order", async () => {
   const app = Fastify();
   const slices: (() => void)[] = [];
   const defer = (_what, run) => void slices.push(run);
@@ -129,7 +129,7 @@ test("without time in an iteration, requests wait, and the connections take turn
   await app.close();
 });
 
-test("a connection whose client leaves while a request waits is closed", async () => {
+test("waiting requests are cancelled when their client disconnects", async () => {
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   const { revision } = node.store;
@@ -139,17 +139,17 @@ test("a connection whose client leaves while a request waits is closed", async (
   await eventually(() => expect(node.service.watches.count).toBe(0));
 });
 
-test("a watch and a backup behind another answer end with their connection", async () => {
+test("a pipelined watch and backup end when their connection closes", async () => {
   const paths = ["/v1/watch?key=k", "/v1/admin/backup"];
-  // As in Node.js 22, where only the answer that is sent next is told.
+  // Simulate Node.js 22, which emits `close` only on the first queued response.
   const closings: Promise<void>[] = [];
-  const tellNobody = ({ url = "", socket }: IncomingMessage, response: ServerResponse) => {
+  const suppressClose = ({ url = "", socket }: IncomingMessage, response: ServerResponse) => {
     if (!paths.includes(url)) return;
     closings.push(closed(socket));
     const emit = response.emit.bind(response) as (...event: unknown[]) => boolean;
     response.emit = (...event: unknown[]) => event[0] !== "close" && emit(...event);
   };
-  site.app.server.prependListener("request", tellNobody);
+  site.app.server.prependListener("request", suppressClose);
   const backup = vi.spyOn(node.service.backups, "begin");
   const connection = await site.connect();
   const first = get(`/v1/kv/k?since=${node.store.revision}&wait=60s`);
@@ -159,11 +159,11 @@ test("a watch and a backup behind another answer end with their connection", asy
   const release = vi.spyOn(backup.mock.settledResults[0]?.value as Backup, "release");
   connection.destroy();
   await Promise.all(closings);
-  // A few turns, and not the timeout for clients that read nothing.
+  // Wait only a few iterations, so that the stall timeout cannot be the cause.
   for (let turn = 0; turn < 10; turn++) await new Promise(setImmediate);
   expect(node.service.watches.count).toBe(0);
   expect(release).toHaveBeenCalledTimes(1);
-  site.app.server.off("request", tellNobody);
+  site.app.server.off("request", suppressClose);
   backup.mockRestore();
 });
 
@@ -175,15 +175,15 @@ test("a connection whose requests wait is not read any further", async () => {
   const { revision } = node.store;
   socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.atWorkMax));
   await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.atWorkMax));
-  // More than the buffers of the system have room for; 64 KiB of it are some hundred requests.
+  // Send more than the kernel can buffer. 64 KiB hold about a hundred of these requests.
   const long = `GET /livez HTTP/1.1\r\nhost: x\r\nx: ${"y".repeat(500)}\r\n\r\n`;
   const sent = long.repeat(200);
   for (let at = 0; at < 500; at++) socket.write(sent);
-  for (let round = 0; round < 20; round++) await site.askOverTcp("/livez");
-  // What Node has read at once: 64 KiB, and as much again by chance.
+  for (let round = 0; round < 20; round++) await site.sendOverTcp("/livez");
+  // Node.js reads 64 KiB at once, and may do so twice before the pause takes effect.
   expect(parsed.mock.calls.length).toBeLessThan(500);
   expect(socket.writableLength).toBeGreaterThan(sent.length);
-  await site.ask("/v1/kv/k", { method: "PUT", body: { value: "v" } });
+  await site.send("/v1/kv/k", { method: "PUT", body: { value: "v" } });
   const before = parsed.mock.calls.length;
   socket.resume();
   await eventually(() => expect(parsed.mock.calls.length).toBeGreaterThan(2 * before));

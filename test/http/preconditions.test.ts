@@ -1,4 +1,4 @@
-/** Conditions on writes and reads, the same on both presentations. */
+/** Conditional writes and reads, at both `/keys` and `/v1/kv`. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { Lab } from "../service/lab.ts";
@@ -10,7 +10,7 @@ let count = 0;
 let key: string;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 
 beforeEach(() => {
@@ -22,15 +22,15 @@ afterAll(async () => {
   await lab.close();
 });
 
-/** What a condition is about: `now` stands for the present ETag. */
+/** A condition and its expected results. `now` in a header stands for the current ETag. */
 interface Case {
   readonly name: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly query?: string;
-  /** The status where the key is at version 2, and where it is missing. */
+  /** The expected status if the key is at version 2, and if it is missing. */
   readonly there: number;
   readonly missing: number;
-  /** The code, where it is not the usual one of the status. */
+  /** The error code, if it is not the default for the status. */
   readonly code?: string;
 }
 
@@ -41,32 +41,37 @@ const CODES: Readonly<Record<number, string>> = {
 };
 
 const cases: readonly Case[] = [
-  { name: "If-Match of now", headers: { "if-match": '"now"' }, there: 200, missing: 412 },
-  { name: "If-Match of then", headers: { "if-match": '"1"' }, there: 412, missing: 412 },
+  { name: "If-Match, current", headers: { "if-match": '"now"' }, there: 200, missing: 412 },
+  { name: "If-Match, outdated", headers: { "if-match": '"1"' }, there: 412, missing: 412 },
   { name: "If-Match *", headers: { "if-match": "*" }, there: 200, missing: 412 },
   { name: "If-None-Match *", headers: { "if-none-match": "*" }, there: 412, missing: 200 },
-  { name: "If-None-Match of now", headers: { "if-none-match": '"now"' }, there: 412, missing: 200 },
-  { name: "If-None-Match of then", headers: { "if-none-match": '"1"' }, there: 200, missing: 200 },
+  {
+    name: "If-None-Match current",
+    headers: { "if-none-match": '"now"' },
+    there: 412,
+    missing: 200,
+  },
+  { name: "If-None-Match outdated", headers: { "if-none-match": '"1"' }, there: 200, missing: 200 },
   { name: "version=2", query: "version=2", there: 200, missing: 404 },
   { name: "version=1", query: "version=1", there: 409, missing: 404 },
   { name: "version=3", query: "version=3", there: 409, missing: 404 },
   { name: "version=0", query: "version=0", there: 409, missing: 200 },
   {
-    name: "two that hold",
+    name: "If-Match and version both match",
     headers: { "if-match": '"now"' },
     query: "version=2",
     there: 200,
     missing: 412,
   },
   {
-    name: "two of which one holds",
+    name: "If-Match matches, but version does not",
     headers: { "if-match": '"now"' },
     query: "version=1",
     there: 409,
     missing: 412,
   },
   {
-    name: "two of which the other holds",
+    name: "version matches, but If-Match does not",
     headers: { "if-match": '"1"' },
     query: "version=2",
     there: 412,
@@ -82,11 +87,11 @@ const writes = [
   { prefix: "/v1/kv/", method: "DELETE" },
 ] as const;
 
-/** Makes the key as the case wants it, and returns its mod revision. */
+/** Sets up the key in the given state, and returns its mod revision. */
 async function prepare(state: "there" | "missing"): Promise<number> {
   if (state === "missing") return 0;
-  await site.ask(`/keys/${key}/`, { method: "PUT", body: { value: "1" } });
-  const reply = await site.ask(`/keys/${key}/`, { method: "PUT", body: { value: "2" } });
+  await site.send(`/keys/${key}/`, { method: "PUT", body: { value: "1" } });
+  const reply = await site.send(`/keys/${key}/`, { method: "PUT", body: { value: "2" } });
   return Number(reply.headers["quorate-revision"]);
 }
 
@@ -100,7 +105,7 @@ describe.each(writes)("$method $prefix", ({ prefix, method }) => {
           value.replace("now", String(state === "there" ? revision : 999_999)),
         ]),
       );
-      const reply = await site.ask(`${prefix}${key}?${about.query ?? ""}`, {
+      const reply = await site.send(`${prefix}${key}?${about.query ?? ""}`, {
         method,
         headers,
         ...(method !== "DELETE" && { body: { value: "3" } }),
@@ -117,10 +122,10 @@ async function expectRefused(reply: Reply, about: { status: number; revision: nu
   expect(reply.status).toBe(status);
   const { code, outcome, details } = errorIn(reply);
   expect({ code, outcome }).toEqual({ code: CODES[status], outcome: "not_applied" });
-  // All that is needed for the next attempt.
+  // The details give the client what it needs to retry.
   const version = revision === 0 ? 0 : 2;
   expect(details).toMatchObject({ version, mod_revision: revision });
-  const now = await site.ask(`/keys/${key}/`);
+  const now = await site.send(`/keys/${key}/`);
   expect(now.headers["quorate-version"]).toBe(String(version));
   expect(now.text).toBe(revision === 0 ? '{"value":""}' : '{"value":"2"}');
 }
@@ -128,7 +133,7 @@ async function expectRefused(reply: Reply, about: { status: number; revision: nu
 describe("reads", () => {
   test.each(["/keys/", "/v1/kv/"])("%s: If-Match that does not match is a 412", async (prefix) => {
     const revision = await prepare("there");
-    const ask = (tag: string) => site.ask(prefix + key, { headers: { "if-match": tag } });
+    const ask = (tag: string) => site.send(prefix + key, { headers: { "if-match": tag } });
     expect((await ask(`"${revision}"`)).status).toBe(200);
     expect((await ask("*")).status).toBe(200);
     const failed = await ask('"1"');
@@ -143,10 +148,10 @@ describe("reads", () => {
 test("a weak If-None-Match is compared like a strong one", async () => {
   await prepare("there");
   const url = `/keys/${key}/`;
-  const weak = { "if-none-match": `W/${(await site.ask(url)).headers["etag"]}` };
-  expect((await site.ask(url, { headers: weak })).status).toBe(304);
-  expect((await site.ask(url, { method: "DELETE", headers: weak })).status).toBe(412);
-  expect((await site.ask(url, { headers: { "if-none-match": 'W/"1"' } })).status).toBe(200);
+  const weak = { "if-none-match": `W/${(await site.send(url)).headers["etag"]}` };
+  expect((await site.send(url, { headers: weak })).status).toBe(304);
+  expect((await site.send(url, { method: "DELETE", headers: weak })).status).toBe(412);
+  expect((await site.send(url, { headers: { "if-none-match": 'W/"1"' } })).status).toBe(200);
 });
 
 test.each([
@@ -158,31 +163,31 @@ test.each([
   ["if-none-match", '"two"'],
   ["if-match", ""],
   ["if-match", '"99999999999999999999"'],
-])("%s: %s is no condition, so nothing is done", async (name, tag) => {
+])("the invalid condition %s: %s is rejected and changes nothing", async (name, tag) => {
   await prepare("there");
-  const questions = [
+  const requests = [
     { method: "PUT", body: { value: "3" } },
     { method: "DELETE" },
     { method: "GET" },
   ] as const;
-  for (const question of questions) {
-    const reply = await site.ask(`/keys/${key}/`, { ...question, headers: { [name]: tag } });
+  for (const options of requests) {
+    const reply = await site.send(`/keys/${key}/`, { ...options, headers: { [name]: tag } });
     expect(reply.status).toBe(400);
     expect(errorIn(reply).code).toBe("INVALID_PARAM");
   }
-  expect((await site.ask(`/keys/${key}/`)).text).toBe('{"value":"2"}');
+  expect((await site.send(`/keys/${key}/`)).text).toBe('{"value":"2"}');
 });
 
-test("of many who create a key, or update a version of it, one succeeds (X5)", async () => {
+test("exactly one of many concurrent conditional writes succeeds", async () => {
   const race = async (query: string) => {
     const replies = await Promise.all(
       Array.from({ length: 20 }, (_, at) =>
-        site.ask(`/keys/${key}/?${query}`, { method: "PUT", body: { value: String(at) } }),
+        site.send(`/keys/${key}/?${query}`, { method: "PUT", body: { value: String(at) } }),
       ),
     );
     const winner = replies.findIndex(({ status }) => status === 200);
     expect(replies.filter(({ status }) => status === 409)).toHaveLength(19);
-    const now = await site.ask(`/keys/${key}/`);
+    const now = await site.send(`/keys/${key}/`);
     expect(now.text).toBe(must(replies[winner], "a winner").text);
   };
   await race("version=0");

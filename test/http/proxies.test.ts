@@ -1,4 +1,4 @@
-/** What load balancers, NATs and proxies do to connections and requests on their way. */
+/** Compatibility with load balancers, NATs and proxies. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, request as forward } from "node:http";
@@ -8,7 +8,7 @@ import { QuorateClient } from "../../src/client/index.ts";
 import { clientServerLimits } from "../../src/http/limits.ts";
 import { FairShares } from "../../src/lib/fair-shares.ts";
 import { TIMEOUT_MAX_MS } from "../../src/lib/timeouts.ts";
-import { fromPathOf } from "../../src/http/request.ts";
+import { pathAndQueryOf } from "../../src/http/request.ts";
 import type { Lab } from "../service/lab.ts";
 import { parseRaw, Site } from "./site.ts";
 import { eventually } from "../support/eventually.ts";
@@ -23,8 +23,8 @@ let site: Site;
 let lab: Lab;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
-  await site.ask("/keys/k/", { method: "PUT", body: { value: "v" } });
+  ({ site, lab } = await Site.singleNode());
+  await site.send("/keys/k/", { method: "PUT", body: { value: "v" } });
 });
 
 afterAll(async () => {
@@ -32,7 +32,7 @@ afterAll(async () => {
   await lab.close();
 });
 
-/** All that comes back until the server closes the connection. */
+/** Sends the text, and returns everything received until the server closes the connection. */
 async function exchange(text: string): Promise<string> {
   const connection = await site.connect();
   connection.send(text);
@@ -57,17 +57,17 @@ describe("an idle connection", () => {
     expect(site.app.server.timeout).toBeGreaterThan(TIMEOUT_MAX_MS + 10_000);
   });
 
-  test.skipIf(process.platform !== "linux")("is probed, so that no NAT forgets it", async () => {
+  test.skipIf(process.platform !== "linux")("has TCP keepalive enabled", async () => {
     const connection = await site.connect();
     const port = (await site.listen()).toString(16).toUpperCase().padStart(4, "0");
-    // The server's side, established; 02 is the timer of probes.
+    // The server's socket: state 01 is established, and timer 02 is keepalive.
     const probed = new RegExp(`: 0100007F:${port} \\S+ 01 \\S+ 02:`);
     await eventually(() => expect(readFileSync("/proc/net/tcp", "utf8")).toMatch(probed));
     connection.destroy();
   });
 });
 
-test("a connection is never too old for another request, which would be lost", () => {
+test("the number of requests per connection is unlimited", () => {
   expect(site.app.server.maxRequestsPerSocket).toBe(0);
 });
 
@@ -80,7 +80,7 @@ test("one address may have most connections, and leaves some to others", () => {
   expect(shares.hasRoom("other", 1_000)).toBe(true);
 });
 
-test("an offer to speak HTTP/2, as Java's client makes it, is passed over", async () => {
+test("an h2c upgrade offer, as Java's client sends it, is ignored", async () => {
   const connection = await site.connect();
   connection.send(`${PUT}${H2C}${LENGTH}\r\n${BODY}`);
   await connection.until(/200 OK/);
@@ -91,19 +91,19 @@ test("an offer to speak HTTP/2, as Java's client makes it, is passed over", asyn
   expect(text.match(/HTTP\/1\.1 200 OK/gm)).toHaveLength(3);
 });
 
-test("a redirect leads to the same path and query, also where a proxy sends the whole URL", () => {
+test("a redirect keeps the path and query of an absolute URL", () => {
   for (const origin of ["", "http://x:1", "HTTPS://kv.example.org"]) {
-    expect(fromPathOf(`${origin}/keys/a//b?timeout=1s`)).toBe("/keys/a//b?timeout=1s");
+    expect(pathAndQueryOf(`${origin}/keys/a//b?timeout=1s`)).toBe("/keys/a//b?timeout=1s");
   }
 });
 
-describe("HTTP/1.0, which old nginx speaks", () => {
-  test("is answered, and the connection closed", async () => {
+describe("HTTP/1.0, as sent by older nginx", () => {
+  test("gets a response, and the connection is closed", async () => {
     const text = await exchange("GET /keys/k/ HTTP/1.0\r\n\r\n");
     expect(parseRaw(text)).toMatchObject({ status: 200, body: BODY });
   });
 
-  test("has lists, events and backups that end with the connection", async () => {
+  test("gets backups and event streams without chunked encoding", async () => {
     const backup = await exchange("GET /v1/admin/backup HTTP/1.0\r\n\r\n");
     expect(parseRaw(backup).status).toBe(200);
     expect(backup).not.toMatch(/transfer-encoding/i);
@@ -115,7 +115,7 @@ describe("HTTP/1.0, which old nginx speaks", () => {
   });
 });
 
-test("a client that waits for 100 Continue is told to go on", async () => {
+test("Expect: 100-continue gets a 100 response", async () => {
   const connection = await site.connect();
   connection.send(`${PUT}${LENGTH}expect: 100-continue\r\n\r\n`);
   await connection.until(/^HTTP\/1\.1 100 Continue\r\n\r\n$/);
@@ -124,7 +124,7 @@ test("a client that waits for 100 Continue is told to go on", async () => {
   connection.destroy();
 });
 
-test("a balancer that speaks the PROXY protocol is told to turn it off", async () => {
+test("a PROXY protocol header gets an error that says to disable it", async () => {
   const request = `${GET}\r\n`;
   const second = "\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c".padEnd(28, "x");
   for (const first of ["PROXY TCP4 10.0.0.1 10.0.0.2 5 4001\r\n", second]) {
@@ -134,7 +134,7 @@ test("a balancer that speaks the PROXY protocol is told to turn it off", async (
 
 describe("a client behind a proxy with a path and a password", () => {
   const authorization = `Basic ${Buffer.from("me:s/cret").toString("base64")}`;
-  /** Passes on what is below `/quorate`, from those who know the password. */
+  /** Forwards requests under `/quorate` that have the right password. */
   const proxy = createServer((request, response) => {
     const { method, url = "", headers } = request;
     const isKnown = headers.authorization === authorization && url.startsWith("/quorate/v1/");
@@ -167,7 +167,7 @@ describe("a client behind a proxy with a path and a password", () => {
     proxy.close();
   });
 
-  test("uses both, and tells nobody the password", async () => {
+  test("uses both, and never exposes the password", async () => {
     await client.put("a//b", "v");
     expect(await client.get("a//b")).toMatchObject({ value: "v" });
     const url = `http://${host}/quorate`;
@@ -188,7 +188,7 @@ describe("a client behind a proxy with a path and a password", () => {
   test.each([
     ["http://%:b@a", "a % that must be written as %25"],
     ["ftp://a", "an endpoint must be a URL such as http://127.0.0.1:4001"],
-  ])("%s is no endpoint", (endpoint, why) => {
+  ])("the endpoint %s is rejected", (endpoint, why) => {
     const make = () => new QuorateClient({ endpoints: [endpoint] });
     expect(make).toThrow(TypeError);
     expect(make).toThrow(why);

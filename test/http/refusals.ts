@@ -1,32 +1,32 @@
-/** Bad input, refused as section 7 of the HTTP API says: told clearly, and nothing done. */
+/** Asserts that invalid requests get a clear error and change nothing. */
 import { once } from "node:events";
 import { Agent, type IncomingMessage, request as httpRequest } from "node:http";
 import { text as readAll } from "node:stream/consumers";
 import { expect } from "vitest";
 import { type Code, STATUS_CODES } from "../../src/http/errors.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
-import { errorIn, type Question, type Reply, Site } from "./site.ts";
+import { errorIn, type RequestOptions, type Reply, Site } from "./site.ts";
 
-/** How a request is to be refused. */
+/** The expected error. */
 export interface Refusal {
   readonly code: Code;
-  readonly says?: RegExp;
+  readonly message?: RegExp;
   readonly details?: Readonly<Record<string, unknown>>;
   readonly outcome?: "unknown";
   readonly retryable?: true;
 }
 
 interface ReplyOnSocket extends Reply {
-  /** It came over the connection of the answer before. */
+  /** The request reused the previous request's connection. */
   readonly isSameSocket: boolean;
-  /** The request had left in full when the answer came. */
+  /** The request was fully sent before the response arrived. */
   readonly isSent: boolean;
 }
 
 const KEY = "/keys/k/";
 const KEPT = '{"value":"before"}';
 
-/** A node of its own, with one key, that is asked over one connection. */
+/** A single-node cluster with one key, and a client that uses one keep-alive connection. */
 export class Refusals {
   readonly site: Site;
   readonly lab: Lab;
@@ -40,9 +40,9 @@ export class Refusals {
   }
 
   static async start(): Promise<Refusals> {
-    const parts = await Site.alone();
+    const parts = await Site.singleNode();
     const refusals = new Refusals(parts, await parts.site.listen());
-    await refusals.ask(KEY, { method: "PUT", body: { value: "before" } });
+    await refusals.send(KEY, { method: "PUT", body: { value: "before" } });
     return refusals;
   }
 
@@ -52,9 +52,9 @@ export class Refusals {
     await this.lab.close();
   }
 
-  /** The answer to a request whose path goes out as it is. */
-  async ask(path: string, question: Question = {}): Promise<ReplyOnSocket> {
-    const { method = "GET", headers = {}, body } = question;
+  /** Sends a request without normalizing its path. */
+  async send(path: string, options: RequestOptions = {}): Promise<ReplyOnSocket> {
+    const { method = "GET", headers = {}, body } = options;
     const isPlain = typeof body === "string" || body instanceof Uint8Array;
     const payload = isPlain || body === undefined ? body : JSON.stringify(body);
     const outgoing = httpRequest({
@@ -83,13 +83,13 @@ export class Refusals {
   }
 
   /**
-   * Asserts that a request is refused so, with every field of an error, that the store is as it
-   * was, and that the connection goes on.
+   * Asserts that the request fails with a complete error body, that the store is unchanged, and
+   * that the connection is still usable.
    */
-  async expect(path: string, question: Question, refusal: Refusal): Promise<void> {
+  async expect(path: string, options: RequestOptions, refusal: Refusal): Promise<void> {
     const { revision } = this.node.store;
-    const what = `${question.method ?? "GET"} ${path.slice(0, 200)}`;
-    const reply = await this.ask(path, question);
+    const what = `${options.method ?? "GET"} ${path.slice(0, 200)}`;
+    const reply = await this.send(path, options);
     const error = errorIn(reply);
     const { code, outcome = "not_applied", retryable = false } = refusal;
     expect({ status: reply.status, ...error }, what).toMatchObject({
@@ -101,17 +101,17 @@ export class Refusals {
       term: expect.any(Number),
       details: refusal.details ?? expect.any(Object),
     });
-    if (refusal.says !== undefined) expect(error.error, what).toMatch(refusal.says);
+    if (refusal.message !== undefined) expect(error.error, what).toMatch(refusal.message);
     expect(error.error.length, what).toBeLessThan(600);
     expect(this.node.store.revision, what).toBe(revision);
-    const next = await this.ask(KEY);
-    // This client leaves a connection where it was answered before it had sent everything.
+    const next = await this.send(KEY);
+    // The client drops a connection if the response arrives before the request is fully sent.
     const isSameSocket = next.isSameSocket || !reply.isSent;
     expect({ text: next.text, isSameSocket }, what).toEqual({ text: KEPT, isSameSocket: true });
   }
 }
 
-/** Values that are wrong for each kind of parameter, as they stand in a URL. */
+/** Invalid URL-encoded values for each type of parameter. */
 export const WRONG = {
   wholeNumber: [
     ["", "-1", "%2B1", "+1", "1+", "%201", "1.5", "1e3", "0x10", "1_000", "1,000", "one", "NaN"],

@@ -1,4 +1,4 @@
-/** The client listener of a real node, asked with and without a network between. */
+/** A test HTTP server for a real node, with in-process and TCP clients. */
 import { once } from "node:events";
 import { request as httpRequest } from "node:http";
 import { connect, type Server, type Socket } from "node:net";
@@ -21,7 +21,7 @@ import { closed, eventually } from "../support/eventually.ts";
 import { Histogram } from "../../src/lib/histogram.ts";
 import { testLayer } from "../request/layer.ts";
 
-export interface Question {
+export interface RequestOptions {
   readonly method?: "GET" | "HEAD" | "PUT" | "POST" | "DELETE" | "PATCH" | "OPTIONS";
   readonly headers?: Readonly<Record<string, string>>;
   /** An object is sent as JSON. */
@@ -35,7 +35,7 @@ export interface Reply {
   readonly bytes: Uint8Array;
 }
 
-/** A listener in front of a node. */
+/** The client-facing server of one node. */
 export class Site {
   readonly app: FastifyInstance;
   readonly listener: Listener;
@@ -43,7 +43,7 @@ export class Site {
   readonly gate = new Gate();
   #overviews: Overviews | null = null;
   readonly requests;
-  /** All that the server has. */
+  /** All registered routes. */
   readonly routes: { method: string; url: string }[] = [];
   /** Serves the gRPC calls of new connections. */
   grpc: GrpcServer;
@@ -88,8 +88,10 @@ export class Site {
     this.listener = server.listener;
   }
 
-  /** In front of the leader of a cluster of one. */
-  static async alone(options: SiteOptions = {}): Promise<{ site: Site; lab: Lab; node: LabNode }> {
+  /** Starts a single-node cluster and a server for it. */
+  static async singleNode(
+    options: SiteOptions = {},
+  ): Promise<{ site: Site; lab: Lab; node: LabNode }> {
     const lab = await Lab.start(["n1"], options.lab);
     const site = new Site("n1", options.limits, options.access);
     const node = await lab.leader();
@@ -98,10 +100,10 @@ export class Site {
     return { site, lab, node };
   }
 
-  /** Without a network: the URL is resolved as browsers do. */
-  async ask(url: string, question: Question = {}): Promise<Reply> {
-    const { method = "GET", headers = {} } = question;
-    const { payload, type } = encode(question);
+  /** Sends a request in process. The URL is normalized, as in a browser. */
+  async send(url: string, options: RequestOptions = {}): Promise<Reply> {
+    const { method = "GET", headers = {} } = options;
+    const { payload, type } = encode(options);
     const reply = await this.app.inject({
       method,
       url,
@@ -121,11 +123,11 @@ export class Site {
     return this.#port;
   }
 
-  /** Over a network: the path is sent as it is. */
-  async askOverTcp(path: string, question: Question = {}): Promise<Reply> {
+  /** Sends a request over TCP, without normalizing the path. */
+  async sendOverTcp(path: string, options: RequestOptions = {}): Promise<Reply> {
     const port = await this.listen();
-    const { method = "GET", headers = {} } = question;
-    const { payload, type } = encode(question);
+    const { method = "GET", headers = {} } = options;
+    const { payload, type } = encode(options);
     const outgoing = httpRequest({ host: "127.0.0.1", port, method, path, agent: false });
     for (const [name, value] of Object.entries(headers)) outgoing.setHeader(name, value);
     if (type !== null && headers["content-type"] === undefined) {
@@ -138,7 +140,7 @@ export class Site {
     return { status: incoming.statusCode, headers: received, text, bytes: Buffer.from(text) };
   }
 
-  /** A connection on which a test says what it likes. */
+  /** Opens a TCP connection for sending raw bytes. */
   async connect(localAddress = "127.0.0.1"): Promise<RawConnection> {
     const socket = connect({ port: await this.listen(), host: "127.0.0.1", localAddress });
     await once(socket, "connect");
@@ -163,13 +165,13 @@ export interface SiteOptions {
   readonly lab?: LabOptions;
 }
 
-/** How many connections the server has: one that a test has destroyed stays for a moment. */
+/** Counts the server's connections. One that a test has destroyed is still counted briefly. */
 export function connectionsOf(server: Server | Listener): Promise<number> {
   if ("connectionCount" in server) return Promise.resolve(server.connectionCount);
   return promisify(server.getConnections.bind(server))();
 }
 
-/** A TCP connection, and all that came back on it. */
+/** A TCP connection that records everything it receives. */
 export class RawConnection {
   readonly #socket: Socket;
   readonly #ended: Promise<void>;
@@ -188,18 +190,18 @@ export class RawConnection {
     this.#socket.write(text);
   }
 
-  /** Says that nothing more will be sent. */
+  /** Half-closes the connection. */
   end(): void {
     this.#socket.end();
   }
 
-  /** All that came until the server closed the connection. */
+  /** Waits for the connection to close, and returns everything received. */
   async untilClosed(): Promise<string> {
     await this.#ended;
     return this.#received;
   }
 
-  /** Waits until so much has come that `pattern` is in it. */
+  /** Waits until the received text matches `pattern`, and returns it. */
   async until(pattern: RegExp): Promise<string> {
     await eventually(() => expect(this.#received).toMatch(pattern));
     return this.#received;
@@ -210,21 +212,24 @@ export class RawConnection {
   }
 }
 
-/** The headers of an answer that came over a raw connection, and its body. */
+/** Parses a raw HTTP response into its status, head and body. */
 export function parseRaw(text: string) {
   const [head = "", body = ""] = text.split("\r\n\r\n");
-  const [, status] = must(/^HTTP\/1\.1 (\d{3})/.exec(head), `no answer: ${text}`);
+  const [, status] = must(/^HTTP\/1\.1 (\d{3})/.exec(head), `no response: ${text}`);
   return { status: Number(status), head, body };
 }
 
-function encode({ body }: Question): { payload: string | Buffer | null; type: string | null } {
+function encode({ body }: RequestOptions): {
+  payload: string | Buffer | null;
+  type: string | null;
+} {
   if (body === undefined) return { payload: null, type: null };
   if (typeof body === "string") return { payload: body, type: null };
   if (body instanceof Uint8Array) return { payload: Buffer.from(body), type: null };
   return { payload: JSON.stringify(body), type: "application/json" };
 }
 
-/** The body of an error. */
+/** Parses an error body, and asserts that it has all fields. */
 export function errorIn(reply: Reply) {
   expect(reply.headers["content-type"]).toBe("application/json; charset=utf-8");
   const error = JSON.parse(reply.text) as {
@@ -252,7 +257,7 @@ export function errorIn(reply: Reply) {
   return error;
 }
 
-/** Status and code of an error. */
+/** Returns the status, code and outcome of an error response. */
 export function failureIn(reply: Reply) {
   const { code, outcome } = errorIn(reply);
   return { status: reply.status, code, outcome };

@@ -1,9 +1,9 @@
-/** A snapshot of a large state takes longer than other requests may. */
+/** Snapshots have a longer default timeout, because a large state takes long to save. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Site } from "./site.ts";
 
 test("a snapshot may take a minute, unless the request sets a timeout", async () => {
-  const { site, lab, node } = await Site.alone();
+  const { site, lab, node } = await Site.singleNode();
   onTestFinished(async () => {
     await site.close();
     await lab.close();
@@ -11,7 +11,7 @@ test("a snapshot may take a minute, unless the request sets a timeout", async ()
   const save = vi.spyOn(node.service.backups, "save").mockResolvedValue({ index: 1, bytes: 1 });
   const allowedMs = async (headers: Record<string, string>) => {
     const before = performance.now();
-    const { status } = await site.ask("/v1/admin/snapshot", { method: "POST", headers });
+    const { status } = await site.send("/v1/admin/snapshot", { method: "POST", headers });
     expect(status).toBe(200);
     return save.mock.lastCall[0].deadline - before;
   };

@@ -1,7 +1,7 @@
-/** What a node says of itself, from before it runs until after it is told to stop. */
+/** Status and probe routes throughout a node's lifecycle. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { Lab, type LabNode } from "../service/lab.ts";
-import { failureIn, type Question, Site } from "./site.ts";
+import { failureIn, type RequestOptions, Site } from "./site.ts";
 import { eventually } from "../support/eventually.ts";
 
 let site: Site;
@@ -19,7 +19,7 @@ afterEach(async () => {
   await lab.close();
 });
 
-const dataRequests: readonly (Question & { readonly url: string })[] = [
+const dataRequests: readonly (RequestOptions & { readonly url: string })[] = [
   { url: "/keys/k/" },
   { url: "/keys/k/?consistency=stale" },
   { url: "/keys/k/", method: "PUT", body: { value: "v" } },
@@ -30,20 +30,20 @@ const dataRequests: readonly (Question & { readonly url: string })[] = [
 ];
 
 async function ready(): Promise<{ status: number; text: string }> {
-  const { status, text } = await site.ask("/readyz?verbose");
+  const { status, text } = await site.send("/readyz?verbose");
   return { status, text };
 }
 
-describe("before the node runs", () => {
-  test.each(dataRequests)("$method $url is told to wait", async ({ url, ...question }) => {
-    const reply = await site.ask(url, question);
+describe("a starting node", () => {
+  test.each(dataRequests)("fails $method $url with NOT_READY", async ({ url, ...options }) => {
+    const reply = await site.send(url, options);
     expect(failureIn(reply)).toEqual({ status: 503, code: "NOT_READY", outcome: "not_applied" });
     expect(reply.headers).toMatchObject({ "retry-after": "1", "quorate-node": "n1" });
     expect(reply.headers).not.toHaveProperty("quorate-term");
   });
 
   test.each(["/v1/watch?key=k", "/v1/kv/k"])("an EventSource on %s will reconnect", async (url) => {
-    const reply = await site.ask(url, { headers: { accept: "text/event-stream" } });
+    const reply = await site.send(url, { headers: { accept: "text/event-stream" } });
     expect(reply.status).toBe(200);
     expect(reply.headers["content-type"]).toMatch(/^text\/event-stream/);
     const [, data = ""] = /^retry: 1000\nevent: error\ndata: (.*)\n\n+$/.exec(reply.text) ?? [];
@@ -51,20 +51,20 @@ describe("before the node runs", () => {
   });
 
   test("checks can be excluded, by their own names and by those of etcd", async () => {
-    const reply = await site.ask("/readyz?exclude=serializable_read&verbose&exclude=unknown");
+    const reply = await site.send("/readyz?exclude=serializable_read&verbose&exclude=unknown");
     expect(reply).toMatchObject({ status: 200, text: "[+] same-state\nok\n" });
-    expect((await site.ask("/readyz?exclude=started")).status).toBe(200);
+    expect((await site.send("/readyz?exclude=started")).status).toBe(200);
   });
 
-  test("it lives, but is not ready", async () => {
-    expect(await site.ask("/livez")).toMatchObject({ status: 200, text: "ok\n" });
+  test("is live, but not ready", async () => {
+    expect(await site.send("/livez")).toMatchObject({ status: 200, text: "ok\n" });
     expect(await ready()).toEqual({
       status: 503,
       text: "[-] started\n[+] not-stopping\n[+] same-state\n[+] member\nnot ready\n",
     });
-    expect(await site.ask("/readyz")).toMatchObject({ status: 503, text: "not ready\n" });
-    expect(failureIn(await site.ask("/v1/status"))).toMatchObject({ code: "NOT_READY" });
-    expect(JSON.parse((await site.ask("/version")).text)).toEqual({
+    expect(await site.send("/readyz")).toMatchObject({ status: 503, text: "not ready\n" });
+    expect(failureIn(await site.send("/v1/status"))).toMatchObject({ code: "NOT_READY" });
+    expect(JSON.parse((await site.send("/version")).text)).toEqual({
       version: "1.2.3",
       api: "v1",
       etcdserver: "3.7.4",
@@ -73,10 +73,10 @@ describe("before the node runs", () => {
     });
   });
 
-  test("what it waits for, it tells everybody who asks", async () => {
+  test("reports what it is waiting for", async () => {
     site.gate.waitsFor = "the others";
     for (const path of ["/keys/k/", "/v1/status"]) {
-      const { text } = await site.ask(path);
+      const { text } = await site.send(path);
       expect(JSON.parse(text)).toMatchObject({
         code: "NOT_READY",
         error: "waiting for the others",
@@ -84,13 +84,13 @@ describe("before the node runs", () => {
     }
     expect((await ready()).text).toContain("[-] started: waiting for the others\n");
     site.gate.waitsFor = null;
-    expect(JSON.parse((await site.ask("/v1/status")).text)).toMatchObject({
+    expect(JSON.parse((await site.send("/v1/status")).text)).toMatchObject({
       error: "this node is starting",
     });
   });
 });
 
-describe("a node that runs", () => {
+describe("a running node", () => {
   test("is ready", async () => {
     site.gate.serve(node.service);
     const names = [
@@ -110,16 +110,16 @@ describe("a node that runs", () => {
         text: `${names.map((name) => `[+] ${name}\n`).join("")}ok\n`,
       });
     });
-    const reply = await site.ask("/readyz");
+    const reply = await site.send("/readyz");
     expect(reply).toMatchObject({ status: 200, text: "ok\n" });
     expect(reply.headers["content-type"]).toBe("text/plain; charset=utf-8");
-    expect(await site.ask("/readyz", { method: "HEAD" })).toMatchObject({ status: 200, text: "" });
+    expect(await site.send("/readyz", { method: "HEAD" })).toMatchObject({ status: 200, text: "" });
   });
 
-  test("tells how it is doing", async () => {
+  test("reports its status", async () => {
     site.gate.serve(node.service);
-    await site.ask("/keys/k/", { method: "PUT", body: { value: "v" } });
-    const reply = await site.ask("/v1/status");
+    await site.send("/keys/k/", { method: "PUT", body: { value: "v" } });
+    const reply = await site.send("/v1/status");
     expect(reply.status).toBe(200);
     expect(JSON.parse(reply.text)).toMatchObject({
       name: "n1",
@@ -135,7 +135,7 @@ describe("a node that runs", () => {
       revision: 2,
       keys: 1,
       digest: { commands: 2, chain: node.store.digest, agreed: null },
-      // The leader has begun its term, and raised the format.
+      // The first two entries start the leader's term and raise the format version.
       log: { first: 1, last: 3, committed: 3, applied: 3, snapshot: 0 },
       scrub: { rounds: 2, damages: 1 },
       voters: ["n1"],
@@ -152,17 +152,17 @@ describe("a node that runs", () => {
     "%s takes no other parameter",
     async (url) => {
       site.gate.serve(node.service);
-      const reply = await site.ask(`${url}?x=1`);
+      const reply = await site.send(`${url}?x=1`);
       expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
     },
   );
 });
 
-describe("a node that is told to stop", () => {
-  test.each(dataRequests)("$method $url is sent elsewhere", async ({ url, ...question }) => {
+describe("a stopping node", () => {
+  test.each(dataRequests)("fails $method $url with SHUTTING_DOWN", async ({ url, ...options }) => {
     site.gate.serve(node.service);
     site.gate.stop();
-    const reply = await site.ask(url, question);
+    const reply = await site.send(url, options);
     expect(failureIn(reply)).toEqual({
       status: 503,
       code: "SHUTTING_DOWN",
@@ -172,20 +172,20 @@ describe("a node that is told to stop", () => {
     expect(node.store.revision).toBe(1);
   });
 
-  test("is not ready, and still tells how it is doing", async () => {
+  test("is not ready, but still reports its status", async () => {
     site.gate.serve(node.service);
     site.gate.stop();
     const { status, text } = await ready();
     expect(status).toBe(503);
     expect(text).toContain("[-] not-stopping\n");
-    expect((await site.ask("/livez")).status).toBe(200);
-    expect((await site.ask("/v1/status")).status).toBe(200);
+    expect((await site.send("/livez")).status).toBe(200);
+    expect((await site.send("/v1/status")).status).toBe(200);
   });
 
-  test("finishes what is under way", async () => {
+  test("finishes in-flight requests", async () => {
     site.gate.serve(node.service);
     const put = vi.spyOn(node.service, "write");
-    const write = site.ask("/keys/k/", { method: "PUT", body: { value: "v" } });
+    const write = site.send("/keys/k/", { method: "PUT", body: { value: "v" } });
     await eventually(() => expect(put).toHaveBeenCalled());
     site.gate.stop();
     await site.app.close();
@@ -193,26 +193,29 @@ describe("a node that is told to stop", () => {
   });
 });
 
-describe("a node whose state is wrong (D4)", () => {
+describe("a quarantined node", () => {
   const why = "its state is wrong: start it anew";
 
-  test.each(dataRequests)("$method $url is refused, with what to do", async ({ url, ...about }) => {
-    site.gate.serve(node.service);
-    site.gate.quarantined = why;
-    const reply = await site.ask(url, about);
-    expect(failureIn(reply)).toEqual({ status: 503, code: "CORRUPT", outcome: "not_applied" });
-    expect(JSON.parse(reply.text)).toMatchObject({ error: why, retryable: true });
-    expect(node.store.revision).toBe(1);
-  });
+  test.each(dataRequests)(
+    "fails $method $url with CORRUPT and the reason",
+    async ({ url, ...about }) => {
+      site.gate.serve(node.service);
+      site.gate.quarantined = why;
+      const reply = await site.send(url, about);
+      expect(failureIn(reply)).toEqual({ status: 503, code: "CORRUPT", outcome: "not_applied" });
+      expect(JSON.parse(reply.text)).toMatchObject({ error: why, retryable: true });
+      expect(node.store.revision).toBe(1);
+    },
+  );
 
-  test("is not ready, says why, and still tells how it is doing", async () => {
+  test("is not ready, gives the reason, and still reports its status", async () => {
     site.gate.serve(node.service);
     site.gate.quarantined = why;
     const { status, text } = await ready();
     expect(status).toBe(503);
     expect(text).toContain(`[-] same-state: ${why}\n`);
-    expect((await site.ask("/livez")).status).toBe(200);
-    expect(JSON.parse((await site.ask("/v1/status")).text)).toMatchObject({
+    expect((await site.send("/livez")).status).toBe(200);
+    expect(JSON.parse((await site.send("/v1/status")).text)).toMatchObject({
       ready: false,
       quarantined: true,
       removed: false,
@@ -220,21 +223,21 @@ describe("a node whose state is wrong (D4)", () => {
   });
 });
 
-test("a node that was removed tells so, as its role alone does not", async () => {
+test("a removed node reports its removal in its status", async () => {
   site.gate.serve(node.service);
   site.gate.removed = "it was removed";
-  expect(JSON.parse((await site.ask("/v1/status")).text)).toMatchObject({
+  expect(JSON.parse((await site.send("/v1/status")).text)).toMatchObject({
     ready: false,
     quarantined: false,
     removed: true,
   });
 });
 
-test("a bug is told to the program, and to nobody else", async () => {
+test("an internal error is reported, but its message is hidden from the client", async () => {
   const bug = new Error("secret");
   site.gate.serve(node.service);
   vi.spyOn(node.service.reads, "get").mockRejectedValue(bug);
-  const reply = await site.ask("/keys/k/");
+  const reply = await site.send("/keys/k/");
   expect(failureIn(reply)).toEqual({ status: 500, code: "INTERNAL", outcome: "unknown" });
   expect(reply.text).not.toContain("secret");
   expect(site.fatal).toHaveBeenCalledExactlyOnceWith(bug, "GET /keys/*");

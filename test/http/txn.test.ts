@@ -1,4 +1,4 @@
-/** `POST /v1/txn`, counters and the deleting of many keys (http-api.md, section 2). */
+/** Transactions, counters and deletes by prefix. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { Lab } from "../service/lab.ts";
 import { failureIn, type Reply, Site } from "./site.ts";
@@ -9,7 +9,7 @@ let count = 0;
 let prefix: string;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 
 beforeEach(() => {
@@ -24,24 +24,24 @@ afterAll(async () => {
 type Json = Readonly<Record<string, unknown>>;
 
 function txn(body: Json, query = ""): Promise<Reply> {
-  return site.ask(`/v1/txn${query}`, { method: "POST", body });
+  return site.send(`/v1/txn${query}`, { method: "POST", body });
 }
 
 function put(name: string, value = "v"): Promise<Reply> {
-  return site.ask(`/v1/kv/${prefix}${name}`, { method: "PUT", body: { value } });
+  return site.send(`/v1/kv/${prefix}${name}`, { method: "PUT", body: { value } });
 }
 
 async function value(name: string): Promise<unknown> {
-  const reply = await site.ask(`/v1/kv/${prefix}${name}`);
+  const reply = await site.send(`/v1/kv/${prefix}${name}`);
   return reply.status === 404 ? null : (JSON.parse(reply.text) as Json)["value"];
 }
 
 async function revision(): Promise<number> {
-  return Number((await site.ask("/keys/none/")).headers["quorate-store-revision"]);
+  return Number((await site.send("/keys/none/")).headers["quorate-store-revision"]);
 }
 
 describe("transactions", () => {
-  test("all of one list is done, under one revision, or all of the other", async () => {
+  test("run exactly one branch, in one revision", async () => {
     await put("a", "1");
     const before = await revision();
     const compare = [{ key: `${prefix}a`, version: 1 }];
@@ -94,7 +94,11 @@ describe("transactions", () => {
       { success: [op("ab"), { delete_prefix: { prefix: "a" } }] },
       /tw/,
     ],
-    ["too many", { success: Array.from({ length: 129 }, (_, at) => op(`k${at}`)) }, /128/],
+    [
+      "too many operations",
+      { success: Array.from({ length: 129 }, (_, at) => op(`k${at}`)) },
+      /128/,
+    ],
     ["an unknown operation", { success: [{ move: { key: "a" } }] }, /success.0/],
     ["two targets", { compare: [{ key: "a", version: 1, exists: true }] }, /exactly one/],
     ["no target", { compare: [{ key: "a" }] }, /exactly one/],
@@ -108,13 +112,13 @@ describe("transactions", () => {
     expect(await revision()).toBe(before);
   });
 
-  test("a lease that is not there: nothing of the transaction is done", async () => {
+  test("an unknown lease fails the whole transaction", async () => {
     const success = [op(`${prefix}a`), op(`${prefix}b`, { lease: 987_654 })];
     expect(failureIn(await txn({ success }))).toMatchObject({ code: "LEASE_NOT_FOUND" });
     expect(await value("a")).toBeNull();
   });
 
-  test("one that would read too much is refused, and nothing is written", async () => {
+  test("a transaction that would read too much is rejected, and writes nothing", async () => {
     const text = "v".repeat(1024 * 1024);
     for (const name of ["a", "b", "c"]) await put(name, text);
     const before = await revision();
@@ -127,7 +131,7 @@ describe("transactions", () => {
     expect((await txn({ success: gets.slice(3) })).status).toBe(200);
   });
 
-  test("bytes that are no text travel as base64", async () => {
+  test("binary keys and values use base64", async () => {
     const bytes = Buffer.from([0xff, 0x00]).toString("base64");
     const key = Buffer.from([0xfe, 0x01]).toString("base64");
     const named = { key, key_encoding: "base64" };
@@ -144,23 +148,23 @@ function op(key: string, more: Json = {}) {
 }
 
 describe("counters", () => {
-  test("count, from what they begin with", async () => {
+  test("start at zero and add the given amount", async () => {
     const path = `/v1/kv/${prefix}n/increment`;
-    const one = await site.ask(path, { method: "POST", body: {} });
+    const one = await site.send(path, { method: "POST", body: {} });
     expect(JSON.parse(one.text)).toMatchObject({ value: 1, version: 1 });
-    const two = await site.ask(path, { method: "POST", body: { by: -5 } });
+    const two = await site.send(path, { method: "POST", body: { by: -5 } });
     expect(JSON.parse(two.text)).toMatchObject({ value: -4, version: 2 });
     expect(await value("n")).toBe("-4");
   });
 
-  test("say what the key is now in their headers, and how long it lives (section 1)", async () => {
+  test("return the key's metadata and TTL in headers", async () => {
     const { id } = JSON.parse(
-      (await site.ask("/v1/leases", { method: "POST", body: { ttl: 60 } })).text,
+      (await site.send("/v1/leases", { method: "POST", body: { ttl: 60 } })).text,
     ) as { id: number };
-    await site.ask(`/v1/kv/${prefix}n?lease=${id}`, { method: "PUT", body: { value: "6" } });
+    await site.send(`/v1/kv/${prefix}n?lease=${id}`, { method: "PUT", body: { value: "6" } });
     const before = await revision();
     const path = `/v1/kv/${prefix}n/increment`;
-    const { headers } = await site.ask(path, { method: "POST", body: {} });
+    const { headers } = await site.send(path, { method: "POST", body: {} });
     expect(headers).toMatchObject({
       etag: `"${before + 1}"`,
       "quorate-version": "2",
@@ -169,43 +173,43 @@ describe("counters", () => {
     });
     expect(Number(headers["quorate-ttl-ms"])).toBeGreaterThan(30_000);
     expect(Number(headers["quorate-ttl-ms"])).toBeLessThanOrEqual(60_000);
-    const immortal = await site.ask(`/v1/kv/${prefix}m/increment`, { method: "POST", body: {} });
-    expect(immortal.headers["quorate-version"]).toBe("1");
-    expect(immortal.headers).not.toHaveProperty("quorate-ttl-ms");
+    const permanent = await site.send(`/v1/kv/${prefix}m/increment`, { method: "POST", body: {} });
+    expect(permanent.headers["quorate-version"]).toBe("1");
+    expect(permanent.headers).not.toHaveProperty("quorate-ttl-ms");
   });
 
-  test("what is no number is left alone", async () => {
+  test("leave a non-numeric value unchanged", async () => {
     await put("n", "many");
-    const reply = await site.ask(`/v1/kv/${prefix}n/increment`, { method: "POST", body: {} });
+    const reply = await site.send(`/v1/kv/${prefix}n/increment`, { method: "POST", body: {} });
     expect(failureIn(reply)).toMatchObject({ status: 409, code: "NOT_A_NUMBER" });
     expect(await value("n")).toBe("many");
   });
 });
 
 describe("DELETE /v1/kv", () => {
-  test("all keys below a prefix go under one revision", async () => {
+  test("deletes all keys under a prefix in one revision", async () => {
     for (const name of ["a", "b", "c"]) await put(name);
     const before = await revision();
-    const reply = await site.ask(`/v1/kv?prefix=${prefix}`, { method: "DELETE" });
+    const reply = await site.send(`/v1/kv?prefix=${prefix}`, { method: "DELETE" });
     expect(JSON.parse(reply.text)).toEqual({ deleted: 3, revision: before + 1 });
     expect(reply.headers["quorate-deleted"]).toBe("3");
     expect(await value("b")).toBeNull();
   });
 
   test.each(["", "?prefix=", "?prefix=a&all=true", "?all=false"])(
-    "%s says not which",
+    "rejects the ambiguous query %j",
     async (query) => {
-      const reply = await site.ask(`/v1/kv${query}`, { method: "DELETE" });
+      const reply = await site.send(`/v1/kv${query}`, { method: "DELETE" });
       expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
     },
   );
 });
 
-describe("Idempotency-Key (X1, X2)", () => {
-  test("the same request twice is done once, and answered twice", async () => {
+describe("Idempotency-Key", () => {
+  test("a retry is applied once, and gets the same response", async () => {
     const headers = { "idempotency-key": `${prefix}once` };
     const ask = () =>
-      site.ask(`/v1/kv/${prefix}n/increment`, { method: "POST", headers, body: { by: 3 } });
+      site.send(`/v1/kv/${prefix}n/increment`, { method: "POST", headers, body: { by: 3 } });
     const [first, second] = [await ask(), await ask()];
     expect(second.text).toBe(first.text);
     expect(first.headers["idempotency-replayed"]).toBeUndefined();
@@ -223,7 +227,7 @@ describe("Idempotency-Key (X1, X2)", () => {
       { delete: { key: `${prefix}a2`, prev: true } },
     ];
     const ask = async () => {
-      const reply = await site.ask("/v1/txn", { method: "POST", headers, body: { success } });
+      const reply = await site.send("/v1/txn", { method: "POST", headers, body: { success } });
       return (JSON.parse(reply.text) as { results: Json[] }).results;
     };
     await put("a2", "3");
@@ -241,10 +245,10 @@ describe("Idempotency-Key (X1, X2)", () => {
     ]);
   });
 
-  test("another request under the same key is refused", async () => {
+  test("a different request with the same key is rejected", async () => {
     const headers = { "idempotency-key": `${prefix}once` };
     const ask = (text: string) =>
-      site.ask(`/keys/${prefix}k/`, { method: "PUT", headers, body: { value: text } });
+      site.send(`/keys/${prefix}k/`, { method: "PUT", headers, body: { value: text } });
     expect((await ask("a")).status).toBe(200);
     const failure = failureIn(await ask("b"));
     expect(failure).toMatchObject({ status: 409, code: "IDEMPOTENCY_CONFLICT" });

@@ -1,4 +1,4 @@
-/** `/v1/watch`, and watches of single keys: section 5 of the HTTP API, over real connections. */
+/** `/v1/watch` and single-key watches, over real connections. */
 import { once } from "node:events";
 import { type IncomingMessage, request as httpRequest } from "node:http";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
@@ -17,7 +17,7 @@ let count = 0;
 let key: string;
 const streams: Stream[] = [];
 
-/** A stream that is being read. */
+/** Collects the events of a watch response. */
 class Stream {
   readonly response: IncomingMessage;
   readonly reader = new SseReader();
@@ -27,7 +27,7 @@ class Stream {
     this.response = response;
     response.setEncoding("utf8");
     response.on("data", (text: string) => this.reader.feed(text));
-    response.on("error", () => {}); // A reset is an end, too.
+    response.on("error", () => {}); // Ignore connection resets.
     response.once("close", () => {
       this.isEnded = true;
     });
@@ -37,22 +37,24 @@ class Stream {
     return this.reader.messages;
   }
 
-  /** Waits for so many events, without those of progress. */
+  /** Waits for at least `length` events other than progress events. */
   async events(length: number): Promise<readonly Message[]> {
     const found = () => this.messages.filter(({ event }) => event !== "progress");
     await eventually(() => expect(found().length).toBeGreaterThanOrEqual(length));
     return found();
   }
 
-  /** Waits for the first event of progress: the watch has begun, and is in step. */
-  async greeted(): Promise<this> {
+  /** Waits for the first progress event, which means that the watch has caught up. */
+  async caughtUp(): Promise<this> {
     await eventually(() => expect(this.messages.map(({ event }) => event)).toContain("progress"));
     return this;
   }
 }
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone({ lab: { limits: { watches: { watchersMax: 6 } } } }));
+  ({ site, lab, node } = await Site.singleNode({
+    lab: { limits: { watches: { watchersMax: 6 } } },
+  }));
 });
 
 beforeEach(() => {
@@ -81,7 +83,7 @@ async function watch(path: string, headers: Readonly<Record<string, string>> = {
 
 async function put(name: string, body: string): Promise<number> {
   const headers = { "content-type": "application/octet-stream" };
-  const reply = await site.ask(`/v1/kv/${name}`, {
+  const reply = await site.send(`/v1/kv/${name}`, {
     method: "PUT",
     headers,
     body: Buffer.from(body, "latin1"),
@@ -90,12 +92,12 @@ async function put(name: string, body: string): Promise<number> {
 }
 
 async function del(name: string): Promise<number> {
-  const reply = await site.ask(`/v1/kv/${name}`, { method: "DELETE" });
+  const reply = await site.send(`/v1/kv/${name}`, { method: "DELETE" });
   return Number(reply.headers["quorate-revision"]);
 }
 
-describe("a watch from now on", () => {
-  test("the stream is as section 5 shows it, to the letter", async () => {
+describe("a watch from the current revision", () => {
+  test("has exactly the documented wire format", async () => {
     const port = await site.listen();
     const connection = await site.connect();
     connection.send(`GET /v1/watch?key=${key} HTTP/1.0\r\nhost: x:${port}\r\n\r\n`);
@@ -111,7 +113,7 @@ describe("a watch from now on", () => {
     expect(all.slice(all.indexOf("\r\n\r\n") + 4)).toBe(`retry: 1000\n\n${progress}${event}`);
   });
 
-  test("tells nothing that was acknowledged before, and misses nothing after", async () => {
+  test("omits earlier writes, and misses no later one", async () => {
     for (let round = 0; round < 5; round++) {
       const before = await put(key, "before");
       const stream = await watch(`/v1/watch?key=${key}`);
@@ -122,7 +124,7 @@ describe("a watch from now on", () => {
     }
   });
 
-  test("puts and deletes under a prefix, with what was before", async () => {
+  test("delivers puts and deletes under a prefix, with previous values", async () => {
     await put(`${key}/a`, "old");
     const stream = await watch(`/v1/watch?prefix=${key}/&prev`);
     await put(`${key}/a`, "new");
@@ -135,14 +137,14 @@ describe("a watch from now on", () => {
     expect(second?.data["prev"]).toMatchObject({ value: "new", version: 2 });
   });
 
-  test("only the kinds that are asked for", async () => {
+  test("delivers only the requested event types", async () => {
     const stream = await watch(`/v1/watch?key=${key}&events=delete,%20expire,`);
     await put(key, "1");
     await del(key);
     expect(await stream.events(1)).toMatchObject([{ event: "delete" }]);
   });
 
-  test("values that are no text are in base64", async () => {
+  test("encodes binary values as base64", async () => {
     const stream = await watch(`/v1/watch?key=${key}`);
     await put(key, "\u00ff\u00fe");
     await put(key, "\u00c3\u00a9"); // UTF-8.
@@ -151,15 +153,18 @@ describe("a watch from now on", () => {
     expect(text?.data).toMatchObject({ value: "é", encoding: "utf8" });
   });
 
-  test.each(["/keys/", "/v1/kv/"])("%s<key> is one where events are accepted", async (prefix) => {
-    const stream = await watch(`${prefix}${key}`, SSE);
-    const revision = await put(key, "1");
-    expect(await stream.events(1)).toMatchObject([{ id: revision, data: { key } }]);
-  });
+  test.each(["/keys/", "/v1/kv/"])(
+    "is served at %s<key> for Accept: text/event-stream",
+    async (prefix) => {
+      const stream = await watch(`${prefix}${key}`, SSE);
+      const revision = await put(key, "1");
+      expect(await stream.events(1)).toMatchObject([{ id: revision, data: { key } }]);
+    },
+  );
 });
 
-describe("a watch from a revision on", () => {
-  test("tells what came after it, and Last-Event-ID comes first", async () => {
+describe("a watch from a past revision", () => {
+  test("delivers later events, and Last-Event-ID overrides since", async () => {
     const first = await put(key, "1");
     const second = await put(key, "2");
     const third = await put(key, "3");
@@ -170,18 +175,18 @@ describe("a watch from a revision on", () => {
     expect((await resumed.events(1)).map(({ id }) => id)).toEqual([third]);
   });
 
-  test("a key is told as a read tells it", async () => {
+  test("serializes a key in the same way as a read", async () => {
     const stream = await watch(`/v1/watch?key=${key}`);
     await put(key, "1");
-    const { text } = await site.ask(`/v1/kv/${key}`);
+    const { text } = await site.send(`/v1/kv/${key}`);
     expect(await stream.events(1)).toMatchObject([{ data: JSON.parse(text) as object }]);
   });
 
-  test("410 where it is compacted", async () => {
+  test("fails with 410 if the revision is compacted", async () => {
     await put(key, "1");
     const revision = await put(key, "2");
     node.store.apply(encodeCommand(compact(revision)), node.store.clusterTime);
-    const reply = await site.askOverTcp(`/v1/watch?key=${key}&since=${revision - 2}`);
+    const reply = await site.sendOverTcp(`/v1/watch?key=${key}&since=${revision - 2}`);
     expect(failureIn(reply)).toMatchObject({ status: 410, code: "REVISION_COMPACTED" });
     const { details } = JSON.parse(reply.text) as { details: unknown };
     expect(details).toEqual({ oldest: revision, current: revision });
@@ -190,22 +195,22 @@ describe("a watch from a revision on", () => {
   });
 });
 
-describe("bounds", () => {
-  test("429 when there are as many watchers as may be", async () => {
+describe("limits and invalid input", () => {
+  test("429 at the watcher limit", async () => {
     for (let i = 0; i < 5; i++) await watch(`/v1/watch?key=${key}`);
-    const reply = await site.askOverTcp(`/v1/watch?key=${key}`);
+    const reply = await site.sendOverTcp(`/v1/watch?key=${key}`);
     expect(failureIn(reply)).toMatchObject({ status: 429, code: "TOO_MANY_WATCHERS" });
     expect(reply.headers["retry-after"]).toBe("1");
   });
 
-  test("a client that reads slowly is told everything in the end", async () => {
-    const stream = await (await watch(`/v1/watch?key=${key}`)).greeted();
+  test("a slow client eventually receives every event", async () => {
+    const stream = await (await watch(`/v1/watch?key=${key}`)).caughtUp();
     stream.response.pause();
     const value = "v".repeat(256 * 1024);
     for (let i = 0; i < 40; i++) await put(key, value);
     stream.response.resume();
-    const told = await stream.events(40);
-    expect(told.map(({ data }) => data["version"])).toEqual(
+    const received = await stream.events(40);
+    expect(received.map(({ data }) => data["version"])).toEqual(
       Array.from({ length: 40 }, (_, at) => at + 1),
     );
   });
@@ -216,25 +221,25 @@ describe("bounds", () => {
     ["an unknown kind", "/v1/watch?key=a&events=put,rename"],
     ["a misspelt parameter", "/v1/watch?key=a&sicne=3"],
   ])("400 for %s", async (_, path) => {
-    const reply = await site.ask(path);
+    const reply = await site.send(path);
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
   });
 
-  test("400 for a Last-Event-ID that is none of ours", async () => {
-    const reply = await site.ask("/v1/watch?key=a", { headers: { "last-event-id": "abc" } });
+  test("400 for an invalid Last-Event-ID", async () => {
+    const reply = await site.send("/v1/watch?key=a", { headers: { "last-event-id": "abc" } });
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
   });
 
-  test("the timeout of sockets does not cut a silent stream", async () => {
-    const { site: quick, lab: other } = await Site.alone({ limits: { socketTimeoutMs: 100 } });
+  test("the socket timeout does not close an idle stream", async () => {
+    const { site: quick, lab: other } = await Site.singleNode({ limits: { socketTimeoutMs: 100 } });
     const port = await quick.listen();
     const path = "/v1/watch?key=k";
     // The timeout applies until the stream has begun, which can take longer on a busy machine.
     const [response] = (await eventually(() =>
       once(httpRequest({ host: "127.0.0.1", port, path, agent: false }).end(), "response"),
     )) as [IncomingMessage];
-    const stream = await new Stream(response).greeted();
-    // Idle for several times as long, by a second connection that is cut as it should be.
+    const stream = await new Stream(response).caughtUp();
+    // Wait out the timeout three times, measured by other connections that do time out.
     for (let i = 0; i < 3; i++) {
       const idle = await quick.connect();
       // The timeout begins when the first bytes have shown the protocol.
@@ -248,42 +253,42 @@ describe("bounds", () => {
   });
 });
 
-test("a failure in the middle of a revision comes last, after whole events", async () => {
-  const { site: other, lab: otherLab, node: closing } = await Site.alone();
+test("a failure in the middle of a revision is sent last, after complete events", async () => {
+  const { site: other, lab: otherLab, node: closing } = await Site.singleNode();
   const port = await other.listen();
   const names = Array.from({ length: 40 }, (_, at) => `large/${at}`);
   // Far more than the buffers of a connection hold.
   const body = Buffer.alloc(1024 * 1024, 1);
   for (const name of names) {
     const headers = { "content-type": "application/octet-stream" };
-    await other.ask(`/v1/kv/${name}`, { method: "PUT", headers, body });
+    await other.send(`/v1/kv/${name}`, { method: "PUT", headers, body });
   }
   const path = "/v1/watch?prefix=large/&prev";
   const outgoing = httpRequest({ host: "127.0.0.1", port, path, agent: false }).end();
   const [response] = (await once(outgoing, "response")) as [IncomingMessage];
-  const stream = await new Stream(response).greeted();
+  const stream = await new Stream(response).caughtUp();
   response.pause();
-  await other.ask("/v1/kv?prefix=large/", { method: "DELETE" });
+  await other.send("/v1/kv?prefix=large/", { method: "DELETE" });
   await eventually(() => expect(response.readableLength).toBeGreaterThan(0));
   closing.service.watches.close();
   response.resume();
   await eventually(() => expect(stream.isEnded).toBe(true));
-  const told = stream.messages.filter(({ event }) => event !== "progress");
-  expect(told.at(-1)).toMatchObject({ event: "error", data: { code: "SHUTTING_DOWN" } });
-  expect(told.length).toBeGreaterThan(1);
-  expect(told.length).toBeLessThan(names.length);
-  for (const { event, id } of told.slice(0, -1)) expect([event, id]).toEqual(["delete", null]);
+  const received = stream.messages.filter(({ event }) => event !== "progress");
+  expect(received.at(-1)).toMatchObject({ event: "error", data: { code: "SHUTTING_DOWN" } });
+  expect(received.length).toBeGreaterThan(1);
+  expect(received.length).toBeLessThan(names.length);
+  for (const { event, id } of received.slice(0, -1)) expect([event, id]).toEqual(["delete", null]);
   await other.close();
   await otherLab.close();
 });
 
-test("a node that shuts down says so, and ends the stream", async () => {
-  const { site: other, lab: otherLab, node: closing } = await Site.alone();
+test("a node that shuts down sends an error event and ends the stream", async () => {
+  const { site: other, lab: otherLab, node: closing } = await Site.singleNode();
   const port = await other.listen();
   const path = "/v1/watch?prefix=";
   const outgoing = httpRequest({ host: "127.0.0.1", port, path, agent: false }).end();
   const [response] = (await once(outgoing, "response")) as [IncomingMessage];
-  const stream = await new Stream(response).greeted();
+  const stream = await new Stream(response).caughtUp();
   closing.service.watches.close();
   await eventually(() => expect(stream.isEnded).toBe(true));
   expect(stream.messages.at(-1)).toMatchObject({ event: "error", data: { code: "SHUTTING_DOWN" } });

@@ -40,7 +40,7 @@ if (generatorMissing !== null) rmSync(folder, { recursive: true, force: true });
 test.skipIf(generatorMissing !== null)(
   generatorMissing ?? "a generated Python client reads, writes and lists",
   async () => {
-    const { site, lab } = await Site.alone();
+    const { site, lab } = await Site.singleNode();
     onTestFinished(async () => {
       await site.close();
       await lab.close();

@@ -25,7 +25,7 @@ let lab: Lab;
 let node: LabNode;
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone({ access: { allowPrivateHosts: false } }));
+  ({ site, lab, node } = await Site.singleNode({ access: { allowPrivateHosts: false } }));
 });
 
 afterAll(async () => {
@@ -119,7 +119,7 @@ test("a watch streams its events, counts as a connection, and ends with its stre
     "response",
   );
   expect(await ask(session, { ":path": "/livez" })).toMatchObject({ status: 503 });
-  await site.ask("/v1/kv/watched", { method: "PUT", body: "news" });
+  await site.send("/v1/kv/watched", { method: "PUT", body: "news" });
   await eventually(() => expect(events).toContain('"news"'));
   watch.close(constants.NGHTTP2_CANCEL);
   await eventually(() => expect(node.service.watches.count).toBe(0));

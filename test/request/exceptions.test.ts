@@ -118,5 +118,5 @@ test("an exception fails only its request, is reported once, and leaks no memory
   expect(injected).toBeGreaterThan(2 * described.length);
   expect(requests.errorCount).toBe(injected);
   const put = { method: "PUT", body: { value: "v" } } as const;
-  await eventually(async () => expect((await site.ask("/keys/after/", put)).status).toBe(200));
+  await eventually(async () => expect((await site.send("/keys/after/", put)).status).toBe(200));
 });

@@ -4,19 +4,19 @@ import type { ClientHttp2Session } from "node:http2";
 import { type DescMethod, toBinary, toJsonString } from "@bufbuild/protobuf";
 import { etcdApi } from "../../src/etcd/api.ts";
 import { GATEWAY_PATHS } from "../../src/etcd/gateway.ts";
-import type { Description } from "../../src/http/route.ts";
+import type { RouteDescription } from "../../src/http/route.ts";
 import { routesOf } from "../../src/http/server.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { messageOf, type Values } from "./messages.ts";
 
 export type Target = { readonly name: string; readonly path: string } & (
   | { readonly kind: "grpc" | "gateway"; readonly method: DescMethod }
-  | { readonly kind: "http"; readonly verb: string; readonly route: Description }
+  | { readonly kind: "http"; readonly verb: string; readonly route: RouteDescription }
 );
 
 export function allTargets(): Target[] {
-  const { ofService, ofNode } = routesOf(new Gate(), {});
-  const routes = [...ofService, ...ofNode].flatMap((route) => {
+  const { serviceRoutes, nodeRoutes } = routesOf(new Gate(), {});
+  const routes = [...serviceRoutes, ...nodeRoutes].flatMap((route) => {
     return route.methods.map((method) => {
       const verb = method.toUpperCase();
       return { kind: "http", name: `${verb} ${route.path}`, path: route.example.url, verb, route };

@@ -22,7 +22,7 @@ const draftOf = (value: string) =>
   drafts.draftOf({ key: "k", value, revision: 3, expiresAt: null });
 
 describe("URLs", () => {
-  test("name any key exactly, also after a browser has parsed them", () => {
+  test("round-trip any key through a browser's URL parser", () => {
     fc.assert(
       fc.property(anyBytes, (key) => {
         const { hash } = new URL(`http://n1/ui${keysHash({ key, revision: 7 })}`);
@@ -31,7 +31,7 @@ describe("URLs", () => {
     );
   });
 
-  test("ignore what is invalid", () => {
+  test("ignore invalid parts", () => {
     expect(routeOf("#/nowhere").tab).toBe("cluster");
     expect(routeOf("#/keys?revision=-1&lease=../x&prefix=%zz")).toMatchObject({
       revision: null,
@@ -52,7 +52,7 @@ describe("bytes", () => {
     fc.assert(fc.property(anyBytes, (bytes) => unescaped(escaped(bytes)) === bytes));
   });
 
-  test("are shown as text only if all of it is visible", () => {
+  test("are shown as text only if every character is visible", () => {
     const names = [bytesOfText("ü/x"), "a\xff", "a\nb", bytesOfText("\u202e")];
     expect(names.map(labelOf)).toEqual(["ü/x", "a\\xff", "a\\x0ab", "\\xe2\\x80\\xae"]);
     expect(hexDump("A\0", 16)).toEqual([`000010  ${"41 00".padEnd(47)}  A.`]);
@@ -73,7 +73,7 @@ describe("a draft", () => {
     );
   });
 
-  test("gets its mixed line endings back by undo", () => {
+  test("restores its mixed line endings on undo", () => {
     const draft = draftOf("a\r\nb\nc");
     const cut = { ...draft, text: drafts.textAfter(draft, "") };
     expect(drafts.isModified(cut)).toBe(true);
@@ -81,10 +81,10 @@ describe("a draft", () => {
   });
 
   test("reports invalid JSON, hex and TTLs", () => {
-    expect(drafts.valueProblem({ format: "json", text: "{" })).toMatch(/^Invalid JSON/);
-    expect(drafts.valueProblem({ format: "json", text: "\ufeff{}" })).toBeNull();
-    expect(drafts.valueProblem({ format: "hex", text: "0a f" })).toMatch(/^Invalid hex/);
-    const isValid = (ttl: string) => drafts.ttlProblem({ ttl, keepsExpiry: false }) === null;
+    expect(drafts.valueError({ format: "json", text: "{" })).toMatch(/^Invalid JSON/);
+    expect(drafts.valueError({ format: "json", text: "\ufeff{}" })).toBeNull();
+    expect(drafts.valueError({ format: "hex", text: "0a f" })).toMatch(/^Invalid hex/);
+    const isValid = (ttl: string) => drafts.ttlError({ ttl, keepsExpiry: false }) === null;
     expect(["", " 60 ", "0.5", "0", "-1", "5m"].filter(isValid)).toEqual(["", " 60 ", "0.5"]);
   });
 });
@@ -107,7 +107,7 @@ describe("a Kubernetes object", () => {
     expect(kubernetesObject("k8s:enc:aescbc:v1:key1:\xff").kind).toBe("Encrypted object");
   });
 
-  test("is not found in damaged or other values", () => {
+  test("is not detected in corrupt or unrelated values", () => {
     const values = [POD.slice(0, -3), "k8s\0\xff", '{"apiVersion":"v1","kind":"A"}', "{}", ""];
     expect(values.map(kubernetesObject)).toEqual(values.map(() => null));
   });
@@ -118,10 +118,10 @@ describe("a restore", () => {
     for (const [key, revision] of Object.entries(revisions)) yield { key, revision, value: "old" };
   }
 
-  test("guards every key that it changes, as the server reads it", async () => {
+  test("guards every changed key in a transaction that the server accepts", async () => {
     const [olds, currents] = [stream({ a: 1, b: 2, "\xff": 3 }), stream({ a: 1, b: 7, c: 8 })];
     const differences = await Array.fromAsync(transactions.differing(olds, currents));
-    const body = JSON.parse(JSON.stringify(transactions.restoring(differences)));
+    const body = JSON.parse(JSON.stringify(transactions.restoreTxn(differences)));
     expect(txnFrom(txnBody.parse(body))).toMatchObject({
       compares: [
         { key: "b", target: "modRevision", relation: "=", number: 7 },
@@ -136,10 +136,10 @@ describe("a restore", () => {
     });
   });
 
-  test("is refused beyond the limits of the server", () => {
-    expect(transactions.countRefusal(TXN_LENGTH_MAX)).toBeNull();
-    expect(transactions.countRefusal(TXN_LENGTH_MAX + 1)).toMatch(/at most 128/);
-    expect(transactions.sizeRefusal("x".repeat(JSON_BODY_BYTES_MAX - 2))).toBeNull();
-    expect(transactions.sizeRefusal("x".repeat(JSON_BODY_BYTES_MAX))).toMatch(/the limit is/);
+  test("is rejected beyond the server's limits", () => {
+    expect(transactions.countError(TXN_LENGTH_MAX)).toBeNull();
+    expect(transactions.countError(TXN_LENGTH_MAX + 1)).toMatch(/at most 128/);
+    expect(transactions.sizeError("x".repeat(JSON_BODY_BYTES_MAX - 2))).toBeNull();
+    expect(transactions.sizeError("x".repeat(JSON_BODY_BYTES_MAX))).toMatch(/the limit is/);
   });
 });

@@ -1,6 +1,6 @@
-/** The bodies of answers about the cluster, as the document of the API describes them. */
+/** OpenAPI schemas for the responses of the cluster routes. */
 import { z } from "zod";
-import { component } from "./parts.ts";
+import { component } from "./common.ts";
 
 const count = z.int().nonnegative();
 const atLeader = "reported only by the leader, and null on other nodes";

@@ -3,7 +3,7 @@
  * against them, so they are strict.
  */
 import { z } from "zod";
-import { component } from "./parts.ts";
+import { component } from "./common.ts";
 
 const revision = z
   .int()
@@ -188,7 +188,7 @@ export const contentHash = component("ContentHash", "A hash of the keyspace at a
   compact_revision: z.int().nonnegative().describe("the oldest revision that can be read"),
 });
 
-/** The data of events of a watch, but for errors. */
+/** The data of all watch events except errors. */
 export const watchEvent = z
   .union([
     z.strictObject({

@@ -1,7 +1,7 @@
-/** The bodies of errors, and of what a node says of itself, as the document describes them. */
+/** OpenAPI schemas for errors, node status and versions. */
 import { z } from "zod";
 import { type Code, STATUS_CODES } from "../errors.ts";
-import { component } from "./parts.ts";
+import { component } from "./common.ts";
 
 /** All codes, in the order of their statuses. */
 const CODES = Object.keys(STATUS_CODES) as [Code, ...Code[]];

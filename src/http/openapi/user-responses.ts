@@ -1,7 +1,7 @@
-/** The bodies of requests and answers about users, as the document of the API describes them. */
+/** OpenAPI schemas for the requests and responses of the user, role and token routes. */
 import { z } from "zod";
 import { RIGHTS } from "../../kv/auth/users.ts";
-import { component } from "./parts.ts";
+import { component } from "./common.ts";
 
 const name = z.string().min(1).max(256);
 const encoding = z.literal("base64").optional();

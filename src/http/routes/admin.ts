@@ -2,15 +2,15 @@
 import { z } from "zod";
 import { readParams, wholeNumber } from "../params.ts";
 import {
-  ANY_ERRORS,
+  COMMON_ERRORS,
   component,
   json,
-  NOT_SERVED,
-  READ_ANSWER,
+  NOT_SERVING_ERRORS,
+  READ_RESPONSE,
   READ_ERRORS,
   WRITE_ERRORS,
-} from "../openapi/parts.ts";
-import { jsonAnswer, readHeaders, replayHeaders } from "../responses.ts";
+} from "../openapi/common.ts";
+import { jsonResponse, readHeaders, replayHeaders } from "../responses.ts";
 import { route, SENT } from "../route.ts";
 import { compacted, contentHash, savedSnapshot } from "../openapi/responses.ts";
 import { readCall } from "./long-poll.ts";
@@ -31,7 +31,7 @@ export const adminRoutes = [
     async handle({ service, call, body: { revision } }) {
       const done = await service.write({ type: "compact", revision }, call);
       const body = { compact_revision: revision, revision: done.revision };
-      return jsonAnswer(body, replayHeaders(done));
+      return jsonResponse(body, replayHeaders(done));
     },
   }),
   route({
@@ -46,7 +46,7 @@ export const adminRoutes = [
     successes: {
       200: {
         description: "a snapshot, as a stream",
-        headers: [...READ_ANSWER, "Quorate-Revision", "Content-Disposition"],
+        headers: [...READ_RESPONSE, "Quorate-Revision", "Content-Disposition"],
         content: {
           "application/octet-stream": z.string().describe("the bytes of a snapshot"),
         },
@@ -83,7 +83,7 @@ export const adminRoutes = [
       "To compare nodes, request the hash from one, then from the others at the revision that " +
       "it returned. Hashing takes about a second per 200 MB; raise the timeout for more data.",
     query: { ...readParams, revision: wholeNumber().optional() },
-    successes: { 200: json(contentHash, READ_ANSWER) },
+    successes: { 200: json(contentHash, READ_RESPONSE) },
     errors: [...READ_ERRORS, "NOT_ACCEPTABLE"],
     async handle(context) {
       const { service, query } = context;
@@ -91,7 +91,7 @@ export const adminRoutes = [
       const { revision, found: hash } = reading;
       const { compactRevision } = service.storeStatus();
       const body = { revision, hash, compact_revision: compactRevision };
-      return jsonAnswer(body, readHeaders(reading));
+      return jsonResponse(body, readHeaders(reading));
     },
   }),
   route({
@@ -106,10 +106,10 @@ export const adminRoutes = [
     timeoutMs: TIMEOUT_MAX_MS,
     headers: ["Request-Id", "Quorate-Timeout-Ms"],
     successes: { 200: json(savedSnapshot) },
-    errors: [...ANY_ERRORS, ...NOT_SERVED, "READ_TIMEOUT"],
+    errors: [...COMMON_ERRORS, ...NOT_SERVING_ERRORS, "READ_TIMEOUT"],
     async handle({ service, call }) {
       const { index, bytes } = await service.backups.save(call);
-      return jsonAnswer({ index, bytes });
+      return jsonResponse({ index, bytes });
     },
   }),
 ];

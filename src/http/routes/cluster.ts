@@ -1,4 +1,4 @@
-/** Who is a member and who leads: shown by any node, and changed through any of them. */
+/** Routes that show and change the members and the leader. They work on any node. */
 import { z } from "zod";
 import type { MemberView } from "../../cluster/cluster-view.ts";
 import { ServiceError } from "../../request/errors.ts";
@@ -14,21 +14,21 @@ import {
 import type { MemberChanges } from "../../cluster/members.ts";
 import { type Code, noRoute } from "../errors.ts";
 import {
-  ANY_ERRORS,
+  COMMON_ERRORS,
   CHANGE_REQUEST,
   component,
   json,
   NODE_REQUEST,
-  NOT_SERVED,
-} from "../openapi/parts.ts";
+  NOT_SERVING_ERRORS,
+} from "../openapi/common.ts";
 import { invalid } from "../request.ts";
-import { type Answer, jsonAnswer } from "../responses.ts";
+import { type HttpResponse, jsonResponse } from "../responses.ts";
 import { type RouteContext, route } from "../route.ts";
 import { cluster, leader, member, members } from "../openapi/cluster-responses.ts";
 
 const MEMBERS = "/v1/cluster/members";
 const LEADER = "/v1/cluster/leader";
-/** The names and URLs that fit into one call to the leader. */
+/** Limits the changes so that their names and URLs fit into one request to the leader. */
 const CHANGES_MAX = 64;
 
 const name = z
@@ -67,7 +67,7 @@ const changesBody = component(
   },
 );
 
-const SHOW_ERRORS: readonly Code[] = [...ANY_ERRORS, ...NOT_SERVED];
+const SHOW_ERRORS: readonly Code[] = [...COMMON_ERRORS, ...NOT_SERVING_ERRORS];
 const CHANGE_ERRORS: readonly Code[] = [
   ...SHOW_ERRORS,
   "NO_LEADER",
@@ -78,33 +78,33 @@ const CHANGE_ERRORS: readonly Code[] = [
 ];
 const AT_LEADER =
   "Only the leader reports replication progress; on other nodes these fields are null.";
-const shown = { query: {}, headers: NODE_REQUEST };
-const changed = { headers: CHANGE_REQUEST };
+const readDefaults = { query: {}, headers: NODE_REQUEST };
+const changeDefaults = { headers: CHANGE_REQUEST };
 const NAMED_ERRORS: readonly Code[] = [...CHANGE_ERRORS, "MEMBER_NOT_FOUND", "ROUTE_NOT_FOUND"];
 
 export const clusterRoutes = [
   route({
-    ...shown,
+    ...readDefaults,
     id: "getCluster",
     path: "/v1/cluster",
     summary: "Get the cluster",
     description: AT_LEADER,
     successes: { 200: json(cluster) },
     errors: SHOW_ERRORS,
-    handle: async (context) => whole(context),
+    handle: async (context) => clusterResponse(context),
   }),
   route({
-    ...shown,
+    ...readDefaults,
     id: "getMembers",
     path: MEMBERS,
     summary: "List members",
     description: AT_LEADER,
     successes: { 200: json(members) },
     errors: SHOW_ERRORS,
-    handle: async (context) => jsonAnswer({ members: membersOf(context) }),
+    handle: async (context) => jsonResponse({ members: membersOf(context) }),
   }),
   route({
-    ...changed,
+    ...changeDefaults,
     id: "addMember",
     methods: ["post"],
     path: MEMBERS,
@@ -125,13 +125,13 @@ export const clusterRoutes = [
     },
     async handle(context) {
       const wanted = addOf(context.body);
-      if (await makeChanges(context, [wanted])) return whole(context);
+      if (await makeChanges(context, [wanted])) return clusterResponse(context);
       const headers = { location: `${MEMBERS}/${wanted.id}` };
-      return { ...whole(context), status: 201, headers };
+      return { ...clusterResponse(context), status: 201, headers };
     },
   }),
   route({
-    ...changed,
+    ...changeDefaults,
     id: "changeMembers",
     methods: ["patch"],
     path: MEMBERS,
@@ -149,7 +149,7 @@ export const clusterRoutes = [
     handle: (context) => change(context, changesOf(context.body)),
   }),
   route({
-    ...shown,
+    ...readDefaults,
     id: "getMember",
     path: `${MEMBERS}/{member}`,
     summary: "Get a member",
@@ -160,12 +160,12 @@ export const clusterRoutes = [
     async handle(context) {
       const wanted = nameIn(context.path);
       const found = membersOf(context).find((one) => one.name === wanted);
-      if (found !== undefined) return jsonAnswer(found);
+      if (found !== undefined) return jsonResponse(found);
       throw new ServiceError("MEMBER_NOT_FOUND", `${wanted} is not a member`);
     },
   }),
   route({
-    ...changed,
+    ...changeDefaults,
     id: "removeMember",
     methods: ["delete"],
     path: `${MEMBERS}/{member}`,
@@ -179,7 +179,7 @@ export const clusterRoutes = [
   }),
   ...(["promote", "demote"] as const).map((type) =>
     route({
-      ...changed,
+      ...changeDefaults,
       id: `${type}Member`,
       methods: ["post"],
       path: `${MEMBERS}/{member}/${type}`,
@@ -194,7 +194,7 @@ export const clusterRoutes = [
     }),
   ),
   route({
-    ...shown,
+    ...readDefaults,
     id: "getLeader",
     path: LEADER,
     summary: "Get the leader",
@@ -203,7 +203,7 @@ export const clusterRoutes = [
     handle: async ({ service }) => leaderOf(service),
   }),
   route({
-    ...changed,
+    ...changeDefaults,
     id: "transferLeadership",
     methods: ["post"],
     path: LEADER,
@@ -213,24 +213,24 @@ export const clusterRoutes = [
     body: component("NewLeader", "The new leader; by default, the most up-to-date voter.", {
       target: name.optional(),
     }),
-    mayLackBody: true,
+    isBodyOptional: true,
     successes: { 200: json(leader) },
     errors: [...CHANGE_ERRORS, "MEMBER_NOT_FOUND"],
     example: { url: LEADER, body: { target: "n1" } },
     async handle({ service, call, request, body: { target } }) {
-      refuseName(request);
+      rejectIdempotencyKey(request);
       await service.members.transfer(target === undefined ? null : memberName(target), call);
       return leaderOf(service);
     },
   }),
 ];
 
-function whole(context: RouteContext): Answer {
+function clusterResponse(context: RouteContext): HttpResponse {
   const id = context.clusterId();
   const { foundingId } = context.service;
   const founding = foundingId !== null && foundingId !== id && { founding_id: foundingId };
   const view = context.service.members.view();
-  return jsonAnswer({
+  return jsonResponse({
     cluster_id: id,
     ...founding,
     leader: view.leader,
@@ -242,20 +242,20 @@ function whole(context: RouteContext): Answer {
   });
 }
 
-async function change(context: RouteContext, changes: MemberChanges): Promise<Answer> {
+async function change(context: RouteContext, changes: MemberChanges): Promise<HttpResponse> {
   await makeChanges(context, changes);
-  return whole(context);
+  return clusterResponse(context);
 }
 
-/** Returns whether there was nothing to do. */
+/** Applies the changes. Resolves to true if they were already in effect. */
 function makeChanges(context: RouteContext, changes: MemberChanges): Promise<boolean> {
   const { service, call, request } = context;
-  refuseName(request);
+  rejectIdempotencyKey(request);
   return service.members.change(changes, call);
 }
 
-/** Refuses an idempotency key, as changes of members are not remembered. */
-function refuseName({ headers }: RouteContext["request"]): void {
+/** Rejects an idempotency key, because membership changes are not deduplicated. */
+function rejectIdempotencyKey({ headers }: RouteContext["request"]): void {
   if (headers["idempotency-key"] === undefined) return;
   throw invalid("Idempotency-Key is not supported here: check the member list before you retry");
 }
@@ -277,7 +277,7 @@ function changesOf(body: z.output<typeof changesBody>): MemberChanges {
   throw invalid(`the body must have 1 to ${CHANGES_MAX} changes, and has ${changes.length}`);
 }
 
-/** The member that a path names before `end`. */
+/** Returns the member name in a path, without the suffix `end`. */
 function nameIn(path: string, end = ""): string {
   const text = path.replace(/\/$/, "").slice(MEMBERS.length + 1);
   const named = end === "" ? text : text.slice(0, -end.length);
@@ -285,15 +285,15 @@ function nameIn(path: string, end = ""): string {
   return memberName(named);
 }
 
-/** Who knows an incarnation could speak for that member, so it is only for operators. */
+/** Only operators see incarnations, because knowing one allows impersonating the member. */
 function membersOf({ service, call }: RouteContext) {
-  const mayKnow = service.permissions.refusalOf(call, "operator") === null;
+  const isOperator = service.permissions.refusalOf(call, "operator") === null;
   return service.members.view().members.map((view) => {
-    return { ...describeMember(view), ...(!mayKnow && { incarnation: "" }) };
+    return { ...serializeMember(view), ...(!isOperator && { incarnation: "" }) };
   });
 }
 
-function describeMember({ progress, ...view }: MemberView) {
+function serializeMember({ progress, ...view }: MemberView) {
   return {
     name: view.name,
     role: view.role,
@@ -311,8 +311,8 @@ function describeMember({ progress, ...view }: MemberView) {
   };
 }
 
-function leaderOf(service: KvService): Answer {
+function leaderOf(service: KvService): HttpResponse {
   const { leader: name, term } = service.leadership;
-  if (name !== null) return jsonAnswer({ leader: name, client_url: service.leaderUrl, term });
+  if (name !== null) return jsonResponse({ leader: name, client_url: service.leaderUrl, term });
   throw new ServiceError("NO_LEADER", "no leader is known: an election is in progress");
 }

@@ -1,11 +1,11 @@
 /**
- * Cursors say where a list continues, and at which revision. They are opaque to clients, and work
- * on every node. They are not secret, as a forged one gives access to nothing new.
+ * Pagination cursors, which hold a list's position and revision. They are opaque to clients and
+ * work on every node. They are not secret, because a forged cursor grants no additional access.
  *
  * ```
  * cursor = base64url of: format (u8, 1), revision (varint), range (u32), position (sized),
  *          checksum of all before it (u32)
- * range  = checksum of what was asked for
+ * range  = checksum of the query
  * ```
  */
 import { ByteReader, ByteWriter, MalformedError } from "../../lib/bytes.ts";
@@ -17,18 +17,18 @@ import { bufferOf } from "../../lib/node-text.ts";
 import type { ServiceError } from "../../request/errors.ts";
 import { invalid } from "../request.ts";
 
-/** A place in a list. */
-export interface Place {
+/** A position in a paginated list. */
+export interface CursorPosition {
   readonly revision: number;
-  /** The first key of the rest. In reverse, the rest ends before this key. */
+  /** The first key of the next page. In reverse order, the next page ends before this key. */
   readonly position: Key;
 }
 
 const FORMAT = 1;
 const CHECKSUM_BYTES = 4;
 
-/** The cursor for a place in the list of `query`. */
-export function cursorFor(query: PageQuery, { revision, position }: Place): string {
+/** Encodes a cursor for a position in the list that `query` selects. */
+export function encodeCursor(query: PageQuery, { revision, position }: CursorPosition): string {
   const out = new ByteWriter();
   out.u8(FORMAT);
   out.varint(revision);
@@ -39,7 +39,7 @@ export function cursorFor(query: PageQuery, { revision, position }: Place): stri
 }
 
 /** Decodes a cursor. Throws ServiceError if it does not belong to this list. */
-export function placeOf(cursor: string, query: PageQuery): Place {
+export function decodeCursor(cursor: string, query: PageQuery): CursorPosition {
   const { checksum, ...place } = read(cursor);
   const { start, end } = spanOf(query);
   const isInside = place.position >= start && (end === null || place.position <= end);
@@ -48,44 +48,44 @@ export function placeOf(cursor: string, query: PageQuery): Place {
 }
 
 /** A cursor that holds only a key. */
-export function cursorOf(key: Key): string {
+export function encodeKeyCursor(key: Key): string {
   return Buffer.from(key, "latin1").toString("base64url");
 }
 
 /** Decodes a cursor that holds only a key. Throws ServiceError. */
-export function keyOfCursor(cursor: string): Key {
+export function decodeKeyCursor(cursor: string): Key {
   const bytes = cursorBytes(cursor);
   if (isKeySize(bytes.length)) return keyOf(bytes);
-  throw damaged();
+  throw invalidCursor();
 }
 
 function cursorBytes(cursor: string): Buffer {
   const bytes = Buffer.from(cursor, "base64url");
   // `Buffer.from` ignores characters that are not base64url.
   if (bytes.toString("base64url") === cursor) return bytes;
-  throw damaged();
+  throw invalidCursor();
 }
 
-/** The error for a cursor that no response contained. */
-export function damaged(): ServiceError {
+/** The error for a corrupt cursor. */
+export function invalidCursor(): ServiceError {
   return invalid("the cursor is invalid: pass the one from the previous page unchanged");
 }
 
-function read(cursor: string): Place & { readonly checksum: number } {
+function read(cursor: string): CursorPosition & { readonly checksum: number } {
   const bytes = cursorBytes(cursor);
-  if (bytes.length < CHECKSUM_BYTES) throw damaged();
+  if (bytes.length < CHECKSUM_BYTES) throw invalidCursor();
   const end = bytes.length - CHECKSUM_BYTES;
-  if (bytes.readUInt32BE(end) !== crc32c(bytes.subarray(0, end))) throw damaged();
+  if (bytes.readUInt32BE(end) !== crc32c(bytes.subarray(0, end))) throw invalidCursor();
   try {
     const source = new ByteReader(bytes.subarray(0, end));
-    if (source.u8() !== FORMAT) throw damaged();
+    if (source.u8() !== FORMAT) throw invalidCursor();
     const revision = source.varint();
     const checksum = source.u32();
     const position = keyOf(source.sized());
     source.end();
     return { revision, checksum, position };
   } catch (error) {
-    throw error instanceof MalformedError ? damaged() : error;
+    throw error instanceof MalformedError ? invalidCursor() : error;
   }
 }
 

@@ -2,8 +2,8 @@
  * Serves the OpenAPI document, and a page that shows it. The page loads nothing from other servers.
  */
 import { z } from "zod";
-import { assetOf, documentOf, FILE_HEADERS, PAGE_HEADERS, page } from "../documents.ts";
-import { ANY_ERRORS, json, text } from "../openapi/parts.ts";
+import { assetHandler, documentHandler, FILE_HEADERS, PAGE_HEADERS, page } from "../documents.ts";
+import { COMMON_ERRORS, json, text } from "../openapi/common.ts";
 import { TEXT } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 
@@ -24,7 +24,7 @@ const PAGE = `<!doctype html>
 </html>
 `;
 
-/** The validator is off, as it would be another server. */
+/** The online validator is disabled, because it would contact an external server. */
 const START = `SwaggerUIBundle({
   url: "/openapi.json",
   dom_id: "#api",
@@ -33,7 +33,7 @@ const START = `SwaggerUIBundle({
 });
 `;
 
-/** What `/` answers to clients other than browsers. */
+/** The response to `/` for clients other than browsers. */
 const ROUTES = `Quorate is a key-value server. /ui is the console, and /docs lists all routes.
 
 /keys/{key}/     a value: GET, PUT, DELETE
@@ -53,7 +53,7 @@ const routes: readonly NodeRoute[] = [
       200: text("text/plain", [], "a short list, for clients other than browsers"),
       302: { description: "browsers are redirected to /ui", headers: ["Location"], content: {} },
     },
-    answer({ headers: { accept } }) {
+    handle({ headers: { accept } }) {
       const isBrowser = accept?.includes("text/html") === true;
       if (isBrowser) return { status: 302, headers: { location: "ui" }, body: null };
       return { status: 200, headers: TEXT, body: ROUTES };
@@ -61,7 +61,7 @@ const routes: readonly NodeRoute[] = [
   }),
   nodeRoute("/openapi.json", "Get the OpenAPI document", {
     successes: { 200: json(z.looseObject({ openapi: z.string() }), ["Content-Encoding"]) },
-    answer: documentOf(async () => {
+    handle: documentHandler(async () => {
       const { default: document } = await import("../../../docs/openapi.json", {
         with: { type: "json" },
       });
@@ -70,21 +70,21 @@ const routes: readonly NodeRoute[] = [
   }),
   nodeRoute("/docs", "Browse the API reference", {
     successes: { 200: text("text/html", PAGE_HEADERS, "a page") },
-    answer: documentOf(async () => page("text/html", Buffer.from(PAGE))),
+    handle: documentHandler(async () => page("text/html", Buffer.from(PAGE))),
   }),
   nodeRoute("/docs/start.js", "Get the start script of the API reference", {
     successes: { 200: text("text/javascript", PAGE_HEADERS, "a program") },
-    answer: documentOf(async () => page("text/javascript", Buffer.from(START))),
+    handle: documentHandler(async () => page("text/javascript", Buffer.from(START))),
   }),
   nodeRoute("/docs/swagger-ui-bundle.js", "Get the script of Swagger UI", {
     successes: { 200: text("text/javascript", FILE_HEADERS, "a program") },
-    errors: [...ANY_ERRORS, "NOT_READY"],
-    answer: assetOf("swagger-ui-bundle.js"),
+    errors: [...COMMON_ERRORS, "NOT_READY"],
+    handle: assetHandler("swagger-ui-bundle.js"),
   }),
   nodeRoute("/docs/swagger-ui.css", "Get the style sheet of Swagger UI", {
     successes: { 200: text("text/css", FILE_HEADERS, "a style") },
-    errors: [...ANY_ERRORS, "NOT_READY"],
-    answer: assetOf("swagger-ui.css"),
+    errors: [...COMMON_ERRORS, "NOT_READY"],
+    handle: assetHandler("swagger-ui.css"),
   }),
 ];
 

@@ -1,4 +1,4 @@
-/** Routes for `quorate import etcd`: they repeat what another cluster has. For root only. */
+/** Routes for `quorate import etcd`, which copies another cluster's data. For root only. */
 import { z } from "zod";
 import { BCRYPT_COST_MAX, bcryptCostOf, LOCKED } from "../../kv/auth/password-hash.ts";
 import { RIGHTS } from "../../kv/auth/users.ts";
@@ -7,9 +7,9 @@ import { type Key, keyOf } from "../../kv/mvcc/key.ts";
 import type { KeyRange } from "../../kv/mvcc/query.ts";
 import { FIXED } from "../../kv/rules.ts";
 import { importUsers } from "../../service/auth/import-users.ts";
-import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
+import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/common.ts";
 import { leaseId } from "../params.ts";
-import { jsonAnswer, replayHeaders } from "../responses.ts";
+import { jsonResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { valueFrom } from "../body.ts";
 
@@ -88,7 +88,7 @@ export const importRoutes = [
         return { revision, changes: changes.map(changeFrom) };
       });
       const done = await service.write({ type: "import", leases, revisions }, call);
-      return jsonAnswer({ revision: done.revision }, replayHeaders(done));
+      return jsonResponse({ revision: done.revision }, replayHeaders(done));
     },
   }),
   route({
@@ -109,7 +109,7 @@ export const importRoutes = [
     errors: [...READ_ERRORS, ...WRITE_ERRORS, "INVALID_VALUE"],
     example: { url: "/v1/admin/import/lock", body: { locked: false } },
     async handle({ service, call, body }) {
-      return jsonAnswer({ locked: await service.alarms.setImportLock(body.locked, call) });
+      return jsonResponse({ locked: await service.alarms.setImportLock(body.locked, call) });
     },
   }),
   route({
@@ -146,7 +146,7 @@ export const importRoutes = [
         },
         replaces: replace,
       };
-      return jsonAnswer({ changed: await importUsers(service, given, call) });
+      return jsonResponse({ changed: await importUsers(service, given, call) });
     },
   }),
 ];

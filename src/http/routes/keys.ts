@@ -1,4 +1,4 @@
-/** Single keys at `/keys/{key}/`: bodies are exactly `{"value":"…"}`, and headers say the rest. */
+/** Single keys at `/keys/{key}/`. Bodies are exactly `{"value":"…"}`; metadata is in headers. */
 import { isUtf8 } from "node:buffer";
 import { z } from "zod";
 import type { PlainCommand } from "../../kv/commands/command.ts";
@@ -21,20 +21,20 @@ import {
 } from "../params.ts";
 import {
   component,
-  DELETE_ANSWER,
+  DELETE_RESPONSE,
   json,
-  KEY_ANSWER,
+  KEY_RESPONSE,
   KEY_DELETE,
   KEY_PUT,
   KEY_READ,
   notModified,
-  PUT_ANSWER,
-} from "../openapi/parts.ts";
+  PUT_RESPONSE,
+} from "../openapi/common.ts";
 import { invalid, keyFromPath, writeConditions } from "../request.ts";
-import { type Answer, writeHeaders } from "../responses.ts";
+import { type HttpResponse, writeHeaders } from "../responses.ts";
 import { route, type RouteContext } from "../route.ts";
 import { simpleValue } from "../openapi/responses.ts";
-import { type Found, readOrWait } from "./long-poll.ts";
+import { type KeyReadResult, readOrWait } from "./long-poll.ts";
 import { keyWatch } from "./watch.ts";
 
 export const SLASHES = "Slashes, escaped or not, are part of the key, except for a trailing one.";
@@ -73,19 +73,19 @@ export const keyRoutes = [
     successes: {
       200: {
         description: "the value, or a watch of it",
-        headers: [...KEY_ANSWER, "X-Accel-Buffering", "Quorate-Cluster-Id"],
+        headers: [...KEY_RESPONSE, "X-Accel-Buffering", "Quorate-Cluster-Id"],
         content: {
           "application/json": simpleValue,
           "text/event-stream": z.string().describe("the same events as GET /v1/watch"),
         },
       },
-      304: notModified(KEY_ANSWER),
+      304: notModified(KEY_RESPONSE),
     },
     example: { url: "/keys/greeting/" },
     async handle(context) {
       const read = await readOrWait(context, keyFromPath(context.path, PREFIX), null);
-      const { found, headers, isKnown } = read;
-      if (isKnown) return { status: 304, headers, body: null };
+      const { found, headers, isNotModified } = read;
+      if (isNotModified) return { status: 304, headers, body: null };
       if (found !== null) return { status: 200, headers, body: textBody(found.value) };
       if (context.query.strict) throw noSuchKey(read);
       return { status: 200, headers, body: EMPTY };
@@ -99,16 +99,16 @@ export const keyRoutes = [
     description: `Responds once a majority has the write on disk. ${SLASHES}`,
     query: writeParams,
     body: valueBody,
-    advice: "PUT /v1/kv/<key> stores files as they are (curl -T)",
-    successes: { 200: json(simpleValue, PUT_ANSWER) },
+    errorHint: "PUT /v1/kv/<key> stores files as they are (curl -T)",
+    successes: { 200: json(simpleValue, PUT_RESPONSE) },
     example: { url: "/keys/greeting/", body: { value: "hello" } },
     async handle(context) {
       const { service, call, path, body } = context;
       const key = keyFromPath(path, PREFIX);
       const value = textValue(body.value);
       const done = await service.write(putOf(key, value, context), call);
-      const answer = () => ({ value: body.value });
-      return { status: 200, headers: writeHeaders(done), body: jsonOf(value.length, answer) };
+      const result = () => ({ value: body.value });
+      return { status: 200, headers: writeHeaders(done), body: jsonOf(value.length, result) };
     },
   }),
   route({
@@ -118,7 +118,7 @@ export const keyRoutes = [
     summary: "Delete a key",
     description: "Also succeeds if the key does not exist, with Quorate-Deleted: 0.",
     query: deleteParams,
-    successes: { 200: json(simpleValue, DELETE_ANSWER) },
+    successes: { 200: json(simpleValue, DELETE_RESPONSE) },
     example: { url: "/keys/greeting/" },
     async handle(context) {
       const { service, call, path } = context;
@@ -129,42 +129,42 @@ export const keyRoutes = [
   }),
 ];
 
-/** The body with the value. Throws HttpError if the value is not text. */
-function textBody(value: Uint8Array): Answer["body"] {
+/** Builds the response body for a value. Throws HttpError if the value is not valid UTF-8. */
+function textBody(value: Uint8Array): HttpResponse["body"] {
   if (isUtf8(value)) return jsonOf(value.length, () => ({ value: bufferOf(value).toString() }));
   throw new HttpError("NOT_ACCEPTABLE", "the value is not text: read it at /v1/kv/<key>");
 }
 
 /** The options of a write, from the parameters or the body. */
-interface Terms {
+interface WriteOptions {
   readonly prev?: boolean;
   readonly version?: number | undefined;
   readonly ttl?: number | "keep" | undefined;
   readonly lease?: LeaseId | undefined;
 }
 
-/** The command of a put. Throws ServiceError if a field is given twice. */
+/** Builds a put command. Throws ServiceError if an option is in both the query and the body. */
 export function putOf(
   key: Key,
   value: Uint8Array,
-  { request, query, body }: RouteContext<Terms, Terms>,
+  { request, query, body }: RouteContext<WriteOptions, WriteOptions>,
 ): PlainCommand {
   const lease = leaseOf({
-    ttl: once("ttl", query.ttl, body.ttl),
-    lease: once("lease", query.lease, body.lease),
+    ttl: queryOrBody("ttl", query.ttl, body.ttl),
+    lease: queryOrBody("lease", query.lease, body.lease),
   });
-  const version = once("version", query.version, body.version);
+  const version = queryOrBody("version", query.version, body.version);
   const conditions = writeConditions(request.headers, version);
   return { type: "put", key, value, lease, conditions, returnPrevious: query.prev === true };
 }
 
-export function deleteOf(key: Key, { request, query }: RouteContext<Terms>): PlainCommand {
+export function deleteOf(key: Key, { request, query }: RouteContext<WriteOptions>): PlainCommand {
   const conditions = writeConditions(request.headers, query.version);
   return { type: "delete", key, conditions, returnPrevious: query.prev === true };
 }
 
-/** The lease of a put. */
-export function leaseOf({ ttl, lease }: Omit<Terms, "version">): LeaseChoice {
+/** Converts the `ttl` and `lease` options of a put. Throws ServiceError if both are set. */
+export function leaseOf({ ttl, lease }: Omit<WriteOptions, "version">): LeaseChoice {
   if (ttl !== undefined && lease !== undefined) {
     throw invalid("a key can have a ttl or a lease, not both");
   }
@@ -173,14 +173,14 @@ export function leaseOf({ ttl, lease }: Omit<Terms, "version">): LeaseChoice {
   return ttl === "keep" ? { kind: "keep" } : { kind: "ttl", ttlMs: ttl };
 }
 
-/** The error contains the revision after which a client can wait for the key. */
-export function noSuchKey({ storeRevision, headers }: Found): HttpError {
+/** The error includes the store's revision, which the client can pass as `since` to wait. */
+export function noSuchKey({ storeRevision, headers }: KeyReadResult): HttpError {
   const details = { revision: storeRevision };
   const error = new ServiceError("KEY_NOT_FOUND", "there is no such key", { details });
   return withHeaders(error, headers);
 }
 
-function once<Value>(
+function queryOrBody<Value>(
   name: string,
   inQuery: Value | undefined,
   inBody: Value | undefined,

@@ -7,21 +7,27 @@ import { jsonOf } from "../json-pieces.ts";
 import { deleteParams, flag, readParams, waitParams, wholeNumber, writeParams } from "../params.ts";
 import {
   component,
-  DELETE_ANSWER,
+  DELETE_RESPONSE,
   json,
-  KEY_ANSWER,
+  KEY_RESPONSE,
   KEY_DELETE,
   KEY_PUT,
   KEY_READ,
   notModified,
-  PUT_ANSWER,
+  PUT_RESPONSE,
   WRITE_ERRORS,
-} from "../openapi/parts.ts";
+} from "../openapi/common.ts";
 import { acceptsOnlyBytes, keyFromPath } from "../request.ts";
-import { type Answer, expiryHeaders, jsonAnswer, keyHeaders, writeHeaders } from "../responses.ts";
+import {
+  type HttpResponse,
+  expiryHeaders,
+  jsonResponse,
+  keyHeaders,
+  writeHeaders,
+} from "../responses.ts";
 import { route } from "../route.ts";
 import { counter, deleteResult, keyValue, putResult } from "../openapi/responses.ts";
-import { describe, describeExpiry, describeMetadata, textOf } from "./describe.ts";
+import { serializeItem, serializeExpiry, serializeMetadata, textOf } from "./serializers.ts";
 import { readOrWait } from "./long-poll.ts";
 import { deleteOf, noSuchKey, putFields, putOf, SLASHES } from "./keys.ts";
 import { runOperation, txnHeaders } from "./txn.ts";
@@ -52,7 +58,7 @@ export const kvRoutes = [
       200: {
         description: "the key, its bytes, or a watch of it",
         headers: [
-          ...KEY_ANSWER,
+          ...KEY_RESPONSE,
           "X-Accel-Buffering",
           "Quorate-Cluster-Id",
           "X-Content-Type-Options",
@@ -64,17 +70,18 @@ export const kvRoutes = [
           "text/event-stream": z.string().describe("the same events as GET /v1/watch"),
         },
       },
-      304: notModified(KEY_ANSWER),
+      304: notModified(KEY_RESPONSE),
     },
     example: { url: "/v1/kv/app/color" },
     async handle(context) {
       const { path, query, request } = context;
       const read = await readOrWait(context, keyFromPath(path, PREFIX), query.revision ?? null);
-      const { found, headers, isKnown } = read;
-      if (isKnown) return { status: 304, headers, body: null };
+      const { found, headers, isNotModified } = read;
+      if (isNotModified) return { status: 304, headers, body: null };
       if (found === null) throw noSuchKey(read);
-      if (query.raw || acceptsOnlyBytes(request.headers)) return bytesAnswer(found.value, headers);
-      const whole = () => ({ ...describe(found), ...describeExpiry(found) });
+      if (query.raw || acceptsOnlyBytes(request.headers))
+        return bytesResponse(found.value, headers);
+      const whole = () => ({ ...serializeItem(found), ...serializeExpiry(found) });
       return { status: 200, headers, body: jsonOf(found.value.length, whole) };
     },
   }),
@@ -88,8 +95,8 @@ export const kvRoutes = [
     body: kvBody,
     bytes: { [BYTES_TYPE]: bytes, "text/plain": bytes },
     successes: {
-      200: json(putResult, PUT_ANSWER, "the key was updated"),
-      201: json(putResult, PUT_ANSWER, "the key was created"),
+      200: json(putResult, PUT_RESPONSE, "the key was updated"),
+      201: json(putResult, PUT_RESPONSE, "the key was created"),
     },
     example: { url: "/v1/kv/app/color", body: { value: "blue" } },
     async handle(context) {
@@ -98,15 +105,15 @@ export const kvRoutes = [
       const value = raw ?? valueFrom(body.value, body.encoding);
       const done = await service.write(putOf(key, value, context), call);
       const { current, previous } = done;
-      const answer = () => ({
+      const result = () => ({
         key: textOf(key),
-        ...(current !== null && { ...describeMetadata(current), ...describeExpiry(done) }),
-        ...(query.prev && describePrevious(done)),
+        ...(current !== null && { ...serializeMetadata(current), ...serializeExpiry(done) }),
+        ...(query.prev && serializePrevious(done)),
       });
       return {
         status: current?.version === 1 ? 201 : 200,
         headers: writeHeaders(done),
-        body: jsonOf(previous?.value.length ?? 0, answer),
+        body: jsonOf(previous?.value.length ?? 0, result),
       };
     },
   }),
@@ -116,15 +123,15 @@ export const kvRoutes = [
     path: PATH,
     summary: "Delete a key",
     query: { ...deleteParams, prev: flag() },
-    successes: { 200: json(deleteResult, DELETE_ANSWER) },
+    successes: { 200: json(deleteResult, DELETE_RESPONSE) },
     example: { url: "/v1/kv/app/color" },
     async handle(context) {
       const { service, call, path, query } = context;
       const done = await service.write(deleteOf(keyFromPath(path, PREFIX), context), call);
       const { deleted, revision, previous } = done;
       const headers = { ...writeHeaders(done), "quorate-deleted": String(deleted) };
-      const answer = () => ({ deleted, revision, ...(query.prev && describePrevious(done)) });
-      return { status: 200, headers, body: jsonOf(previous?.value.length ?? 0, answer) };
+      const result = () => ({ deleted, revision, ...(query.prev && serializePrevious(done)) });
+      return { status: 200, headers, body: jsonOf(previous?.value.length ?? 0, result) };
     },
   }),
   route({
@@ -135,8 +142,8 @@ export const kvRoutes = [
     description:
       "Adds to the integer stored in the key, or to `initial` if the key does not exist.",
     body: z.strictObject(incrementFields),
-    mayLackBody: true,
-    successes: { 200: json(counter, PUT_ANSWER) },
+    isBodyOptional: true,
+    successes: { 200: json(counter, PUT_RESPONSE) },
     errors: [...WRITE_ERRORS, "NOT_A_NUMBER", "NO_SPACE"],
     example: { url: "/v1/kv/app/visits/increment", body: { by: 5 } },
     async handle({ service, call, path, body }) {
@@ -149,19 +156,19 @@ export const kvRoutes = [
         ...keyHeaders(current),
         ...expiryHeaders(service.reads.withExpiry(current)),
       };
-      return jsonAnswer({ value, ...describeMetadata(current) }, headers);
+      return jsonResponse({ value, ...serializeMetadata(current) }, headers);
     },
   }),
 ];
 
-/** Describes the previous value. A replayed result has none, as values are not remembered. */
-function describePrevious({ previous, isReplay }: Done) {
+/** Serializes the previous value. Replayed results omit it, because values are not cached. */
+function serializePrevious({ previous, isReplay }: Done) {
   if (isReplay === true) return {};
-  return { prev: previous === null ? null : describe(previous) };
+  return { prev: previous === null ? null : serializeItem(previous) };
 }
 
-/** The value as it is. The headers keep browsers from running it as a page of this server. */
-function bytesAnswer(value: Uint8Array, headers: Headers): Answer {
+/** Returns the raw value. The headers stop browsers from running it as a page of this origin. */
+function bytesResponse(value: Uint8Array, headers: Headers): HttpResponse {
   const safe = {
     "content-type": BYTES_TYPE,
     "x-content-type-options": "nosniff",

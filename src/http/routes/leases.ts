@@ -1,4 +1,4 @@
-/** Leases: keys that live as long as a client renews them. */
+/** Routes that grant, list, read, renew and revoke leases. */
 import { z } from "zod";
 import type { Lease } from "../../kv/leases.ts";
 import type { LeaseId } from "../../kv/mvcc/version.ts";
@@ -8,14 +8,22 @@ import type { LeaseWithKeys } from "../../service/reads.ts";
 import { noSuchLease } from "../../service/refusals.ts";
 import { jsonOf } from "../json-pieces.ts";
 import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX, LIST_ENTRIES_DEFAULT } from "../limits.ts";
-import { anyParams, flag, leaseId, leaseIdText, pageParams, ttl, wholeNumber } from "../params.ts";
-import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
+import {
+  commonParams,
+  flag,
+  leaseId,
+  leaseIdText,
+  pageParams,
+  ttl,
+  wholeNumber,
+} from "../params.ts";
+import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/common.ts";
 import { invalid } from "../request.ts";
-import { jsonAnswer, listAnswer, replayHeaders } from "../responses.ts";
+import { jsonResponse, listResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, lease, leaseList, leaseWithKeys } from "../openapi/responses.ts";
-import { cursorOf, damaged, keyOfCursor } from "./cursor.ts";
-import { describeKey, describeLeaseId } from "./describe.ts";
+import { encodeKeyCursor, invalidCursor, decodeKeyCursor } from "./cursor.ts";
+import { serializeKey, serializeLeaseId } from "./serializers.ts";
 
 const LEASES = "/v1/leases";
 const LEASE = `${LEASES}/{id}`;
@@ -26,19 +34,19 @@ export const leaseRoutes = [
     path: LEASES,
     summary: "List leases",
     description: "Sorted by id; the leases of single keys with a ttl come last.",
-    query: { ...anyParams, ...pageParams },
+    query: { ...commonParams, ...pageParams },
     successes: { 200: json(leaseList) },
     errors: READ_ERRORS,
     example: { url: "/v1/leases?limit=10" },
     async handle({ service, call, query: { cursor = "1", limit = LIST_ENTRIES_DEFAULT } }) {
       // The cursor is the id that the next page begins with.
-      const from = idIn(cursor);
-      if (from === null) throw damaged();
-      // One more than the page holds tells whether there is another page.
+      const from = parseLeaseId(cursor);
+      if (from === null) throw invalidCursor();
+      // Read one extra lease to find out whether there is another page.
       const found = await service.reads.leases(from, limit + 1, call);
-      const items = found.slice(0, limit).map((one) => describeLease(service, one));
+      const items = found.slice(0, limit).map((one) => serializeLease(service, one));
       const next = found[limit];
-      return listAnswer({ items, cursor: next === undefined ? null : String(next.id) });
+      return listResponse({ items, cursor: next === undefined ? null : String(next.id) });
     },
   }),
   route({
@@ -60,7 +68,7 @@ export const leaseRoutes = [
       const done = await service.write({ type: "grant", id: body.id ?? 0, ttlMs: body.ttl }, call);
       const granted = must(done.leases?.[0], "a lease that was granted is told");
       const headers = { ...replayHeaders(done), location: `${LEASES}/${granted.id}` };
-      return { ...jsonAnswer(describeLease(service, granted), headers), status: 201 };
+      return { ...jsonResponse(serializeLease(service, granted), headers), status: 201 };
     },
   }),
   route({
@@ -71,7 +79,7 @@ export const leaseRoutes = [
       "With ?keys=true, also returns its keys in order: at most 1,000 keys and 256 KiB per " +
       "page, which may be fewer than the limit. Pass the returned cursor to get the next page.",
     query: {
-      ...anyParams,
+      ...commonParams,
       keys: flag(),
       limit: wholeNumber({ min: 1, max: LEASE_KEYS_MAX }).optional(),
       cursor: z.string().optional(),
@@ -84,13 +92,13 @@ export const leaseRoutes = [
         throw invalid('"limit" and "cursor" need "keys"');
       }
       const page = keys && {
-        after: cursor === undefined ? null : keyOfCursor(cursor),
+        after: cursor === undefined ? null : decodeKeyCursor(cursor),
         entries: limit ?? LEASE_KEYS_MAX,
         bytes: LEASE_KEY_BYTES_MAX,
       };
       const found = await service.reads.lease(idOf(path), page || null, call);
       if (found === null) throw noSuchLease();
-      const body = { ...describeLease(service, found.lease), ...(keys && describeKeys(found)) };
+      const body = { ...serializeLease(service, found.lease), ...(keys && serializeKeys(found)) };
       const bytes = found.keys.reduce((sum, key) => sum + key.length, 0);
       return { status: 200, headers: {}, body: jsonOf(bytes, () => body) };
     },
@@ -107,7 +115,7 @@ export const leaseRoutes = [
     async handle({ service, call, path }) {
       const renewed = await service.renew(idOf(path), call);
       if (renewed === null) throw noSuchLease();
-      return jsonAnswer(describeLease(service, renewed));
+      return jsonResponse(serializeLease(service, renewed));
     },
   }),
   route({
@@ -120,37 +128,37 @@ export const leaseRoutes = [
     example: { url: "/v1/leases/7" },
     async handle({ service, call, path }) {
       const done = await service.write({ type: "revoke", id: idOf(path) }, call);
-      return jsonAnswer({ deleted: done.deleted, revision: done.revision }, replayHeaders(done));
+      return jsonResponse({ deleted: done.deleted, revision: done.revision }, replayHeaders(done));
     },
   }),
 ];
 
 /** The id in a path. Throws LEASE_NOT_FOUND if it is not valid. */
 function idOf(path: string): LeaseId {
-  const id = idIn(path.slice(LEASES.length + 1).replace(/\/$/, ""));
+  const id = parseLeaseId(path.slice(LEASES.length + 1).replace(/\/$/, ""));
   if (id === null) throw noSuchLease();
   return id;
 }
 
-/** Null: the text is not a valid id. */
-function idIn(text: string): LeaseId | null {
+/** Parses a lease id. Returns null if it is invalid. */
+function parseLeaseId(text: string): LeaseId | null {
   return leaseIdText.safeParse(text).data ?? null;
 }
 
 /** The cursor is the last key of the page. */
-function describeKeys({ keys, more }: LeaseWithKeys) {
+function serializeKeys({ keys, more }: LeaseWithKeys) {
   const names = keys.map((key) => {
-    const { key: name, key_encoding: encoding } = describeKey(key);
+    const { key: name, key_encoding: encoding } = serializeKey(key);
     return encoding === undefined ? name : { key: name, key_encoding: encoding };
   });
   const last = keys.at(-1);
-  return { keys: names, cursor: more && last !== undefined ? cursorOf(last) : null };
+  return { keys: names, cursor: more && last !== undefined ? encodeKeyCursor(last) : null };
 }
 
 /** `deadline_ms` is the remaining time, in milliseconds. */
-function describeLease({ clusterTime }: KvService, { id, ttlMs, deadline }: Lease) {
+function serializeLease({ clusterTime }: KvService, { id, ttlMs, deadline }: Lease) {
   return {
-    id: describeLeaseId(id),
+    id: serializeLeaseId(id),
     ttl_ms: ttlMs,
     deadline_ms: Math.max(0, deadline - clusterTime),
   };

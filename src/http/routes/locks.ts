@@ -3,31 +3,31 @@ import { createHash, randomBytes } from "node:crypto";
 import { z } from "zod";
 import type { HeldLock, LockState } from "../../service/locks/locks.ts";
 import { LIST_ENTRIES_DEFAULT } from "../limits.ts";
-import { anyParams, duration, pageParams, ttl, wholeNumber } from "../params.ts";
+import { commonParams, duration, pageParams, ttl, wholeNumber } from "../params.ts";
 import {
   component,
   json,
-  NAMED_WRITE,
+  IDEMPOTENT_WRITE_REQUEST,
   READ_ERRORS,
   REQUEST,
   WRITE_ERRORS,
-} from "../openapi/parts.ts";
+} from "../openapi/common.ts";
 import { invalid, keyFromPath } from "../request.ts";
-import { jsonAnswer, listAnswer, replayHeaders } from "../responses.ts";
+import { jsonResponse, listResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { lock, lockList, lockState, released } from "../openapi/responses.ts";
-import { cursorOf, keyOfCursor } from "./cursor.ts";
-import { textOf } from "./describe.ts";
+import { encodeKeyCursor, decodeKeyCursor } from "./cursor.ts";
+import { textOf } from "./serializers.ts";
 import { LazyArray } from "../json-pieces.ts";
 
 const LOCKS = "/v1/locks";
 const LOCK = `${LOCKS}/{name}`;
 /** The request stays open while it waits for the lock. */
 const WAIT_MAX_S = 60;
-/** The length of a generated owner name, which nobody can guess. */
+/** The number of random bytes in a generated owner name, enough to be unguessable. */
 const OWNER_BYTES = 12;
 
-/** In seconds, or as a time such as `5s`; in whole milliseconds, as it can be added to a ttl. */
+/** Seconds or a duration such as `5s`, rounded up to whole milliseconds to be added to a TTL. */
 const wait = z
   .union(
     [
@@ -47,17 +47,17 @@ export const lockRoutes = [
     id: "listLocks",
     path: LOCKS,
     summary: "List locks and their holders",
-    query: { ...anyParams, ...pageParams },
+    query: { ...commonParams, ...pageParams },
     successes: { 200: json(lockList) },
     errors: READ_ERRORS,
     example: { url: "/v1/locks?limit=10" },
     async handle({ service, call, query: { cursor, limit = LIST_ENTRIES_DEFAULT } }) {
       // The cursor is the key that the next page begins with.
-      const from = cursor === undefined ? null : keyOfCursor(cursor);
+      const from = cursor === undefined ? null : decodeKeyCursor(cursor);
       const { locks, next } = await service.locks.list(from, limit, call);
-      return listAnswer({
-        items: new LazyArray(locks, describeState),
-        cursor: next && cursorOf(next),
+      return listResponse({
+        items: new LazyArray(locks, serializeState),
+        cursor: next && encodeKeyCursor(next),
       });
     },
   }),
@@ -70,7 +70,7 @@ export const lockRoutes = [
     example: { url: "/v1/locks/deploy" },
     async handle({ service, call, path }) {
       const name = nameIn(path);
-      return jsonAnswer(describeState({ name, ...(await service.locks.state(name, call)) }));
+      return jsonResponse(serializeState({ name, ...(await service.locks.state(name, call)) }));
     },
   }),
   route({
@@ -83,7 +83,7 @@ export const lockRoutes = [
       "compares the create_revision of the lock's key with the token. A retry with the same " +
       "owner, or without an owner but with the same Idempotency-Key, resumes the earlier " +
       "request.",
-    headers: [...NAMED_WRITE, "Quorate-Keep-Place"],
+    headers: [...IDEMPOTENT_WRITE_REQUEST, "Quorate-Keep-Place"],
     body: component("LockRequest", "A lock request.", {
       owner: z
         .string()
@@ -102,11 +102,11 @@ export const lockRoutes = [
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LOCK_HELD", "NO_SPACE"],
     example: { url: "/v1/locks/deploy", body: { owner: "me", ttl: 30 } },
     async handle({ service, call, path, body, request }) {
-      const { owner = nameFor(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
+      const { owner = generateOwner(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
       const keepsPlace = isPlaceKept(request.headers["quorate-keep-place"]) && waitMs > 0;
       const wanted = { name: nameIn(path), owner, ttlMs, waitMs, keepsPlace };
       const held = await service.locks.acquire(wanted, call);
-      return jsonAnswer(describeLock(held), replayHeaders(held));
+      return jsonResponse(serializeLock(held), replayHeaders(held));
     },
   }),
   route({
@@ -121,7 +121,7 @@ export const lockRoutes = [
     example: { url: "/v1/locks/deploy", body: { token: 812, ttl: 30 } },
     async handle({ service, call, path, body }) {
       const holding = { name: nameIn(path), token: body.token };
-      return jsonAnswer(describeLock(await service.locks.renew(holding, body.ttl, call)));
+      return jsonResponse(serializeLock(await service.locks.renew(holding, body.ttl, call)));
     },
   }),
   route({
@@ -129,7 +129,7 @@ export const lockRoutes = [
     methods: ["delete"],
     path: LOCK,
     summary: "Release a lock",
-    query: { ...anyParams, token: wholeNumber().optional() },
+    query: { ...commonParams, token: wholeNumber().optional() },
     successes: { 200: json(released) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT"],
     example: { url: "/v1/locks/deploy?token=812" },
@@ -141,16 +141,16 @@ export const lockRoutes = [
         );
       }
       const result = await service.locks.release({ name, token }, call);
-      return jsonAnswer({ released: result.released }, replayHeaders(result));
+      return jsonResponse({ released: result.released }, replayHeaders(result));
     },
   }),
 ];
 
-function describeState({ name, holder, waiting }: LockState & { readonly name: string }) {
-  return { name, holder: holder === null ? null : describeLock(holder), waiting };
+function serializeState({ name, holder, waiting }: LockState & { readonly name: string }) {
+  return { name, holder: holder === null ? null : serializeLock(holder), waiting };
 }
 
-function describeLock({ key, token, owner }: HeldLock) {
+function serializeLock({ key, token, owner }: HeldLock) {
   return { token, owner, key: textOf(key) };
 }
 
@@ -165,10 +165,10 @@ function nameIn(path: string): string {
 }
 
 /**
- * Makes an owner name for a client without one. With an idempotency key, the name follows from the
- * key, so that a retry through any node has the same owner.
+ * Generates an owner name for a request without one. The name is derived from the idempotency key,
+ * if any, so that a retry through any node has the same owner.
  */
-function nameFor(idempotencyKey: string | null): string {
+function generateOwner(idempotencyKey: string | null): string {
   if (idempotencyKey === null) return randomBytes(OWNER_BYTES).toString("hex");
   const digest = createHash("sha256").update(idempotencyKey).digest();
   return digest.subarray(0, OWNER_BYTES).toString("hex");

@@ -1,4 +1,4 @@
-/** Long polls: reads that wait until there is something that the client does not know. */
+/** Long polling: reads that wait until the result differs from the client's copy. */
 import type { FastifyRequest } from "fastify";
 import type { Key } from "../../kv/mvcc/key.ts";
 import type { KeyRange } from "../../kv/mvcc/query.ts";
@@ -21,14 +21,14 @@ type ReadQuery = Values<typeof readParams>;
 type WaitQuery = Values<typeof waitParams>;
 
 /** The result of reading a key. */
-export interface Found {
+export interface KeyReadResult {
   readonly found: WithExpiry<KeyValue> | null;
   /** The revision of the store at the read. */
   readonly storeRevision: number;
   /** The response headers, also if the key does not exist. */
   readonly headers: Headers;
-  /** The client knows this result already. */
-  readonly isKnown: boolean;
+  /** The client's copy is current, so the response is 304. */
+  readonly isNotModified: boolean;
 }
 
 /** Makes the context of a read from its parameters. */
@@ -44,15 +44,15 @@ export function readCall({
 }
 
 /**
- * Reads a key at a revision; null: at the present one. If the client has this ETag already, or if
- * nothing has changed after `since`, it waits for a change as long as `wait` says. Throws
+ * Reads a key at `revision`, or at the current revision if it is null. If the client's ETag
+ * matches, or nothing has changed after `since`, waits up to `wait` for a change. Throws
  * ServiceError.
  */
 export async function readOrWait(
   context: RouteContext<ReadQuery & WaitQuery>,
   key: Key,
   revision: number | null,
-): Promise<Found> {
+): Promise<KeyReadResult> {
   const { service, request, query } = context;
   const { since } = query;
   const waitMs = query.wait ?? (revision === null ? preferredWaitMs(request.headers) : 0);
@@ -62,32 +62,36 @@ export async function readOrWait(
   const call = readCall(context);
   const wanted = { key, revision, call };
   if (since === undefined && waitMs === 0) return readKey(service, request, wanted);
-  // The client may have `since` from another node, which was ahead of this one.
+  // `since` may come from another node that is ahead of this one.
   const position = { since: since ?? 0, mayBeAhead: true };
-  // Each read has the same time as the first one, without the wait between them.
+  // Each read gets the full timeout. Time spent waiting between reads does not count.
   const timeoutMs = call.deadline - performance.now();
   const read = () =>
-    readKey(service, request, { ...wanted, call: renewed({ ...call, ...position }, timeoutMs) });
+    readKey(service, request, {
+      ...wanted,
+      call: withNewDeadline({ ...call, ...position }, timeoutMs),
+    });
   const until = performance.now() + waitMs;
   for (;;) {
-    // The read sees at least this. A change between the two only means one more round.
+    // The read sees at least this revision. A change in between only costs one more iteration.
     const { revision: before } = service;
     const found = await read();
-    const isNew = since === undefined ? !found.isKnown : (found.found?.modRevision ?? 0) > since;
+    const isNew =
+      since === undefined ? !found.isNotModified : (found.found?.modRevision ?? 0) > since;
     if (isNew) return found;
     const leftMs = until - performance.now();
     const isDeletion = since !== undefined && found.found === null;
-    if (leftMs <= 0 && !isDeletion) return { ...found, isKnown: true };
-    // Only the history knows when a key was deleted.
+    if (leftMs <= 0 && !isDeletion) return { ...found, isNotModified: true };
+    // Only the history shows when a key was deleted.
     const from = isDeletion ? since : Math.max(before, since ?? 0);
     const wait = { selection: { key }, since: from, waitMs: leftMs, call } as const;
-    if ((await changeOrQuiet(service, wait)) !== null) return { ...found, isKnown: true };
+    if ((await waitForChange(service, wait)) !== null) return { ...found, isNotModified: true };
     if (isDeletion) return read();
   }
 }
 
-/** The same call with its whole time again, for the read after a wait. */
-export function renewed(call: ReadCall, timeoutMs: number): ReadCall {
+/** Returns the call with a new deadline, for the read that follows a wait. */
+export function withNewDeadline(call: ReadCall, timeoutMs: number): ReadCall {
   const { deadline } = callWithin(timeoutMs);
   if (call.scope !== undefined) call.scope.deadline = deadline;
   return { ...call, deadline };
@@ -97,26 +101,26 @@ async function readKey(
   service: KvService,
   request: FastifyRequest,
   wanted: { readonly key: Key; readonly revision: number | null; readonly call: ReadCall },
-): Promise<Found> {
+): Promise<KeyReadResult> {
   const { match, noneMatch } = tagsOf(request.headers);
   const reading = await service.reads.get(wanted.key, wanted.revision, wanted.call);
   const { found, storeRevision } = reading;
   const headers = { ...keyHeaders(found), ...readHeaders(reading), ...expiryHeaders(found ?? {}) };
-  if (match !== undefined && !fits(match, found)) {
+  if (match !== undefined && !matchesTag(match, found)) {
     const state = { current: found, revision: storeRevision };
     throw withHeaders(conditionFailed("PRECONDITION_FAILED", state), headers);
   }
-  return { found, storeRevision, headers, isKnown: fits(noneMatch, found) };
+  return { found, storeRevision, headers, isNotModified: matchesTag(noneMatch, found) };
 }
 
-function fits(tag: Tag, found: Metadata | null): boolean {
+function matchesTag(tag: Tag, found: Metadata | null): boolean {
   return found !== null && (tag === "*" || tag === found.modRevision);
 }
 
 /** What to wait for, and how long. */
 interface Wait {
   readonly selection: KeyRange;
-  /** The client knows all changes up to this revision. */
+  /** The client has seen all changes up to this revision. */
   readonly since: number;
   readonly waitMs: number;
   readonly call: Call;
@@ -127,7 +131,7 @@ interface Wait {
  * client is gone, it resolves to the revision up to which nothing has changed. Throws ServiceError
  * if the changes after `since` are compacted.
  */
-export function changeOrQuiet(
+export function waitForChange(
   service: KvService,
   { selection, since, waitMs, call }: Wait,
 ): Promise<number | null> {
@@ -139,33 +143,33 @@ export function changeOrQuiet(
       if (found instanceof ServiceError) reject(found);
       else resolve(found);
     };
-    const waiter = new OneChange(since, finish);
+    const waiter = new FirstChangeListener(since, finish);
     const wanted = { ...selection, kinds: new Set(EVENT_KINDS), withPrevious: false };
     const watch = service.watch({ selection: wanted, since, sink: notifyingSink(waiter) }, call);
     const stopTimer = service.scheduler.clock.after(waitMs, () => {
-      waiter.isOver({ isAhead: service.revision <= since });
+      waiter.onTimeout({ isAhead: service.revision <= since });
     });
     const stopListening = call.scope?.onClose(() => finish(since));
   });
 }
 
-/** Waits for one change, or for the end of the time. */
-class OneChange implements ChangeListener {
+/** A listener that finishes at the first change, or when the wait times out. */
+class FirstChangeListener implements ChangeListener {
   readonly #finish: (found: number | null | ServiceError) => void;
-  /** Nothing has changed up to here. */
-  #quietTo: number;
+  /** There were no changes up to this revision. */
+  #unchangedUpTo: number;
   #isCaughtUp = false;
-  #isOver = false;
+  #isTimedOut = false;
 
   constructor(since: number, finish: (found: number | null | ServiceError) => void) {
-    this.#quietTo = since;
+    this.#unchangedUpTo = since;
     this.#finish = finish;
   }
 
-  /** The time is over. `isAhead`: the store has no changes after `since`, so none were missed. */
-  isOver({ isAhead }: { readonly isAhead: boolean }): void {
-    this.#isOver = true;
-    if (isAhead || this.#isCaughtUp) this.#finish(this.#quietTo);
+  /** Handles the timeout. `isAhead` means that the store has no revision after `since`. */
+  onTimeout({ isAhead }: { readonly isAhead: boolean }): void {
+    this.#isTimedOut = true;
+    if (isAhead || this.#isCaughtUp) this.#finish(this.#unchangedUpTo);
   }
 
   onChange(): void {
@@ -174,12 +178,12 @@ class OneChange implements ChangeListener {
 
   onProgress(revision: number): void {
     this.#isCaughtUp = true;
-    this.#quietTo = Math.max(this.#quietTo, revision);
-    if (this.#isOver) this.#finish(this.#quietTo);
+    this.#unchangedUpTo = Math.max(this.#unchangedUpTo, revision);
+    if (this.#isTimedOut) this.#finish(this.#unchangedUpTo);
   }
 
   onFailure({ code }: WatchFailure): void {
-    // The client finds out what there is now when it reads again.
+    // Report a change, so that the current state is read again.
     if (code === "REVISION_COMPACTED") return this.#finish(null);
     if (code === "PERMISSION_DENIED") return this.#finish(accessRefused(code));
     const text = code === "NO_LEADER" ? "no leader is known" : "this node is shutting down";
@@ -187,6 +191,6 @@ class OneChange implements ChangeListener {
   }
 
   onAbort(): void {
-    this.#finish(this.#quietTo);
+    this.#finish(this.#unchangedUpTo);
   }
 }

@@ -1,19 +1,19 @@
-/** The state of all nodes, for the live page and for `quorate top`. */
+/** `/v1/overview`: the state of all nodes, for the console and `quorate top`. */
 import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
 import type { Overview, MemberOverview } from "../../cluster/overview.ts";
-import { ANY_ERRORS, AUTH_ERRORS, component, json } from "../openapi/parts.ts";
-import { jsonAnswer } from "../responses.ts";
+import { COMMON_ERRORS, AUTH_ERRORS, component, json } from "../openapi/common.ts";
+import { jsonResponse } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
-import type { About } from "./status.ts";
+import type { NodeInfo } from "./status.ts";
 
 const count = z.int().nonnegative();
 const rate = z.number().nonnegative();
 const ms = z.number().nonnegative().nullable();
 
-/** Of the last seconds. */
+/** Measured over the last few seconds. */
 const rates = { writes_per_s: rate, reads_per_s: rate, events_per_s: rate, p99_ms: ms };
-/** Null: the member did not answer, or is of a version that cannot tell. */
+/** Rates are null if the member did not respond, or its version does not report them. */
 const unknownRates = {
   writes_per_s: rate.nullable(),
   reads_per_s: rate.nullable(),
@@ -76,22 +76,22 @@ const overview = component("Overview", "The cluster, as seen by this node. Null 
     .describe("recent events, newest first, with unique ids"),
 });
 
-export function overviewRoute(gate: Gate, about: About): NodeRoute {
+export function overviewRoute(gate: Gate, about: NodeInfo): NodeRoute {
   return nodeRoute("/v1/overview", "Get an overview of all nodes", {
     description:
       "Responds within a second, even without a quorum. Clients may poll once a second: they " +
       "share one set of responses from the other nodes.",
     successes: { 200: json(overview) },
-    errors: [...ANY_ERRORS, ...AUTH_ERRORS, "NOT_READY"],
-    answer: async () => {
+    errors: [...COMMON_ERRORS, ...AUTH_ERRORS, "NOT_READY"],
+    handle: async () => {
       const found = about.overview();
       if (found === null) throw gate.notStarted();
-      return jsonAnswer(describe(await found, about.cluster()));
+      return jsonResponse(serializeOverview(await found, about.cluster()));
     },
   });
 }
 
-function describe(found: Overview, clusterId: string | null): z.input<typeof overview> {
+function serializeOverview(found: Overview, clusterId: string | null): z.input<typeof overview> {
   const { health, store } = found;
   const reports = found.members.flatMap(({ report }) => report ?? []);
   const sum = (values: readonly number[]) => rounded(values.reduce((a, b) => a + b, 0));
@@ -113,7 +113,7 @@ function describe(found: Overview, clusterId: string | null): z.input<typeof ove
       events_per_s: sum(reports.map(({ eventsPerS }) => eventsPerS)),
       p99_ms: slowest(reports.map(({ p99Ms }) => p99Ms)),
     },
-    members: found.members.map(describeMember),
+    members: found.members.map(serializeMember),
     store: {
       revision: store.revision,
       keys: store.keys,
@@ -127,7 +127,7 @@ function describe(found: Overview, clusterId: string | null): z.input<typeof ove
   };
 }
 
-function describeMember({ report, ...found }: MemberOverview): z.input<typeof member> {
+function serializeMember({ report, ...found }: MemberOverview): z.input<typeof member> {
   return {
     name: found.name,
     role: report?.role ?? null,
@@ -154,7 +154,7 @@ function slowest(times: readonly (number | null)[]): number | null {
   return known.length === 0 ? null : rounded(Math.max(...known));
 }
 
-/** With two decimals, as more only make the answer longer. */
+/** Rounds to two decimals, to keep the response short. */
 function rounded(value: number): number;
 function rounded(value: number | null | undefined): number | null;
 function rounded(value: number | null | undefined): number | null {

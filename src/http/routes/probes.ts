@@ -4,10 +4,10 @@ import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
 import type { Check } from "../../service/kv-service.ts";
 import { type Probe, probeQueryOf, readinessWithout, runProbe } from "../../service/probes.ts";
-import { text } from "../openapi/parts.ts";
+import { text } from "../openapi/common.ts";
 import { flag } from "../params.ts";
 import { urlOf } from "../request.ts";
-import { type Answer, TEXT } from "../responses.ts";
+import { type HttpResponse, TEXT } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 
 export function probeRoutes(
@@ -17,19 +17,19 @@ export function probeRoutes(
   const shared = {
     isPublic: true,
     query: z.strictObject({ verbose: flag(), exclude: z.string().optional() }),
-    texts: { exclude: "the name of a check to leave out; may be repeated" },
-    // `probeQueryOf` reads the rest.
+    paramDescriptions: { exclude: "the name of a check to leave out; may be repeated" },
+    // `probeQueryOf` parses the parameters that are removed here.
     checkedUrl: (url: string) =>
       hasEtcdProbes ? "" : url.replace(/(?<=[?&])exclude(=[^&]*)?(?=&|$)/g, ""),
   } as const;
-  const asEtcd = async (probe: Probe, request: FastifyRequest): Promise<Answer> => {
+  const asEtcd = async (probe: Probe, request: FastifyRequest): Promise<HttpResponse> => {
     return { headers: TEXT, ...(await runProbe(gate, { probe }, probeQueryOf(urlOf(request)))) };
   };
   return [
     nodeRoute("/livez", "Check liveness", {
       ...shared,
       successes: { 200: text("text/plain", [], "the process is running") },
-      answer: (request) => asEtcd("livez", request),
+      handle: (request) => asEtcd("livez", request),
     }),
     nodeRoute("/readyz", "Check readiness", {
       ...shared,
@@ -38,7 +38,7 @@ export function probeRoutes(
         503: text("text/plain", [], "requests would wait or be rejected"),
       },
       example: { url: "/readyz?verbose" },
-      answer(request, { verbose }) {
+      handle(request, { verbose }) {
         if (hasEtcdProbes) return asEtcd("readyz", request);
         const { excluded } = probeQueryOf(urlOf(request));
         return readiness(readinessWithout(gate, excluded), { isVerbose: verbose === true });
@@ -50,7 +50,7 @@ export function probeRoutes(
 function readiness(
   checks: readonly Check[],
   { isVerbose }: { readonly isVerbose: boolean },
-): Answer {
+): HttpResponse {
   const isReady = checks.every(({ ok }) => ok);
   const word = isReady ? "ok" : "not ready";
   const lines = checks.map(({ name, ok, why }) => {

@@ -18,7 +18,7 @@ import {
 /** How long a client may take to read the last event. */
 const LINGER_MS = 5_000;
 
-/** The head of the response must be sent before `begin`, and nothing else may write to it. */
+/** Send the response headers before calling `begin`. Only this sink may write the body. */
 export class SseSink implements WatchSink {
   readonly #response: ServerResponse;
   readonly #scope: RequestScope;
@@ -34,7 +34,7 @@ export class SseSink implements WatchSink {
     this.#scope = scope;
   }
 
-  /** Begins the stream. Tells the watch when the client can take more. */
+  /** Starts the stream. The watch is resumed whenever the response drains. */
   begin(watch: Watch): void {
     this.#watch = watch;
     this.#write(STREAM_START);
@@ -95,7 +95,7 @@ export class SseSink implements WatchSink {
     return this.#scope.response.write(bytes) || this.#pause();
   }
 
-  /** Resumes the watch when the client takes more. */
+  /** Applies back pressure: resumes the watch once the response has drained. */
   #pause(): false {
     if (this.#isPaused) return false;
     this.#isPaused = true;

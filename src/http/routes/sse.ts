@@ -1,13 +1,13 @@
-/** The events of a watch as text: Server-Sent Events. */
+/** Encodes watch events as Server-Sent Events. */
 import { type KeyValue, keyValueOf } from "../../kv/mvcc/version.ts";
 import type { Encoder } from "../../watch/batch.ts";
 import type { WatchEvent } from "../../watch/selection.ts";
 import type { WatchFailure } from "../../watch/watcher.ts";
-import { describe, describeKey } from "./describe.ts";
+import { serializeItem, serializeKey } from "./serializers.ts";
 
-/** The start of a stream. A client that loses it reconnects after a second. */
+/** The start of a stream. It tells clients to reconnect one second after a disconnect. */
 export const STREAM_START = Buffer.from("retry: 1000\n\n");
-/** A comment, which keeps proxies from closing a silent connection. */
+/** An SSE comment, sent to keep proxies from closing an idle connection. */
 export const COMMENT = Buffer.from(":\n\n");
 
 /**
@@ -21,14 +21,16 @@ export const encodeEvents: Encoder = ({ events, endsRevision }) => {
     const next = events[at + 1];
     const isLast = next === undefined ? endsRevision : next.version.modRevision !== modRevision;
     if (isLast) text += `id: ${modRevision}\n`;
-    text += `event: ${event.kind}\ndata: ${JSON.stringify(describeEvent(event))}\n\n`;
+    text += `event: ${event.kind}\ndata: ${JSON.stringify(serializeEvent(event))}\n\n`;
   }
   return Buffer.from(text);
 };
 
 /** The keys that exist when a watch starts. They have no id, as a watch cannot resume there. */
 export function encodeKeys(items: readonly KeyValue[]): Uint8Array {
-  const events = items.map((item) => `event: put\ndata: ${JSON.stringify(describe(item))}\n\n`);
+  const events = items.map(
+    (item) => `event: put\ndata: ${JSON.stringify(serializeItem(item))}\n\n`,
+  );
   return Buffer.from(events.join(""));
 }
 
@@ -36,16 +38,16 @@ export function encodeBookmark(kind: "progress" | "synced", revision: number): U
   return Buffer.from(`id: ${revision}\nevent: ${kind}\ndata: {"revision":${revision}}\n\n`);
 }
 
-/** The last event of a watch that fails: its code, and which revisions can still be read. */
+/** Encodes the final event of a failed watch: the error code and the readable revisions. */
 export function encodeFailure(failure: WatchFailure): Uint8Array {
   return Buffer.from(`event: error\ndata: ${JSON.stringify(failure)}\n\n`);
 }
 
-function describeEvent({ version, previous }: WatchEvent) {
+function serializeEvent({ version, previous }: WatchEvent) {
   const { key, stored, modRevision } = version;
   const now =
     stored === null
-      ? { ...describeKey(key), mod_revision: modRevision }
-      : describe({ ...version, value: stored });
-  return previous === null ? now : { ...now, prev: describe(keyValueOf(previous)) };
+      ? { ...serializeKey(key), mod_revision: modRevision }
+      : serializeItem({ ...version, value: stored });
+  return previous === null ? now : { ...now, prev: serializeItem(keyValueOf(previous)) };
 }

@@ -3,55 +3,55 @@ import { NO_QUOTA } from "../../kv/quota.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Overview } from "../../cluster/overview.ts";
-import { ANY_ERRORS, AUTH_ERRORS, json } from "../openapi/parts.ts";
-import { jsonAnswer } from "../responses.ts";
+import { COMMON_ERRORS, AUTH_ERRORS, json } from "../openapi/common.ts";
+import { jsonResponse } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 import { status, version } from "../openapi/status-responses.ts";
 import { probeRoutes } from "./probes.ts";
 import type { Histogram } from "../../lib/histogram.ts";
 
-/** What the status routes need to know about the program. */
-export interface About {
+/** Information about this node, for the status routes. */
+export interface NodeInfo {
   readonly name: string;
   readonly clientUrl: string;
   readonly version: string;
-  /** The version of etcd whose API this node also has. */
+  /** The etcd version whose API this node implements. */
   readonly etcdVersion: string;
   /** Whether the probes use etcd's checks and parameters. */
   readonly hasEtcdProbes?: boolean;
   /** Whether `/version` has exactly the fields of etcd. */
   readonly hasEtcdVersionFields?: boolean;
-  /** The name of the cluster; null: the node is not part of one yet. */
+  /** Returns the cluster id, or null if the node has not joined a cluster yet. */
   readonly cluster: () => string | null;
-  /** The longest turn of the event loop in the last minutes; null: none was long. */
+  /** Returns the longest recent event-loop block, or null if there was no long one. */
   readonly longTurn: () => { readonly ms: number; readonly by: string } | null;
-  /** How late timers are. */
+  /** The event-loop delay. */
   readonly loopDelay: Histogram;
-  /** Null: the node is starting. */
+  /** Returns null while the node is starting. */
   readonly overview: () => Promise<Overview> | null;
 }
 
-function versionOf({ version: own, etcdVersion, hasEtcdVersionFields }: About) {
+function versionOf({ version: own, etcdVersion, hasEtcdVersionFields }: NodeInfo) {
   const etcdcluster = etcdVersion.replace(/\d+$/, "0");
   const ofEtcd = { etcdserver: etcdVersion, etcdcluster, storage: etcdcluster };
   return hasEtcdVersionFields ? ofEtcd : { version: own, api: "v1", ...ofEtcd };
 }
 
-export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
+export function statusRoutes(gate: Gate, about: NodeInfo): readonly NodeRoute[] {
   return [
     ...probeRoutes(gate, about),
     nodeRoute("/version", "Get the versions of Quorate and its etcd API", {
       isPublic: true,
       successes: { 200: json(version) },
-      answer: () => jsonAnswer(versionOf(about)),
+      handle: () => jsonResponse(versionOf(about)),
     }),
     nodeRoute("/v1/status", "Get the node's status", {
       successes: { 200: json(status) },
-      errors: [...ANY_ERRORS, ...AUTH_ERRORS, "NOT_READY"],
-      answer: () => {
+      errors: [...COMMON_ERRORS, ...AUTH_ERRORS, "NOT_READY"],
+      handle: () => {
         const { service } = gate;
         if (service === null) throw gate.notStarted();
-        return jsonAnswer({
+        return jsonResponse({
           ...statusOf(service, about),
           removed: gate.removed !== null,
           quarantined: gate.quarantined !== null,
@@ -64,13 +64,13 @@ export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
   ];
 }
 
-/** How long the event loop was held, since the start. */
+/** Returns percentiles of the event-loop delay since the process started. */
 function delayOf(delay: Histogram) {
   const at = (share: number) => Math.round(delay.quantileMs(share));
   return { p50: at(0.5), p99: at(0.99), max: at(1) };
 }
 
-function statusOf(service: KvService, about: About) {
+function statusOf(service: KvService, about: NodeInfo) {
   const raft = service.raftStatus();
   const store = service.storeStatus();
   return {

@@ -1,4 +1,4 @@
-/** The JSON of transactions: its schemas, and how it becomes operations. */
+/** The schemas of transaction bodies, and their conversion to operations. */
 import { z } from "zod";
 import type { Compare } from "../../kv/commands/compare.ts";
 import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
@@ -13,7 +13,7 @@ const number = z.int().nonnegative();
 export const encoding = z
   .enum(["utf8", "base64"])
   .describe("the encoding of the text; utf8 by default");
-/** `key_encoding`: of the key; `encoding`: of the value. */
+/** `key_encoding` applies to the key, and `encoding` to the value. */
 const named = { key: z.string(), key_encoding: encoding.optional() };
 
 const compareSchema = z.strictObject({

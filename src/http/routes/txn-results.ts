@@ -1,35 +1,35 @@
-/** Describes the results of operations in JSON. */
+/** Serializes the results of transaction operations for JSON responses. */
 import type { OperationResult } from "../../kv/commands/result.ts";
 import { unreachable } from "../../lib/assert.ts";
-import { describe, describeMetadata } from "./describe.ts";
+import { serializeItem, serializeMetadata } from "./serializers.ts";
 import { LazyArray } from "../json-pieces.ts";
 
-/** Describes the results of a transaction, which are as large as the store allows. */
-export function describeResults(results: readonly OperationResult[]): unknown[] {
-  return results.map(describeResult);
+/** Lists of keys are serialized lazily, because results can be large. */
+export function serializeResults(results: readonly OperationResult[]): unknown[] {
+  return results.map(serializeResult);
 }
 
-function describeResult(result: OperationResult): unknown {
+function serializeResult(result: OperationResult): unknown {
   switch (result.type) {
     case "put": {
       const { current, previous } = result;
-      const prev = previous !== null && { prev: describe(previous) };
-      return { put: { ...describeMetadata(current), ...prev } };
+      const prev = previous !== null && { prev: serializeItem(previous) };
+      return { put: { ...serializeMetadata(current), ...prev } };
     }
     case "delete": {
       const { deleted, previous } = result;
-      const prev = previous.length > 0 && { prev: new LazyArray(previous, describe) };
+      const prev = previous.length > 0 && { prev: new LazyArray(previous, serializeItem) };
       return { delete: { deleted, ...prev } };
     }
     case "get": {
       const { items, count, more } = result;
-      return { get: { items: new LazyArray(items, describe), count, more } };
+      return { get: { items: new LazyArray(items, serializeItem), count, more } };
     }
     case "increment":
-      return { increment: { value: result.value, ...describeMetadata(result.current) } };
+      return { increment: { value: result.value, ...serializeMetadata(result.current) } };
     case "txn": {
       const { succeeded, results } = result;
-      return { txn: { succeeded, results: describeResults(results) } };
+      return { txn: { succeeded, results: serializeResults(results) } };
     }
     default:
       return unreachable(result);

@@ -1,4 +1,4 @@
-/** Transactions, and the deletion of many keys, which is a transaction too. */
+/** Routes for transactions, and for deletes by prefix, which run as transactions. */
 import { z } from "zod";
 import type { Operation } from "../../kv/commands/operation.ts";
 import { type Done, resultBytes, type OperationResult } from "../../kv/commands/result.ts";
@@ -7,14 +7,14 @@ import type { Call } from "../../request/call.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import { type Headers, HttpError } from "../errors.ts";
 import { jsonOf } from "../json-pieces.ts";
-import { anyParams, flag } from "../params.ts";
-import { json, TXN_ANSWER, WRITE_ERRORS } from "../openapi/parts.ts";
+import { commonParams, flag } from "../params.ts";
+import { json, TXN_RESPONSE, WRITE_ERRORS } from "../openapi/common.ts";
 import { invalid } from "../request.ts";
-import { jsonAnswer, writeHeaders } from "../responses.ts";
+import { jsonResponse, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, txnResult } from "../openapi/responses.ts";
 import { encoding, prefixed, txnBody, txnFrom } from "./txn-body.ts";
-import { describeResults } from "./txn-results.ts";
+import { serializeResults } from "./txn-results.ts";
 
 export const txnRoutes = [
   route({
@@ -24,12 +24,12 @@ export const txnRoutes = [
     summary: "Delete keys by prefix, in one revision",
     description: "Requires a non-empty prefix, or all=true.",
     query: {
-      ...anyParams,
+      ...commonParams,
       prefix: z.string().min(1).optional(),
       key_encoding: encoding.optional(),
       all: flag(),
     },
-    successes: { 200: json(deleteResult, [...TXN_ANSWER, "Quorate-Deleted"]) },
+    successes: { 200: json(deleteResult, [...TXN_RESPONSE, "Quorate-Deleted"]) },
     errors: [...WRITE_ERRORS, "INVALID_KEY", "KEY_TOO_LONG"],
     example: { url: "/v1/kv?prefix=old/" },
     async handle({ service, call, query: { prefix, key_encoding: of, all } }) {
@@ -44,7 +44,7 @@ export const txnRoutes = [
       const { done, result } = await runOperation(service, call, operation);
       const { deleted } = result;
       const headers = { ...txnHeaders(done), "quorate-deleted": String(deleted) };
-      return jsonAnswer({ deleted, revision: done.revision }, headers);
+      return jsonResponse({ deleted, revision: done.revision }, headers);
     },
   }),
   route({
@@ -59,9 +59,9 @@ export const txnRoutes = [
       "exists; a get names a key or a prefix. A transaction that can write is rejected if it " +
       "would read more than 50,000 keys or 16 MiB: use a list instead. A response replayed for " +
       "an Idempotency-Key omits the values that were read, and sets more where there were any.",
-    query: { ...anyParams, fail: z.enum(["409"], "use 409, or leave it out").optional() },
+    query: { ...commonParams, fail: z.enum(["409"], "use 409, or leave it out").optional() },
     body: txnBody,
-    successes: { 200: json(txnResult, TXN_ANSWER) },
+    successes: { 200: json(txnResult, TXN_RESPONSE) },
     errors: [
       ...WRITE_ERRORS,
       "INVALID_KEY",
@@ -93,13 +93,13 @@ export const txnRoutes = [
         const about = { details: { revision }, isReplay: done.isReplay === true };
         throw new HttpError("TXN_FAILED", "a compare failed, so nothing was written", about);
       }
-      const answer = () => ({ succeeded, revision, results: describeResults(results) });
-      return { status: 200, headers: txnHeaders(done), body: jsonOf(resultBytes(done), answer) };
+      const result = () => ({ succeeded, revision, results: serializeResults(results) });
+      return { status: 200, headers: txnHeaders(done), body: jsonOf(resultBytes(done), result) };
     },
   }),
 ];
 
-/** A transaction of one operation, and the result of that. */
+/** Runs one operation as a transaction, and returns its result. */
 export async function runOperation<One extends Operation>(
   service: KvService,
   call: Call,
@@ -110,11 +110,11 @@ export async function runOperation<One extends Operation>(
 }> {
   const done = await service.txn({ compares: [], success: [operation], failure: [] }, call);
   const [result] = must(done.txn, "a transaction has results").results;
-  // The result of an operation is of its type.
+  // A result always has the same type as its operation.
   return { done, result: result as Extract<OperationResult, { readonly type: One["type"] }> };
 }
 
-/** The headers about a transaction, which have nothing about a single key. */
+/** Returns the write headers without those that describe a single key. */
 export function txnHeaders(done: Done): Headers {
   const { "quorate-version": _, ...headers } = writeHeaders({ ...done, current: null });
   return headers;

@@ -1,15 +1,15 @@
 /** Serves the console. Its files are in `src/ui`. */
 import type { Gate } from "../../service/gate.ts";
 import { memberOrigins } from "../access.ts";
-import { assetOf, FILE_HEADERS, withConnections } from "../documents.ts";
-import { ANY_ERRORS, text } from "../openapi/parts.ts";
+import { assetHandler, FILE_HEADERS, withConnectSources } from "../documents.ts";
+import { COMMON_ERRORS, text } from "../openapi/common.ts";
 import { pathOf, urlOf } from "../request.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 
 const FILES = "/ui/";
-const index = assetOf("index.html");
-/** The files that have been requested. Names of missing files are not kept. */
-const served = new Map<string, ReturnType<typeof assetOf>>();
+const index = assetHandler("index.html");
+/** Cached handlers by file name. Missing files are not cached, which bounds the map. */
+const served = new Map<string, ReturnType<typeof assetHandler>>();
 
 /** The files contain no data, so they are public. The console signs in to read the data. */
 export function uiRoutes(gate: Gate): readonly NodeRoute[] {
@@ -17,8 +17,8 @@ export function uiRoutes(gate: Gate): readonly NodeRoute[] {
     nodeRoute("/ui", "Open the console", {
       isPublic: true,
       successes: { 200: text("text/html", FILE_HEADERS, "a page") },
-      errors: [...ANY_ERRORS, "NOT_READY"],
-      answer: async (request) => withConnections(await index(request), memberOrigins(gate)),
+      errors: [...COMMON_ERRORS, "NOT_READY"],
+      handle: async (request) => withConnectSources(await index(request), memberOrigins(gate)),
     }),
     nodeRoute("/ui/{file}", "Get a file of the console", {
       id: "getUiFile",
@@ -30,13 +30,13 @@ export function uiRoutes(gate: Gate): readonly NodeRoute[] {
           content: text("text/javascript", [], "").content,
         },
       },
-      errors: [...ANY_ERRORS, "NOT_READY", "ROUTE_NOT_FOUND"],
+      errors: [...COMMON_ERRORS, "NOT_READY", "ROUTE_NOT_FOUND"],
       example: { url: "/ui/main.js" },
-      async answer(request) {
+      async handle(request) {
         const name = pathOf(urlOf(request)).slice(FILES.length);
         const known = served.get(name);
         if (known !== undefined) return known(request);
-        const serve = assetOf(name);
+        const serve = assetHandler(name);
         const document = await serve(request);
         served.set(name, serve);
         return document;

@@ -1,4 +1,4 @@
-/** Users, their roles, and tokens for programs: docs/SECURITY.md. */
+/** Routes for users, roles and API tokens (see docs/SECURITY.md). */
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import type { Permission, Role, User } from "../../kv/auth/users.ts";
@@ -12,18 +12,18 @@ import { ServiceError } from "../../request/errors.ts";
 import { keyFrom, prefixFrom } from "../body.ts";
 import { ttl } from "../params.ts";
 import {
-  ANY_ERRORS,
+  COMMON_ERRORS,
   component,
   json,
-  NOT_SERVED,
+  NOT_SERVING_ERRORS,
   READ_ERRORS,
   REQUEST,
   WRITE_ERRORS,
-} from "../openapi/parts.ts";
+} from "../openapi/common.ts";
 import { invalid, keyFromPath } from "../request.ts";
-import { jsonAnswer, listAnswer } from "../responses.ts";
+import { jsonResponse, listResponse } from "../responses.ts";
 import { route } from "../route.ts";
-import { describeKeys } from "./describe.ts";
+import { serializeKeys } from "./serializers.ts";
 import * as shapes from "../openapi/user-responses.ts";
 import { LazyArray } from "../json-pieces.ts";
 
@@ -33,7 +33,7 @@ const TOKENS = "/v1/tokens";
 const AUTH = "/v1/auth";
 const TOKEN_DAYS = 90;
 
-const gone = json(component("Nothing", "It was deleted.", {}));
+const deletedResponse = json(component("Nothing", "It was deleted.", {}));
 
 export const userRoutes = [
   route({
@@ -41,9 +41,9 @@ export const userRoutes = [
     path: AUTH,
     summary: "Get the current user",
     successes: { 200: json(shapes.auth) },
-    errors: [...ANY_ERRORS, ...NOT_SERVED],
+    errors: [...COMMON_ERRORS, ...NOT_SERVING_ERRORS],
     async handle({ service, call }) {
-      return jsonAnswer({ enabled: service.users.status.isEnabled, user: ownName(call) });
+      return jsonResponse({ enabled: service.users.status.isEnabled, user: callerName(call) });
     },
   }),
   route({
@@ -67,7 +67,7 @@ export const userRoutes = [
     async handle({ service, call, body: { enabled, password } }) {
       if (enabled) await service.users.enable(password ?? null, call);
       else await service.users.change({ type: "disable" }, call);
-      return jsonAnswer({ enabled, user: ownName(call) });
+      return jsonResponse({ enabled, user: callerName(call) });
     },
   }),
   route({
@@ -78,7 +78,7 @@ export const userRoutes = [
     errors: READ_ERRORS,
     async handle({ service, call }) {
       const found = await service.users.list(call, ({ users }) => users);
-      return listAnswer({ users: new LazyArray(found, describeUser) });
+      return listResponse({ users: new LazyArray(found, serializeUser) });
     },
   }),
   route({
@@ -89,7 +89,7 @@ export const userRoutes = [
     errors: [...READ_ERRORS, "USER_NOT_FOUND"],
     example: { url: `${USERS}/ann` },
     handle: async ({ service, call, path }) => {
-      return listAnswer(describeUser(await service.users.user(nameIn(path, USERS), call)));
+      return listResponse(serializeUser(await service.users.user(nameIn(path, USERS), call)));
     },
   }),
   route({
@@ -104,7 +104,7 @@ export const userRoutes = [
     example: { url: `${USERS}/ann`, body: { password: "use a long password", roles: [] } },
     async handle({ service, call, path, body: { roles = null, password = null } }) {
       const changed = await service.users.put(nameIn(path, USERS), { roles, password }, call);
-      return listAnswer(describeUser(changed));
+      return listResponse(serializeUser(changed));
     },
   }),
   route({
@@ -127,7 +127,7 @@ export const userRoutes = [
     async handle({ service, call, path, body }) {
       const type = body.grant === undefined ? "revokeRole" : "grantRole";
       const names = { user: byteName(nameIn(path, USERS)), role: byteName(subjectOf(body)) };
-      return listAnswer(describeUser(await service.users.changeUser({ type, ...names }, call)));
+      return listResponse(serializeUser(await service.users.changeUser({ type, ...names }, call)));
     },
   }),
   route({
@@ -136,13 +136,13 @@ export const userRoutes = [
     path: `${USERS}/{name}`,
     summary: "Delete a user and its tokens",
     headers: REQUEST,
-    successes: { 200: gone },
+    successes: { 200: deletedResponse },
     errors: [...WRITE_ERRORS, "USER_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${USERS}/ann` },
     async handle({ service, call, path }) {
       const user = byteName(nameIn(path, USERS));
       await service.users.change({ type: "deleteUser", user }, call);
-      return jsonAnswer({});
+      return jsonResponse({});
     },
   }),
   route({
@@ -153,7 +153,7 @@ export const userRoutes = [
     errors: READ_ERRORS,
     async handle({ service, call }) {
       const found = await service.users.list(call, ({ roles }) => roles);
-      return listAnswer({ roles: new LazyArray(found, describeRole) });
+      return listResponse({ roles: new LazyArray(found, serializeRole) });
     },
   }),
   route({
@@ -164,7 +164,7 @@ export const userRoutes = [
     errors: [...READ_ERRORS, "ROLE_NOT_FOUND"],
     example: { url: `${ROLES}/app` },
     handle: async ({ service, call, path }) => {
-      return listAnswer(describeRole(await service.users.role(nameIn(path, ROLES), call)));
+      return listResponse(serializeRole(await service.users.role(nameIn(path, ROLES), call)));
     },
   }),
   route({
@@ -183,7 +183,7 @@ export const userRoutes = [
     async handle({ service, call, path, body }) {
       const permissions = body.permissions.map(permissionOf);
       const role = { name: byteName(nameIn(path, ROLES)), permissions, isOperator: body.operator };
-      return listAnswer(describeRole(await service.users.putRole(role, call)));
+      return listResponse(serializeRole(await service.users.putRole(role, call)));
     },
   }),
   route({
@@ -203,7 +203,7 @@ export const userRoutes = [
         body.grant === undefined
           ? ({ type: "revokePermission", role, range } as const)
           : ({ type: "grantPermission", role, permission: permissionOf(body.grant) } as const);
-      return listAnswer(describeRole(await service.users.changeRole(change, call)));
+      return listResponse(serializeRole(await service.users.changeRole(change, call)));
     },
   }),
   route({
@@ -212,13 +212,13 @@ export const userRoutes = [
     path: `${ROLES}/{name}`,
     summary: "Delete a role and revoke it from its users",
     headers: REQUEST,
-    successes: { 200: gone },
+    successes: { 200: deletedResponse },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${ROLES}/app` },
     async handle({ service, call, path }) {
       const role = byteName(nameIn(path, ROLES));
       await service.users.change({ type: "deleteRole", role }, call);
-      return jsonAnswer({});
+      return jsonResponse({});
     },
   }),
   route({
@@ -228,7 +228,9 @@ export const userRoutes = [
     successes: { 200: json(shapes.tokens) },
     errors: READ_ERRORS,
     async handle({ service, call }) {
-      return listAnswer({ tokens: new LazyArray(await service.users.tokens(call), describeToken) });
+      return listResponse({
+        tokens: new LazyArray(await service.users.tokens(call), serializeToken),
+      });
     },
   }),
   route({
@@ -247,10 +249,10 @@ export const userRoutes = [
     example: { url: TOKENS, body: { user: "ann", purpose: "deploy" } },
     async handle({ service, call, body, request }) {
       refuseTokens(call, request);
-      const { user = ownName(call), purpose, ttl: ttlMs = TOKEN_DAYS * 86_400_000 } = body;
+      const { user = callerName(call), purpose, ttl: ttlMs = TOKEN_DAYS * 86_400_000 } = body;
       if (user === null) throw invalid('specify the token\'s user with "user" or --for');
       const made = await service.users.createToken({ user, purpose, ttlMs }, call);
-      return { ...jsonAnswer({ ...describeToken(made), token: made.token }), status: 201 };
+      return { ...jsonResponse({ ...serializeToken(made), token: made.token }), status: 201 };
     },
   }),
   route({
@@ -259,23 +261,26 @@ export const userRoutes = [
     path: `${TOKENS}/{id}`,
     summary: "Revoke a token",
     headers: REQUEST,
-    successes: { 200: gone },
+    successes: { 200: deletedResponse },
     errors: [...WRITE_ERRORS, "TOKEN_NOT_FOUND"],
     example: { url: `${TOKENS}/unknown` },
     async handle({ service, call, path }) {
       await service.users.revokeToken(nameIn(path, TOKENS), call);
-      return jsonAnswer({});
+      return jsonResponse({});
     },
   }),
 ];
 
-/** The name of the user who asks; null: the client is anonymous. */
-function ownName(call: Call): string | null {
+/** Returns the caller's user name, or null for an anonymous client. */
+function callerName(call: Call): string | null {
   const author = userOf(call);
   return author && textOfName(author.user);
 }
 
-/** Also those that clients of etcd get: who has found one could stay for years, not minutes. */
+/**
+ * Rejects callers that authenticate with a token, including etcd's sign-in tokens. Otherwise, a
+ * stolen short-lived token could be exchanged for one that lasts years.
+ */
 function refuseTokens(call: Call, { headers }: FastifyRequest): void {
   const { token } = parseCredentials(headers.authorization, undefined);
   if (userOf(call) === null || token === undefined) return;
@@ -283,7 +288,7 @@ function refuseTokens(call: Call, { headers }: FastifyRequest): void {
   throw new ServiceError("PERMISSION_DENIED", text);
 }
 
-/** The name that follows in the path. */
+/** Returns the name that follows `parent` in the path. */
 function nameIn(path: string, parent: string): string {
   return textOfName(keyFromPath(path, `${parent}/`));
 }
@@ -314,27 +319,27 @@ function rangeOf(given: Omit<z.output<typeof shapes.permission>, "right">): KeyR
   return { key: from, end: end === undefined ? null : prefixFrom(end, encoding) };
 }
 
-function describePermission({ right, key, end }: Permission) {
+function serializePermission({ right, key, end }: Permission) {
   const isPrefix = end === prefixEnd(key);
-  const { texts, encoding } = describeKeys(isPrefix ? [key] : [key, end ?? ""]);
+  const { texts, encoding } = serializeKeys(isPrefix ? [key] : [key, end ?? ""]);
   const [from, to] = texts;
   if (end === undefined) return { right, key: from, ...encoding };
   if (isPrefix) return { right, prefix: from, ...encoding };
   return { right, start: from, ...(end !== null && { end: to }), ...encoding };
 }
 
-function describeRole({ name, permissions, isOperator: operator }: Role) {
+function serializeRole({ name, permissions, isOperator: operator }: Role) {
   return {
     name: textOfName(name),
-    permissions: new LazyArray(permissions, describePermission),
+    permissions: new LazyArray(permissions, serializePermission),
     operator,
   };
 }
 
-function describeUser({ name, roles, passwordHash }: User) {
+function serializeUser({ name, roles, passwordHash }: User) {
   return { name: textOfName(name), roles: roles.map(textOfName), password: passwordHash !== null };
 }
 
-function describeToken({ id, user, purpose, leftMs }: TokenView) {
+function serializeToken({ id, user, purpose, leftMs }: TokenView) {
   return { id, user, purpose, expires_in_ms: leftMs };
 }

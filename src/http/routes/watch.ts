@@ -1,4 +1,4 @@
-/** `/v1/watch`, and watches of single keys where a client accepts events. */
+/** `/v1/watch`, and single-key watches for requests that accept `text/event-stream`. */
 import { z } from "zod";
 import { type Key, keyAfter } from "../../kv/mvcc/key.ts";
 import { type KeyRange, type PageQuery, prefixRange } from "../../kv/mvcc/query.ts";
@@ -13,7 +13,7 @@ import { keyFrom, prefixFrom } from "../body.ts";
 import { PIECE_BYTES } from "../../request/limits.ts";
 import { LIST_ENTRIES_MAX } from "../limits.ts";
 import { flag, readParams, wholeNumber } from "../params.ts";
-import { events, READ_ERRORS } from "../openapi/parts.ts";
+import { events, READ_ERRORS } from "../openapi/common.ts";
 import { invalid, keyFromPath } from "../request.ts";
 import { type Route, type RouteContext, route, SENT, type Values } from "../route.ts";
 import { readCall } from "./long-poll.ts";
@@ -50,7 +50,9 @@ export const watchRoutes = [
     summary: "Watch for changes",
     description: "Requires a key or a prefix; an empty prefix matches all keys.",
     query: { ...watchParams, key: z.string().optional(), prefix: z.string().optional() },
-    texts: { since: "start after this revision of the store; the current one by default" },
+    paramDescriptions: {
+      since: "start after this revision of the store; the current one by default",
+    },
     headers: ["Request-Id", "Quorate-Timeout-Ms", "Last-Event-ID"],
     successes: { 200: events(stream) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG", "TOO_MANY_WATCHERS"],
@@ -60,7 +62,7 @@ export const watchRoutes = [
   }),
 ];
 
-/** For a route whose path names a key after `prefix`: a watch of that key. */
+/** Returns the watch handler for a route whose path is `prefix` followed by a key. */
 export function keyWatch(prefix: string): NonNullable<Route["watch"]> {
   return {
     query: z.strictObject(watchParams),
@@ -71,10 +73,10 @@ export function keyWatch(prefix: string): NonNullable<Route["watch"]> {
   };
 }
 
-/** Begins the stream. Throws ServiceError where there cannot be one. */
+/** Starts the event stream. Throws ServiceError if the watch cannot be opened. */
 async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promise<typeof SENT> {
   const { service, scope, request, reply, responder, query } = context;
-  const { selection, since: from, isResumed } = wantedBy(context, target);
+  const { selection, since: from, isResumed } = parseWatchRequest(context, target);
   const call = { ...readCall({ call: context.call, query }), mayForward: true };
   const { storeRevision } = await service.reads.waitAndAuthorize(
     from === null ? call : { ...resuming(call, from), mayBeAhead: !isResumed },
@@ -83,15 +85,15 @@ async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promi
   if (scope.isClosed) return SENT;
   const sink = new SseSink(raw, scope);
   const opened = service.watch({ selection, since: from ?? storeRevision, sink }, call);
-  // A watch may be silent for long. The hub closes the connections that are stuck.
+  // Disable the idle timeout, as a watch may be quiet. The watch hub closes stalled connections.
   raw.socket?.setTimeout(0);
-  // The connection ends with the stream, which therefore needs no chunks.
+  // The connection closes when the stream ends, so chunked encoding is not needed.
   raw.removeHeader("transfer-encoding");
   responder.begin(request, reply, {
     status: 200,
     headers: {
       "content-type": "text/event-stream; charset=utf-8",
-      // Or nginx would keep events until it has a buffer full of them.
+      // Without this header, nginx buffers events.
       "x-accel-buffering": "no",
       connection: "close",
       "quorate-cluster-id": context.clusterId() ?? "",
@@ -130,19 +132,19 @@ async function* pagesOf(
   }
 }
 
-/** A watch that resumes reads this node's own state, once that has reached the revision. */
+/** A resumed watch reads local state, once this node has reached the revision. */
 function resuming(call: ReadCall, since: number): ReadCall {
   return { ...call, consistency: "stale", maxStaleMs: null, minRevision: null, since };
 }
 
-function wantedBy({ request, query }: RouteContext<WatchQuery>, target: KeyRange) {
+function parseWatchRequest({ request, query }: RouteContext<WatchQuery>, target: KeyRange) {
   const { events: kinds = new Set(EVENT_KINDS), prev, since, initial } = query;
   if (initial && since !== undefined) throw invalid('"initial" cannot be used with "since"');
   if (initial && !kinds.has("put")) throw invalid('"initial" needs put in "events"');
   const lastId = lastEventId(request.headers["last-event-id"]);
   return {
     selection: { ...target, kinds, withPrevious: prev },
-    // A browser comes back with the same URL, and says in a header how far it was. Null: begin now.
+    // EventSource reconnects with the same URL, so Last-Event-ID wins. Null starts from now.
     since: lastId ?? since ?? null,
     isResumed: lastId !== null,
   };

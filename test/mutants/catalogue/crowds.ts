@@ -108,7 +108,7 @@ export const crowds: readonly Mutation[] = [
         to: "paused === null",
       },
     ],
-    tests: ["test/http/reading-turns.test.ts"],
+    tests: ["test/http/read-throttling.test.ts"],
   },
   {
     id: "B7-all-at-once",

@@ -279,13 +279,13 @@ export const sessions: readonly Mutation[] = [
     edits: [
       { file: "src/service/locks/layout.ts", from: "Math.max(0, token - 1)", to: "token - 1" },
     ],
-    tests: ["test/http/strange-values.test.ts"],
+    tests: ["test/http/unusual-requests.test.ts"],
   },
   {
     id: "B8-wait-ends-the-node",
     breaks: "To wait for a lock for a part of a millisecond ends the node.",
     edits: [{ file: "src/http/routes/locks.ts", from: ".transform(Math.ceil)", to: "" }],
-    tests: ["test/http/strange-values.test.ts"],
+    tests: ["test/http/unusual-requests.test.ts"],
   },
   {
     id: "B8-owner-has-any-length",
@@ -297,7 +297,7 @@ export const sessions: readonly Mutation[] = [
         to: "value",
       },
     ],
-    tests: ["test/http/strange-values.test.ts"],
+    tests: ["test/http/unusual-requests.test.ts"],
   },
   {
     id: "B8-replay-ends-the-node",
@@ -309,6 +309,6 @@ export const sessions: readonly Mutation[] = [
         to: " || result.ok) return result;",
       },
     ],
-    tests: ["test/http/strange-values.test.ts"],
+    tests: ["test/http/unusual-requests.test.ts"],
   },
 ];

@@ -11,8 +11,8 @@ export const webPages: readonly Mutation[] = [
     edits: [
       {
         file: access,
-        from: "if (isOwnPage(headers) || isFollowedLink(request)) return null;",
-        to: 'if (isOwnPage(headers) || request.method !== "OPTIONS") return null;',
+        from: "if (isSameOrigin(headers) || isNavigation(request)) return null;",
+        to: 'if (isSameOrigin(headers) || request.method !== "OPTIONS") return null;',
       },
     ],
     tests,
@@ -23,7 +23,7 @@ export const webPages: readonly Mutation[] = [
     edits: [
       {
         file: access,
-        from: "if (!isAllowed && !(this.#origins.has(ANY) && READS.has(wantedMethod(request)))) {",
+        from: "if (!isAllowed && !(this.#origins.has(ANY) && READS.has(targetMethod(request)))) {",
         to: "if (!isAllowed && !this.#origins.has(ANY)) {",
       },
     ],
@@ -41,8 +41,8 @@ export const webPages: readonly Mutation[] = [
     edits: [
       {
         file: "src/http/server.ts",
-        from: "if (!isRefused(request, reply)) answerError(error, request, reply);",
-        to: "answerError(error, request, reply);",
+        from: "if (!isRefused(request, reply)) handleError(error, request, reply);",
+        to: "handleError(error, request, reply);",
       },
     ],
     tests,

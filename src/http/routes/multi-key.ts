@@ -1,4 +1,4 @@
-/** Reads of many keys at one revision: parts of ranges in bytewise order, counts, single keys. */
+/** Multi-key reads at one revision: paginated lists, counts and batch gets. */
 import { z } from "zod";
 import { FIRST_KEY, type Key, prefixEnd } from "../../kv/mvcc/key.ts";
 import { type PageQuery, prefixRange } from "../../kv/mvcc/query.ts";
@@ -18,17 +18,17 @@ import {
   component,
   json,
   notModified,
-  READ_ANSWER,
+  READ_RESPONSE,
   READ_ERRORS,
   REQUEST,
-} from "../openapi/parts.ts";
+} from "../openapi/common.ts";
 import { invalid, preferredWaitMs } from "../request.ts";
-import { type Answer, jsonAnswer, readHeaders } from "../responses.ts";
+import { type HttpResponse, jsonResponse, readHeaders } from "../responses.ts";
 import { type RouteContext, route, type Values } from "../route.ts";
 import { batch, list } from "../openapi/responses.ts";
-import { cursorFor, placeOf } from "./cursor.ts";
-import { describe, describedBytes, describeExpiry, describeKey } from "./describe.ts";
-import { changeOrQuiet, readCall, renewed } from "./long-poll.ts";
+import { encodeCursor, decodeCursor } from "./cursor.ts";
+import { serializeItem, estimateJsonBytes, serializeExpiry, serializeKey } from "./serializers.ts";
+import { waitForChange, readCall, withNewDeadline } from "./long-poll.ts";
 import { encoding } from "./txn-body.ts";
 
 const listParams = {
@@ -51,15 +51,15 @@ type ListQuery = Values<typeof listParams>;
 const keyName = z.string().min(1, "a key is empty");
 const keyBody = z.strictObject({ key: keyName, encoding: encoding.optional() });
 
-/** A request for a list, with parameters that do not contradict each other. */
-interface Wanted {
+/** A validated list request. */
+interface ListRequest {
   readonly whole: PageQuery;
-  /** The part of it that is still ahead. */
+  /** The part of the range after the cursor. */
   readonly rest: PageQuery;
   readonly call: ReadCall;
 }
 
-export const manyRoutes = [
+export const multiKeyRoutes = [
   route({
     id: "listKeys",
     path: "/v1/kv",
@@ -69,18 +69,20 @@ export const manyRoutes = [
       "the request waits for a change under the prefix, and returns 304 if there is none.",
     query: listParams,
     headers: [...REQUEST, "Prefer"],
-    successes: { 200: json(list, READ_ANSWER), 304: notModified(READ_ANSWER) },
+    successes: { 200: json(list, READ_RESPONSE), 304: notModified(READ_RESPONSE) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG", "NOT_ACCEPTABLE", "TOO_MANY_WATCHERS"],
     example: { url: "/v1/kv?prefix=app/&limit=10" },
     async handle(context) {
       const { service } = context;
       const query = decoded(context.query);
-      const first = wantedBy(query, readCall(context));
+      const first = parseListRequest(query, readCall(context));
       const timeoutMs = first.call.deadline - performance.now();
-      const quiet = await newsOrTimeout({ ...context, query }, first);
-      if (quiet !== null) return nothingNew(service, quiet);
-      const wanted = { ...first, call: renewed(first.call, timeoutMs) };
-      return query.count_only ? countAnswer(service, wanted) : pageAnswer(service, wanted, query);
+      const unchanged = await waitForListChange({ ...context, query }, first);
+      if (unchanged !== null) return notModifiedResponse(service, unchanged);
+      const wanted = { ...first, call: withNewDeadline(first.call, timeoutMs) };
+      return query.count_only
+        ? countResponse(service, wanted)
+        : pageResponse(service, wanted, query);
     },
   }),
   route({
@@ -98,7 +100,7 @@ export const manyRoutes = [
         .max(BATCH_KEYS_MAX)
         .describe("1 to 4096 bytes each; use base64 for keys that are not valid text"),
     }),
-    successes: { 200: json(batch, READ_ANSWER) },
+    successes: { 200: json(batch, READ_RESPONSE) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG"],
     example: { url: "/v1/batch/get", body: { keys: ["app/color", "app/visits"] } },
     async handle(context) {
@@ -109,30 +111,30 @@ export const manyRoutes = [
       const wanted = { keys, revision: query.revision ?? null, bytesMax: BATCH_BYTES_MAX };
       const reading = await service.reads.getMany(wanted, readCall(context));
       const { found, revision } = reading;
-      const answer = () => ({
+      const result = () => ({
         items: new LazyArray(
           found,
-          (item) => item && { ...describe(item), ...describeExpiry(item) },
+          (item) => item && { ...serializeItem(item), ...serializeExpiry(item) },
         ),
         revision,
       });
       const headers = readHeaders(reading);
-      return { status: 200, headers, body: jsonOf(describedBytes(found), answer) };
+      return { status: 200, headers, body: jsonOf(estimateJsonBytes(found), result) };
     },
   }),
 ];
 
-/** The state that a response 304 describes. */
-type Quiet = Pick<ReadResult<null>, "storeRevision" | "consistency">;
+/** The revision and consistency to report in a 304 response. */
+type Unchanged = Pick<ReadResult<null>, "storeRevision" | "consistency">;
 
 /**
  * Waits for a change after `since`, and resolves to null. If there is none in time, it resolves to
  * the revision up to which nothing has changed, for the next `since`.
  */
-async function newsOrTimeout(
+async function waitForListChange(
   { service, request, query }: RouteContext<ListQuery>,
-  { call }: Wanted,
-): Promise<Quiet | null> {
+  { call }: ListRequest,
+): Promise<Unchanged | null> {
   const { prefix, since, from, start, end, revision, cursor } = query;
   // Unlike `wait`, the header is ignored where it does not apply.
   const canWait = since !== undefined && (from ?? start ?? end ?? revision ?? cursor) === undefined;
@@ -142,11 +144,14 @@ async function newsOrTimeout(
   if (start !== undefined || end !== undefined) throw invalid('"wait" needs "prefix"');
   const { consistency } = await service.reads.waitAndAuthorize({ ...call, mayBeAhead: true });
   const selection = prefixRange(prefix ?? FIRST_KEY);
-  const storeRevision = await changeOrQuiet(service, { selection, since, waitMs, call });
+  const storeRevision = await waitForChange(service, { selection, since, waitMs, call });
   return storeRevision === null ? null : { storeRevision, consistency };
 }
 
-function nothingNew(service: KvService, { consistency, ...quiet }: Quiet): Answer {
+function notModifiedResponse(
+  service: KvService,
+  { consistency, ...quiet }: Unchanged,
+): HttpResponse {
   const storeRevision = Math.min(quiet.storeRevision, service.revision);
   const isStale = consistency === "stale";
   const lastContactMs = isStale ? service.raftStatus().lastContactMs : null;
@@ -154,40 +159,43 @@ function nothingNew(service: KvService, { consistency, ...quiet }: Quiet): Answe
   return { status: 304, headers, body: null };
 }
 
-async function countAnswer(service: KvService, { whole, call }: Wanted): Promise<Answer> {
+async function countResponse(
+  service: KvService,
+  { whole, call }: ListRequest,
+): Promise<HttpResponse> {
   const reading = await service.reads.count(whole, call);
   const { revision: at, found: count } = reading;
   const body = { items: [], prefixes: [], cursor: null, revision: at, count };
-  return jsonAnswer(body, readHeaders(reading));
+  return jsonResponse(body, readHeaders(reading));
 }
 
 /** The response has a count only if the page is the whole list, as counting may take long. */
-async function pageAnswer(
+async function pageResponse(
   service: KvService,
-  { whole, rest, call }: Wanted,
+  { whole, rest, call }: ListRequest,
   { cursor }: ListQuery,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const reading = await service.reads.list(rest, LIST_BYTES_MAX, call);
   const { found, revision } = reading;
   const { items, prefixes, next } = found;
   const isWhole = cursor === undefined && next === null;
-  const answer = () => ({
+  const result = () => ({
     items: new LazyArray(items, (item) => ({
-      ...describe(whole.keysOnly ? { ...item, value: null } : item),
-      ...describeExpiry(item),
+      ...serializeItem(whole.keysOnly ? { ...item, value: null } : item),
+      ...serializeExpiry(item),
     })),
-    prefixes: prefixes.map(describePrefix),
-    cursor: next === null ? null : cursorFor(whole, { revision, position: next }),
+    prefixes: prefixes.map(serializePrefix),
+    cursor: next === null ? null : encodeCursor(whole, { revision, position: next }),
     revision,
     count: isWhole ? items.length + prefixes.length : null,
   });
-  const bytes = prefixes.reduce((sum, prefix) => sum + prefix.length, describedBytes(items));
-  return { status: 200, headers: readHeaders(reading), body: jsonOf(bytes, answer) };
+  const bytes = prefixes.reduce((sum, prefix) => sum + prefix.length, estimateJsonBytes(items));
+  return { status: 200, headers: readHeaders(reading), body: jsonOf(bytes, result) };
 }
 
-/** A text, or an object with base64. */
-function describePrefix(prefix: Key) {
-  const { key, key_encoding: of } = describeKey(prefix);
+/** Serializes a prefix as a string, or as an object with base64 if it is not valid UTF-8. */
+function serializePrefix(prefix: Key) {
+  const { key, key_encoding: of } = serializeKey(prefix);
   return of === undefined ? key : { key, encoding: of };
 }
 
@@ -199,13 +207,13 @@ function decoded(query: ListQuery): ListQuery {
   return { ...query, ...Object.fromEntries(keys) };
 }
 
-function wantedBy(query: ListQuery, asked: ReadCall): Wanted {
-  checkTogether(query);
+function parseListRequest(query: ListQuery, asked: ReadCall): ListRequest {
+  checkConflicts(query);
   const whole = pageQueryOf(query);
   const { revision, since = 0 } = query;
-  // The client may have `since` from another node, which was ahead of this one.
+  // `since` may come from another node that is ahead of this one.
   if (query.cursor === undefined) return { whole, rest: whole, call: { ...asked, since } };
-  const place = placeOf(query.cursor, whole);
+  const place = decodeCursor(query.cursor, whole);
   if (revision !== undefined && revision !== place.revision) {
     throw invalid(`the cursor belongs to revision ${place.revision}, not to ${revision}`);
   }
@@ -231,9 +239,9 @@ function pageQueryOf(query: ListQuery): PageQuery {
 }
 
 /** Throws ServiceError if two parameters contradict each other. */
-function checkTogether(query: ListQuery): void {
+function checkConflicts(query: ListQuery): void {
   const given = (name: keyof ListQuery) => query[name] !== undefined && query[name] !== false;
-  for (const [one, others] of APART) {
+  for (const [one, others] of MUTUALLY_EXCLUSIVE) {
     if (!given(one)) continue;
     const other = others.find(given);
     if (other === undefined) continue;
@@ -246,7 +254,7 @@ function checkTogether(query: ListQuery): void {
   if (since > revision) throw invalid('"since" must not be greater than "revision"');
 }
 
-const APART: readonly (readonly [keyof ListQuery, readonly (keyof ListQuery)[]])[] = [
+const MUTUALLY_EXCLUSIVE: readonly (readonly [keyof ListQuery, readonly (keyof ListQuery)[]])[] = [
   ["prefix", ["start", "end"]],
   ["wait", ["revision", "cursor", "from"]],
   ["count_only", ["limit", "cursor", "reverse", "keys_only"]],

@@ -1,4 +1,4 @@
-/** Many connections that bring requests at the same moment, each of which takes long to read. */
+/** Reading slow requests from many connections is spread over event-loop iterations. */
 import { createServer, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { expect, test } from "vitest";
@@ -10,7 +10,7 @@ import { connectionsOf } from "./site.ts";
 
 const CONNECTIONS = 8;
 
-/** Counts requests by turns of the event loop, each of which has had `ms` of work at its end. */
+/** Returns the number of requests read per event-loop iteration, if each takes `ms`. */
 async function turnsFor(ms: number): Promise<number[]> {
   const turns = [0];
   const server = createServer((_request: IncomingMessage, response) => {
@@ -34,7 +34,7 @@ async function turnsFor(ms: number): Promise<number[]> {
   return turns.filter((count) => count > 0);
 }
 
-test("a turn ends when reading has taken long, and others are read in the next ones", async () => {
+test("after a slow read, other connections wait for later event-loop iterations", async () => {
   const turns = await turnsFor(25);
   expect(Math.max(...turns)).toBeLessThanOrEqual(2);
 });

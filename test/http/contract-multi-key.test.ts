@@ -1,13 +1,13 @@
-/** Rules of section 2 of the HTTP API about many keys, on a store of their own. */
+/** Multi-key behavior that needs a store of its own. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Lab } from "../service/lab.ts";
-import { type Question, Site } from "./site.ts";
+import { type RequestOptions, Site } from "./site.ts";
 
 let site: Site;
 let lab: Lab;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 
 afterAll(async () => {
@@ -17,8 +17,8 @@ afterAll(async () => {
 
 type Json = Readonly<Record<string, unknown>>;
 
-async function json(url: string, question: Question = {}): Promise<Json> {
-  return JSON.parse((await site.ask(url, question)).text) as Json;
+async function json(url: string, options: RequestOptions = {}): Promise<Json> {
+  return JSON.parse((await site.send(url, options)).text) as Json;
 }
 
 async function putMany(count: number): Promise<void> {
@@ -27,21 +27,21 @@ async function putMany(count: number): Promise<void> {
     const success = Array.from({ length }, (_, at) => ({
       put: { key: `many/${String(begin + at).padStart(5, "0")}`, value: "v" },
     }));
-    const { status } = await site.ask("/v1/txn", { method: "POST", body: { success } });
+    const { status } = await site.send("/v1/txn", { method: "POST", body: { success } });
     expect(status).toBe(200);
   }
 }
 
-test("a page has 100 keys unless it is said, and 1000 at most (section 2)", async () => {
+test("a page has 100 keys by default, and at most 1000", async () => {
   await putMany(1_001);
   const usual = await json("/v1/kv?prefix=many/&keys_only");
   expect(usual["items"]).toHaveLength(100);
   expect(usual["cursor"]).toBeTypeOf("string");
   expect((await json("/v1/kv?prefix=many/&keys_only&limit=1000"))["items"]).toHaveLength(1_000);
-  expect((await site.ask("/v1/kv?limit=1001")).status).toBe(400);
+  expect((await site.send("/v1/kv?limit=1001")).status).toBe(400);
 });
 
-test("of increments at once, none is lost (section 2: an atomic counter)", async () => {
+test("concurrent increments are never lost", async () => {
   const url = "/v1/kv/counter/increment";
   const before = Number((await json("/v1/status"))["revision"]);
   const all = await Promise.all(
@@ -52,7 +52,7 @@ test("of increments at once, none is lost (section 2: an atomic counter)", async
   expect((await json("/v1/status"))["revision"]).toBe(before + 50);
 });
 
-test("a transaction is one revision, whatever is in it (section 2)", async () => {
+test("a transaction uses one revision for all its operations", async () => {
   const success = [
     { put: { key: "one/a", value: "1" } },
     { put: { key: "one/b", value: "2" } },
@@ -66,7 +66,7 @@ test("a transaction is one revision, whatever is in it (section 2)", async () =>
   expect(items.map((item) => item["mod_revision"])).toEqual([revision, revision, revision]);
 });
 
-test("DELETE /v1/kv?all=true deletes all there is, under one revision (section 2)", async () => {
+test("DELETE /v1/kv?all=true deletes all keys in one revision", async () => {
   const { count } = await json("/v1/kv?count_only");
   const before = Number((await json("/v1/status"))["revision"]);
   expect(count).toBeGreaterThan(100);

@@ -11,8 +11,8 @@ export interface Success {
   readonly content: Readonly<Record<string, z.ZodType>>;
 }
 
-/** The errors that every request can have. */
-export const ANY_ERRORS: readonly Code[] = [
+/** The errors that any request can fail with. */
+export const COMMON_ERRORS: readonly Code[] = [
   "INVALID_REQUEST",
   "INVALID_PARAM",
   "TLS_REQUIRED",
@@ -27,7 +27,7 @@ export const ANY_ERRORS: readonly Code[] = [
   "INTERNAL",
 ];
 
-/** The errors of requests that need a user, where the cluster has users. */
+/** The errors of routes that require a user when authentication is enabled. */
 export const AUTH_ERRORS: readonly Code[] = [
   "AUTH_REQUIRED",
   "AUTH_OUTDATED",
@@ -37,8 +37,8 @@ export const AUTH_ERRORS: readonly Code[] = [
   "TOO_MANY_REQUESTS",
 ];
 
-/** The errors of a node that cannot serve clients yet, or not any more. */
-export const NOT_SERVED: readonly Code[] = [
+/** The errors of a node that is not serving clients. */
+export const NOT_SERVING_ERRORS: readonly Code[] = [
   "NOT_READY",
   "SHUTTING_DOWN",
   "CORRUPT",
@@ -46,8 +46,8 @@ export const NOT_SERVED: readonly Code[] = [
 ];
 
 const DATA_ERRORS: readonly Code[] = [
-  ...ANY_ERRORS,
-  ...NOT_SERVED,
+  ...COMMON_ERRORS,
+  ...NOT_SERVING_ERRORS,
   "NO_LEADER",
   "NOT_LEADER",
   "OVERLOADED",
@@ -71,27 +71,29 @@ export const WRITE_ERRORS: readonly Code[] = [
 
 const ANY: readonly RequestHeader[] = ["Request-Id"];
 export const REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Forward", "Quorate-Timeout-Ms"];
-/** For changes of the members, which every node forwards. */
+/** The request headers of membership changes, which are always forwarded to the leader. */
 export const CHANGE_REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Timeout-Ms"];
-export const NAMED_WRITE: readonly RequestHeader[] = [...REQUEST, "Idempotency-Key"];
+export const IDEMPOTENT_WRITE_REQUEST: readonly RequestHeader[] = [...REQUEST, "Idempotency-Key"];
 export const NODE_REQUEST = ANY;
 
 const STORE: readonly ResponseHeader[] = ["Quorate-Store-Revision", "Quorate-Consistency"];
-export const READ_ANSWER: readonly ResponseHeader[] = [...STORE, "Quorate-Last-Contact-Ms"];
+export const READ_RESPONSE: readonly ResponseHeader[] = [...STORE, "Quorate-Last-Contact-Ms"];
 const KEY: readonly ResponseHeader[] = ["ETag", "Quorate-Version", "Quorate-Revision"];
-export const KEY_ANSWER: readonly ResponseHeader[] = [...READ_ANSWER, ...KEY, "Quorate-Ttl-Ms"];
-export const PUT_ANSWER: readonly ResponseHeader[] = [...STORE, ...KEY, "Quorate-Ttl-Ms"];
-export const DELETE_ANSWER: readonly ResponseHeader[] = [
+export const KEY_RESPONSE: readonly ResponseHeader[] = [...READ_RESPONSE, ...KEY, "Quorate-Ttl-Ms"];
+export const PUT_RESPONSE: readonly ResponseHeader[] = [...STORE, ...KEY, "Quorate-Ttl-Ms"];
+export const DELETE_RESPONSE: readonly ResponseHeader[] = [
   ...STORE,
   "Quorate-Version",
   "Quorate-Revision",
   "Quorate-Deleted",
 ];
-export const TXN_ANSWER: readonly ResponseHeader[] = [...STORE, "Quorate-Revision"];
+export const TXN_RESPONSE: readonly ResponseHeader[] = [...STORE, "Quorate-Revision"];
 
-/** What the reads of a single key declare, at `/keys` and at `/v1/kv`. */
+/** The declaration shared by single-key reads at `/keys` and `/v1/kv`. */
 export const KEY_READ = {
-  texts: { since: "wait for a change after this revision, or start an event stream after it" },
+  paramDescriptions: {
+    since: "wait for a change after this revision, or start an event stream after it",
+  },
   headers: [...REQUEST, "Accept", "If-Match", "If-None-Match", "Last-Event-ID", "Prefer"],
   errors: [
     ...READ_ERRORS,
@@ -100,16 +102,16 @@ export const KEY_READ = {
     "PRECONDITION_FAILED",
     "NOT_ACCEPTABLE",
   ],
-  // These errors have the headers of the read that found the key missing or different.
+  // These errors include the headers of the read that caused them.
   errorHeaders: {
-    KEY_NOT_FOUND: [...READ_ANSWER, "Quorate-Version"],
-    PRECONDITION_FAILED: KEY_ANSWER,
+    KEY_NOT_FOUND: [...READ_RESPONSE, "Quorate-Version"],
+    PRECONDITION_FAILED: KEY_RESPONSE,
   },
 } as const;
 
 export const KEY_DELETE = {
   methods: ["delete"],
-  headers: [...NAMED_WRITE, "If-Match", "If-None-Match"],
+  headers: [...IDEMPOTENT_WRITE_REQUEST, "If-Match", "If-None-Match"],
   errors: [...WRITE_ERRORS, "KEY_NOT_FOUND", "VERSION_MISMATCH", "PRECONDITION_FAILED"],
 } as const;
 
@@ -125,7 +127,7 @@ const STREAM: readonly ResponseHeader[] = [
   "X-Accel-Buffering",
 ];
 
-/** The schema of a JSON object that the OpenAPI document describes once, by its name. */
+/** Defines a named object schema, which becomes a component of the OpenAPI document. */
 export function component<const Shape extends z.core.$ZodLooseShape>(
   id: string,
   description: string,
@@ -152,13 +154,13 @@ export function events(text: z.ZodType): Success {
   };
 }
 
-/** The response 304, which has no body. */
+/** A 304 response, which has no body. */
 export function notModified(headers: readonly ResponseHeader[]): Success {
   const description = "the client's copy is current, or nothing changed during the wait";
   return { description, headers, content: {} };
 }
 
-/** A response of another type than JSON. */
+/** A response with a content type other than JSON. */
 export function text(
   type: string,
   headers: readonly ResponseHeader[],

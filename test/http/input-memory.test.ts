@@ -1,4 +1,4 @@
-/** What a node holds of the headers and the unread bodies of HTTP/1 requests. */
+/** Memory accounting for the headers and unread bodies of HTTP/1 requests. */
 import { once } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { cancelled, runRequest } from "../../src/request/scope.ts";
@@ -18,10 +18,10 @@ let service;
 const opened: RawConnection[] = [];
 
 beforeEach(async () => {
-  const alone = await Site.alone({ limits: { memoryBytesMax: MIB } });
+  const alone = await Site.singleNode({ limits: { memoryBytesMax: MIB } });
   ({ site } = alone);
   ({ service } = alone.node);
-  const { headers } = await site.ask("/v1/kv/k", { method: "PUT", body: "v" });
+  const { headers } = await site.send("/v1/kv/k", { method: "PUT", body: "v" });
   expect(headers["quorate-revision"]).toBe("2");
   return async () => {
     await site.close();
@@ -66,7 +66,7 @@ test("headers count until the body has ended, and not on an idle connection", as
   await eventually(() => expect(site.requests.memory.bytes).toBe(0));
 });
 
-test("headers count while the request runs on without its client", async () => {
+test("headers still count while a request runs after its client disconnects", async () => {
   const { promise, reject } = Promise.withResolvers();
   const write = vi.spyOn(service, "write").mockReturnValue(promise);
   const connection = await send(`${PUT}${MANY_LINES}content-length: 1\r\n\r\nv`);
@@ -77,7 +77,7 @@ test("headers count while the request runs on without its client", async () => {
   reject(cancelled());
 });
 
-test("without room, large headers are refused, and ordinary ones are served", async () => {
+test("when memory is short, large headers are rejected and normal ones are served", async () => {
   for (const bytes of [100_000, 200_000]) {
     await send(`${POLL}${MANY_LINES}`);
     await untilCounted(bytes);
@@ -95,7 +95,7 @@ test("watches leave room for the large headers of short requests", async () => {
   while (watches.keep(1_000) !== null);
   const connection = await send(`${PUT}${LONG_LINE}content-length: 1\r\n\r\nv`);
   await connection.until(/^HTTP\/1.1 \d+/).finally(() => watches.close());
-  expect((await site.ask("/v1/kv/other")).status).toBe(200);
+  expect((await site.send("/v1/kv/other")).status).toBe(200);
 });
 
 test("the tiny chunks of a paused upload are joined, and all of them are stored", async () => {
@@ -114,7 +114,7 @@ test("the tiny chunks of a paused upload are joined, and all of them are stored"
   expect(memoryInUse() - before).toBeLessThan(MIB / 2);
   opened[0].destroy();
   await connection.until(/^HTTP\/1.1 201/);
-  expect((await site.ask("/v1/kv/other?raw=true")).text).toBe(start + rest);
+  expect((await site.send("/v1/kv/other?raw=true")).text).toBe(start + rest);
 });
 
 test("a body that no route reads is dropped, and so are trailers", async () => {

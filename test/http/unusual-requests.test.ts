@@ -1,15 +1,15 @@
-/** Requests that are well-formed, but that no good client sends: the node goes on (B8). */
+/** Well-formed but unusual requests must not cause internal errors. */
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { keyFor, type Lab, putOf, within } from "../service/lab.ts";
-import { failureIn, type Question, Site } from "./site.ts";
+import { failureIn, type RequestOptions, Site } from "./site.ts";
 
 let site: Site;
 let lab: Lab;
 
 beforeAll(async () => {
-  ({ site, lab } = await Site.alone());
+  ({ site, lab } = await Site.singleNode());
 });
 afterEach(() => expect(site.fatal.mock.calls.splice(0)).toEqual([]));
 afterAll(async () => {
@@ -17,33 +17,33 @@ afterAll(async () => {
   await lab.close();
 });
 
-async function json(path: string, question: Question = {}): Promise<Record<string, unknown>> {
-  return JSON.parse((await site.ask(path, question)).text) as Record<string, unknown>;
+async function json(path: string, options: RequestOptions = {}): Promise<Record<string, unknown>> {
+  return JSON.parse((await site.send(path, options)).text) as Record<string, unknown>;
 }
 
-test("no lock is held with the token 0, also under an idempotency key", async () => {
+test("releasing with token 0 and an idempotency key releases nothing", async () => {
   const release = { method: "DELETE", headers: { "idempotency-key": "zero" } } as const;
   expect(await json("/v1/locks/free?token=0", release)).toEqual({ released: false });
 });
 
-test("a client may wait for a lock for a part of a millisecond", async () => {
+test("a lock accepts a sub-millisecond wait", async () => {
   const body = { owner: "a", ttl: 30, wait: "0.5ms" };
   expect(await json("/v1/locks/brief", { method: "POST", body })).toMatchObject({ owner: "a" });
 });
 
-test("a large value in the queue of a lock is no long owner, and a renewal keeps it", async () => {
+test("a large value in a lock's queue is not listed in full, and survives a renewal", async () => {
   const body = Buffer.alloc(10_000, 0xff);
   const headers = { "content-type": "application/octet-stream" };
   const put = await json("/v1/kv/locks/large/a", { method: "PUT", body, headers });
   const token = put["create_revision"];
   const renewed = await json("/v1/locks/large", { method: "PUT", body: { token, ttl: 30 } });
   expect(renewed).toMatchObject({ token });
-  expect((await site.ask("/v1/locks")).text.length).toBeLessThan(body.length / 2);
-  const { bytes } = await site.ask("/v1/kv/locks/large/a?raw");
+  expect((await site.send("/v1/locks")).text.length).toBeLessThan(body.length / 2);
+  const { bytes } = await site.send("/v1/kv/locks/large/a?raw");
   expect(body.equals(bytes)).toBe(true);
 });
 
-/** The register of CRC-32C, four zero bytes before it had this checksum. */
+/** Runs the CRC-32C register backwards by four zero bytes. */
 function rewound(checksum: number): number {
   let bits = ~checksum;
   for (let step = 0; step < 32; step++)
@@ -80,11 +80,11 @@ test.each([
   { name: "put-grant", first: putWith, ...granting },
   { name: "put-increment", first: putWith, ...counting },
   { name: "txn-increment", first: txnWith, ...counting },
-])("$name: a request with the fingerprint of another one is a conflict", async (each) => {
+])("$name: a fingerprint collision fails with IDEMPOTENCY_CONFLICT", async (each) => {
   const { name, first, command, path, body } = each;
   const { service } = await lab.leader();
   await service.write(forged(first, command), { ...within(), idempotencyKey: name });
-  const reply = await site.ask(path, {
+  const reply = await site.send(path, {
     method: "POST",
     body,
     headers: { "idempotency-key": name },

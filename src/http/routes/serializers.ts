@@ -1,4 +1,4 @@
-/** Describes keys and values in JSON: as text, or as base64 if they are not text. */
+/** Serializes keys and values for JSON responses: as text if valid UTF-8, otherwise as base64. */
 import { isUtf8 } from "node:buffer";
 import type { Key } from "../../kv/mvcc/key.ts";
 import { bufferOf } from "../../lib/node-text.ts";
@@ -12,48 +12,52 @@ import {
 } from "../../kv/mvcc/version.ts";
 
 /** A key with its metadata, and with its value unless the request wanted only keys. */
-export function describe(item: Metadata & { readonly key: Key; readonly value: Stored | null }) {
+export function serializeItem(
+  item: Metadata & { readonly key: Key; readonly value: Stored | null },
+) {
   return {
-    ...describeKey(item.key),
-    ...(item.value !== null && describeValue(item.value)),
-    ...describeMetadata(item),
+    ...serializeKey(item.key),
+    ...(item.value !== null && serializeValue(item.value)),
+    ...serializeMetadata(item),
   };
 }
 
-/** About how many bytes the JSON of an item has besides its key and value. */
+/** The approximate JSON size of an item, excluding its key and value. */
 const METADATA_BYTES = 128;
 
-/** About how many bytes the JSON of the items has. */
-export function describedBytes(items: readonly (Pick<KeyValue, "key" | "value"> | null)[]): number {
+/** Estimates the JSON size of the items. */
+export function estimateJsonBytes(
+  items: readonly (Pick<KeyValue, "key" | "value"> | null)[],
+): number {
   return items.reduce((sum, item) => {
     return item === null ? sum : sum + METADATA_BYTES + item.key.length + item.value.length;
   }, 0);
 }
 
-/** The remaining time of a key that expires. */
-export function describeExpiry({ expiry }: { readonly expiry?: Expiry }) {
+/** Serializes the lease and remaining TTL of a key that expires. */
+export function serializeExpiry({ expiry }: { readonly expiry?: Expiry }) {
   if (expiry === undefined) return {};
   const { lease, ttlMs } = expiry;
-  return { ...(lease !== null && { lease: describeLeaseId(lease) }), ttl_ms: Math.ceil(ttlMs) };
+  return { ...(lease !== null && { lease: serializeLeaseId(lease) }), ttl_ms: Math.ceil(ttlMs) };
 }
 
-/** A number, or a text from 2^53 on, as most programs round such numbers. */
-export function describeLeaseId(id: LeaseId): number | string {
+/** Ids from 2^53 on become strings, because JSON parsers round such numbers. */
+export function serializeLeaseId(id: LeaseId): number | string {
   return typeof id === "number" ? id : String(id);
 }
 
-export function describeMetadata({ version, createRevision, modRevision }: Metadata) {
+export function serializeMetadata({ version, createRevision, modRevision }: Metadata) {
   return { version, create_revision: createRevision, mod_revision: modRevision };
 }
 
 /** A key as text, or as base64 with `key_encoding`. */
-export function describeKey(key: Key): { key: string; key_encoding?: "base64" } {
+export function serializeKey(key: Key): { key: string; key_encoding?: "base64" } {
   const { text, encoding } = readable(key);
   return encoding === "utf8" ? { key: text } : { key: text, key_encoding: encoding };
 }
 
-/** Keys as texts, or all as base64 with `key_encoding`. */
-export function describeKeys(keys: readonly string[]) {
+/** Serializes keys as text, or all of them as base64 if any is not valid UTF-8. */
+export function serializeKeys(keys: readonly string[]) {
   const all = keys.map((key) => Buffer.from(key, "latin1"));
   const encoding = all.every((each) => isUtf8(each)) ? "utf8" : "base64";
   return {
@@ -62,12 +66,12 @@ export function describeKeys(keys: readonly string[]) {
   };
 }
 
-/** A key from a path, which is always text. */
+/** Decodes a key that came from a path, and so is valid UTF-8. */
 export function textOf(key: Key): string {
   return Buffer.from(key, "latin1").toString("utf8");
 }
 
-function describeValue(stored: Stored) {
+function serializeValue(stored: Stored) {
   const { text, encoding } = readable(stored);
   return { value: text, encoding };
 }
