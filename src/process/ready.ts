@@ -29,6 +29,7 @@ export function announceWaiting(what: string, log: Pick<Log, "info" | "warn">): 
 
 /** Notifications are sent in order, so that systemd ends up with the latest status. */
 let notified = Promise.resolve();
+let hasAdvised = false;
 
 /**
  * Runs `systemd-notify`, because Node.js cannot write to a Unix datagram socket. By default,
@@ -40,7 +41,8 @@ function notifySystemd(status: string, log: Pick<Log, "info" | "warn">): void {
     const args = ["--ready", `--status=${status}`];
     try {
       await promisify(execFile)("systemd-notify", args, { timeout: NOTIFY_MS });
-      if (process.getuid?.() === 0) return;
+      if (process.getuid?.() === 0 || hasAdvised) return;
+      hasAdvised = true;
       log.info("notified systemd, which needs NotifyAccess=all in the unit to accept that");
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException;
