@@ -80,16 +80,19 @@ function newerOf(a: StoppedMember, b: StoppedMember): StoppedMember {
 }
 
 function uncheckedVoters({ configuration }: StoppedMember, members: readonly StoppedMember[]) {
-  // A recovering node, or an earlier holder of the name, may lack entries that the voter had.
-  const checked = members.filter(({ identity: { id, incarnation, since } }) => {
-    const listed = memberOf(configuration, id);
-    if (listed === undefined || since === null) return false;
-    return ["", incarnation].includes(listed.incarnation) || since > listed.epoch;
-  });
+  const checked = members.filter(({ identity }) => hasCompleteLog(configuration, identity));
   const votes = new Map(checked.map(({ identity }) => [identity.id, true]));
   if (tally(configuration, votes) === "won") return [];
   const voters = new Set([...configuration.voters, ...configuration.outgoing]);
   return [...voters].filter((id) => !votes.has(id)).map((id) => nameIn(configuration, id));
+}
+
+/** A recovering node, or an earlier holder of the name, may lack entries that the member had. */
+export function hasCompleteLog(configuration: Configuration, identity: NodeIdentity): boolean {
+  const { id, incarnation, since } = identity;
+  const listed = memberOf(configuration, id);
+  if (listed === undefined || since === null) return false;
+  return ["", incarnation].includes(listed.incarnation) || since > listed.epoch;
 }
 
 interface OpenMember {

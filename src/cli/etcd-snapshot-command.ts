@@ -37,7 +37,7 @@ export function addEtcdSnapshotCommand(program: Command): void {
 
 async function saveSnapshot(file: string, dataDirs: string[], output: Output): Promise<void> {
   // Imported here, as the other commands start faster without them.
-  const { initialClusterOf, nameIn, readNewestState } = await import(
+  const { hasCompleteLog, initialClusterOf, nameIn, readNewestState } = await import(
     "../bootstrap/stopped-members.ts"
   );
   const { etcdSnapshot, passwordWarning } = await import("../etcd-data/snapshot-writer.ts");
@@ -60,6 +60,9 @@ async function saveSnapshot(file: string, dataDirs: string[], output: Output): P
   );
   const passwords = passwordWarning(state.fields);
   if (passwords !== null) warn(passwords);
+  if (!hasCompleteLog(configuration, identity)) {
+    warn(`${name} may have lost log entries: do not count it toward the majority that you compare`);
+  }
   if (unchecked.length === 0) return;
   warn(
     `${unchecked.join(", ")} may have later writes. Run this command on each member, and ` +

@@ -104,6 +104,12 @@ test("names the voters that may have later writes unless it has read a quorum", 
   expect((await snapshot(n1, n2)).printed.unchecked).toEqual(["n2", "n3"]);
 });
 
+test("warns that a recovering member does not count toward a majority", async () => {
+  expect((await snapshot(n2)).stderr).not.toContain("do not count it");
+  await changeIdentity(n2, { since: null });
+  expect((await snapshot(n2)).stderr).toContain("n2 may have lost log entries: do not count it");
+});
+
 test("refuses a running member", async () => {
   expect(await withDisk(n2, () => failure(n1, n2))).toContain("is in use by process");
 });
