@@ -31,6 +31,7 @@ export function openGate(gate: Gate, parts: Parts, options: Options): void {
   gate.waitsFor = "a leader, to confirm current permissions";
   let isCaughtUp = false;
   let failedProbes = 0;
+  let mayLackData = false;
   const open = () => {
     opened.node.commitRecorder.start();
     gate.waitsFor = null;
@@ -45,7 +46,9 @@ export function openGate(gate: Gate, parts: Parts, options: Options): void {
       if (isCaughtUp || !(isAlone || isRetired) || mayLackPermissions(parts)) return;
     }
     // The probe continues after the gate has opened, as a peer may reveal a rollback later.
-    if (hasRestoredState(opened)) return open();
+    // From then on, only catching up with a leader opens it again.
+    mayLackData ||= !hasRestoredState(opened);
+    if (!mayLackData) return open();
     gate.waitsFor = "a leader, as this node may lack data that it has served before";
     gate.serve(service, defer);
   });

@@ -137,6 +137,9 @@ test("the gate closes again when a peer reveals a rollback", async () => {
   core.isRolledBack = true;
   await waitLong();
   expect(gate.isOpen).toBe(false);
+  core.isRolledBack = false;
+  await waitLong();
+  expect(gate.isOpen).toBe(false);
 });
 
 test("an unapplied auth change keeps the gate closed, except after a clean shutdown", async () => {
