@@ -9,7 +9,7 @@ import { nodeClock } from "../lib/node-clock.ts";
 import type { Jobs } from "../process/jobs.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Backup, Backups } from "../service/backups.ts";
-import { ownCall } from "../request/call.ts";
+import { internalCall } from "../request/call.ts";
 import type { Config } from "../config/config.ts";
 import { durationMs } from "../config/values.ts";
 import { clientMemoryBytes } from "../config/sizing.ts";
@@ -150,7 +150,7 @@ class BackupSchedule {
   async #make(cluster: string, rank: number): Promise<void> {
     const name = backupName(cluster, Date.now());
     const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
-    const backup = await this.#source.backups.begin({ ...ownCall(BEGIN_MS), ...read });
+    const backup = await this.#source.backups.begin({ ...internalCall(BEGIN_MS), ...read });
     const givenUp = new AbortController();
     let takenAt = performance.now();
     async function* pieces(): AsyncGenerator<Uint8Array> {

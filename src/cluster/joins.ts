@@ -8,7 +8,7 @@ import type { KvStore } from "../kv/store.ts";
 import { isAnnounced, peerUrlsOf } from "../raft/change.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Member, NodeId, Profile } from "../raft/types.ts";
-import { ownCall } from "../request/call.ts";
+import { internalCall } from "../request/call.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { Claim, JoinReply } from "../transport/call-schemas.ts";
 import type { Identity, Sender } from "../transport/identity.ts";
@@ -70,7 +70,7 @@ export class Joins {
       const isTaken = from !== member.id && memberOf(before, from) !== undefined;
       const id = isTaken ? distinctNodeId(from, member.profile?.memberId ?? "") : from;
       const claim = { type: "claim", id, peerUrl: member.peerUrl, incarnation, profile } as const;
-      await members.change([claim], ownCall(this.#deps.timeouts.requestMs));
+      await members.change([claim], internalCall(this.#deps.timeouts.requestMs));
     }
     const { configuration, isCommitted } = members.current();
     const joined = this.#memberAt(peerUrl);

@@ -10,7 +10,7 @@ import type { LeaderCalls, ReadIndex } from "./leader-calls.ts";
 import { LeaderRequest } from "./leader-request.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { Load } from "./load.ts";
-import { mustKnow } from "../request/revisions.ts";
+import { checkRevisionInHistory } from "../request/revisions.ts";
 
 export interface ReadBarrierDeps {
   readonly node: Pick<RaftNode<KvResult>, "readIndex" | "whenReached" | "status">;
@@ -77,10 +77,10 @@ export class ReadBarrier {
     const proof = isStale ? null : await this.waitForReadIndex(deadline, wanted);
     const newest = Math.max(minRevision ?? 0, since);
     if (isStale && store.revision < newest) await this.#catchUpTo(newest, deadline);
-    if (!mayBeAhead || !isNearFuture(store, since)) mustKnow(store, since);
+    if (!mayBeAhead || !isNearFuture(store, since)) checkRevisionInHistory(store, since);
     if (minRevision !== null) {
       if (isNearFuture(store, minRevision)) await this.#waitForRevision(minRevision, deadline);
-      mustKnow(store, minRevision);
+      checkRevisionInHistory(store, minRevision);
     }
     this.#recordLatency(startedAt);
     if (isStale) return { consistency, lastContactMs: node.status().lastContactMs };

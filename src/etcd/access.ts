@@ -5,7 +5,7 @@ import type { AuthRequest } from "../service/auth/credentials.ts";
 import type { Gate } from "../service/gate.ts";
 import { ServiceError } from "../request/errors.ts";
 import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 import { Election } from "./proto/election_pb.ts";
 import { Auth, KV, Watch } from "./proto/etcd_pb.ts";
 import { Health } from "./proto/health_pb.ts";
@@ -15,7 +15,7 @@ import { Lock } from "./proto/lock_pb.ts";
  * These methods ignore credentials, because etcd clients send an expired token when they request a
  * new one.
  */
-const OPEN: ReadonlySet<DescMethod> = new Set([
+const IGNORES_CREDENTIALS: ReadonlySet<DescMethod> = new Set([
   Health.method.check,
   Health.method.watch,
   Auth.method.authenticate,
@@ -25,7 +25,7 @@ const OPEN: ReadonlySet<DescMethod> = new Set([
  */
 const ANONYMOUS: ReadonlySet<DescMethod> = new Set([Auth.method.authStatus, Watch.method.watch]);
 /** These methods can block indefinitely. */
-const WAITING: ReadonlySet<DescMethod> = new Set([Lock.method.lock, Election.method.campaign]);
+const BLOCKING: ReadonlySet<DescMethod> = new Set([Lock.method.lock, Election.method.campaign]);
 
 export class CallAccess {
   readonly #gate: Gate;
@@ -40,19 +40,19 @@ export class CallAccess {
   }
 
   /** Whether the call can stay open indefinitely, holding its request in memory. */
-  mayLast(method: DescMethod): boolean {
-    return method.methodKind !== "unary" || WAITING.has(method);
+  isLongLived(method: DescMethod): boolean {
+    return method.methodKind !== "unary" || BLOCKING.has(method);
   }
 
   /** Throws if this node has started and has no known leader. */
   requireLeader(): void {
-    if (this.#gate.service?.leadership.leader === null) throw failure("noLeader");
+    if (this.#gate.service?.leadership.leader === null) throw etcdError("noLeader");
   }
 
   /**
    * Calls `run` when this node has been without a leader for too long. Returns a cancel function.
    */
-  whenCutOff(run: () => void): () => void {
+  onLeaderLoss(run: () => void): () => void {
     return this.#gate.service?.leaderLoss.whenCutOff(run) ?? (() => {});
   }
 
@@ -64,9 +64,9 @@ export class CallAccess {
     const { service } = this.#gate;
     if (service === null) return Math.min(timeoutMs, TIMEOUT_DEFAULT_MS);
     // Leave the client time to retry the read on another node.
-    const isInDanger = service.leadership.leader === null && method === KV.method.range;
-    const ownMs = TIMEOUT_DEFAULT_MS + 2 * service.electionMs;
-    return Math.min(isInDanger ? timeoutMs / 2 : timeoutMs, ownMs);
+    const isLeaderlessRead = service.leadership.leader === null && method === KV.method.range;
+    const serverMs = TIMEOUT_DEFAULT_MS + 2 * service.electionMs;
+    return Math.min(isLeaderlessRead ? timeoutMs / 2 : timeoutMs, serverMs);
   }
 
   /** Returns null if the call can start at once. Rejects with a ServiceError if it is refused. */
@@ -91,18 +91,18 @@ export class CallAccess {
   }
 
   /** Charges a request to the client's rate limit. Throws if the limit is exceeded. */
-  take(method: DescMethod, request: AuthRequest, bytes: number): void {
+  chargeRateLimit(method: DescMethod, request: AuthRequest, bytes: number): void {
     const { client } = request;
     const limit = this.#gate.service?.requestLimit ?? null;
     // The handler rejects expired credentials itself, so that only one watch of a stream fails.
-    limit?.take({ author: this.#known(method, request) ?? null, client }, bytes);
+    limit?.take({ author: this.#cachedAuthor(method, request) ?? null, client }, bytes);
   }
 
   /**
    * The author of a call's next request. Throws if the credentials expired after the call began.
    */
   authorOf(method: DescMethod, request: AuthRequest): Author | null {
-    const author = this.#known(method, request);
+    const author = this.#cachedAuthor(method, request);
     if (author !== undefined) return author;
     throw new ServiceError("INVALID_TOKEN", "this token has expired or was revoked");
   }
@@ -110,12 +110,12 @@ export class CallAccess {
   /**
    * Null: the caller is anonymous, or the method needs no user. Undefined: the credentials expired.
    */
-  #known(method: DescMethod, request: AuthRequest): Author | null | undefined {
+  #cachedAuthor(method: DescMethod, request: AuthRequest): Author | null | undefined {
     return this.#needsUser(method) ? this.#gate.open().authenticator.known(request) : null;
   }
 
   /** A node that is starting refuses all calls anyway. */
   #needsUser(method: DescMethod): boolean {
-    return this.#gate.service?.authenticator.isEnabled === true && !OPEN.has(method);
+    return this.#gate.service?.authenticator.isEnabled === true && !IGNORES_CREDENTIALS.has(method);
   }
 }

@@ -25,20 +25,20 @@ export async function serveAlarm(
     return all.filter(({ alarm }) => type === AlarmType.NONE || alarm === type);
   }
   permissions.requireOperator(call);
-  const isMeant = (each: Alarm) => {
+  const isSelected = (each: Alarm) => {
     const found = etcdAlarm(backend, each);
     return found.memberID === memberID && found.alarm === type;
   };
   if (action === Action.DEACTIVATE) {
-    const meant = before.filter(isMeant);
-    for (const each of meant) await alarms.change({ ...each, isOn: false }, call);
-    return etcdAlarms(backend, meant);
+    const selected = before.filter(isSelected);
+    for (const each of selected) await alarms.change({ ...each, isOn: false }, call);
+    return etcdAlarms(backend, selected);
   }
   const isKnown = type === AlarmType.NOSPACE || type === AlarmType.CORRUPT;
   if (action !== Action.ACTIVATE || !isKnown) return [];
   const kind = type === AlarmType.NOSPACE ? "noSpace" : "corrupt";
   await alarms.change({ kind, member: String(memberID), neededBytes: 0, isOn: true }, call);
-  return etcdAlarms(backend, alarms.active.filter(isMeant));
+  return etcdAlarms(backend, alarms.active.filter(isSelected));
 }
 
 /** The active alarms, as `Status.errors` lists them. */

@@ -3,7 +3,7 @@ import type { Backend } from "./backend.ts";
 import { authHandlers } from "./auth.ts";
 import { clusterHandlers } from "./cluster.ts";
 import { electionHandlers } from "./election.ts";
-import { type Served, served } from "./exchange.ts";
+import { type BoundMethod, served } from "./exchange.ts";
 import { healthHandlers } from "./health.ts";
 import { kvHandlers } from "./kv.ts";
 import { leaseHandlers } from "./lease.ts";
@@ -19,17 +19,17 @@ export interface ApiOptions {
   /** The interval of progress notifications for idle watches that request them. */
   readonly progressMs: number;
   /** How long the leader must have been stable before a voter is added or removed. */
-  readonly healthyMs: number;
+  readonly stableLeaderMs: number;
 }
 
 /** Returns the methods, keyed by gRPC path. */
-export function etcdApi(backend: Backend, options: ApiOptions): ReadonlyMap<string, Served> {
-  const { progressMs, healthyMs } = options;
+export function etcdApi(backend: Backend, options: ApiOptions): ReadonlyMap<string, BoundMethod> {
+  const { progressMs, stableLeaderMs } = options;
   return new Map([
     ...served(KV, kvHandlers(backend)),
     ...served(Watch, watchHandlers(backend, progressMs)),
     ...served(Lease, leaseHandlers(backend)),
-    ...served(Cluster, clusterHandlers(backend, healthyMs)),
+    ...served(Cluster, clusterHandlers(backend, stableLeaderMs)),
     ...served(Maintenance, maintenanceHandlers(backend)),
     ...served(Auth, authHandlers(backend)),
     ...served(Lock, lockHandlers(backend)),

@@ -14,7 +14,7 @@ import {
   Permission_Type as Type,
 } from "./proto/etcd_pb.ts";
 import { Code, RpcError } from "../grpc/status.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 import { type FieldWriter, listResponse } from "./encoding.ts";
 import { FIRST_KEY } from "../kv/mvcc/key.ts";
 
@@ -23,7 +23,7 @@ const OPEN_END = Uint8Array.of(0);
 /** Longer than any base64-encoded bcrypt hash. */
 const HASHED_CHARS_MAX = 128;
 const TYPES = { read: Type.READ, write: Type.WRITE, readwrite: Type.READWRITE } as const;
-const EVERYTHING: readonly Permission[] = [{ right: "readwrite", key: FIRST_KEY, end: null }];
+const ROOT_PERMISSIONS: readonly Permission[] = [{ right: "readwrite", key: FIRST_KEY, end: null }];
 
 type Change = (
   change: AuthChange,
@@ -64,7 +64,7 @@ export function authHandlers(backend: Backend): Handlers<typeof Auth> {
 function userHandlers(backend: Backend, change: Change) {
   return {
     async userAdd({ name, password, options }, { call }) {
-      if (name === "") throw failure("userEmpty");
+      if (name === "") throw etcdError("userEmpty");
       await backend.service.users.add(name, options?.noPassword ? null : password, call);
       return { header: backend.header() };
     },
@@ -102,13 +102,13 @@ function userHandlers(backend: Backend, change: Change) {
 function roleHandlers(backend: Backend, change: Change) {
   return {
     async roleAdd({ name }, { call }) {
-      if (name === "") throw failure("roleEmpty");
+      if (name === "") throw etcdError("roleEmpty");
       return change({ type: "addRole", role: byteName(name) }, call);
     },
 
     async roleGet({ role: name }, { call }) {
       const { permissions } = await backend.service.users.role(name, call);
-      const perm = name === ROOT ? EVERYTHING : permissions;
+      const perm = name === ROOT ? ROOT_PERMISSIONS : permissions;
       return listResponse(backend.header(), perm, (out, each) =>
         out.message(2, permissionFields, each),
       );
@@ -122,7 +122,7 @@ function roleHandlers(backend: Backend, change: Change) {
     roleDelete: ({ role }, { call }) => change({ type: "deleteRole", role: byteName(role) }, call),
 
     async roleGrantPermission({ name, perm }, { call }) {
-      if (perm === undefined) throw failure("permissionNotGiven");
+      if (perm === undefined) throw etcdError("permissionNotGiven");
       const permission = permissionOf(perm);
       return change({ type: "grantPermission", role: byteName(name), permission }, call);
     },
@@ -154,7 +154,7 @@ export function permissionOf({ permType, key, rangeEnd }: PermissionMessage): Pe
   const isEmpty = typeof range.end === "string" && range.end <= range.key;
   const right = RIGHTS[permType];
   // A protobuf enum field can hold undefined numbers.
-  if (key.length === 0 || isEmpty || right === undefined) throw failure("invalidAuthManagement");
+  if (key.length === 0 || isEmpty || right === undefined) throw etcdError("invalidAuthManagement");
   return { right, ...range };
 }
 

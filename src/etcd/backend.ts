@@ -74,7 +74,7 @@ export class Backend {
   }
 
   /** Works during shutdown too, so that applied requests still get their responses. */
-  get #answering(): KvService {
+  get #startedService(): KvService {
     const { service } = this.gate;
     if (service === null) throw this.gate.notStarted();
     return service;
@@ -87,13 +87,13 @@ export class Backend {
 
   /** The id of this node. */
   get name(): NodeId {
-    return this.#answering.members.self;
+    return this.#startedService.members.self;
   }
 
   /** `revision` defaults to the store's current revision. */
-  header(revision = this.#answering.revision): Header {
+  header(revision = this.#startedService.revision): Header {
     const { clusterId, own: memberId, encodedIds } = this.#currentIds();
-    const raftTerm = BigInt(this.#answering.leadership.term);
+    const raftTerm = BigInt(this.#startedService.leadership.term);
     return { clusterId, memberId, revision: BigInt(revision), raftTerm, encodedIds };
   }
 
@@ -104,7 +104,7 @@ export class Backend {
   /** All members, ordered by id as in etcd. */
   members(): EtcdMember[] {
     const { configuration, cluster } = this.#currentIds();
-    const views = this.#answering.members.view().members;
+    const views = this.#startedService.members.view().members;
     const all = configuration.members.map((member, at) => ({
       ID: memberIdOf(cluster, member),
       ...(isAnnounced(configuration, member)
@@ -131,25 +131,23 @@ export class Backend {
 
   /** Whether etcd clients see this node as a learner. */
   get isLearner(): boolean {
-    const { configuration } = this.#answering.members.current();
+    const { configuration } = this.#startedService.members.current();
     return configuration.members.some((member) => {
       return member.id === this.name && isLearnerIn(configuration, member);
     });
   }
 
-  /**
-   * `heardUrl` is the client URL from the member's own messages. Older versions publish no profile.
-   */
-  #attributesOf({ id, profile }: Member, heardUrl: string | null) {
+  /** `reportedUrl` comes from the member's own messages. Older versions publish no profile. */
+  #attributesOf({ id, profile }: Member, reportedUrl: string | null) {
     const known = (id === this.name && this.settings.profile) || profile;
     if (known?.clientUrls.length) return { name: known.name, clientURLs: [...known.clientUrls] };
     // In etcd a member has no name until it has started.
-    if (heardUrl === null) return { name: "", clientURLs: [] };
-    return { name: known?.name || id, clientURLs: [heardUrl] };
+    if (reportedUrl === null) return { name: "", clientURLs: [] };
+    return { name: known?.name || id, clientURLs: [reportedUrl] };
   }
 
   #currentIds(): Ids {
-    const { members } = this.#answering;
+    const { members } = this.#startedService;
     const { configuration } = members.current();
     const cluster = this.#cluster();
     if (cluster === null) throw this.gate.notStarted();

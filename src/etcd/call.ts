@@ -1,6 +1,6 @@
 /** One call of the etcd API, on any transport: admits it, decodes requests, and sends responses. */
 import type { DescMessage } from "@bufbuild/protobuf";
-import { compressed, compressedBody } from "../grpc/compressor.ts";
+import { compressMessage, compressedBody } from "../grpc/compressor.ts";
 import type {
   CompressedMessage,
   RpcCall,
@@ -24,12 +24,12 @@ import {
 import { type AuthRequest, parseCredentials } from "../service/auth/credentials.ts";
 import type { CallAccess } from "./access.ts";
 import type { Encoding } from "./encoding.ts";
-import { asRpcError, failure } from "./errors.ts";
-import type { Exchange, Served } from "./exchange.ts";
+import { asRpcError, etcdError } from "./errors.ts";
+import type { Exchange, BoundMethod } from "./exchange.ts";
 import { fieldsMaxFor } from "./field-count.ts";
 import { InboundQueue, type QueueOwner } from "./inbound-queue.ts";
 import { type MessageFormat, protobufFormat } from "./message-format.ts";
-import { encoded } from "./messages.ts";
+import { encodeMessage } from "./messages.ts";
 
 export interface CallDeps {
   readonly requests: RequestLayer;
@@ -40,12 +40,12 @@ export interface CallDeps {
 
 /** A method on one transport. */
 export interface CallTarget extends CallDeps {
-  readonly served: Served;
+  readonly served: BoundMethod;
   readonly format: MessageFormat;
 }
 
 /** How long a call without a deadline may wait for memory or spend on a read. */
-const PATIENCE_MS = 60_000;
+const DEFAULT_TIMEOUT_MS = 60_000;
 /**
  * Extra time after the client's deadline, so that the call fails with DEADLINE_EXCEEDED before its
  * handler times out.
@@ -57,7 +57,7 @@ const OPEN_CALL_BYTES = 2 * 1024;
 
 /** Adapts the methods to a protobuf transport, keyed by gRPC path. */
 export function rpcMethodsOf(
-  methods: ReadonlyMap<string, Served>,
+  methods: ReadonlyMap<string, BoundMethod>,
   { requests, access, maxTxnOps }: CallDeps,
 ): ReadonlyMap<string, RpcMethod> {
   const format = protobufFormat(fieldsMaxFor(maxTxnOps));
@@ -81,7 +81,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   isServing = false;
   readonly #target: CallTarget;
   readonly #caller: RpcCaller;
-  readonly #sender: AuthRequest;
+  readonly #authRequest: AuthRequest;
   readonly #transport: RpcTransport;
   readonly #isBidi: boolean;
   readonly #inbound: InboundQueue;
@@ -98,7 +98,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
       token === undefined ? parseCredentials(authorization, certificate) : { token };
     this.#target = target;
     this.#caller = caller;
-    this.#sender = { credentials, client };
+    this.#authRequest = { credentials, client };
     this.#transport = transport;
     this.#isBidi = target.served.method.methodKind === "bidi_streaming";
     this.#inbound = new InboundQueue(this, transport, this.#isBidi);
@@ -137,9 +137,9 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     const { access, served } = this.#target;
     const { client, timeoutMs } = this.#caller;
     const slackMs = this.#endsAtDeadline ? DEADLINE_SLACK_MS : 0;
-    const waitMs = access.waitMs(served.method, (timeoutMs ?? PATIENCE_MS) + slackMs);
+    const waitMs = access.waitMs(served.method, (timeoutMs ?? DEFAULT_TIMEOUT_MS) + slackMs);
     const deadline = (this.renewDeadline() + waitMs) as Millis;
-    const author = access.authorOf(served.method, this.#sender);
+    const author = access.authorOf(served.method, this.#authRequest);
     const { scope } = this;
     return {
       deadline,
@@ -156,7 +156,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     return this.#waitedMs + (since === null ? 0 : performance.now() - since);
   }
 
-  async untimed(wait: Promise<void>): Promise<void> {
+  async waitUntimed(wait: Promise<void>): Promise<void> {
     this.#waitingSince = performance.now();
     try {
       await wait;
@@ -177,18 +177,18 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
 
   admit(scope: RequestScope): Promise<void> | null {
     this.#scope = scope;
-    scope.timeoutMs = this.#caller.timeoutMs ?? PATIENCE_MS;
+    scope.timeoutMs = this.#caller.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     const { token = "", authorization = "" } = this.#caller;
     if (token.length + authorization.length > UNCOUNTED_BYTES) {
       this.#inbound.bufferCredentials(token.length + 2 * authorization.length);
     }
     if (this.#caller.needsLeader) this.#target.access.requireLeader();
-    return this.#target.access.admit(this.#target.served.method, this.#sender);
+    return this.#target.access.admit(this.#target.served.method, this.#authRequest);
   }
 
   serve(): void {
     const { unary, stream, method } = this.#target.served;
-    if (this.#target.access.mayLast(method)) this.#supervise();
+    if (this.#target.access.isLongLived(method)) this.#supervise();
     if (this.#isBidi) this.#keep(0);
     if (unary === null) stream?.(this);
     else
@@ -231,8 +231,8 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     const { method } = served;
     requests.scheduler.onWork(served.path);
     const message = format.decode(method.input, bytes);
-    access.take(method, this.#sender, bytes.length);
-    if (!this.#isBidi && access.mayLast(method)) this.#keep(bytes.length);
+    access.chargeRateLimit(method, this.#authRequest, bytes.length);
+    if (!this.#isBidi && access.isLongLived(method)) this.#keep(bytes.length);
     this.isServing = true;
     return message;
   }
@@ -265,7 +265,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     const { response, layer } = this.scope;
     // One event can go to thousands of watchers, so a busy node leaves it uncompressed.
     const mayCompress = this.#transport.acceptsGzip === true && layer.scheduler.hasTime();
-    const small = mayCompress ? compressed(parts) : null;
+    const small = mayCompress ? compressMessage(parts) : null;
     const length = small?.length ?? parts.reduce((sum, part) => sum + part.length, 0);
     this.#transport.beginMessage(length, small !== null);
     for (const part of small === null ? parts : [small]) response.write(part);
@@ -303,7 +303,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     if (!this.#caller.needsLeader) return;
     // The leader may have been lost while the call was admitted.
     access.requireLeader();
-    this.onClose(access.whenCutOff(() => this.scope.fail(failure("noLeader"))));
+    this.onClose(access.onLeaderLoss(() => this.scope.fail(etcdError("noLeader"))));
   }
 
   /**
@@ -311,7 +311,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
    * requests.
    */
   #keep(bytes: number): void {
-    if (this.scope.keep(OPEN_CALL_BYTES + 2 * bytes) === null) throw failure("tooManyRequests");
+    if (this.scope.keep(OPEN_CALL_BYTES + 2 * bytes) === null) throw etcdError("tooManyRequests");
     this.#inbound.releaseReservation();
   }
 
@@ -319,7 +319,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     if (this.isOver) return undefined;
     const { output } = this.#target.served.method;
     if (!(Symbol.iterator in response))
-      return this.#respondWith(encoded(output, response as never));
+      return this.#respondWith(encodeMessage(output, response as never));
     const encoding = response as Encoding;
     const first = encoding.next();
     if (first.done === true) return this.#respondWith(first.value);
@@ -333,9 +333,9 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   #respondWith(body: Uint8Array | LargeBody): Promise<void> | undefined {
     if (this.isOver) return undefined;
     if (body instanceof Uint8Array) {
-      if (!this.scope.buffer(body.length, "response")) throw failure("timeout");
+      if (!this.scope.buffer(body.length, "response")) throw etcdError("timeout");
       this.#output = "ended";
-      const small = this.#transport.acceptsGzip === true ? compressed([body]) : null;
+      const small = this.#transport.acceptsGzip === true ? compressMessage([body]) : null;
       this.#transport.respond(small ?? body, small !== null);
       return undefined;
     }
@@ -343,7 +343,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     return this.#sendLarge(format.convert(served.method.output, body)).then(
       () => this.end(null),
       (error: unknown) => {
-        throw error instanceof ServiceError ? failure("timeout") : error;
+        throw error instanceof ServiceError ? etcdError("timeout") : error;
       },
     );
   }

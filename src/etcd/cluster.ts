@@ -3,7 +3,7 @@ import { addChange, moveChange, namedChange } from "../cluster/member-changes.ts
 import { distinctNodeId, nodeIdAt } from "../cluster/member-names.ts";
 import { newMemberId } from "../cluster/node-member-ids.ts";
 import type { Handlers } from "./exchange.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 import { type RpcError } from "../grpc/status.ts";
 import { normalizeOrigin, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isAnnounced, type MemberChange, peerUrlsOf } from "../raft/change.ts";
@@ -17,8 +17,11 @@ import { type Backend, isLearnerIn } from "./backend.ts";
 import { readCallOf } from "./kv.ts";
 import type { Cluster } from "./proto/etcd_pb.ts";
 
-/** `healthyMs`: how long the leader must be stable before voters change. 0 disables the check. */
-export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<typeof Cluster> {
+/** `stableLeaderMs`: how long the leader must be stable before voters change. 0: no check. */
+export function clusterHandlers(
+  backend: Backend,
+  stableLeaderMs: number,
+): Handlers<typeof Cluster> {
   const list = () => ({ header: backend.headerWithoutRevision(), members: backend.members() });
   /** `ifUnsafe` is the etcd error for a change that could lose the quorum. */
   const change = async (wanted: MemberChange, call: Call, ifUnsafe: RpcError) => {
@@ -40,14 +43,11 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
     async memberAdd({ peerURLs, isLearner }, { call }) {
       const configuration = await configurationFor(backend, call);
       const peerUrls = peerUrlsIn(peerURLs);
-      if (healthyMs > 0) await checkAdd(backend, { healthyMs, isLearner });
-      mustBeFree(configuration.members, peerUrls);
-      const learners = configuration.members.filter((each) => isLearnerIn(configuration, each));
-      if (isLearner && learners.length >= backend.settings.maxLearners) {
-        throw failure("tooManyLearners");
-      }
-      const added = announcement(configuration, peerUrls, isLearner ? "learner" : "voter");
-      const changed = await change(added, call, failure("unhealthy"));
+      if (stableLeaderMs > 0) await checkAdd(backend, { stableLeaderMs, isLearner });
+      checkUrlsUnused(configuration.members, peerUrls);
+      if (isLearner) checkLearnerLimit(configuration, backend.settings.maxLearners);
+      const added = addUnnamedChange(configuration, peerUrls, isLearner ? "learner" : "voter");
+      const changed = await change(added, call, etcdError("unhealthy"));
       // The node may have joined under its own name already.
       const member = changed.members.find((each) => each.peerURLs.includes(peerUrls[0]));
       return { ...changed, ...(member !== undefined && { member }) };
@@ -58,11 +58,11 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
       const member = memberWith(backend, ID);
       const { members } = backend.service;
       const isEarly =
-        voters.length > 1 && voters.includes(member.id) && !isStable(backend, healthyMs);
+        voters.length > 1 && voters.includes(member.id) && !isStable(backend, stableLeaderMs);
       // Removing a member that is down cannot weaken the quorum.
-      if (isEarly && (await members.isReachable(member.id))) throw failure("unhealthy");
-      const ifUnsafe = failure(voters.length === 1 ? "notEnoughStarted" : "unhealthy");
-      return change(of(member, namedChange("remove", member.id)), call, ifUnsafe);
+      if (isEarly && (await members.isReachable(member.id))) throw etcdError("unhealthy");
+      const ifUnsafe = etcdError(voters.length === 1 ? "notEnoughStarted" : "unhealthy");
+      return change(forMember(member, namedChange("remove", member.id)), call, ifUnsafe);
     },
 
     async memberUpdate({ ID, peerURLs }, { call }) {
@@ -70,18 +70,18 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
       const { members } = await configurationFor(backend, call);
       const member = memberWith(backend, ID);
       const others = members.filter(({ id }) => id !== member.id);
-      mustBeFree(others, peerUrls);
-      const moved = of(member, moveChange(member.id, peerUrls[0]), peerUrls);
-      return change(moved, call, failure("unhealthy"));
+      checkUrlsUnused(others, peerUrls);
+      const moved = forMember(member, moveChange(member.id, peerUrls[0]), peerUrls);
+      return change(moved, call, etcdError("unhealthy"));
     },
 
     async memberPromote({ ID }, { call }) {
       const configuration = await configurationFor(backend, call);
       const member = memberWith(backend, ID);
-      if (!isLearnerIn(configuration, member)) throw failure("notLearner");
-      const notReady = failure("learnerNotReady");
+      if (!isLearnerIn(configuration, member)) throw etcdError("notLearner");
+      const notReady = etcdError("learnerNotReady");
       if (isAnnounced(configuration, member)) throw notReady;
-      return change(of(member, namedChange("promote", member.id)), call, notReady);
+      return change(forMember(member, namedChange("promote", member.id)), call, notReady);
     },
   };
 }
@@ -95,14 +95,14 @@ async function configurationFor({ service }: Backend, call: Call): Promise<Confi
 
 function memberWith(backend: Backend, id: bigint): Member {
   const member = backend.memberWith(id);
-  if (member === undefined) throw failure("memberNotFound");
+  if (member === undefined) throw etcdError("memberNotFound");
   return member;
 }
 
 /**
  * Binds the change to this member's id, so that it cannot affect a later member with the same name.
  */
-function of({ profile }: Member, change: MemberChange, peerUrls: readonly string[] = []) {
+function forMember({ profile }: Member, change: MemberChange, peerUrls: readonly string[] = []) {
   return { ...change, profile: truncatedProfile({ memberId: profile?.memberId ?? "", peerUrls }) };
 }
 
@@ -110,7 +110,7 @@ function of({ profile }: Member, change: MemberChange, peerUrls: readonly string
  * The change that adds an unnamed member. Until it starts, its node id is derived from its peer
  * URL.
  */
-function announcement(
+function addUnnamedChange(
   configuration: Configuration,
   peerUrls: readonly [string, ...string[]],
   role: "voter" | "learner",
@@ -126,30 +126,35 @@ function announcement(
 /** The checks of etcd's `--strict-reconfig-check` before a member is added. */
 async function checkAdd(
   backend: Backend,
-  { healthyMs, isLearner }: { readonly healthyMs: number; readonly isLearner: boolean },
+  { stableLeaderMs, isLearner }: { readonly stableLeaderMs: number; readonly isLearner: boolean },
 ): Promise<void> {
   const { members } = backend.service;
   const { voters, members: all } = members.current().configuration;
-  if (voters.length > 1 && !isStable(backend, healthyMs)) throw failure("unhealthy");
+  if (voters.length > 1 && !isStable(backend, stableLeaderMs)) throw etcdError("unhealthy");
   // A new voter is a learner until it catches up, so the checks below only mirror etcd.
   if (!backend.settings.checksQuorumOnAdd) return;
   const joining = all.filter(({ isJoining }) => isJoining);
   const started = voters.length + joining.filter(({ incarnation }) => incarnation !== "").length;
   const planned = voters.length + joining.length + 1;
-  if (!isLearner && planned > 2 && started < majority(planned)) throw failure("notEnoughStarted");
+  if (!isLearner && planned > 2 && started < majority(planned)) throw etcdError("notEnoughStarted");
   if (voters.length === 1) return;
   const reached = await Promise.all(voters.map((id) => members.isReachable(id)));
-  if (reached.filter(Boolean).length < majority(voters.length + 1)) throw failure("unhealthy");
+  if (reached.filter(Boolean).length < majority(voters.length + 1)) throw etcdError("unhealthy");
 }
 
 /** A member in a restart loop may be reachable now and down after the change. */
-function isStable({ service }: Backend, healthyMs: number): boolean {
-  return service.members.leaderMs >= healthyMs;
+function isStable({ service }: Backend, stableLeaderMs: number): boolean {
+  return service.members.leaderMs >= stableLeaderMs;
 }
 
-function mustBeFree(members: readonly Member[], peerUrls: readonly string[]): void {
+function checkLearnerLimit(configuration: Configuration, maxLearners: number): void {
+  const learners = configuration.members.filter((each) => isLearnerIn(configuration, each));
+  if (learners.length >= maxLearners) throw etcdError("tooManyLearners");
+}
+
+function checkUrlsUnused(members: readonly Member[], peerUrls: readonly string[]): void {
   const isTaken = members.flatMap(peerUrlsOf).some((url) => peerUrls.includes(url));
-  if (isTaken) throw failure("memberExists");
+  if (isTaken) throw etcdError("memberExists");
 }
 
 /** Normalizes the URLs, and sorts them as etcd does. Peers connect to the first one. */
@@ -160,6 +165,6 @@ function peerUrlsIn(given: readonly string[]): readonly [string, ...string[]] {
   const peerUrls = [...new Set(urls)].toSorted();
   const [first] = peerUrls;
   const fits = truncatedProfile({ peerUrls }).peerUrls.length === peerUrls.length;
-  if (first === undefined || !fits) throw failure("badMemberUrls");
+  if (first === undefined || !fits) throw etcdError("badMemberUrls");
   return [first, ...peerUrls.slice(1)];
 }

@@ -8,9 +8,9 @@ import { removalOf } from "../service/locks/layout.ts";
 import { EVENT_KINDS } from "../watch/selection.ts";
 import type { Backend } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
-import { bytesOfKey, countOf, int64Of } from "./messages.ts";
+import { bytesOfKey, clampToSafeInteger, int64Of } from "./messages.ts";
 import { type Election, type LeaderKey, type LeaderRequestSchema } from "./proto/election_pb.ts";
-import { enter, oldestIn, prefixOf, waitForTurn, watchChanges } from "./queue.ts";
+import { joinQueue, oldestIn, prefixOf, waitForTurn, watchChanges } from "./lock-queue.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { entryElement, listResponse } from "./encoding.ts";
 
@@ -20,11 +20,11 @@ const notLeader = () => new RpcError(Code.unknown, "election: not leader");
 
 export function electionHandlers(backend: Backend): Handlers<typeof Election> {
   /** Runs the operation only if the leader key exists with its original create revision. */
-  const whileLeading = async ({ key, rev }: Leader, operation: Operation, call: Call) => {
+  const runIfLeader = async ({ key, rev }: Leader, operation: Operation, call: Call) => {
     const created = { key: keyOf(key), target: "createRevision" } as const;
     const compares = [
       { ...created, relation: "!=", number: 0 },
-      { ...created, relation: "=", number: countOf(rev) },
+      { ...created, relation: "=", number: clampToSafeInteger(rev) },
     ] as const;
     const txn = { type: "txn", compares, success: [operation], failure: [] } as const;
     const done = await backend.service.write(txn, call);
@@ -33,11 +33,11 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
   return {
     /** A client that campaigns again with the same lease keeps its place, with the new value. */
     async campaign({ name, lease, value }, context) {
-      const place = await enter(backend, { name, lease, value }, context.call);
+      const place = await joinQueue(backend, { name, lease, value }, context.call);
       const rev = BigInt(place.createRevision);
       const leader = { name, key: bytesOfKey(place.key), rev, lease: int64Of(place.lease) };
       if (Buffer.compare(place.value, value) !== 0) {
-        const hasChanged = await whileLeading(leader, putOf(leader, value), context.call);
+        const hasChanged = await runIfLeader(leader, putOf(leader, value), context.call);
         if (!hasChanged) throw notLeader();
       }
       await waitForTurn(backend, place, context);
@@ -46,7 +46,7 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
 
     async proclaim({ leader, value }, { call }) {
       if (leader === undefined) throw noLeaderKey();
-      if (!(await whileLeading(leader, putOf(leader, value), call))) throw notLeader();
+      if (!(await runIfLeader(leader, putOf(leader, value), call))) throw notLeader();
       return { header: backend.header() };
     },
 
@@ -63,7 +63,7 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
     /** As in etcd, succeeds even if the client is no longer the leader. */
     async resign({ leader }, { call }) {
       if (leader === undefined) throw noLeaderKey();
-      await whileLeading(leader, removalOf(keyOf(leader.key)), call);
+      await runIfLeader(leader, removalOf(keyOf(leader.key)), call);
       return { header: backend.header() };
     },
   };

@@ -22,7 +22,7 @@ export interface FieldWriter {
 export type Fields<Item> = (out: FieldWriter, item: Item) => void;
 
 const VARINT = 0;
-const SIZED = 2;
+const LENGTH_DELIMITED = 2;
 /** Measuring this many items takes less than a millisecond. */
 const SLICE_ITEMS = 8_192;
 /** Enough for the fields of a response besides its lists. */
@@ -93,7 +93,7 @@ export class MessageWriter implements FieldWriter {
 
   bytes(field: number, value: Stored): void {
     if (value.length === 0) return;
-    this.#out.u8((field << 3) | SIZED);
+    this.#out.u8((field << 3) | LENGTH_DELIMITED);
     if (typeof value === "string") this.#out.sizedString(value);
     else this.#out.sized(bytesOfStored(value));
   }
@@ -158,7 +158,7 @@ export class MessageWriter implements FieldWriter {
   }
 
   #begin(field: number, length: number): void {
-    this.#out.u8((field << 3) | SIZED);
+    this.#out.u8((field << 3) | LENGTH_DELIMITED);
     this.#out.varint(length);
   }
 

@@ -5,7 +5,7 @@
 import { Code, RpcError } from "../grpc/status.ts";
 import { type ErrorCode, ServiceError } from "../request/errors.ts";
 
-const texts = {
+const ERRORS = {
   emptyKey: [Code.invalidArgument, "key is not provided"],
   keyNotFound: [Code.invalidArgument, "key not found"],
   valueProvided: [Code.invalidArgument, "value is provided"],
@@ -68,12 +68,12 @@ const texts = {
 } as const satisfies Record<string, readonly [Code, string]>;
 
 /** Creates the etcd error with this name. */
-export function failure(what: keyof typeof texts): RpcError {
-  const [code, text] = texts[what];
+export function etcdError(what: keyof typeof ERRORS): RpcError {
+  const [code, text] = ERRORS[what];
   return new RpcError(code, `etcdserver: ${text}`);
 }
 
-const OF_SERVICE: Partial<Readonly<Record<ErrorCode, keyof typeof texts>>> = {
+const BY_SERVICE_CODE: Partial<Readonly<Record<ErrorCode, keyof typeof ERRORS>>> = {
   INVALID_KEY: "emptyKey",
   KEY_TOO_LONG: "requestTooLarge",
   VALUE_TOO_LARGE: "requestTooLarge",
@@ -124,7 +124,7 @@ export function nameOfCode(code: Code): string {
 }
 
 /** Formats the error as grpc-go does. */
-export function textOf({ code, message }: RpcError): string {
+export function formatRpcError({ code, message }: RpcError): string {
   return `rpc error: code = ${nameOfCode(code)} desc = ${message}`;
 }
 
@@ -132,8 +132,8 @@ export function textOf({ code, message }: RpcError): string {
 export function asRpcError(error: unknown): RpcError | null {
   if (error instanceof RpcError) return error;
   if (!(error instanceof ServiceError)) return null;
-  const known = OF_SERVICE[error.code];
-  if (known !== undefined) return failure(known);
+  const known = BY_SERVICE_CODE[error.code];
+  if (known !== undefined) return etcdError(known);
   if (error.code === "IMPORT_IN_PROGRESS") return new RpcError(Code.unavailable, error.message);
   if (error.code === "INTERNAL") return new RpcError(Code.internal, error.message);
   const code = error.code === "INVALID_PARAM" ? Code.invalidArgument : Code.unknown;

@@ -22,7 +22,7 @@ export interface CallContext {
   /** Calls `run` once when the call ends for any reason. */
   onClose(run: () => void): void;
   /** Waits for another client. The metrics do not count that as handling time. */
-  untimed(wait: Promise<void>): Promise<void>;
+  waitUntimed(wait: Promise<void>): Promise<void>;
 }
 
 /** The context of a streaming handler. */
@@ -60,7 +60,7 @@ export type Handlers<Service extends DescService> = {
 };
 
 /** A method and its handler, with the message types erased for the transports. */
-export interface Served {
+export interface BoundMethod {
   readonly path: string;
   readonly method: DescMethod;
   readonly stats: RequestStats;
@@ -72,7 +72,7 @@ export interface Served {
 export function served<Service extends DescService>(
   service: Service,
   handlers: Handlers<Service>,
-): readonly (readonly [string, Served])[] {
+): readonly (readonly [string, BoundMethod])[] {
   return service.methods.map((method) => {
     const handler: unknown = handlers[method.localName as keyof typeof handlers];
     const isUnary = method.methodKind === "unary";
@@ -81,8 +81,8 @@ export function served<Service extends DescService>(
       path,
       method,
       stats: new RequestStats(),
-      unary: isUnary ? (handler as Served["unary"]) : null,
-      stream: isUnary ? null : (handler as Served["stream"]),
+      unary: isUnary ? (handler as BoundMethod["unary"]) : null,
+      stream: isUnary ? null : (handler as BoundMethod["stream"]),
     };
     return [path, entry] as const;
   });

@@ -25,7 +25,7 @@ export function checkFieldCount(schema: DescMessage, bytes: Uint8Array, fieldsMa
     while (reader.pos < end) {
       const [number, type] = reader.tag();
       const field = fields.find((each) => each.number === number);
-      if (!fits(field, type)) throw new Error(`field ${number} has a wrong wire type`);
+      if (!matchesWireType(field, type)) throw new Error(`field ${number} has a wrong wire type`);
       const from = reader.pos;
       if (field?.message === undefined) reader.skip(type);
       else countIn(field.message, reader.uint32() + reader.pos, depth + 1);
@@ -38,7 +38,7 @@ export function checkFieldCount(schema: DescMessage, bytes: Uint8Array, fieldsMa
 }
 
 /** The decoder follows the schema, so a wrong wire type could hide fields from the count. */
-function fits(field: DescField | undefined, type: WireType): boolean {
+function matchesWireType(field: DescField | undefined, type: WireType): boolean {
   if (field === undefined) return type !== WireType.StartGroup;
   if (type === WireType.Varint) return isNumber(field);
   return type === WireType.LengthDelimited && (!isNumber(field) || field.fieldKind === "list");

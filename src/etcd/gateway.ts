@@ -13,16 +13,16 @@ import { Client } from "../net/client.ts";
 import { SMALL_BYTES } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
 import type { CallDeps, CallTarget } from "./call.ts";
-import { failure } from "./errors.ts";
-import type { Served } from "./exchange.ts";
+import { etcdError } from "./errors.ts";
+import type { BoundMethod } from "./exchange.ts";
 import { fieldsMaxFor } from "./field-count.ts";
-import { requestIn } from "./json-requests.ts";
+import { parseRequest } from "./json-requests.ts";
 import { errorBody, jsonBodyOf, JsonTransport } from "./json-transport.ts";
 import type { MessageFormat } from "./message-format.ts";
 import { addMonitoringRoutes, type MonitoringRoutesOptions } from "./monitoring-routes.ts";
 
 export interface GatewayOptions extends CallDeps, MonitoringRoutesOptions {
-  readonly methods: ReadonlyMap<string, Served>;
+  readonly methods: ReadonlyMap<string, BoundMethod>;
   /** The maximum size of a gRPC request. */
   readonly messageBytesMax: number;
   /**
@@ -113,7 +113,7 @@ export function addGateway(app: FastifyInstance, options: GatewayOptions): void 
   const bytesMax = options.limitsRequests ? options.messageBytesMax : Number.POSITIVE_INFINITY;
   const limits = { messageBytesMax: bytesMax, fieldsMax: fieldsMaxFor(options.maxTxnOps) };
   const format: MessageFormat = {
-    decode: (schema, bytes) => requestIn(schema, bytes, limits),
+    decode: (schema, bytes) => parseRequest(schema, bytes, limits),
     convert: jsonBodyOf,
   };
   for (const [service, methods] of Object.entries(GATEWAY_PATHS)) {
@@ -152,7 +152,7 @@ function handle(
     call.endAtDeadline();
     if (requests !== null && !isSmall(request)) return requests.read(request, bytesMax);
     const body = await target.receiveBody(request, scope, bytesMax);
-    if (body instanceof Error) throw refusalOf(body);
+    if (body instanceof Error) throw bodyError(body);
     if (requests !== null) return requests.readWhole(body);
     target.traffic.received += body.length;
     call.message(body);
@@ -183,8 +183,8 @@ function isSmall({ headers }: IncomingMessage): boolean {
   return !("transfer-encoding" in headers) && Number(headers["content-length"] ?? 0) <= SMALL_BYTES;
 }
 
-function refusalOf({ code, message }: Error & { readonly code: string }): RpcError {
-  if (code === "OVERLOADED") return failure("tooManyRequests");
-  if (code === "VALUE_TOO_LARGE") return failure("requestTooLarge");
+function bodyError({ code, message }: Error & { readonly code: string }): RpcError {
+  if (code === "OVERLOADED") return etcdError("tooManyRequests");
+  if (code === "VALUE_TOO_LARGE") return etcdError("requestTooLarge");
   return new RpcError(Code.invalidArgument, message);
 }

@@ -7,7 +7,7 @@ import { Code, RpcError } from "../grpc/status.ts";
 import { must } from "../lib/assert.ts";
 import { SMALL_BYTES, workBytes } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 
 /** How many requests of one stream are handled concurrently. */
 const IN_FLIGHT_MAX = 1_000;
@@ -73,7 +73,7 @@ export class InboundQueue {
   /** Counts large credentials as input until the call ends. Throws if there is no room. */
   bufferCredentials(bytes: number): void {
     this.#credentialBytes = bytes;
-    if (!this.#owner.scope.buffer(bytes)) throw failure("tooManyRequests");
+    if (!this.#owner.scope.buffer(bytes)) throw etcdError("tooManyRequests");
   }
 
   /** Reserves memory for a large request, and pauses the transport until it is granted. */
@@ -153,7 +153,7 @@ export class InboundQueue {
     const bytes = this.#queuedBytes + this.#transportBytes + this.#credentialBytes;
     if (this.#owner.isOver || this.#owner.scope.buffer(bytes)) return;
     this.#queue.length = 0;
-    this.#owner.fail(failure("tooManyRequests"));
+    this.#owner.fail(etcdError("tooManyRequests"));
   }
 
   #updateBackPressure(): void {

@@ -6,7 +6,7 @@ import { Code, RpcError } from "../grpc/status.ts";
 import { checkJsonLimits, ObjectSplitter } from "../lib/json-scanner.ts";
 import { bufferOf, toUtf8 } from "../lib/node-text.ts";
 import type { EtcdCall } from "./call.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 import { messageFromJson } from "./json-mapping.ts";
 
 /** These limits allow the largest and the deepest transaction that gRPC accepts. */
@@ -20,12 +20,12 @@ interface RequestLimits {
 }
 
 /** Reads the first object of a body, and ignores the rest as etcd does. Throws RpcError. */
-export function requestIn(
+export function parseRequest(
   schema: DescMessage,
   body: Uint8Array,
   { messageBytesMax, fieldsMax }: RequestLimits,
 ): unknown {
-  const message = refusingInvalid(() => {
+  const message = asInvalidArgument(() => {
     const bytes = toUtf8(body, "the body");
     const excess = checkJsonLimits(bytes, { ...OUTLINE_MAX, parts: PARTS_PER_FIELD * fieldsMax });
     if (excess !== null) throw new Error(excess);
@@ -40,7 +40,7 @@ export function requestIn(
   throw new RpcError(Code.resourceExhausted, text);
 }
 
-function refusingInvalid<Result>(read: () => Result): Result {
+function asInvalidArgument<Result>(read: () => Result): Result {
   try {
     return read();
   } catch (error) {
@@ -75,7 +75,7 @@ export class RequestStream {
 
   /** Reads a small body that has arrived. Throws RpcError. */
   readWhole(body: Buffer): void {
-    this.#push(refusingInvalid(() => toUtf8(body, "the body")));
+    this.#push(asInvalidArgument(() => toUtf8(body, "the body")));
     this.#end();
   }
 
@@ -92,7 +92,7 @@ export class RequestStream {
         else {
           await call.scope.nextSlice("a stream of requests");
           this.#push(chunk);
-          if (this.#splitter.heldBytes > bytesMax) throw failure("requestTooLarge");
+          if (this.#splitter.heldBytes > bytesMax) throw etcdError("requestTooLarge");
         }
       }
       if (!call.isOver) this.#end();
@@ -104,14 +104,14 @@ export class RequestStream {
 
   #push(chunk: Buffer): void {
     this.#traffic.received += chunk.length;
-    const objects = refusingInvalid(() => [...this.#splitter.push(chunk)]);
+    const objects = asInvalidArgument(() => [...this.#splitter.push(chunk)]);
     // Copy each object, so that a queued request does not retain the whole chunk.
     for (const object of objects) this.#call.message(new Uint8Array(object));
     this.#call.buffered(this.#splitter.heldBytes);
   }
 
   #end(): void {
-    refusingInvalid(() => this.#splitter.end());
+    asInvalidArgument(() => this.#splitter.end());
     this.#call.endOfRequests();
   }
 }

@@ -8,9 +8,9 @@ import { abortResponse, onResponseClosed } from "../net/client.ts";
 import { UNCOUNTED_BYTES, WINDOW_BYTES, workBytes } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import { type CallTarget, EtcdCall } from "./call.ts";
-import type { Served } from "./exchange.ts";
+import type { BoundMethod } from "./exchange.ts";
 import { RequestStream } from "./json-requests.ts";
-import { JsonEncoder } from "./json.ts";
+import { JsonEncoder } from "./json-encoder.ts";
 
 /** The HTTP status of each code. */
 const STATUSES: Readonly<Record<Code, number>> = {
@@ -32,14 +32,14 @@ const STATUSES: Readonly<Record<Code, number>> = {
 };
 
 /** Up to about this size, a response is encoded only once, and a line is sent as one chunk. */
-const WHOLE_BYTES = 4 * 1024 * 1024;
+const BUFFERED_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Converts a large response from protobuf. */
 export function jsonBodyOf(schema: DescMessage, body: LargeBody): LargeBody {
   return {
     length: null,
     memoryBytes:
-      body.memoryBytes + workBytes(Math.min(body.length ?? 0, WHOLE_BYTES)) + WINDOW_BYTES,
+      body.memoryBytes + workBytes(Math.min(body.length ?? 0, BUFFERED_BYTES_MAX)) + WINDOW_BYTES,
     *pieces() {
       const json = new JsonEncoder(schema, body.length ?? 0);
       for (const piece of body.pieces()) yield json.push(piece as Uint8Array);
@@ -59,7 +59,7 @@ export class JsonTransport implements RpcTransport {
   readonly #traffic: Traffic;
   readonly #startedAt = performance.now();
   readonly #response: ServerResponse;
-  readonly #served: Served;
+  readonly #served: BoundMethod;
   /** The steps that are queued behind the large part currently being converted or sent. */
   readonly #steps: (() => void)[] = [];
   #isBusy = false;
@@ -85,7 +85,7 @@ export class JsonTransport implements RpcTransport {
     served.stats.started += 1;
     this.call.start();
     onResponseClosed(response, () => this.#onClose());
-    if (!access.mayLast(served.method)) return;
+    if (!access.isLongLived(served.method)) return;
     // A watch or a lock may be silent for long, so only a client that does not read times out.
     response.on("timeout", () => response.writableLength > 0 && this.abort());
   }
@@ -118,7 +118,7 @@ export class JsonTransport implements RpcTransport {
         this.#convert(bytes, () => {
           sent();
           this.#isBusy = false;
-          scope.run(() => this.#goOn());
+          scope.run(() => this.#runSteps());
         });
       });
     });
@@ -162,10 +162,10 @@ export class JsonTransport implements RpcTransport {
 
   #inOrder(step: () => void): void {
     this.#steps.push(step);
-    this.#goOn();
+    this.#runSteps();
   }
 
-  #goOn(): void {
+  #runSteps(): void {
     while (!this.#isBusy && this.#steps.length > 0) this.#steps.shift()?.();
   }
 
@@ -173,7 +173,7 @@ export class JsonTransport implements RpcTransport {
   #convert(bytes: Uint8Array, onSent: () => void): void {
     this.#line += this.#json?.push(bytes);
     const isComplete = this.#json?.isComplete === true;
-    if (!isComplete && this.#line.length < WHOLE_BYTES) return queueMicrotask(onSent);
+    if (!isComplete && this.#line.length < BUFFERED_BYTES_MAX) return queueMicrotask(onSent);
     this.#begin(200);
     this.#response.write(Buffer.from(isComplete ? `${this.#line}}\n` : this.#line), onSent);
     this.#line = "";

@@ -12,7 +12,7 @@ import {
   withHeader,
 } from "./encoding.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
-import { countOf, deleteOf, putOf, queryOf } from "./messages.ts";
+import { clampToSafeInteger, deleteOf, putOf, queryOf } from "./messages.ts";
 import {
   type KV,
   type RangeRequest,
@@ -21,7 +21,7 @@ import {
   type RangeRequestSchema,
 } from "./proto/etcd_pb.ts";
 import { Code, RpcError } from "../grpc/status.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 import { txnResponse, writeDeleted, writeRange } from "./results.ts";
 import { txnOf } from "./txn.ts";
 
@@ -44,7 +44,7 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
       const listing = await backend.service.reads.query(query, RANGE_BYTES_MAX, readCall);
       const { versions: items, count, more } = listing.found;
       const out = withHeader(backend.header(listing.storeRevision));
-      return finished(out, writeRange(out, { items, count, more }, query.keysOnly));
+      return finishResponse(out, writeRange(out, { items, count, more }, query.keysOnly));
     },
 
     rangeStream: (exchange) =>
@@ -67,12 +67,12 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
       const result = must(done.txn?.results[0], "a result for the delete");
       if (result.type !== "delete") throw new Error("not the result of a delete");
       const out = withHeader(backend.header(done.revision));
-      return finished(out, writeDeleted(out, result));
+      return finishResponse(out, writeDeleted(out, result));
     },
 
     async txn(request, { call }) {
-      const asked = txnOf(request, backend.settings.maxTxnOps ?? TXN_LENGTH_MAX);
-      const { revision, txn } = await backend.service.txn(asked, call);
+      const command = txnOf(request, backend.settings.maxTxnOps ?? TXN_LENGTH_MAX);
+      const { revision, txn } = await backend.service.txn(command, call);
       return txnResponse(
         backend.header(revision),
         revision,
@@ -81,16 +81,19 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
     },
 
     async compact({ revision, physical }, { call }) {
-      if (revision <= 0n) throw failure("compacted");
+      if (revision <= 0n) throw etcdError("compacted");
       const { service } = backend;
-      const done = await service.write({ type: "compact", revision: countOf(revision) }, call);
+      const done = await service.write(
+        { type: "compact", revision: clampToSafeInteger(revision) },
+        call,
+      );
       if (physical) await service.whenPurged(call);
       return { header: backend.header(done.revision) };
     },
   };
 }
 
-function* finished(out: MessageWriter, fields: Generator<undefined, void>): Encoding {
+function* finishResponse(out: MessageWriter, fields: Generator<undefined, void>): Encoding {
   yield* fields;
   return out.finish();
 }
@@ -102,7 +105,7 @@ async function streamRange(
   request: RangeRequest,
 ): Promise<void> {
   const query = queryOf(request);
-  checkStreamed(request);
+  checkRangeStream(request);
   const call = readCallOf(exchange.call, request.serializable);
   const { reads } = backend.service;
   const { found, storeRevision } = await reads.query(query, Number.POSITIVE_INFINITY, call);
@@ -122,13 +125,13 @@ async function streamRange(
       yield* writeRange(range, { items, count: total.count, more: total.more }, query.keysOnly);
       out.nested(1, range);
     };
-    await exchange.sendInSlices(finished(out, fields()));
+    await exchange.sendInSlices(finishResponse(out, fields()));
   }
   exchange.end(null);
 }
 
 /** Rejects the sort orders and revision filters that etcd's RangeStream does not support. */
-function checkStreamed(request: RangeRequest): void {
+function checkRangeStream(request: RangeRequest): void {
   const { sortOrder, sortTarget } = request;
   const isByKey = sortTarget === SortTarget.KEY && sortOrder === SortOrder.ASCEND;
   if (sortOrder !== SortOrder.NONE && !isByKey) {

@@ -6,13 +6,13 @@ import { must } from "../lib/assert.ts";
 import type { Call } from "../request/call.ts";
 import type { Backend } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
-import { encoded, int64Of, leaseIdOf } from "./messages.ts";
+import { encodeMessage, int64Of, leaseIdOf } from "./messages.ts";
 import {
   type Lease,
   type LeaseKeepAliveRequestSchema,
   LeaseKeepAliveResponseSchema,
 } from "./proto/etcd_pb.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 import { listBytes } from "../request/limits.ts";
 import { type Encoding, type FieldWriter, listResponse, withHeader } from "./encoding.ts";
 
@@ -28,8 +28,8 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
   return {
     async leaseGrant({ TTL, ID }, { call }) {
       const seconds = Math.max(TTL_MIN, Number(TTL));
-      if (seconds > TTL_MAX) throw failure("leaseTtlTooLarge");
-      const id = ID === 0n ? freeId() : leaseIdOf(ID);
+      if (seconds > TTL_MAX) throw etcdError("leaseTtlTooLarge");
+      const id = ID === 0n ? randomLeaseId() : leaseIdOf(ID);
       const grant = { type: "grant", id, ttlMs: seconds * 1_000 } as const;
       const done = await backend.service.write(grant, call);
       const lease = must(done.leases?.[0], "a lease that was granted");
@@ -73,7 +73,7 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
 /**
  * Random, so that ids are not reused after a restore. etcd clients put lease ids into key names.
  */
-export function freeId(): number {
+export function randomLeaseId(): number {
   return ID_MIN + randomInt(ID_MIN);
 }
 
@@ -103,13 +103,13 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
   let last: Promise<void> = Promise.resolve();
   // A short lease would expire while its renewal waits here, so send the client to another node.
   // The error is not "no leader", after which etcd's Go client stops renewing some leases.
-  const giveUp = () => exchange.scope.fail(failure("leaderChanged"));
+  const giveUp = () => exchange.scope.fail(etcdError("leaderChanged"));
   const renew = async (ID: bigint) => {
     const header = backend.header();
     const { service } = backend;
     const { call, needsLeader } = exchange;
-    const stopLooking = needsLeader ? service.leaderLoss.whenSilent(() => giveUp()) : undefined;
-    const lease = await service.renew(leaseIdOf(ID), call).finally(stopLooking);
+    const stopMonitoring = needsLeader ? service.leaderLoss.whenSilent(() => giveUp()) : undefined;
+    const lease = await service.renew(leaseIdOf(ID), call).finally(stopMonitoring);
     const TTL = lease === null ? 0n : BigInt(Math.floor(lease.ttlMs / 1_000));
     return { header, ID, TTL };
   };
@@ -117,7 +117,7 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
     ({ ID }) => {
       const renewed = renew(ID);
       const send = async () =>
-        void exchange.send(encoded(LeaseKeepAliveResponseSchema, await renewed));
+        void exchange.send(encodeMessage(LeaseKeepAliveResponseSchema, await renewed));
       // The rejection is handled later, in request order.
       renewed.catch(() => {});
       last = last.then(send, send);

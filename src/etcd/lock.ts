@@ -5,14 +5,14 @@ import type { Backend } from "./backend.ts";
 import type { Handlers } from "./exchange.ts";
 import { bytesOfKey } from "./messages.ts";
 import type { Lock } from "./proto/lock_pb.ts";
-import { enter, waitForTurn } from "./queue.ts";
+import { joinQueue, waitForTurn } from "./lock-queue.ts";
 
 const NO_VALUE = new Uint8Array(0);
 
 export function lockHandlers(backend: Backend): Handlers<typeof Lock> {
   return {
     async lock({ name, lease }, context) {
-      const place = await enter(backend, { name, lease, value: NO_VALUE }, context.call);
+      const place = await joinQueue(backend, { name, lease, value: NO_VALUE }, context.call);
       await waitForTurn(backend, place, context);
       return { header: backend.header(), key: bytesOfKey(place.key) };
     },

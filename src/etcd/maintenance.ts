@@ -4,17 +4,17 @@ import { alarmTexts, serveAlarm } from "./alarms.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
-import { countOf, encoded } from "./messages.ts";
+import { clampToSafeInteger, encodeMessage } from "./messages.ts";
 import {
   DowngradeRequest_DowngradeAction as DowngradeAction,
   type Maintenance,
   type SnapshotRequestSchema,
   SnapshotResponseSchema,
 } from "./proto/etcd_pb.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 
 /** The compaction revision that etcd reports before the first compaction. */
-const NEVER = -1n;
+const NOT_COMPACTED = -1n;
 /** The storage version that this etcd version reports. */
 const STORAGE_VERSION = ETCD_VERSION.replace(/\d+$/, "0");
 
@@ -39,7 +39,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
     },
 
     async hashKV({ revision }, { call }) {
-      const at = revision <= 0n ? null : countOf(revision);
+      const at = revision <= 0n ? null : clampToSafeInteger(revision);
       const { reads } = backend.service;
       const { found, revision: hashed } = await reads.hash(at, readCallOf(call, true));
       const { compactRevision, compactedBefore } = backend.service.storeStatus();
@@ -48,7 +48,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
       return {
         header: backend.header(),
         hash: hash32(found),
-        compactRevision: compacted === 0 ? NEVER : BigInt(compacted),
+        compactRevision: compacted === 0 ? NOT_COMPACTED : BigInt(compacted),
         hashRevision: BigInt(hashed),
       };
     },
@@ -58,10 +58,10 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
     async moveLeader({ targetID }, { call }) {
       const { service } = backend;
       service.permissions.requireOperator(call);
-      if (service.leadership.leader !== backend.name) throw failure("notLeader");
+      if (service.leadership.leader !== backend.name) throw etcdError("notLeader");
       const target = backend.memberWith(targetID)?.id;
       if (target === undefined || !service.raftStatus().configuration.voters.includes(target)) {
-        throw failure("badTransferee");
+        throw etcdError("badTransferee");
       }
       if (target !== backend.name) await service.members.transfer(target, call);
       return { header: backend.headerWithoutRevision() };
@@ -69,7 +69,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
 
     async downgrade({ action }, { call }) {
       await backend.service.authorizeOperator(call);
-      throw failure(action === DowngradeAction.CANCEL ? "noDowngrade" : "badDowngradeVersion");
+      throw etcdError(action === DowngradeAction.CANCEL ? "noDowngrade" : "badDowngradeVersion");
     },
   };
 }
@@ -91,7 +91,7 @@ function statusOf(backend: Backend) {
     raftIndex: BigInt(committed),
     raftAppliedIndex: BigInt(applied),
     raftTerm: BigInt(term),
-    errors: [...(leader === null ? [failure("noLeader").message] : []), ...alarmTexts(backend)],
+    errors: [...(leader === null ? [etcdError("noLeader").message] : []), ...alarmTexts(backend)],
     isLearner: backend.isLearner,
     downgradeInfo: {},
   };
@@ -113,7 +113,7 @@ async function sendSnapshot(
     return etcdSnapshot(state);
   });
   for await (const blob of backup.pieces()) {
-    const response = encoded(SnapshotResponseSchema, { blob, version: STORAGE_VERSION });
+    const response = encodeMessage(SnapshotResponseSchema, { blob, version: STORAGE_VERSION });
     if (!exchange.send(response)) await exchange.scope.response.drained();
   }
   backup.release();

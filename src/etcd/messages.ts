@@ -11,7 +11,7 @@ import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
 } from "./proto/etcd_pb.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 
 const TARGETS: Readonly<Record<number, Order["by"]>> = {
   [SortTarget.KEY]: "key",
@@ -21,7 +21,7 @@ const TARGETS: Readonly<Record<number, Order["by"]>> = {
   [SortTarget.VALUE]: "value",
 };
 
-export function encoded<Of extends DescMessage>(schema: Of, message: MessageInitShape<Of>) {
+export function encodeMessage<Of extends DescMessage>(schema: Of, message: MessageInitShape<Of>) {
   return toBinary(schema, create(schema, message));
 }
 
@@ -42,7 +42,7 @@ const COUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
  * Clamps a revision or limit to a safe, non-negative integer. Real revisions never reach the
  * maximum.
  */
-export function countOf(value: bigint): number {
+export function clampToSafeInteger(value: bigint): number {
   return value <= 0n ? 0 : Number(value < COUNT_MAX ? value : COUNT_MAX);
 }
 
@@ -60,33 +60,33 @@ export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
 /** Throws RpcError for requests that etcd rejects during validation. */
 export function queryOf(request: RangeRequest): Query {
   const { key, rangeEnd, sortOrder, sortTarget, revision } = request;
-  if (key.length === 0) throw failure("emptyKey");
+  if (key.length === 0) throw etcdError("emptyKey");
   const by = TARGETS[sortTarget];
   const isKnown = sortOrder >= SortOrder.NONE && sortOrder <= SortOrder.DESCEND;
-  if (by === undefined || !isKnown) throw failure("invalidSortOption");
+  if (by === undefined || !isKnown) throw etcdError("invalidSortOption");
   const query = queryOver(keyRangeOf(key, rangeEnd));
-  query.limit = countOf(request.limit);
+  query.limit = clampToSafeInteger(request.limit);
   query.keysOnly = request.keysOnly;
   query.countOnly = request.countOnly;
   const isReverse = sortOrder === SortOrder.DESCEND;
   if (isReverse || by !== "key") query.order = { by, isReverse };
-  const minModRevision = countOf(request.minModRevision);
-  const maxModRevision = countOf(request.maxModRevision);
-  const minCreateRevision = countOf(request.minCreateRevision);
-  const maxCreateRevision = countOf(request.maxCreateRevision);
+  const minModRevision = clampToSafeInteger(request.minModRevision);
+  const maxModRevision = clampToSafeInteger(request.maxModRevision);
+  const minCreateRevision = clampToSafeInteger(request.minCreateRevision);
+  const maxCreateRevision = clampToSafeInteger(request.maxCreateRevision);
   if (minModRevision + maxModRevision + minCreateRevision + maxCreateRevision > 0) {
     query.bounds = { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision };
   }
-  if (revision > 0n) query.revision = countOf(revision);
+  if (revision > 0n) query.revision = clampToSafeInteger(revision);
   return query;
 }
 
 /** Throws RpcError. */
 export function putOf(request: PutRequest) {
   const { key, value, lease, ignoreValue, ignoreLease, prevKv } = request;
-  if (key.length === 0) throw failure("emptyKey");
-  if (ignoreValue && value.length > 0) throw failure("valueProvided");
-  if (ignoreLease && lease !== 0n) throw failure("leaseProvided");
+  if (key.length === 0) throw etcdError("emptyKey");
+  if (ignoreValue && value.length > 0) throw etcdError("valueProvided");
+  if (ignoreLease && lease !== 0n) throw etcdError("leaseProvided");
   const wanted: LeaseChoice = lease === 0n ? NO_LEASE : { kind: "lease", id: leaseIdOf(lease) };
   return {
     type: "put" as const,
@@ -99,6 +99,6 @@ export function putOf(request: PutRequest) {
 
 /** Throws RpcError. */
 export function deleteOf({ key, rangeEnd, prevKv }: DeleteRangeRequest) {
-  if (key.length === 0) throw failure("emptyKey");
+  if (key.length === 0) throw etcdError("emptyKey");
   return { type: "delete" as const, ...keyRangeOf(key, rangeEnd), returnPrevious: prevKv };
 }

@@ -16,10 +16,10 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "./proto/etcd_pb.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 
 /** A version that no key ever reaches. */
-const NO_VERSION = Number.MAX_SAFE_INTEGER;
+const UNREACHABLE_VERSION = Number.MAX_SAFE_INTEGER;
 const NO_VALUE = new Uint8Array(0);
 
 const RELATIONS: Readonly<Record<number, Relation>> = {
@@ -45,12 +45,12 @@ export function txnOf(request: TxnRequest, lengthMax: number): Txn {
   const txn = uncheckedTxnOf(request);
   const problem = validateTxn(txn);
   if (problem === null) return txn;
-  throw failure(problem === WRITTEN_TWICE ? "duplicateKey" : "tooManyOps");
+  throw etcdError(problem === WRITTEN_TWICE ? "duplicateKey" : "tooManyOps");
 }
 
 function checkLength({ compare, success, failure: otherwise }: TxnRequest, max: number): void {
   const length = Math.max(compare.length, success.length, otherwise.length);
-  if (length > max) throw failure("tooManyOps");
+  if (length > max) throw etcdError("tooManyOps");
   for (const { request } of [...success, ...otherwise]) {
     if (request.case === "requestTxn") checkLength(request.value, max - length);
   }
@@ -67,12 +67,12 @@ export function uncheckedTxnOf({ compare, success, failure: otherwise }: TxnRequ
 
 function compareOf(message: CompareMessage): Compare {
   const { key, rangeEnd, targetUnion } = message;
-  if (key.length === 0) throw failure("emptyKey");
+  if (key.length === 0) throw etcdError("emptyKey");
   const range = keyRangeOf(key, rangeEnd);
   const [relation, target] = [RELATIONS[message.result], TARGETS[message.target]];
   // In etcd, an unknown target is equal to any value, and an unknown relation always holds.
   if (relation === undefined || target === undefined) {
-    return constant(range, relation === undefined || relation === "=");
+    return constantCompare(range, relation === undefined || relation === "=");
   }
   // A value that belongs to a different target is treated as unset.
   const value = targetUnion.case === target ? targetUnion.value : undefined;
@@ -82,13 +82,13 @@ function compareOf(message: CompareMessage): Compare {
   const number = typeof value === "bigint" ? value : 0n;
   // Only lease ids can be negative, so every other target is greater than a negative number.
   if (number < 0n && target !== "lease")
-    return constant(range, relation !== "=" && relation !== "<");
+    return constantCompare(range, relation !== "=" && relation !== "<");
   return numberCompare(range, { relation, target, number: leaseIdOf(number) });
 }
 
 /** A comparison with a fixed result that still requires read permission on the keys. */
-function constant(range: KeyRange, holds: boolean): Compare {
-  return { ...range, target: "version", relation: holds ? "!=" : "=", number: NO_VERSION };
+function constantCompare(range: KeyRange, holds: boolean): Compare {
+  return { ...range, target: "version", relation: holds ? "!=" : "=", number: UNREACHABLE_VERSION };
 }
 
 function operationOf({ request }: RequestOp): Operation {
@@ -102,6 +102,6 @@ function operationOf({ request }: RequestOp): Operation {
     case "requestTxn":
       return { type: "txn", ...uncheckedTxnOf(request.value) };
     case undefined:
-      throw failure("keyNotFound");
+      throw etcdError("keyNotFound");
   }
 }

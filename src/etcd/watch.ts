@@ -10,7 +10,7 @@ import { EVENT_KINDS, type EventKind, type WatchEvent } from "../watch/selection
 import type { WatchSink, WatchFailure } from "../watch/watcher.ts";
 import type { Backend } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
-import { encoded, keyRangeOf } from "./messages.ts";
+import { encodeMessage, keyRangeOf } from "./messages.ts";
 import {
   Event_EventType as EventType,
   type Watch,
@@ -20,7 +20,7 @@ import {
   type WatchRequestSchema,
   WatchResponseSchema,
 } from "./proto/etcd_pb.ts";
-import { asRpcError, failure, textOf } from "./errors.ts";
+import { asRpcError, etcdError, formatRpcError } from "./errors.ts";
 import { RpcError } from "../grpc/status.ts";
 import { entryFields, type FieldWriter, MessageWriter, withHeader } from "./encoding.ts";
 
@@ -29,7 +29,7 @@ type Response = MessageInitShape<typeof WatchResponseSchema>;
 /** The watch id of stream-level responses: rejections and progress notifications. */
 const NO_WATCH = -1n;
 const FIRST_KEY = Uint8Array.of(0);
-const IS_PART = encoded(WatchResponseSchema, { fragment: true });
+const FRAGMENT_FLAG = encodeMessage(WatchResponseSchema, { fragment: true });
 const NO_BYTES = new Uint8Array(0);
 const EVENTS_FIELD = 11;
 const MIB = 1024 * 1024;
@@ -43,7 +43,7 @@ export function watchHandlers(backend: Backend, progressMs: number): Handlers<ty
   return { watch: (exchange) => new WatchStream(shared, exchange).begin() };
 }
 
-interface Shared {
+interface WatchDeps {
   readonly backend: Backend;
   readonly progressMs: number;
   /**
@@ -73,7 +73,7 @@ class WatchStream {
   #isFull = false;
 
   constructor(
-    { backend, progressMs, assembling }: Shared,
+    { backend, progressMs, assembling }: WatchDeps,
     exchange: Exchange<typeof WatchRequestSchema>,
   ) {
     this.#assembling = assembling;
@@ -92,13 +92,13 @@ class WatchStream {
 
   /** Returns false if the sender must wait for the client to read. */
   send(response: Response): boolean {
-    return this.sendEncoded(encoded(WatchResponseSchema, response));
+    return this.sendEncoded(encodeMessage(WatchResponseSchema, response));
   }
 
   sendEncoded(...parts: readonly Uint8Array[]): boolean {
-    const takesMore = this.#exchange.send(...parts);
-    if (!takesMore) this.#pause();
-    return takesMore;
+    const canSendMore = this.#exchange.send(...parts);
+    if (!canSendMore) this.#pause();
+    return canSendMore;
   }
 
   /** Encodes a header-only response. It is cached, because most watches send the same revision. */
@@ -133,14 +133,14 @@ class WatchStream {
   confirm(watch: StreamWatch, revision: number): boolean {
     if (this.#progress?.unconfirmed.delete(watch) !== true) return false;
     this.#progress.revision = Math.min(this.#progress.revision, revision);
-    this.#tellProgress();
+    this.#sendProgressIfComplete();
     return true;
   }
 
   onFailure(watch: StreamWatch, { code, oldest }: WatchFailure): void {
-    if (code === "SHUTTING_DOWN") return this.#exchange.end(failure("stopped"));
+    if (code === "SHUTTING_DOWN") return this.#exchange.end(etcdError("stopped"));
     this.#remove(watch);
-    if (code === "PERMISSION_DENIED") return this.#cancel(watch.id, failure("permissionDenied"));
+    if (code === "PERMISSION_DENIED") return this.#cancel(watch.id, etcdError("permissionDenied"));
     this.#sendCompacted(watch.id, oldest);
   }
 
@@ -190,14 +190,14 @@ class WatchStream {
   #create(request: WatchCreateRequest): void {
     const { rangeEnd, startRevision, watchId } = request;
     const key = request.key.length === 0 ? FIRST_KEY : request.key;
-    const range = keyRangeOf(shortened(key), shortened(rangeEnd));
+    const range = keyRangeOf(truncateBound(key), truncateBound(rangeEnd));
     if (typeof range.end === "string" && Buffer.compare(key, rangeEnd) >= 0) {
       return this.#refuse("mvcc: watcher range is empty");
     }
     if (this.#watches.has(watchId) && watchId !== 0n) {
       return this.#refuse("mvcc: duplicate watch ID provided on the WatchStream");
     }
-    if (startRevision < 0n) return this.#refuse(failure("compacted").message);
+    if (startRevision < 0n) return this.#refuse(etcdError("compacted").message);
     const { service } = this.backend;
     const watch = new StreamWatch(this, watchId === 0n ? this.#freeId() : watchId, request);
     const opened = this.#open({
@@ -209,9 +209,9 @@ class WatchStream {
       // The call ends the whole stream if the client requires a leader.
       needsLeader: false,
     });
-    if (opened instanceof RpcError) return this.#refuse(textOf(opened));
-    if (opened === "TOO_MANY") return this.#refuse(failure("tooManyRequests").message);
-    if (opened === "CLOSED") return this.#exchange.end(failure("stopped"));
+    if (opened instanceof RpcError) return this.#refuse(formatRpcError(opened));
+    if (opened === "TOO_MANY") return this.#refuse(etcdError("tooManyRequests").message);
+    if (opened === "CLOSED") return this.#exchange.end(etcdError("stopped"));
     this.send({ header: this.backend.header(), watchId: watch.id, created: true });
     if (opened === "COMPACTED") {
       return this.#sendCompacted(watch.id, service.storeStatus().compactRevision);
@@ -247,7 +247,7 @@ class WatchStream {
 
   #cancel(watchId: bigint, error: RpcError): void {
     const header = this.backend.header();
-    this.send({ header, watchId, canceled: true, cancelReason: textOf(error) });
+    this.send({ header, watchId, canceled: true, cancelReason: formatRpcError(error) });
   }
 
   #sendCompacted(watchId: bigint, compactRevision: number): void {
@@ -260,10 +260,10 @@ class WatchStream {
     watch.close();
     this.#watches.delete(watch.id);
     this.#progress?.unconfirmed.delete(watch);
-    this.#tellProgress();
+    this.#sendProgressIfComplete();
   }
 
-  #tellProgress(): void {
+  #sendProgressIfComplete(): void {
     if (this.#progress === null || this.#progress.unconfirmed.size > 0) return;
     const { revision } = this.#progress;
     this.#progress = null;
@@ -289,7 +289,7 @@ class StreamWatch implements WatchSink {
   constructor(stream: WatchStream, id: bigint, request: WatchCreateRequest) {
     this.#stream = stream;
     this.id = id;
-    this.#encodedId = encoded(WatchResponseSchema, { watchId: id });
+    this.#encodedId = encodeMessage(WatchResponseSchema, { watchId: id });
     this.#wantsFragments = request.fragment;
   }
 
@@ -323,10 +323,10 @@ class StreamWatch implements WatchSink {
       return true;
     }
     if (!this.isAssembling) return this.#send(fragment, [part]);
-    const takesMore = this.#send(fragment, [...this.#parts, part]);
+    const canSendMore = this.#send(fragment, [...this.#parts, part]);
     this.#dropParts();
     this.#stream.endAssembly(this, { isSent: true });
-    return takesMore;
+    return canSendMore;
   }
 
   #dropParts(): void {
@@ -347,12 +347,12 @@ class StreamWatch implements WatchSink {
     // Fragments must be consecutive: the client drops any response between them, even another
     // watch's.
     const fragments = parts.flatMap(fragmentsOf);
-    let takesMore = true;
+    let canSendMore = true;
     for (const [at, part] of fragments.entries()) {
-      const mark = at + 1 < fragments.length ? [IS_PART] : [];
-      takesMore = this.#stream.sendEncoded(about, ...mark, part);
+      const mark = at + 1 < fragments.length ? [FRAGMENT_FLAG] : [];
+      canSendMore = this.#stream.sendEncoded(about, ...mark, part);
     }
-    return takesMore;
+    return canSendMore;
   }
 
   progress(revision: number): boolean {
@@ -386,7 +386,7 @@ function joined(header: Uint8Array, id: Uint8Array, events: Uint8Array): Uint8Ar
 }
 
 /** Truncates a range bound, because the watch retains it and it can be megabytes large. */
-function shortened(bound: Uint8Array): Uint8Array {
+function truncateBound(bound: Uint8Array): Uint8Array {
   return bound.subarray(0, BOUND_BYTES_MAX);
 }
 

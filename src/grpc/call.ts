@@ -4,7 +4,7 @@ import { ByteWriter, putU32 } from "../lib/bytes.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { SMALL_BYTES } from "../request/limits.ts";
 import { MessageReader, PREFIX_BYTES, type ReaderOptions } from "./message-reader.ts";
-import { GZIP_HEADERS, HEADERS, type Metadata, statusOnly, trailersOf } from "./metadata.ts";
+import { GZIP_HEADERS, HEADERS, type Metadata, trailersOnly, trailersOf } from "./metadata.ts";
 import type { RpcCall, RpcMethod, RpcTransport } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
@@ -137,7 +137,7 @@ export class GrpcCall implements RpcTransport, StreamHandler {
 
   end(error: RpcError | null): void {
     this.#code = error?.code ?? Code.ok;
-    this.#stream.end(this.#hasHeaders ? trailersOf(error) : statusOnly(error));
+    this.#stream.end(this.#hasHeaders ? trailersOf(error) : trailersOnly(error));
   }
 
   /**

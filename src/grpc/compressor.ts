@@ -18,7 +18,7 @@ const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
 const LAST_BLOCK = Uint8Array.of(3, 0);
 
 /** Compresses a message in one step. Returns null if it should be sent as it is. */
-export function compressed(parts: readonly Uint8Array[]): Uint8Array | null {
+export function compressMessage(parts: readonly Uint8Array[]): Uint8Array | null {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   if (length < BYTES_MIN || length > INLINE_BYTES_MAX) return null;
   const bytes = gzipSync(Buffer.concat(parts), FASTEST);

@@ -71,7 +71,7 @@ export function trailersOf(error: RpcError | null): Uint8Array {
 }
 
 /** The only header block of a response without messages. */
-export function statusOnly(error: RpcError | null): Uint8Array {
+export function trailersOnly(error: RpcError | null): Uint8Array {
   return Buffer.concat([HEADERS, trailersOf(error)]);
 }
 

@@ -2,7 +2,7 @@
  * The interface between a transport, such as gRPC or the JSON gateway, and the methods it serves.
  */
 import type { RequestStats } from "../lib/request-stats.ts";
-import type { Sink } from "../request/response-stream.ts";
+import type { ResponseSink } from "../request/response-stream.ts";
 import type { RequestScope } from "../request/scope.ts";
 import type { RpcError } from "./status.ts";
 
@@ -33,7 +33,7 @@ export interface RpcCaller {
 }
 
 /** Only `abort` is called after `respond` or `end`, and nothing after the call is closed. */
-export interface RpcTransport extends Sink {
+export interface RpcTransport extends ResponseSink {
   /** Whether the client accepts gzip-compressed messages. */
   readonly acceptsGzip?: boolean;
   /** Sends a whole, small response with the status OK. Its bytes are not reported by `sent`. */

@@ -6,7 +6,7 @@ import { commonNameOf } from "../lib/node-tls.ts";
 import { printable } from "../lib/text.ts";
 import { type CallOptions, GrpcCall, type Traffic } from "./call.ts";
 import { Decompressor } from "./decompressor.ts";
-import { metadataOf, statusOnly } from "./metadata.ts";
+import { metadataOf, trailersOnly } from "./metadata.ts";
 import type { RpcMethod } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
@@ -50,18 +50,19 @@ export class GrpcServer {
     };
     return (stream) => {
       const method = methods.get(stream.head.path);
-      if (method === undefined) return stream.end(statusOnly(this.#unknown(stream.head.path)));
+      if (method === undefined) return stream.end(trailersOnly(this.#unknown(stream.head.path)));
       const metadata = metadataOf(stream.head, peer);
       const { encoding } = metadata;
       const call = new GrpcCall(stream, method, encoding === "gzip" ? gzip : identity);
       if (encoding === "identity" || encoding === "gzip") return call.open(metadata);
-      const text = `grpc: Decompressor is not installed for grpc-encoding "${shown(encoding)}"`;
+      const name = sanitizeName(encoding);
+      const text = `grpc: Decompressor is not installed for grpc-encoding "${name}"`;
       call.end(new RpcError(Code.unimplemented, text));
     };
   }
 
   #unknown(path: string): RpcError {
-    const [, service = "", name = ""] = path.split("/", 3).map(shown);
+    const [, service = "", name = ""] = path.split("/", 3).map(sanitizeName);
     const isKnown = [...this.#options.methods.values()].some((each) => each.service === service);
     const text = isKnown
       ? `unknown method ${name} for service ${service}`
@@ -70,6 +71,6 @@ export class GrpcServer {
   }
 }
 
-function shown(name: string): string {
+function sanitizeName(name: string): string {
   return printable(name.slice(0, NAME_CHARS_MAX), NAME_CHARS_MAX);
 }

@@ -2,7 +2,12 @@
  * Maps errors to HTTP statuses and headers. The service's error codes are documented in
  * `src/request/errors.ts`.
  */
-import { type ErrorCode, type FailureOutcome, MEANINGS, ServiceError } from "../request/errors.ts";
+import {
+  type ErrorCode,
+  type FailureOutcome,
+  ERROR_DEFINITIONS,
+  ServiceError,
+} from "../request/errors.ts";
 
 /** The statuses of HTTP-specific errors. A request that fails with one has changed nothing. */
 const HTTP_STATUS = {
@@ -28,7 +33,9 @@ export type Code = ErrorCode | keyof typeof HTTP_STATUS;
 
 export const STATUS_CODES = {
   ...HTTP_STATUS,
-  ...Object.fromEntries(Object.entries(MEANINGS).map(([code, { status }]) => [code, status])),
+  ...Object.fromEntries(
+    Object.entries(ERROR_DEFINITIONS).map(([code, { status }]) => [code, status]),
+  ),
 } as Readonly<Record<Code, number>>;
 
 export type Headers = Readonly<Record<string, string>>;

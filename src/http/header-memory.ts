@@ -3,7 +3,7 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Client } from "../net/client.ts";
 import { onHeaderLines } from "../net/node-internals.ts";
-import { cut } from "../net/pipelining.ts";
+import { abortConnection } from "../net/pipelining.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { RequestLayer, RequestScope } from "../request/scope.ts";
 import { type ErrorRenderer, refuseRequest } from "./connections.ts";
@@ -37,7 +37,7 @@ export function countHeaders(
       const bytes = countedBytes(lines, url);
       const release = bytes > 0 ? requests.keep(Client.of(socket).address, bytes) : noop;
       releases.set(socket, release ?? noop);
-      if (release === null) cut(socket);
+      if (release === null) abortConnection(socket);
     });
   });
   return (response) => {
@@ -48,7 +48,7 @@ export function countHeaders(
     const release = requests.keep(Client.of(socket).address, bytes);
     if (release !== null) whenDone(response, release);
     // A pipelined response would hold the headers while it is queued, so close instead.
-    else if (response.socket === null) cut(socket);
+    else if (response.socket === null) abortConnection(socket);
     else refuseRequest(response, noMemoryError(), renderError);
     return release !== null;
   };
@@ -67,7 +67,7 @@ function whenDone(response: ServerResponse, run: () => void): void {
     if (scope === null) run();
     else scope.whenReleased(run);
   };
-  const stopWaiting = Client.of(request.socket).whenGone(done);
+  const stopWaiting = Client.of(request.socket).onDisconnect(done);
   scopes.set(request, null);
   response.on("close", () => (request.complete ? done() : request.on("end", done)));
 }

@@ -14,7 +14,7 @@ export interface ClientServerLimits {
   readonly socketTimeoutMs: number;
   readonly connectionsMax: number;
   /** How long a client may leave data unread while this node is short of memory. */
-  readonly patienceMs: number;
+  readonly stallTimeoutMs: number;
 }
 
 const MIB = 1024 * 1024;
@@ -32,7 +32,7 @@ export const clientServerLimits: ClientServerLimits = {
   // Each watcher has its own connection, and there may be 10,000.
   connectionsMax: 12_288,
   // A client that is still reading needs two seconds at most.
-  patienceMs: 5_000,
+  stallTimeoutMs: 5_000,
 };
 
 /** How long a read may wait for a change. This is shorter than `socketTimeoutMs`. */
@@ -40,9 +40,9 @@ export const WAIT_MAX_MS = 60_000;
 
 export const PIPELINES = {
   /** In-flight requests per connection. Each response can take several MiB. */
-  atWorkMax: 8,
+  inFlightMax: 8,
   /** Queued requests per connection, far more than clients normally pipeline. */
-  aheadMax: 256,
+  queuedPerConnectionMax: 256,
   /** Queued requests on all connections. Starting all of them at once takes 15 ms. */
   waitingMax: 1_024,
 };

@@ -50,7 +50,7 @@ import { userRoutes } from "./routes/users.ts";
 import { watchRoutes } from "./routes/watch.ts";
 import { clientLimit } from "../net/connection-limits.ts";
 import type { Http2Options } from "../net/http2-server.ts";
-import { JoiningRequest } from "../net/joining-request.ts";
+import { CoalescingRequest } from "../net/coalescing-request.ts";
 import { Listener } from "../net/listener.ts";
 import { limitPipelines, limitReading } from "../net/pipelining.ts";
 import { onResponseClosed } from "../net/client.ts";
@@ -150,7 +150,7 @@ function listenerOf(
     },
     scheduler: requests.scheduler,
     limit: clientLimit(limits.connectionsMax, refusal),
-    silenceMs: limits.headersTimeoutMs,
+    firstByteTimeoutMs: limits.headersTimeoutMs,
   });
 }
 
@@ -208,7 +208,7 @@ function fastifyOptions(limits: ClientServerLimits) {
     http: {
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: Math.min(TIMEOUT_CHECK_INTERVAL_MS, limits.headersTimeoutMs),
-      IncomingMessage: JoiningRequest,
+      IncomingMessage: CoalescingRequest,
       maxHeaderSize: HEADER_BYTES_MAX,
       // Skip the stream events of requests without a body, which have no listeners.
       optimizeEmptyRequests: true,

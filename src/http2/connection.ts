@@ -9,7 +9,7 @@ import { FrameWriter } from "./frame-writer.ts";
 import { checkPriority, HeaderBlocks } from "./header-blocks.ts";
 import {
   ConnectionError,
-  demand,
+  checkProtocol,
   ErrorCode,
   Flag,
   FRAME_BYTES_MAX,
@@ -214,7 +214,7 @@ export class Connection {
   private readonly onFrame = (frame: Frame): void => {
     // A handler may have destroyed the connection.
     if (this.state === "closed") return;
-    demand(this.hasSettings || frame.type === FrameType.settings, "expected SETTINGS");
+    checkProtocol(this.hasSettings || frame.type === FrameType.settings, "expected SETTINGS");
     if (this.blocks.isOpen) return this.onHeaders(frame);
     switch (frame.type) {
       case FrameType.data:
@@ -251,7 +251,7 @@ export class Connection {
   /** The acknowledgement is lazy, so that it usually shares a write with the next response. */
   private onPing(frame: Frame): void {
     const { streamId, flags, payload } = frame;
-    demand(streamId === 0, "PING on a stream");
+    checkProtocol(streamId === 0, "PING on a stream");
     checkSize(frame, SHUTDOWN_PING.length);
     this.guard.spend();
     if ((flags & Flag.ack) === 0) {
@@ -264,7 +264,7 @@ export class Connection {
   private onSettings(frame: Frame): void {
     const { streamId, flags, payload } = frame;
     const isAck = (flags & Flag.ack) !== 0;
-    demand(streamId === 0 && (this.hasSettings || !isAck), "unexpected SETTINGS");
+    checkProtocol(streamId === 0 && (this.hasSettings || !isAck), "unexpected SETTINGS");
     checkSize(frame, isAck ? 0 : payload.length - (payload.length % SETTING_BYTES));
     if (isAck && this.windows.onSettingsAck()) return;
     this.guard.spend(SETTINGS_COST);
@@ -276,9 +276,9 @@ export class Connection {
       // The last value counts, unless an earlier one is invalid.
       if (id === Setting.initialWindowSize && (window ?? 0) <= UINT31_MAX) window = value;
       if (id === Setting.headerTableSize && value < TABLE_BYTES) this.writer.shrinkTable();
-      demand(id !== Setting.enablePush || value <= 1, "invalid SETTINGS_ENABLE_PUSH");
+      checkProtocol(id !== Setting.enablePush || value <= 1, "invalid SETTINGS_ENABLE_PUSH");
       const isFrameSize = value >= FRAME_BYTES_MAX && value <= FRAME_SIZE_SETTING_MAX;
-      demand(id !== Setting.maxFrameSize || isFrameSize, "invalid SETTINGS_MAX_FRAME_SIZE");
+      checkProtocol(id !== Setting.maxFrameSize || isFrameSize, "invalid SETTINGS_MAX_FRAME_SIZE");
     }
     if (window !== null) this.streams.sender.setInitialWindow(window, this.streams.open.values());
     if (!this.hasSettings) this.elapsedMs.inHeaders = 0;
@@ -289,8 +289,11 @@ export class Connection {
   /** A client that sends GOAWAY closes the connection itself, and unknown types must be ignored. */
   private onUnused(frame: Frame): void {
     const { type, streamId, payload } = frame;
-    demand(type !== FrameType.pushPromise, "clients cannot push");
-    demand(type !== FrameType.goAway || (streamId === 0 && payload.length >= 8), "invalid GOAWAY");
+    checkProtocol(type !== FrameType.pushPromise, "clients cannot push");
+    checkProtocol(
+      type !== FrameType.goAway || (streamId === 0 && payload.length >= 8),
+      "invalid GOAWAY",
+    );
     if (type === FrameType.priority) checkPriority(frame);
     this.guard.spend();
   }

@@ -2,7 +2,7 @@
 import { InputBuffer } from "../lib/input-buffer.ts";
 import {
   ConnectionError,
-  demand,
+  checkProtocol,
   ErrorCode,
   Flag,
   FRAME_BYTES_MAX,
@@ -53,7 +53,7 @@ export class FrameReader {
   private readPreface(input: Uint8Array): number {
     let at = 0;
     while (this.prefaceOffset < PREFACE.length && at < input.length) {
-      demand(input[at++] === PREFACE.charCodeAt(this.prefaceOffset++), "invalid preface");
+      checkProtocol(input[at++] === PREFACE.charCodeAt(this.prefaceOffset++), "invalid preface");
     }
     return at;
   }
@@ -100,7 +100,7 @@ export class FrameReader {
 export function unpadded({ flags, payload }: Frame): Uint8Array {
   if ((flags & Flag.padded) === 0) return payload;
   const padding = payload[0];
-  demand(padding !== undefined && padding < payload.length, "padding exceeds the frame");
+  checkProtocol(padding !== undefined && padding < payload.length, "padding exceeds the frame");
   return payload.subarray(1, payload.length - padding);
 }
 

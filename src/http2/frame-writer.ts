@@ -38,7 +38,7 @@ export class FrameWriter {
 
   /** The pieces are valid until `reuse` is called. */
   take(): Uint8Array[] {
-    this.cut();
+    this.sealPiece();
     const { pieces } = this;
     this.pieces = [];
     this.bytes = 0;
@@ -144,7 +144,7 @@ export class FrameWriter {
       const at = this.reserve(bytes.length);
       this.buffer.set(bytes, at);
     } else {
-      this.cut();
+      this.sealPiece();
       this.pieces.push(bytes);
       this.bytes += bytes.length;
     }
@@ -152,7 +152,7 @@ export class FrameWriter {
 
   private reserve(bytes: number): number {
     if (this.end + bytes > this.buffer.length) {
-      this.cut();
+      this.sealPiece();
       const doubled = Math.min(2 * this.buffer.length, BUFFER_BYTES_MAX);
       this.buffer = new Uint8Array(Math.max(doubled, 2 * bytes, BUFFER_BYTES_MIN));
       this.start = 0;
@@ -163,7 +163,7 @@ export class FrameWriter {
     return this.end - bytes;
   }
 
-  private cut(): void {
+  private sealPiece(): void {
     if (this.end > this.start) this.pieces.push(this.buffer.subarray(this.start, this.end));
     this.start = this.end;
   }

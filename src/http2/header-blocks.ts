@@ -3,7 +3,14 @@ import { InputBuffer } from "../lib/input-buffer.ts";
 import type { Field } from "./fields.ts";
 import { type Frame, unpadded } from "./frame-reader.ts";
 import { HpackDecoder } from "./hpack.ts";
-import { ConnectionError, demand, ErrorCode, Flag, FrameType, uint31At } from "./protocol.ts";
+import {
+  ConnectionError,
+  checkProtocol,
+  ErrorCode,
+  Flag,
+  FrameType,
+  uint31At,
+} from "./protocol.ts";
 
 const PRIORITY_BYTES = 5;
 
@@ -34,12 +41,12 @@ export class HeaderBlocks {
   add(frame: Frame): HeaderBlock | null {
     const isLast = (frame.flags & Flag.endHeaders) !== 0;
     if (this.open === null) {
-      demand(frame.type === FrameType.headers, "CONTINUATION without HEADERS");
+      checkProtocol(frame.type === FrameType.headers, "CONTINUATION without HEADERS");
       if (isLast) return this.decode(frame, fragmentOf(frame));
       this.open = { first: frame, block: new InputBuffer(this.blockBytesMax).preallocate() };
     } else {
       const isSameStream = frame.streamId === this.open.first.streamId;
-      demand(frame.type === FrameType.continuation && isSameStream, "expected CONTINUATION");
+      checkProtocol(frame.type === FrameType.continuation && isSameStream, "expected CONTINUATION");
     }
     const { first, block } = this.open;
     const fragment = frame === first ? fragmentOf(frame) : frame.payload;
@@ -70,5 +77,5 @@ export function checkPriority({ streamId, payload }: Frame): void {
   if (payload.length !== PRIORITY_BYTES) {
     throw new ConnectionError(ErrorCode.frameSize, "wrong size of a priority");
   }
-  demand(streamId !== 0 && uint31At(payload, 0) !== streamId, "invalid priority");
+  checkProtocol(streamId !== 0 && uint31At(payload, 0) !== streamId, "invalid priority");
 }

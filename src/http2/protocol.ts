@@ -61,7 +61,7 @@ export class ConnectionError extends Error {
 }
 
 /** Throws a ConnectionError with PROTOCOL_ERROR unless `condition` holds. */
-export function demand(condition: boolean, message: string): asserts condition {
+export function checkProtocol(condition: boolean, message: string): asserts condition {
   if (!condition) throw new ConnectionError(ErrorCode.protocol, message);
 }
 

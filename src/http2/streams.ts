@@ -5,7 +5,14 @@ import type { FloodGuard } from "./flood-guard.ts";
 import { checkSize, type Frame, unpadded } from "./frame-reader.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import type { HeaderBlock } from "./header-blocks.ts";
-import { ConnectionError, demand, ErrorCode, Flag, uint31At, WINDOW_BYTES } from "./protocol.ts";
+import {
+  ConnectionError,
+  checkProtocol,
+  ErrorCode,
+  Flag,
+  uint31At,
+  WINDOW_BYTES,
+} from "./protocol.ts";
 import type { ReceiveWindows } from "./receive-windows.ts";
 import { Sender } from "./sender.ts";
 import { type Stream, type StreamLink, StreamState } from "./stream.ts";
@@ -38,8 +45,8 @@ export class Streams implements StreamLink {
   private readonly lingering = new Map<StreamState, number>();
   private readonly recentResets = new Set<number>();
   /** The values of `lastId` at the last tick, and at the one before. */
-  private tickedId = 0;
-  private oldId = 0;
+  private lastIdAtTick = 0;
+  private lastIdAtPreviousTick = 0;
 
   constructor(options: StreamsOptions) {
     const { writer, guard } = options;
@@ -49,7 +56,7 @@ export class Streams implements StreamLink {
 
   onHeaders(block: HeaderBlock): void {
     const { streamId: id, fields } = block;
-    demand(id % 2 === 1, "clients use odd stream ids");
+    checkProtocol(id % 2 === 1, "clients use odd stream ids");
     if (id <= this.lastId) return this.onTrailers(block);
     this.lastId = id;
     if (id > this.idMax) return;
@@ -96,7 +103,7 @@ export class Streams implements StreamLink {
     const stream = this.find(frame.streamId);
     if (stream === undefined) return;
     // A stream that was open for a whole tick is not a rapid reset: `streamsMax` bounds their rate.
-    if (!stream.hasResponded && stream.id > this.oldId) this.options.guard.spend();
+    if (!stream.hasResponded && stream.id > this.lastIdAtPreviousTick) this.options.guard.spend();
     this.close(stream);
   }
 
@@ -104,7 +111,7 @@ export class Streams implements StreamLink {
     checkSize(frame, 4);
     const increment = uint31At(frame.payload, 0);
     if (frame.streamId === 0) {
-      demand(increment > 0, "a window update of 0");
+      checkProtocol(increment > 0, "a window update of 0");
       return this.sender.widenConnection(increment);
     }
     const stream = this.find(frame.streamId);
@@ -115,8 +122,8 @@ export class Streams implements StreamLink {
   }
 
   onTime(elapsedMs: number, stallTimeoutMs: number): void {
-    this.oldId = this.tickedId;
-    this.tickedId = this.lastId;
+    this.lastIdAtPreviousTick = this.lastIdAtTick;
+    this.lastIdAtTick = this.lastId;
     for (const stream of this.sender.waiting) {
       // etcd clients resume a watch after INTERNAL_ERROR, but not after most other codes.
       if ((stream.stalledMs += elapsedMs) > stallTimeoutMs) this.reset(stream, ErrorCode.internal);
@@ -201,7 +208,7 @@ export class Streams implements StreamLink {
 
   /** Undefined: the stream is closed. Throws ConnectionError if it was never opened. */
   private find(id: number): StreamState | undefined {
-    demand(id % 2 === 1 && id <= this.lastId, "a frame for an idle stream");
+    checkProtocol(id % 2 === 1 && id <= this.lastId, "a frame for an idle stream");
     return this.open.get(id);
   }
 

@@ -32,27 +32,27 @@ export class Client {
   }
 
   /**
-   * Calls `gone` once when the connection closes, or in a microtask if it is already closed.
+   * Calls `listener` once when the connection closes, or in a microtask if it is already closed.
    * Returns a cancel function. A connection's requests share one listener, because there may be
    * many.
    */
-  whenGone(gone: () => void): () => void {
+  onDisconnect(listener: () => void): () => void {
     const waiting = this.#waiting ?? this.#listen();
-    waiting.add(gone);
+    waiting.add(listener);
     return () => {
-      waiting.delete(gone);
+      waiting.delete(listener);
     };
   }
 
   #listen(): Set<() => void> {
     const waiting = new Set<() => void>();
-    const tell = () => {
+    const notify = () => {
       this.#waiting = null;
-      for (const gone of waiting) gone();
+      for (const listener of waiting) listener();
     };
     this.#waiting = waiting;
-    if (this.#socket.closed) queueMicrotask(tell);
-    else this.#socket.once("close", tell);
+    if (this.#socket.closed) queueMicrotask(notify);
+    else this.#socket.once("close", notify);
     return waiting;
   }
 }
@@ -63,7 +63,7 @@ export function onResponseClosed(response: ServerResponse, run: () => void): voi
   if (response.destroyed) queueMicrotask(run);
   // In Node.js 22, a pipelined response emits no `close` while an earlier response is open.
   else if (response.socket === null)
-    response.on("close", Client.of(response.req.socket).whenGone(run));
+    response.on("close", Client.of(response.req.socket).onDisconnect(run));
 }
 
 /** Closes the connection, even if the response still waits behind an earlier one. */

@@ -42,7 +42,7 @@ const LIMITS: Http2Limits = {
  * Each non-gRPC stream counts as a connection, so one socket must not use its address's whole
  * share.
  */
-const PLAIN_STREAMS_MAX = 4_096;
+const NON_GRPC_STREAMS_MAX = 4_096;
 /** How long a connection without valid TLS has to send a non-gRPC request before it is closed. */
 const REFUSED_MS = 500;
 /** How much is read from a held connection. A client's first request is much smaller. */
@@ -85,12 +85,12 @@ export class Http2Server {
       this.#waiting.delete(release);
       return this.#held.delete(socket);
     };
-    const hasPlainRequest = plainRequestDetector();
+    const hasNonGrpcRequest = nonGrpcRequestDetector();
     const onData = (chunk: Buffer) => {
       held.push(chunk);
       heldBytes += chunk.length + CHUNK_BYTES;
       guardConnection(this.#options.scheduler.guard, socket, () => {
-        if (hasPlainRequest(chunk.subarray(0, HELD_BYTES_MAX))) release();
+        if (hasNonGrpcRequest(chunk.subarray(0, HELD_BYTES_MAX))) release();
         else if (heldBytes > HELD_BYTES_MAX) socket.pause();
       });
     };
@@ -120,12 +120,12 @@ export class Http2Server {
     if (socket.destroyed) return;
     const { grpcOf, serveHttp1, scheduler } = this.#options;
     const serveGrpc = refusalOf(socket) === null ? grpcOf(socket) : () => this.#refuse(socket);
-    let plainCount = 0;
+    let nonGrpcCount = 0;
     this.#sessions.add(socket, (stream) => {
       if (isGrpc(stream.head)) return serveGrpc(stream);
-      if (plainCount >= PLAIN_STREAMS_MAX) return stream.reset(ErrorCode.refusedStream);
-      plainCount += 1;
-      serveHttp1(socketOf(stream, socket, scheduler).once("close", () => (plainCount -= 1)));
+      if (nonGrpcCount >= NON_GRPC_STREAMS_MAX) return stream.reset(ErrorCode.refusedStream);
+      nonGrpcCount += 1;
+      serveHttp1(socketOf(stream, socket, scheduler).once("close", () => (nonGrpcCount -= 1)));
     });
   }
 
@@ -147,7 +147,7 @@ function isGrpc(head: RequestHead): boolean {
 }
 
 /** Returns a function that consumes input, and reports whether it has seen a non-gRPC request. */
-function plainRequestDetector(): (chunk: Buffer) => boolean {
+function nonGrpcRequestDetector(): (chunk: Buffer) => boolean {
   let isFound = false;
   let connection: Connection | undefined;
   const onStream = ({ head }: Stream) => void (isFound ||= !isGrpc(head));

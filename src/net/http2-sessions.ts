@@ -21,7 +21,7 @@ const LAZY_MS = 2;
 const LINGER_MS = 1_000;
 /** Input is parsed in slices of this size, each with at most about a thousand requests. */
 const SLICE_BYTES = 16 * 1024;
-const WHAT = "an HTTP/2 connection";
+const TASK_NAME = "an HTTP/2 connection";
 
 /** The HTTP/2 connections of a server. They share their timers. */
 export class Sessions {
@@ -130,7 +130,7 @@ class Session {
     try {
       run();
     } catch (error) {
-      this.#options.report(error, WHAT);
+      this.#options.report(error, TASK_NAME);
       this.#socket.destroy();
     }
   }
@@ -148,7 +148,9 @@ class Session {
       if (!hasTurn && !scheduler.hasTime()) {
         this.#socket.pause();
         const rest = chunk.subarray(at);
-        return scheduler.defer(WHAT, () => this.guarded(() => this.#receive(rest, "deferred")));
+        return scheduler.defer(TASK_NAME, () =>
+          this.guarded(() => this.#receive(rest, "deferred")),
+        );
       }
       const isWhole = chunk.length <= SLICE_BYTES;
       this.connection.receive(isWhole ? chunk : chunk.subarray(at, at + SLICE_BYTES));
@@ -180,6 +182,7 @@ class Session {
    */
   readonly #continue = (): void => {
     this.connection.written();
-    if (this.connection.hasOutput && !this.isDue) this.#options.scheduler.defer(WHAT, this.flush);
+    if (this.connection.hasOutput && !this.isDue)
+      this.#options.scheduler.defer(TASK_NAME, this.flush);
   };
 }

@@ -11,7 +11,7 @@ import { guardConnection } from "./client.ts";
 import type { ConnectionLimit } from "./connection-limits.ts";
 import { type Http2Options, Http2Server } from "./http2-server.ts";
 import { startTimeouts } from "./node-internals.ts";
-import { handshaker, notePlain, type TlsOptions } from "./tls.ts";
+import { handshaker, registerPlaintext, type TlsOptions } from "./tls.ts";
 
 export interface ListenerOptions {
   /** Serves HTTP/1, and must not listen itself. Closing it closes the listener. */
@@ -22,7 +22,7 @@ export interface ListenerOptions {
   readonly scheduler?: Scheduler;
   readonly limit: ConnectionLimit;
   /** How long a client may wait before it sends its first bytes. */
-  readonly silenceMs: number;
+  readonly firstByteTimeoutMs: number;
 }
 
 export type Binding = { readonly host: string; readonly port: number } | { readonly path: string };
@@ -31,7 +31,7 @@ export type Binding = { readonly host: string; readonly port: number } | { reado
  * After this much silence the system sends TCP keepalive probes. They detect clients that are gone,
  * and keep the connection in the tables of NATs, some of which drop it after two minutes.
  */
-const PROBE_MS = 60_000;
+const KEEPALIVE_DELAY_MS = 60_000;
 /**
  * Not configurable, because it limits unauthenticated connections. A handshake needs two round
  * trips.
@@ -56,7 +56,7 @@ export class Listener {
     const { http2, scheduler = new Scheduler(nodeClock) } = options;
     // Each stream counts as a connection, so the same limits apply to HTTP/1 and HTTP/2.
     const serveHttp1 = (socket: Socket) => {
-      if (this.#admit(socket, "plain")) this.#pass(socket, socket, null);
+      if (this.#admit(socket, "plain")) this.#handOff(socket, socket, null);
     };
     this.#options = options;
     this.#scheduler = scheduler;
@@ -76,7 +76,12 @@ export class Listener {
     const next = tls === null ? (tcp: Socket) => this.#detect(tcp, tcp) : this.#secure(tls);
     const expects = tls === null ? "plain" : "tls";
     const server = createServer(
-      { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: PROBE_MS },
+      {
+        allowHalfOpen: true,
+        noDelay: true,
+        keepAlive: true,
+        keepAliveInitialDelay: KEEPALIVE_DELAY_MS,
+      },
       (tcp) => this.#guarded(tcp, () => this.#admit(tcp, expects) && next(tcp)),
     );
     await once(server.listen(binding), "listening");
@@ -95,7 +100,7 @@ export class Listener {
   }
 
   /** Closes all connections at once. */
-  cut(): void {
+  destroyConnections(): void {
     for (const tcp of this.#open) tcp.destroy();
   }
 
@@ -104,32 +109,32 @@ export class Listener {
     tcp.on("error", () => tcp.destroy());
     tcp.once("close", () => {
       this.#open.delete(tcp);
-      this.#settle(tcp);
+      this.#clearTimeout(tcp);
     });
     return this.#options.limit.admit(tcp, expects);
   }
 
   /** Returns the TLS step for the connections of an address. */
   #secure(tls: TlsOptions): (tcp: Socket) => void {
-    const { silenceMs } = this.#options;
+    const { firstByteTimeoutMs } = this.#options;
     // Prefer h2: a proxy that offers both protocols may forward gRPC, which needs HTTP/2.
     const protocols = this.#http2 === null ? ["http/1.1"] : ["h2", "http/1.1"];
     const start = handshaker(tls, protocols, (socket, tcp) => {
       socket.on("error", () => socket.destroy());
-      if (socket.alpnProtocol === "h2") this.#pass(socket, tcp, this.#http2);
+      if (socket.alpnProtocol === "h2") this.#handOff(socket, tcp, this.#http2);
       else this.#guarded(tcp, () => this.#detect(socket, tcp));
     });
     return (tcp) => {
-      this.#closeAfter(tcp, tls.allowPlain ? silenceMs : HANDSHAKE_MS);
+      this.#closeAfter(tcp, tls.allowPlain ? firstByteTimeoutMs : HANDSHAKE_MS);
       peek(tcp, (head) => {
         if (head[0] !== HANDSHAKE_BYTE) {
-          notePlain(tcp, tls);
+          registerPlaintext(tcp, tls);
           return () => this.#detect(tcp, tcp);
         }
         return () => {
           this.#closeAfter(tcp, HANDSHAKE_MS);
           this.#handshakes.push({ tcp, start });
-          this.#scheduler.defer("a TLS handshake", this.#shakeHands);
+          this.#scheduler.defer("a TLS handshake", this.#startNextHandshake);
         };
       });
     };
@@ -139,24 +144,24 @@ export class Listener {
    * Starts the newest handshake first. After a restart, thousands of clients may connect, and the
    * oldest may already have timed out.
    */
-  readonly #shakeHands = (): void => {
+  readonly #startNextHandshake = (): void => {
     const next = this.#handshakes.pop();
     if (next?.tcp.destroyed === false) next.start(next.tcp);
   };
 
   #detect(socket: Socket, tcp: Socket): void {
-    if (this.#http2 === null) return this.#pass(socket, tcp, null);
-    this.#closeAfter(tcp, this.#options.silenceMs);
+    if (this.#http2 === null) return this.#handOff(socket, tcp, null);
+    this.#closeAfter(tcp, this.#options.firstByteTimeoutMs);
     peek(socket, (head) => {
       const length = Math.min(head.length, PREFACE.length);
       const isHttp2 = PREFACE.compare(head, 0, length, 0, length) === 0;
       if (isHttp2 && length < PREFACE.length) return null;
-      return () => this.#pass(socket, tcp, isHttp2 ? this.#http2 : null);
+      return () => this.#handOff(socket, tcp, isHttp2 ? this.#http2 : null);
     });
   }
 
-  #pass(socket: Socket, tcp: Socket, http2: Http2Server | null): void {
-    this.#settle(tcp);
+  #handOff(socket: Socket, tcp: Socket, http2: Http2Server | null): void {
+    this.#clearTimeout(tcp);
     this.#guarded(tcp, () => {
       if (http2 === null) this.#options.app.server.emit("connection", socket);
       else http2.accept(socket);
@@ -168,12 +173,12 @@ export class Listener {
   }
 
   #closeAfter(tcp: Socket, ms: number): void {
-    this.#settle(tcp);
+    this.#clearTimeout(tcp);
     const timer = setTimeout(() => tcp.destroy(), ms);
     this.#pending.set(tcp, timer);
   }
 
-  #settle(tcp: Socket): void {
+  #clearTimeout(tcp: Socket): void {
     clearTimeout(this.#pending.get(tcp));
     this.#pending.delete(tcp);
   }

@@ -56,6 +56,6 @@ export function onHeaderLines(
 /**
  * Returns the socket underneath TLS. It cannot be found by address, because Unix sockets have none.
  */
-export function socketBelow(socket: TLSSocket): Socket {
+export function underlyingSocket(socket: TLSSocket): Socket {
   return (socket as TLSSocket & { _parent: Socket })._parent;
 }

@@ -14,13 +14,13 @@ import { FairShares } from "../lib/fair-shares.ts";
 import { Client, guardConnection } from "./client.ts";
 import { stopParser } from "./node-internals.ts";
 
-type Budget = Pick<Scheduler, "hasTime" | "defer" | "guard">;
+type TimeBudget = Pick<Scheduler, "hasTime" | "defer" | "guard">;
 
 /**
  * Pauses all client sockets when the iteration's time budget is spent. The budget is checked on
  * each request. Returns a function that checks it for each chunk of a request body.
  */
-export function limitReading(server: Server, scheduler: Budget): () => void {
+export function limitReading(server: Server, scheduler: TimeBudget): () => void {
   const open = new Set<Socket>();
   let paused: Socket[] | null = null;
   const resume = () => {
@@ -43,12 +43,12 @@ export function limitReading(server: Server, scheduler: Budget): () => void {
 
 export interface PipelineLimits {
   /** How many requests of one connection run concurrently. The others wait. */
-  readonly atWorkMax: number;
+  readonly inFlightMax: number;
   /**
    * The limits on waiting requests, per connection and in total. Node.js parses all requests in
    * each 64 KiB read, so a connection that exceeds a limit is closed.
    */
-  readonly aheadMax: number;
+  readonly queuedPerConnectionMax: number;
   readonly waitingMax: number;
   /** Called when a request arrives. Returns false if it has refused the request. */
   readonly admit?: (response: ServerResponse) => boolean;
@@ -57,26 +57,30 @@ export interface PipelineLimits {
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /** Limits pipelined requests. The server must have exactly one `request` listener. */
-export function limitPipelines(server: Server, limits: PipelineLimits, scheduler: Budget): void {
+export function limitPipelines(
+  server: Server,
+  limits: PipelineLimits,
+  scheduler: TimeBudget,
+): void {
   const [handle] = server.listeners("request") as Handler[];
   server.removeAllListeners("request");
   const pipelines = new WeakMap<Socket, Pipeline>();
   const begin = (response: ServerResponse) => handle?.call(server, response.req, response);
-  const room = { ...limits, scheduler, waiting: new FairShares(limits.waitingMax), begin };
+  const context = { ...limits, scheduler, waiting: new FairShares(limits.waitingMax), begin };
   server.on("request", (request, response) => {
     if (limits.admit?.(response) === false) return;
     const { socket } = request;
     let pipeline = pipelines.get(socket);
     if (pipeline === undefined) {
-      pipeline = new Pipeline(socket, room);
+      pipeline = new Pipeline(socket, context);
       pipelines.set(socket, pipeline);
     }
     pipeline.enter(response);
   });
 }
 
-interface Room extends PipelineLimits {
-  readonly scheduler: Budget;
+interface PipelineContext extends PipelineLimits {
+  readonly scheduler: TimeBudget;
   /** The waiting requests, counted by client address. */
   readonly waiting: FairShares;
   /** Handles the request of this response. */
@@ -87,68 +91,70 @@ interface Room extends PipelineLimits {
 class Pipeline {
   readonly #socket: Socket;
   readonly #address: string;
-  readonly #room: Room;
+  readonly #context: PipelineContext;
   readonly #waiting: ServerResponse[] = [];
-  #atWork = 0;
+  #inFlight = 0;
   #isQueued = false;
   readonly #leave = () => {
-    this.#atWork -= 1;
-    if (this.#socket.destroyed) this.#forget();
-    else this.#queueUp();
+    this.#inFlight -= 1;
+    if (this.#socket.destroyed) this.#dropQueued();
+    else this.#scheduleNext();
   };
   /** Node.js resumes a connection after each request, so it must be paused again. */
   readonly #stayPaused = () => {
     this.#socket.pause();
   };
 
-  constructor(socket: Socket, room: Room) {
+  constructor(socket: Socket, context: PipelineContext) {
     this.#socket = socket;
     this.#address = Client.of(socket).address;
-    this.#room = room;
+    this.#context = context;
   }
 
   /** Starts the request, or queues it. A queued request is dropped if the connection closes. */
   enter(response: ServerResponse): void {
-    const { scheduler, atWorkMax, aheadMax, waiting } = this.#room;
+    const { scheduler, inFlightMax, queuedPerConnectionMax, waiting } = this.#context;
     const ahead = this.#waiting.length;
-    if (ahead === 0 && this.#atWork < atWorkMax && scheduler.hasTime()) {
+    if (ahead === 0 && this.#inFlight < inFlightMax && scheduler.hasTime()) {
       return this.#begin(response);
     }
-    if (ahead > aheadMax || (ahead > 0 && !waiting.hasRoom(this.#address))) {
-      return cut(this.#socket);
+    if (ahead > queuedPerConnectionMax || (ahead > 0 && !waiting.hasRoom(this.#address))) {
+      return abortConnection(this.#socket);
     }
     this.#waiting.push(response);
     if (ahead > 0) waiting.take(this.#address);
     // With only one waiting request, keep reading, so that a disconnect is detected.
     if (ahead === 1) this.#socket.on("resume", this.#stayPaused).pause();
-    this.#queueUp();
+    this.#scheduleNext();
   }
 
   /** Begins the request that has waited longest. */
   #beginNext(): void {
     this.#isQueued = false;
     // The client is gone, so its waiting requests are dropped.
-    if (this.#socket.destroyed) return this.#forget();
+    if (this.#socket.destroyed) return this.#dropQueued();
     const next = this.#waiting.shift();
     const { length } = this.#waiting;
-    if (length > 0) this.#room.waiting.release(this.#address);
+    if (length > 0) this.#context.waiting.release(this.#address);
     if (length === 1) this.#socket.off("resume", this.#stayPaused).resume();
     if (next !== undefined) this.#begin(next);
-    this.#queueUp();
+    this.#scheduleNext();
   }
 
   #begin(response: ServerResponse): void {
-    this.#atWork += 1;
+    this.#inFlight += 1;
     // The event fires only once, and `on` is faster than `once`.
     response.on("close", this.#leave);
-    guardConnection(this.#room.scheduler.guard, this.#socket, () => this.#room.begin(response));
+    guardConnection(this.#context.scheduler.guard, this.#socket, () =>
+      this.#context.begin(response),
+    );
     // Node would keep the body of a refused request until the earlier responses are sent.
     if (response.socket === null && response.writableEnded) response.req.resume();
   }
 
-  #queueUp(): void {
-    const { atWorkMax, scheduler } = this.#room;
-    if (this.#isQueued || this.#waiting.length === 0 || this.#atWork >= atWorkMax) return;
+  #scheduleNext(): void {
+    const { inFlightMax, scheduler } = this.#context;
+    if (this.#isQueued || this.#waiting.length === 0 || this.#inFlight >= inFlightMax) return;
     // One request at a time, so that the connections take turns.
     this.#isQueued = true;
     scheduler.defer("a request that has waited", () => this.#beginNext());
@@ -158,14 +164,14 @@ class Pipeline {
    * Releases the queue slots only after the close. Otherwise one connection could use them all in
    * one turn.
    */
-  #forget(): void {
+  #dropQueued(): void {
     const { length } = this.#waiting.splice(0);
-    if (length > 1) this.#room.waiting.release(this.#address, length - 1);
+    if (length > 1) this.#context.waiting.release(this.#address, length - 1);
   }
 }
 
 /** Closes a connection at once, without parsing the rest of its input. */
-export function cut(socket: Socket): void {
+export function abortConnection(socket: Socket): void {
   stopParser(socket);
   socket.destroy();
 }

@@ -21,11 +21,11 @@ const OMITTED: ReadonlySet<string> = new Set(["host", "te", "expect", "cookie"])
 /** An upload's window grows with the bytes that the server has consumed, up to this size. */
 const WINDOW_BYTES_MAX = 1024 * 1024;
 
-type Deferrer = Pick<Scheduler, "defer" | "guard">;
+type SocketScheduler = Pick<Scheduler, "defer" | "guard">;
 type Done = (error?: Error | null) => void;
 
 /** `carrier` is the stream's real connection. The result inherits its address and certificate. */
-export function socketOf(stream: Stream, carrier: Socket, scheduler: Deferrer): Socket {
+export function socketOf(stream: Stream, carrier: Socket, scheduler: SocketScheduler): Socket {
   const socket = new StreamSocket(stream, carrier.remoteAddress, scheduler) as Duplex as Socket;
   const tls = tlsConnectionOf(carrier);
   if (tls !== null) registerTlsConnection(socket, tls);
@@ -44,7 +44,7 @@ class StreamSocket extends Duplex {
    * overhead.
    */
   #waiting: ByteWriter | null = null;
-  #isWanted = true;
+  #isReading = true;
   /** The buffered response headers. Null once they are sent. */
   #head: string | null = "";
   /** Counts down from `content-length`, so that END_STREAM is sent with the last data. */
@@ -52,7 +52,7 @@ class StreamSocket extends Duplex {
   #hasEnded = false;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(stream: Stream, remoteAddress: string | undefined, scheduler: Deferrer) {
+  constructor(stream: Stream, remoteAddress: string | undefined, scheduler: SocketScheduler) {
     // The request inherits this high-water mark, so neither queues more than a chunk or two.
     super({ readableHighWaterMark: 1 });
     this.remoteAddress = remoteAddress;
@@ -84,7 +84,7 @@ class StreamSocket extends Duplex {
   }
 
   override _read(): void {
-    this.#isWanted = true;
+    this.#isReading = true;
     this.#pushWaiting();
     const bytes = Math.min(this.#receivedBytes, WINDOW_BYTES_MAX);
     if (this.#receivedBytes < this.#widenAt) return this.#stream.openWindow();
@@ -143,7 +143,7 @@ class StreamSocket extends Duplex {
     if (this.destroyed) return;
     this.#timer?.refresh();
     this.#receivedBytes += bytes.length;
-    if (this.#isWanted) return this.#pushBody(bytes);
+    if (this.#isReading) return this.#pushBody(bytes);
     this.#waiting ??= new ByteWriter();
     this.#waiting.bytes(bytes);
   }
@@ -155,7 +155,7 @@ class StreamSocket extends Duplex {
   }
 
   #pushBody(bytes: Uint8Array): void {
-    this.#isWanted = false;
+    this.#isReading = false;
     const size = this.#isChunked ? bytes.length.toString(16) + CRLF : "";
     // Copy the bytes, or a paused request would retain the connection's whole read buffer.
     this.push(Buffer.concat([Buffer.from(size), bytes, Buffer.from(size.slice(-CRLF.length))]));

@@ -6,7 +6,7 @@ import { certificateProblem } from "../client/tls-problem.ts";
 import { explainOpenSslRejection } from "../lib/node-openssl-quirks.ts";
 import { addressOf } from "../lib/node-network.ts";
 import { registerTlsConnection, type TlsRefusal } from "../lib/node-tls.ts";
-import { socketBelow } from "./node-internals.ts";
+import { underlyingSocket } from "./node-internals.ts";
 
 interface Credentials {
   readonly options: SecureContextOptions;
@@ -55,45 +55,47 @@ export function handshaker(
   credentials.onChange((current) => server.setSecureContext(contextOptions(current)));
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   server.on("secureConnection", (socket) => {
-    const tcp = socketBelow(socket);
+    const tcp = underlyingSocket(socket);
     if (tcp.destroyed) return void socket.destroy();
-    const shown = socket.getPeerX509Certificate() ?? null;
+    const presented = socket.getPeerX509Certificate() ?? null;
     const refusal =
-      shown === null ? refusalOfNone(options) : refusalOfShown(socket, shown, options);
-    const certificate = refusal === null && options.identifies ? shown : null;
+      presented === null
+        ? checkMissingCertificate(options)
+        : checkPresentedCertificate(socket, presented, options);
+    const certificate = refusal === null && options.identifies ? presented : null;
     registerTlsConnection(socket, { tcp, refusal, certificate });
     // Health checks often present no certificate, which is not worth a warning.
-    if (refusal !== null && shown !== null) options.onRefused(addressOf(socket), refusal.text);
+    if (refusal !== null && presented !== null) options.onRefused(addressOf(socket), refusal.text);
     onSecure(socket, tcp);
   });
   return (tcp) => void server.emit("connection", tcp);
 }
 
 /** Records that a client of a TLS address has not started a handshake. */
-export function notePlain(tcp: Socket, { allowPlain }: TlsOptions): void {
+export function registerPlaintext(tcp: Socket, { allowPlain }: TlsOptions): void {
   const refusal = { code: "TLS_REQUIRED", text: "this port requires TLS: use https://" } as const;
   registerTlsConnection(tcp, { tcp, refusal: allowPlain ? null : refusal, certificate: null });
 }
 
-function refusalOfNone({ clientCertificates }: TlsOptions): TlsRefusal | null {
+function checkMissingCertificate({ clientCertificates }: TlsOptions): TlsRefusal | null {
   const text = "this port requires a client certificate";
   return clientCertificates === "required" ? { code: "CERTIFICATE_REFUSED", text } : null;
 }
 
-function refusalOfShown(
+function checkPresentedCertificate(
   socket: TLSSocket,
-  shown: X509Certificate,
+  presented: X509Certificate,
   { check }: TlsOptions,
 ): TlsRefusal | null {
   const problem = socket.authorized
-    ? check(socket, shown)
-    : verificationProblem(String(socket.authorizationError), shown);
+    ? check(socket, presented)
+    : verificationProblem(String(socket.authorizationError), presented);
   if (problem === null) return null;
   return { code: "CERTIFICATE_REFUSED", text: `the client's certificate ${problem}` };
 }
 
-function verificationProblem(code: string, shown: X509Certificate): string {
-  return explainOpenSslRejection(code, shown) ?? certificateProblem(code);
+function verificationProblem(code: string, presented: X509Certificate): string {
+  return explainOpenSslRejection(code, presented) ?? certificateProblem(code);
 }
 
 /**
@@ -101,14 +103,14 @@ function verificationProblem(code: string, shown: X509Certificate): string {
  * only for clients that support no other.
  */
 const GROUPS = "X25519MLKEM768:X25519:P-256/P-384:P-521";
-const OPENSSL_WITH_SUCH_LISTS = 3.5;
+const OPENSSL_WITH_GROUP_TUPLES = 3.5;
 
 function contextOptions({ options }: Credentials): SecureContextOptions {
-  const hasLists = Number.parseFloat(process.versions.openssl) >= OPENSSL_WITH_SUCH_LISTS;
+  const hasGroupTuples = Number.parseFloat(process.versions.openssl) >= OPENSSL_WITH_GROUP_TUPLES;
   return {
     // Session resumption is disabled, because it would skip certificate verification.
     secureOptions: constants.SSL_OP_NO_TICKET,
-    ...(hasLists && { ecdhCurve: GROUPS }),
+    ...(hasGroupTuples && { ecdhCurve: GROUPS }),
     ...options,
   };
 }

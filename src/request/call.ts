@@ -80,6 +80,6 @@ export function callWithin(timeoutMs: number, clock: Pick<Clock, "now"> = nodeCl
 }
 
 /** An internal call, which has all permissions. */
-export function ownCall(timeoutMs: number): Call {
+export function internalCall(timeoutMs: number): Call {
   return { ...callWithin(timeoutMs), author: "node" };
 }

@@ -9,7 +9,7 @@
  */
 export type FailureOutcome = "not_applied" | "unknown";
 
-interface Meaning {
+interface ErrorDefinition {
   /** The HTTP status. */
   readonly status: number;
   readonly outcome: FailureOutcome;
@@ -17,12 +17,24 @@ interface Meaning {
   readonly retryable: boolean;
 }
 
-const refused = (status: number): Meaning => ({ status, outcome: "not_applied", retryable: false });
-const later = (status: number): Meaning => ({ status, outcome: "not_applied", retryable: true });
+const refused = (status: number): ErrorDefinition => ({
+  status,
+  outcome: "not_applied",
+  retryable: false,
+});
+const transient = (status: number): ErrorDefinition => ({
+  status,
+  outcome: "not_applied",
+  retryable: true,
+});
 /** The client must decide whether to repeat the write, as it may then be applied twice. */
-const unknown = (status: number): Meaning => ({ status, outcome: "unknown", retryable: false });
+const unknown = (status: number): ErrorDefinition => ({
+  status,
+  outcome: "unknown",
+  retryable: false,
+});
 
-export const MEANINGS = {
+export const ERROR_DEFINITIONS = {
   // The request is invalid.
   INVALID_REQUEST: refused(400),
   INVALID_VALUE: refused(400),
@@ -40,8 +52,8 @@ export const MEANINGS = {
   MEMBER_NOT_FOUND: refused(404),
   MEMBER_EXISTS: refused(409),
   UNSAFE_CHANGE: refused(409),
-  CONFIG_CHANGE_IN_PROGRESS: later(409),
-  MEMBER_REMOVED: later(410),
+  CONFIG_CHANGE_IN_PROGRESS: transient(409),
+  MEMBER_REMOVED: transient(410),
   LEASE_EXISTS: refused(409),
   NOT_A_NUMBER: refused(409),
   // Authentication or authorization failed.
@@ -64,37 +76,37 @@ export const MEANINGS = {
   ROOT_PROTECTED: refused(409),
   TOO_MANY_USERS: refused(409),
   NO_SPACE: refused(507),
-  LOCK_HELD: later(409),
+  LOCK_HELD: transient(409),
   IDEMPOTENCY_CONFLICT: refused(409),
   // The node or the cluster cannot serve the request now.
-  NO_LEADER: later(503),
-  NOT_LEADER: later(503),
-  NOT_READY: later(503),
-  OVERLOADED: later(503),
-  TOO_MANY_WATCHERS: later(429),
-  TOO_MANY_REQUESTS: later(429),
-  TOO_STALE: later(503),
-  SHUTTING_DOWN: later(503),
-  CORRUPT: later(503),
-  IMPORT_IN_PROGRESS: later(503),
-  READ_TIMEOUT: later(504),
-  REVISION_NOT_REACHED: later(504),
+  NO_LEADER: transient(503),
+  NOT_LEADER: transient(503),
+  NOT_READY: transient(503),
+  OVERLOADED: transient(503),
+  TOO_MANY_WATCHERS: transient(429),
+  TOO_MANY_REQUESTS: transient(429),
+  TOO_STALE: transient(503),
+  SHUTTING_DOWN: transient(503),
+  CORRUPT: transient(503),
+  IMPORT_IN_PROGRESS: transient(503),
+  READ_TIMEOUT: transient(504),
+  REVISION_NOT_REACHED: transient(504),
   // The write may have been applied.
   COMMIT_TIMEOUT: unknown(504),
   FORWARD_FAILED: unknown(504),
   INTERNAL: unknown(500),
-} as const satisfies Record<string, Meaning>;
+} as const satisfies Record<string, ErrorDefinition>;
 
-export type ErrorCode = keyof typeof MEANINGS;
+export type ErrorCode = keyof typeof ERROR_DEFINITIONS;
 
 export function isErrorCode(text: string): text is ErrorCode {
-  return Object.hasOwn(MEANINGS, text);
+  return Object.hasOwn(ERROR_DEFINITIONS, text);
 }
 
 /** Additional fields of the error response. */
 export type ErrorDetails = Readonly<Record<string, string | number | boolean | null>>;
 
-interface About {
+interface ServiceErrorOptions {
   readonly details?: ErrorDetails;
   readonly cause?: Error;
   readonly isReplay?: boolean;
@@ -108,19 +120,19 @@ export class ServiceError extends Error {
   /** This is the stored result of an earlier request with the same idempotency key. */
   readonly isReplay: boolean;
 
-  constructor(code: ErrorCode, message: string, about: About = {}) {
-    super(message, about.cause === undefined ? {} : { cause: about.cause });
+  constructor(code: ErrorCode, message: string, options: ServiceErrorOptions = {}) {
+    super(message, options.cause === undefined ? {} : { cause: options.cause });
     this.code = code;
-    this.details = about.details ?? {};
-    this.isReplay = about.isReplay ?? false;
+    this.details = options.details ?? {};
+    this.isReplay = options.isReplay ?? false;
   }
 
   get outcome(): FailureOutcome {
-    return MEANINGS[this.code].outcome;
+    return ERROR_DEFINITIONS[this.code].outcome;
   }
 
   get retryable(): boolean {
-    return MEANINGS[this.code].retryable;
+    return ERROR_DEFINITIONS[this.code].retryable;
   }
 }
 

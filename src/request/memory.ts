@@ -15,7 +15,7 @@ import { ServiceError } from "./errors.ts";
 export interface MemoryLimits {
   readonly bytesMax: number;
   /** A request can be evicted when its client has made no progress for this long. */
-  readonly patienceMs: number;
+  readonly stallTimeoutMs: number;
 }
 
 /** The share of each pool in the budget. */
@@ -255,15 +255,15 @@ export class MemoryBudget {
   #evict(pool: Pool, clients: readonly string[]): void {
     if (clients.length === 0) return;
     const shares = this.#pools[pool];
-    const until = this.clock.now() - this.#limits.patienceMs;
+    const until = this.clock.now() - this.#limits.stallTimeoutMs;
     const stalled = [...this.#holders].filter(
       (one) => one.held[pool] > 0 && one.stalledAt <= until,
     );
     for (const victim of stalled.toSorted((a, b) => a.stalledAt - b.stalledAt)) {
       const share = shares.heldBy(victim.client);
-      const isInTheWay = (client: string) =>
+      const isBlockedByVictim = (client: string) =>
         shares.heldBy(client) <= share && !this.hasRoom(pool, client);
-      if (clients.some(isInTheWay)) victim.evict();
+      if (clients.some(isBlockedByVictim)) victim.evict();
     }
   }
 }

@@ -3,7 +3,7 @@ import { UNCOUNTED_BYTES } from "./limits.ts";
 import type { MemoryBudget, Reservation, SharedBytes } from "./memory.ts";
 
 /** The connection to the client. It reports sent bytes through `ResponseStream.sent`. */
-export interface Sink {
+export interface ResponseSink {
   /** Queues the bytes, which it must not change. */
   write(bytes: Uint8Array): void;
   /** Ends the response at once, and drops what is queued. */
@@ -30,7 +30,7 @@ interface StreamDeps {
   readonly memory: MemoryBudget;
   readonly reservation: Reservation;
   readonly owner: StreamOwner;
-  readonly sink: Pick<Sink, "write">;
+  readonly sink: Pick<ResponseSink, "write">;
 }
 
 interface Unsent extends SharedBytes {

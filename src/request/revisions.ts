@@ -3,10 +3,10 @@ import type { KvStore } from "../kv/store.ts";
 import { ServiceError } from "./errors.ts";
 
 /** Throws a ServiceError if the state at `revision` cannot be read. */
-export function mustHave(store: KvStore, revision: number): void {
+export function checkRevisionReadable(store: KvStore, revision: number): void {
   const problem = store.problemAt(revision);
   if (problem === null) return;
-  if (problem === "REVISION_IN_FUTURE") throw inFuture(store, revision);
+  if (problem === "REVISION_IN_FUTURE") throw futureRevisionError(store, revision);
   const text = `revision ${revision} is compacted: the oldest is ${store.compactRevision}`;
   throw new ServiceError(problem, text, { details: detailsOf(store) });
 }
@@ -15,8 +15,8 @@ export function mustHave(store: KvStore, revision: number): void {
  * Throws a ServiceError if the revision is not from this history: it is later than the newest one,
  * or from before the cluster was restored.
  */
-export function mustKnow(store: KvStore, revision: number): void {
-  if (revision > store.revision) throw inFuture(store, revision);
+export function checkRevisionInHistory(store: KvStore, revision: number): void {
+  if (revision > store.revision) throw futureRevisionError(store, revision);
   if (revision <= FIRST_REVISION || revision >= store.bumpRevision) return;
   const text =
     `revision ${revision} is from before the cluster was restored: start again from the ` +
@@ -27,7 +27,7 @@ export function mustKnow(store: KvStore, revision: number): void {
 /** The revision of every new cluster. */
 const FIRST_REVISION = 1;
 
-function inFuture(store: KvStore, revision: number): ServiceError {
+function futureRevisionError(store: KvStore, revision: number): ServiceError {
   const text =
     `the cluster is at revision ${store.revision}, and was never at ${revision}: if it was ` +
     "recreated, start again from the current state";

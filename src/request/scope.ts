@@ -13,7 +13,7 @@ import { FairShares } from "../lib/fair-shares.ts";
 import { ServiceError } from "./errors.ts";
 import { SMALL_BYTES, TIMEOUT_DEFAULT_MS, UNCOUNTED_BYTES } from "./limits.ts";
 import { MemoryBudget, type MemoryLimits, noMemory, Reservation } from "./memory.ts";
-import { ResponseStream, type Sink } from "./response-stream.ts";
+import { ResponseStream, type ResponseSink } from "./response-stream.ts";
 
 export interface RequestLayerOptions {
   readonly scheduler: Scheduler;
@@ -27,9 +27,9 @@ const REQUEST_BYTES = 8 * 1024;
 /**
  * The fraction of request slots and of the `kept` pool that watches must leave for short requests.
  */
-const SHORT_SHARE = 1 / 16;
+const SHORT_REQUEST_SHARE = 1 / 16;
 /** How often the memory that a request retains is measured. */
-const RETAINED_MS = 1_000;
+const RETAIN_INTERVAL_MS = 1_000;
 
 /** What all requests of a node share. */
 export class RequestLayer {
@@ -64,7 +64,9 @@ export class RequestLayer {
 }
 
 /** The protocol's side of a request. `write` is needed only if the response is streamed. */
-export interface RequestHandler extends Partial<Pick<Sink, "write">>, Pick<Sink, "abort"> {
+export interface RequestHandler
+  extends Partial<Pick<ResponseSink, "write">>,
+    Pick<ResponseSink, "abort"> {
   /** Names the route or method in logs. */
   readonly name: string;
   /** The address of the client. */
@@ -245,9 +247,10 @@ export class RequestScope {
   keep(bytes: number): (() => void) | null {
     const { memory, open } = this.layer;
     const { client } = this.#handler;
-    const spareBytes = memory.sizeOf("kept") * SHORT_SHARE;
+    const spareBytes = memory.sizeOf("kept") * SHORT_REQUEST_SHARE;
     if (this.#isClosed || !memory.hasRoom("kept", client, spareBytes)) return null;
-    if (this.#held.held.kept === 0 && !open.hasRoom(client, open.max * SHORT_SHARE)) return null;
+    if (this.#held.held.kept === 0 && !open.hasRoom(client, open.max * SHORT_REQUEST_SHARE))
+      return null;
     let left = bytes;
     memory.add(this.#held, "kept", bytes);
     return () => {
@@ -270,7 +273,7 @@ export class RequestScope {
       later();
     };
     const later = () => {
-      this.#stopRetaining = memory.clock.after(RETAINED_MS, () => this.run(measure));
+      this.#stopRetaining = memory.clock.after(RETAIN_INTERVAL_MS, () => this.run(measure));
     };
     this.#stopRetaining?.();
     if (!this.#isClosed) later();

@@ -17,7 +17,7 @@ export async function takeTurn(scheduler: Scheduler, call: Call, bytes = 0): Pro
   const reserved = call.scope?.reserve(bytes, deadlineOf(call)) ?? null;
   if (reserved !== null) await reserved;
   await nextSlice(scheduler, "a read");
-  const error = problemOf(scheduler, call);
+  const error = abortReason(scheduler, call);
   if (error !== null) throw error;
 }
 
@@ -33,7 +33,7 @@ export async function inSlices<Result>(
   let next = slices.next();
   while (next.done !== true) {
     await nextSlice(scheduler, "a long read");
-    const error = problemOf(scheduler, call);
+    const error = abortReason(scheduler, call);
     next = error === null ? slices.next() : slices.throw(error);
   }
   return next.value;
@@ -58,7 +58,7 @@ function deadlineOf({ deadline, scope }: Call): Call["deadline"] {
   return later > deadline ? later : deadline;
 }
 
-function problemOf({ clock }: Scheduler, call: Call): ServiceError | null {
+function abortReason({ clock }: Scheduler, call: Call): ServiceError | null {
   if (call.scope?.isClosed === true) return cancelled();
   if (clock.now() < deadlineOf(call)) return null;
   const text = "the read did not finish in time: use a smaller range or a longer timeout";

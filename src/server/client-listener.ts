@@ -61,8 +61,8 @@ export class ClientListener {
       settings: { ...config, profile: profileOf(config) },
     });
     if (config.restrictsLearners) gate.isLearner = () => backend.isLearner;
-    const healthyMs = config.strictReconfigCheck ? HEALTHY_MS : 0;
-    const methods = etcdApi(backend, { progressMs: config.watchProgressMs, healthyMs });
+    const stableLeaderMs = config.strictReconfigCheck ? HEALTHY_MS : 0;
+    const methods = etcdApi(backend, { progressMs: config.watchProgressMs, stableLeaderMs });
     const access = new CallAccess(gate);
     const { metrics } = options.monitoring;
     const deps = { requests, access, maxTxnOps: config.maxTxnOps };
@@ -106,7 +106,7 @@ export class ClientListener {
 
   /** Closes all connections at once. */
   cut(): void {
-    this.#http.listener.cut();
+    this.#http.listener.destroyConnections();
   }
 
   /** Stops accepting requests, and closes all connections once in-flight requests finish. */
@@ -114,7 +114,7 @@ export class ClientListener {
     const closed = this.#http.listener.close();
     const timer = setTimeout(() => this.cut(), timeoutMs);
     await this.#drain(timeoutMs);
-    this.#metrics?.cut();
+    this.#metrics?.destroyConnections();
     await Promise.all([closed, this.#metrics?.close()]);
     clearTimeout(timer);
   }

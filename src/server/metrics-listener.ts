@@ -26,5 +26,5 @@ export function metricsListener(serve: RequestListener): Listener {
   // Pipelined requests could otherwise queue any amount of work.
   server.maxRequestsPerSocket = 1;
   const app = Fastify({ serverFactory: () => server });
-  return new Listener({ app, limit: peerLimit(CONNECTIONS_MAX), silenceMs: REQUEST_MS });
+  return new Listener({ app, limit: peerLimit(CONNECTIONS_MAX), firstByteTimeoutMs: REQUEST_MS });
 }

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { hasRestoredState, isReplaying, unappliedCommands } from "../node/restart.ts";
 import type { Jobs } from "../process/jobs.ts";
-import { ownCall } from "../request/call.ts";
+import { internalCall } from "../request/call.ts";
 import { asServiceError, ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
@@ -86,7 +86,7 @@ async function settleClusterId(parts: Parts, { config, jobs }: Options): Promise
   const { service, leaders } = parts;
   while (publicClusterId(parts) === null) {
     if (jobs.signal.aborted || leaders.isRemoved) return false;
-    const call = ownCall(QUEUE_ELECTIONS * config.electionMs);
+    const call = internalCall(QUEUE_ELECTIONS * config.electionMs);
     const result = await service.write({ type: "clock" }, call).catch(asServiceError);
     if (result instanceof ServiceError) await sleep(config.electionMs);
   }

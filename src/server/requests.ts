@@ -39,7 +39,7 @@ export function createRequestLayer(log: Log, turns: WorkProfiler, metrics: Metri
   const guard = guardOf(log, (error, what) => requests.report(error, what));
   const requests: RequestLayer = new RequestLayer({
     scheduler: new Scheduler(nodeClock, (what) => turns.begin(what), guard),
-    memory: { bytesMax, patienceMs: clientServerLimits.patienceMs },
+    memory: { bytesMax, stallTimeoutMs: clientServerLimits.stallTimeoutMs },
     onError: throttled((error: unknown, what: string) => {
       log.error(
         { err: error },

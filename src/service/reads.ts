@@ -17,7 +17,7 @@ import { type Call, type ReadCall, userOf } from "../request/call.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { ReadBarrier, ReadGuarantee } from "../cluster/read-barrier.ts";
 import { ContentHash } from "./node-content-hash.ts";
-import { mustHave } from "../request/revisions.ts";
+import { checkRevisionReadable } from "../request/revisions.ts";
 import { refusalError } from "./refusals.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { listBytes, WINDOW_BYTES, workBytes } from "../request/limits.ts";
@@ -104,7 +104,7 @@ export class Reads {
     const how = await this.#deps.readBarrier.wait(call);
     this.#deps.permissions.authorize(call, rangeRequirement({ key }, "read"));
     const { store } = this.#deps;
-    if (revision !== null) mustHave(store, revision);
+    if (revision !== null) checkRevisionReadable(store, revision);
     const found = revision === null ? store.get(key) : store.getAt(key, revision);
     return { found: found && this.withExpiry(found), storeRevision: store.revision, ...how };
   }
@@ -281,7 +281,7 @@ export class Reads {
     permissions.authorize(call, ...needs);
     const storeRevision = store.revision;
     const at = revision ?? storeRevision;
-    mustHave(store, at);
+    checkRevisionReadable(store, at);
     return {
       ...how,
       found: await inSlices(scheduler, call, read(at)),

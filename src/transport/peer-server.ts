@@ -162,8 +162,13 @@ function createServer(limits: PeerServerLimits, requests: RequestLayer) {
   });
   const limit = peerLimit(limits.connectionsMax);
   const scheduler = new Scheduler(nodeClock, undefined, requests.scheduler.guard);
-  const listener = new Listener({ app, limit, scheduler, silenceMs: limits.headersTimeoutMs });
-  app.addHook("onClose", async () => listener.cut());
+  const listener = new Listener({
+    app,
+    limit,
+    scheduler,
+    firstByteTimeoutMs: limits.headersTimeoutMs,
+  });
+  app.addHook("onClose", async () => listener.destroyConnections());
   app.removeAllContentTypeParsers();
   app.addContentTypeParser(MEDIA_TYPE, { parseAs: "buffer" }, (_request, body, done) => {
     done(null, body);

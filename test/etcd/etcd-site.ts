@@ -46,7 +46,7 @@ async function serveEtcd(
     cluster: () => "test",
     settings: { hasEtcdProbes: isEtcd, checksQuorumOnAdd: isEtcd, maxLearners: 1, maxTxnOps },
   });
-  const methods = etcdApi(backend, { progressMs: 5_000, healthyMs: 0 });
+  const methods = etcdApi(backend, { progressMs: 5_000, stableLeaderMs: 0 });
   const shared = { methods, requests, access: new CallAccess(gate), maxTxnOps };
   site.grpc = new GrpcServer({
     methods: rpcMethodsOf(methods, shared),

@@ -4,7 +4,10 @@ import { connect } from "node:http2";
 import type { Identity } from "../support/certificates.ts";
 
 /** Resolves to the gRPC status. Rejects if the node closes the connection instead. */
-export async function healthBy(identity: Identity, port: number | undefined): Promise<unknown> {
+export async function checkGrpcHealth(
+  identity: Identity,
+  port: number | undefined,
+): Promise<unknown> {
   const ended = new AbortController();
   const session = connect(`https://localhost:${port}`, identity);
   session.on("error", () => {}).once("close", () => ended.abort());

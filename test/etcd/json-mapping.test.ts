@@ -1,10 +1,10 @@
 /** The gateway reads JSON as etcd 3.7 does, and also the unambiguous input that 0.2.0 read. */
 import { expect, test } from "vitest";
-import { requestIn } from "../../src/etcd/json-requests.ts";
+import { parseRequest } from "../../src/etcd/json-requests.ts";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 
 const read = (method, text: string) =>
-  requestIn(method.input, Buffer.from(text), { messageBytesMax: 2 ** 21, fieldsMax: 50_000 });
+  parseRequest(method.input, Buffer.from(text), { messageBytesMax: 2 ** 21, fieldsMax: 50_000 });
 const put = (value: string) => read(KV.method.put, JSON.stringify({ value }));
 const range = (limit: string) => read(KV.method.range, `{"limit":${limit}}`);
 

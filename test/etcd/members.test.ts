@@ -21,17 +21,17 @@ afterEach(() => lab?.close());
 
 const [urlA, urlB] = ["http://a.test:2380", "http://b.test:2380"];
 
-async function start(names: readonly string[], options: LabOptions = {}, healthyMs = 0) {
+async function start(names: readonly string[], options: LabOptions = {}, stableLeaderMs = 0) {
   lab = await Lab.start(names, options);
   const leader = await lab.leader();
   const gate = new Gate();
   gate.serve(leader.service);
   const settings = { checksQuorumOnAdd: true, maxLearners: 1 };
   const backend = new Backend({ gate, cluster: () => "c1", settings });
-  const handlers = { ...clusterHandlers(backend, healthyMs), ...maintenanceHandlers(backend) };
-  const ask = (method: string, request: object) => handlers[method](request, { call: within() });
+  const handlers = { ...clusterHandlers(backend, stableLeaderMs), ...maintenanceHandlers(backend) };
+  const invoke = (method: string, request: object) => handlers[method](request, { call: within() });
   const add = async (peerURLs = [urlA], isLearner = true) =>
-    (await ask("memberAdd", { peerURLs, isLearner })).member;
+    (await invoke("memberAdd", { peerURLs, isLearner })).member;
   /** `listening`: the incarnation of the node that listens at the member's URL. */
   const join = (from: string, incarnation: string, listening = incarnation) => {
     const joins = new Joins({
@@ -45,7 +45,7 @@ async function start(names: readonly string[], options: LabOptions = {}, healthy
     const profile = truncatedProfile({ name: from, clientUrls: ["http://x", "http://y"] });
     return joins.admit({ from, incarnation, peerUrl: urlA }, profile);
   };
-  return { leader, backend, ask, add, join };
+  return { leader, backend, invoke, add, join };
 }
 
 test("initial members keep their ids, and a re-added member gets a new id", async () => {

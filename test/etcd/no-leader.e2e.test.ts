@@ -38,11 +38,11 @@ function begin(method, request, headers = {}) {
 }
 
 test("a follower that can reach the leader but receives nothing from it is not ready", async () => {
-  const ask = async () => (await site.site.send("/readyz/linearizable_read")).text;
-  expect(await ask()).toBe("ok\n");
+  const readiness = async () => (await site.site.send("/readyz/linearizable_read")).text;
+  expect(await readiness()).toBe("ok\n");
   site.lab.isLost = ({ to }) => to === site.node.id;
   await eventually(() => expect(site.service.raftStatus().lastContactMs).toBeGreaterThan(50));
-  expect(await ask()).toMatch(/^\[-\]linearizable_read failed: /);
+  expect(await readiness()).toMatch(/^\[-\]linearizable_read failed: /);
   site.lab.isLost = () => false;
   await site.lab.leader();
 });
@@ -53,7 +53,7 @@ test("a partition ends only the calls that require a leader, pending renewals fi
   const lock = begin(Lock.method.lock, { name }, REQUIRED);
   const observe = begin(Election.method.observe, { name }, REQUIRED);
   const watch = begin(Watch.method.watch, createRequest, REQUIRED);
-  const patient = begin(Watch.method.watch, createRequest);
+  const leaderOptional = begin(Watch.method.watch, createRequest);
   const idle = client.open(Lease.method.leaseKeepAlive, REQUIRED).send({ ID: 1n });
   const busy = client.open(Lease.method.leaseKeepAlive, REQUIRED).send({ ID: 1n });
   const byGateway = await post(
@@ -63,7 +63,7 @@ test("a partition ends only the calls that require a leader, pending renewals fi
       "grpc-metadata-hasleader": "true",
     },
   );
-  await Promise.all([observe, watch, patient, idle, busy].map((call) => call.response(0)));
+  await Promise.all([observe, watch, leaderOptional, idle, busy].map((call) => call.response(0)));
   // The second lock request is waiting once its watch exists.
   await eventually(() => expect(site.service.watches.count).toBe(5));
   const write = vi.spyOn(site.service, "write");
@@ -75,7 +75,7 @@ test("a partition ends only the calls that require a leader, pending renewals fi
   const lines = (await byGateway.text()).trim().split("\n");
   expect(JSON.parse(lines.at(-1) ?? "")).toEqual({ error: NO_LEADER });
   await eventually(() => expect(site.service.watches.count).toBe(1));
-  expect(patient.status).toBeNull();
+  expect(leaderOptional.status).toBeNull();
   // A pending delete here could remove the key after its client got the lock on another node.
   expect(write).not.toHaveBeenCalled();
 });

@@ -56,7 +56,7 @@ test("a single-node cluster can add a member immediately", async () => {
   expect((await handlers.memberAdd(added, context())).members).toHaveLength(2);
 });
 
-function askAlarm(node: LabNode, request: object) {
+function callAlarm(node: LabNode, request: object) {
   const handlers = maintenanceHandlers(backendOf(node));
   return handlers
     .alarm(create(AlarmRequestSchema, request), context())
@@ -70,14 +70,14 @@ test("a refused write raises NOSPACE, and any node can list and disarm alarms", 
   await leader.service.write(putOf("k", "v"), within());
   const bytes = leader.store.usedBytes + 1;
   await leader.service.write({ type: "quota", bytes, isDiskLow: false }, within());
-  expect(await askAlarm(follower, {})).toEqual([]);
+  expect(await callAlarm(follower, {})).toEqual([]);
   for (let round = 0; round < 2; round++) {
     const refused = await failure(leader.service.write(putOf("l", "v"), within()));
     expect(refused).toMatchObject({ code: "NO_SPACE" });
-    expect(await askAlarm(follower, {})).toEqual([raised]);
-    expect(await askAlarm(follower, { alarm: AlarmType.CORRUPT })).toEqual([]);
-    expect(await askAlarm(follower, { action: Action.DEACTIVATE, ...raised })).toEqual([raised]);
-    expect(await askAlarm(leader, {})).toEqual([]);
+    expect(await callAlarm(follower, {})).toEqual([raised]);
+    expect(await callAlarm(follower, { alarm: AlarmType.CORRUPT })).toEqual([]);
+    expect(await callAlarm(follower, { action: Action.DEACTIVATE, ...raised })).toEqual([raised]);
+    expect(await callAlarm(leader, {})).toEqual([]);
   }
 
   for (const [alarm, code, name] of [
@@ -86,13 +86,13 @@ test("a refused write raises NOSPACE, and any node can list and disarm alarms", 
   ]) {
     await leader.service.write({ type: "quota", bytes: 1e12, isDiskLow: false }, within());
     const own = { memberID: 2n ** 64n - 1n, alarm };
-    expect(await askAlarm(leader, { action: Action.ACTIVATE, ...own })).toEqual([own]);
+    expect(await callAlarm(leader, { action: Action.ACTIVATE, ...own })).toEqual([own]);
     expect(await failure(follower.service.write(putOf("l", "v"), within()))).toMatchObject({
       code,
     });
     const { errors } = await maintenanceHandlers(backendOf(follower)).status({}, context());
     expect(errors).toEqual([`memberID:${own.memberID} alarm:${name}`]);
-    expect(await askAlarm(follower, { action: Action.DEACTIVATE, ...own })).toEqual([own]);
+    expect(await callAlarm(follower, { action: Action.DEACTIVATE, ...own })).toEqual([own]);
     await leader.service.write(putOf("l", "v"), within());
   }
 });

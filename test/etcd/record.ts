@@ -3,6 +3,6 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { play } from "./play.ts";
 
-const answers = await play(process.argv[2] ?? "http://127.0.0.1:2379");
-const text = `${JSON.stringify(answers, null, 2)}\n`;
+const responses = await play(process.argv[2] ?? "http://127.0.0.1:2379");
+const text = `${JSON.stringify(responses, null, 2)}\n`;
 writeFileSync(join(import.meta.dirname, "recorded.json"), text);

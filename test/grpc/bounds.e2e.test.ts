@@ -21,7 +21,7 @@ const GROWTH_MAX_BYTES = 2 * clientMemoryBytes();
 let cluster: Cluster;
 let node: Member;
 let other: RpcClient;
-const ends: (() => void)[] = [];
+const cleanups: (() => void)[] = [];
 beforeAll(async () => {
   cluster = await Cluster.start({ size: 1 });
   node = await cluster.leader();
@@ -31,7 +31,7 @@ beforeAll(async () => {
   }
 });
 afterEach(() => {
-  for (const end of ends.splice(0)) end();
+  for (const end of cleanups.splice(0)) end();
 });
 afterAll(async () => {
   other.close();
@@ -43,14 +43,14 @@ const LARGE = { key: bytes("large/"), rangeEnd: bytes("large0") };
 
 async function flooder(): Promise<RawConnection> {
   const connection = await RawConnection.open(node.url);
-  ends.push(() => connection.socket.destroy());
+  cleanups.push(() => connection.socket.destroy());
   return connection;
 }
 
 /** Misbehaving clients, on a different address from the well-behaved one. */
-function strangers(): readonly RpcClient[] {
+function hostileClients(): readonly RpcClient[] {
   const clients = Array.from({ length: 8 }, () => new RpcClient(node.url, "127.0.0.2"));
-  ends.push(...clients.map((client) => () => client.close()));
+  cleanups.push(...clients.map((client) => () => client.close()));
   return clients;
 }
 
@@ -130,11 +130,11 @@ test("a connection stays open after it cancels thousands of calls", async () => 
     });
   }
   connection.send({ type: Type.ping, payload: Buffer.alloc(8) });
-  const isAnswered = () => connection.frames.some(({ type }) => type === Type.ping);
+  const isAcknowledged = () => connection.frames.some(({ type }) => type === Type.ping);
   await until("the ping is answered, or the connection closed", () => {
-    return isAnswered() || connection.isClosed;
+    return isAcknowledged() || connection.isClosed;
   });
-  expect(isAnswered()).toBe(true);
+  expect(isAcknowledged()).toBe(true);
 });
 
 test("an HPACK bomb is refused", async () => {
@@ -171,7 +171,7 @@ describe("memory stays bounded when clients do not read", () => {
     ["snapshots", Maintenance.method.snapshot, {}],
   ])("%s", async (_what, method, request) => {
     const before = memory();
-    for (const client of strangers()) {
+    for (const client of hostileClients()) {
       for (let at = 0; at < 50; at++) {
         const { stream } = client.open(method).send(request);
         stream.pause();
@@ -184,7 +184,7 @@ describe("memory stays bounded when clients do not read", () => {
   test("watches", async () => {
     const before = memory();
     const createRequest = { ...LARGE, startRevision: 1n };
-    for (const client of strangers()) {
+    for (const client of hostileClients()) {
       for (let at = 0; at < 50; at++) {
         const watch = client.open(Watch.method.watch);
         watch.stream.pause();
@@ -197,7 +197,7 @@ describe("memory stays bounded when clients do not read", () => {
 
 test("incomplete requests are refused when they use too much memory", async () => {
   const part = Buffer.concat([Buffer.of(0, 0, 0x1f, 0, 0), Buffer.alloc(0x1e0000)]);
-  const calls = strangers().flatMap((client) =>
+  const calls = hostileClients().flatMap((client) =>
     Array.from({ length: 50 }, () => client.open(KV.method.put)),
   );
   for (const { stream } of calls) stream.write(part);
@@ -205,7 +205,7 @@ test("incomplete requests are refused when they use too much memory", async () =
     calls.some(({ status }) => status?.code === Code.resourceExhausted),
   );
   // Disconnect the remaining calls in mid-request.
-  for (const end of ends.splice(0)) end();
+  for (const end of cleanups.splice(0)) end();
   await until("their memory is free", async () => {
     const metrics = await (await fetch(`${node.url}/metrics`)).text();
     return /^quorate_request_memory_bytes 0$/m.test(metrics);

@@ -2,7 +2,7 @@
 import Fastify from "fastify";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
-import { type Handlers, type Served, served } from "../../src/etcd/exchange.ts";
+import { type Handlers, type BoundMethod, served } from "../../src/etcd/exchange.ts";
 import { frameOf } from "./frames.ts";
 import { KV, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
@@ -16,8 +16,8 @@ import { RpcClient } from "../etcd/rpc-client.ts";
 import { rpcMethodsOf } from "../../src/etcd/call.ts";
 import { testLayer } from "../request/layer.ts";
 
-async function listening(methods: Iterable<readonly [string, Served]>, gate = new Gate()) {
-  const requests = testLayer({ bytesMax: 2_000_000, patienceMs: 60_000 });
+async function listening(methods: Iterable<readonly [string, BoundMethod]>, gate = new Gate()) {
+  const requests = testLayer({ bytesMax: 2_000_000, stallTimeoutMs: 60_000 });
   const { memory } = requests;
   const access = new CallAccess(gate);
   const rpcMethods = rpcMethodsOf(new Map(methods), { requests, access });
@@ -33,7 +33,12 @@ async function listening(methods: Iterable<readonly [string, Served]>, gate = ne
     report: (error, what) => requests.report(error, what),
   };
   const app = Fastify();
-  const server = new Listener({ app, http2, limit: clientLimit(99, String), silenceMs: 60_000 });
+  const server = new Listener({
+    app,
+    http2,
+    limit: clientLimit(99, String),
+    firstByteTimeoutMs: 60_000,
+  });
   const port = await server.listen({ host: "127.0.0.1", port: 0 });
   onTestFinished(() => app.close());
   return { server, memory, url: `http://127.0.0.1:${port}` };
@@ -41,9 +46,9 @@ async function listening(methods: Iterable<readonly [string, Served]>, gate = ne
 
 test("no response is sent after the server destroys its connections", async () => {
   const { promise, resolve } = Promise.withResolvers<object>();
-  let isAsked = false;
+  let isCalled = false;
   const check = () => {
-    isAsked = true;
+    isCalled = true;
     return promise;
   };
   const { server, url } = await listening(served(Health, { check, watch() {} }));
@@ -51,8 +56,8 @@ test("no response is sent after the server destroys its connections", async () =
   onTestFinished(() => client.close());
   const call = client.open(Health.method.check).send({});
   call.stream.end();
-  await until("it is asked", () => isAsked);
-  server.cut();
+  await until("it is asked", () => isCalled);
+  server.destroyConnections();
   resolve({ status: 1 });
   await until("the call is over", () => call.stream.closed);
   expect([call.status, call.received]).toEqual([null, []]);
@@ -71,7 +76,7 @@ test("unknown fields are discarded during decoding", async () => {
 
 const ENHANCE_YOUR_CALM = 11;
 
-async function stranger(url: string): Promise<RawConnection> {
+async function rawConnection(url: string): Promise<RawConnection> {
   const connection = await RawConnection.open(url, "127.0.0.1");
   onTestFinished(() => void connection.socket.destroy());
   return connection;
@@ -81,7 +86,7 @@ test("a call whose headers expand beyond the limit is reset", async () => {
   let begun = 0;
   const watch = () => void (begun += 1);
   const { url } = await listening(served(Health, { check: async () => ({}), watch }));
-  const connection = await stranger(url);
+  const connection = await rawConnection(url);
   // HPACK: a 4,000-byte header enters the dynamic table, and each further byte references it.
   const head = Buffer.of(0x40, 1, 120, 127, 161, 30);
   const remembered = Buffer.concat([head, Buffer.alloc(4_000, "x")]);
@@ -97,7 +102,7 @@ test("a call whose headers expand beyond the limit is reset", async () => {
 });
 
 /** Starts a Watch call whose handler responds to each request. The client reads no responses. */
-async function deafCall(responseBytes: number) {
+async function nonReadingCall(responseBytes: number) {
   let handled = 0;
   const watch: Handlers<typeof Watch>["watch"] = (exchange) => {
     exchange.receive(() => {
@@ -106,7 +111,7 @@ async function deafCall(responseBytes: number) {
     });
   };
   const { url, memory } = await listening(served(Watch, { watch }));
-  const connection = await stranger(url);
+  const connection = await rawConnection(url);
   const noWindow = Buffer.of(0, 4, 0, 0, 0, 0);
   const payload = callHeaders("/etcdserverpb.Watch/Watch");
   connection.send(
@@ -114,15 +119,15 @@ async function deafCall(responseBytes: number) {
     { type: Type.headers, flags: Flag.endHeaders, stream: 1, payload },
   );
   /** Sends `frames` frames, each with `requests` empty requests. */
-  const ask = (frames: number, requests: number) => {
+  const sendRequests = (frames: number, requests: number) => {
     const payload = Buffer.concat(Array<Buffer>(requests).fill(frameOf()));
     connection.send(...Array<Frame>(frames).fill({ type: Type.data, stream: 1, payload }));
   };
-  return { connection, memory, ask, handled: () => handled };
+  return { connection, memory, sendRequests, handled: () => handled };
 }
 
 test("a stream whose responses are not read handles no more requests", async () => {
-  const { connection, memory, ask, handled } = await deafCall(200_000);
+  const { connection, memory, ask, handled } = await nonReadingCall(200_000);
   ask(1, 1);
   await until("the response waits", () => handled() === 1);
   ask(1, 1_000);
@@ -140,7 +145,7 @@ test.for([
   gate.catchingUp = () => new Promise(() => {});
   const handlers = Object.fromEntries(KV.methods.map(({ localName }) => [localName, () => {}]));
   const { url, memory } = await listening(served(KV, handlers as never), gate);
-  const connection = await stranger(url);
+  const connection = await rawConnection(url);
   const payload = callHeaders("/etcdserverpb.KV/Put");
   connection.send({ type: Type.headers, flags: Flag.endHeaders, stream: 1, payload });
   const data = { type: Type.data, stream: 1, payload: Buffer.alloc(15_000) };

@@ -37,7 +37,7 @@ test("a large body is paused until there is memory for it", async () => {
 });
 
 test("a stalled upload is evicted in favor of a waiting one", async () => {
-  const layer = testLayer({ bytesMax: 2 * LIMIT, patienceMs: 0 });
+  const layer = testLayer({ bytesMax: 2 * LIMIT, stallTimeoutMs: 0 });
   const [slow, quick] = [upload(layer, 300_000), upload(layer, 300_000)];
   slow.request.emit("data", Buffer.alloc(60_000));
   quick.request.write(Buffer.alloc(60_000));

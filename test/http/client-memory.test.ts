@@ -22,7 +22,7 @@ describe("clients that do not read", () => {
   const opened: RawConnection[] = [];
 
   beforeAll(async () => {
-    const limits = { memoryBytesMax: UNSENT_MAX, patienceMs: 60_000 };
+    const limits = { memoryBytesMax: UNSENT_MAX, stallTimeoutMs: 60_000 };
     const alone = await Site.singleNode({ limits });
     ({ site, lab } = alone);
     writers = new Site("n1");

@@ -302,7 +302,7 @@ describe("connection limits", () => {
 });
 
 test("concurrent uploads share one memory budget", async () => {
-  const small = await Site.singleNode({ limits: { memoryBytesMax: 200_000, patienceMs: 0 } });
+  const small = await Site.singleNode({ limits: { memoryBytesMax: 200_000, stallTimeoutMs: 0 } });
   try {
     const head = `${PUT_HEAD}content-length: 80000\r\n\r\n{"value":"${"x".repeat(30_000)}`;
     const first = await small.site.connect();

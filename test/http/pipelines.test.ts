@@ -48,7 +48,7 @@ test("a client that does not read gets only a bounded number of responses built"
   const { length } = list.mock.calls;
   socket.destroy();
   await eventually(async () => expect(await connectionsOf(site.listener)).toBe(0));
-  expect(list.mock.calls.length - length).toBeLessThanOrEqual(PIPELINES.atWorkMax);
+  expect(list.mock.calls.length - length).toBeLessThanOrEqual(PIPELINES.inFlightMax);
   list.mockRestore();
 });
 
@@ -68,8 +68,8 @@ test("waiting requests cause no MaxListeners warning", async () => {
   process.on("warning", warned);
   const connection = await site.connect();
   const { revision } = node.store;
-  connection.send(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.atWorkMax));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.atWorkMax));
+  connection.send(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.inFlightMax));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.inFlightMax));
   connection.destroy();
   await eventually(() => expect(node.service.watches.count).toBe(0));
   process.off("warning", warned);
@@ -80,7 +80,7 @@ test("only the connection that exceeds the pipelining limit is closed", async ()
   const app = Fastify();
   limitPipelines(
     app.server,
-    { atWorkMax: 1, aheadMax: 9, waitingMax: 4 },
+    { inFlightMax: 1, queuedPerConnectionMax: 9, waitingMax: 4 },
     new Scheduler(nodeClock),
   );
   const begun = vi.fn<() => Promise<never>>(() => new Promise(() => {}));
@@ -113,7 +113,11 @@ test("queued requests of several connections start in round-robin order", async 
   const slices: (() => void)[] = [];
   const defer = (_what, run) => void slices.push(run);
   const scheduler = { hasTime: () => false, defer, guard: UNGUARDED };
-  limitPipelines(app.server, { atWorkMax: 8, aheadMax: 9, waitingMax: 99 }, scheduler);
+  limitPipelines(
+    app.server,
+    { inFlightMax: 8, queuedPerConnectionMax: 9, waitingMax: 99 },
+    scheduler,
+  );
   const [begun, parsed] = [[] as string[], vi.fn()];
   app.get("/:name", ({ url }) => new Promise(() => begun.push(url)));
   app.server.on("request", parsed);
@@ -133,8 +137,8 @@ test("waiting requests are cancelled when their client disconnects", async () =>
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   const { revision } = node.store;
-  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.atWorkMax + 1));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.atWorkMax));
+  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.inFlightMax + 1));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.inFlightMax));
   socket.destroy();
   await eventually(() => expect(node.service.watches.count).toBe(0));
 });
@@ -173,8 +177,8 @@ test("a connection whose requests wait is not read any further", async () => {
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   const { revision } = node.store;
-  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.atWorkMax));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.atWorkMax));
+  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.inFlightMax));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.inFlightMax));
   // Send more than the kernel can buffer. 64 KiB hold about a hundred of these requests.
   const long = `GET /livez HTTP/1.1\r\nhost: x\r\nx: ${"y".repeat(500)}\r\n\r\n`;
   const sent = long.repeat(200);

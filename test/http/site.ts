@@ -56,8 +56,8 @@ export class Site {
     { memoryBytesMax: bytesMax = 512 * 1024 * 1024, ...limits }: SiteLimits = {},
     { isEtcd = false, ...access }: Partial<AccessRules> & { readonly isEtcd?: boolean } = {},
   ) {
-    const { patienceMs } = { ...clientServerLimits, ...limits };
-    this.requests = testLayer({ bytesMax, patienceMs, onError: this.fatal });
+    const { stallTimeoutMs } = { ...clientServerLimits, ...limits };
+    this.requests = testLayer({ bytesMax, stallTimeoutMs, onError: this.fatal });
     const { scheduler } = this.requests;
     this.grpc = new GrpcServer({ methods: new Map(), messageBytesMax: 0, scheduler });
     const server = createClientServer({
@@ -148,7 +148,7 @@ export class Site {
   }
 
   async close(): Promise<void> {
-    this.listener.cut();
+    this.listener.destroyConnections();
     await this.app.close();
     expect(this.fatal).not.toHaveBeenCalled();
   }

@@ -92,7 +92,7 @@ describe("output", () => {
     for (const id of [1, 3]) wire.respond(id, 0).end();
     const upload = Array<Frame>(20).fill(data(1, bytes(16_000)));
     expect(errorsIn(wire.exchange(...upload, data(3, bytes(1), Flag.endStream)))).toEqual([]);
-    wire.pass(2);
+    wire.advance(2);
     expect(errorsIn(wire.exchange(...upload))).toEqual(["reset 1: 0"]);
     expect(wire.closedCount).toBe(2);
   });
@@ -100,9 +100,9 @@ describe("output", () => {
   test("only PING acknowledgements are flushed lazily", () => {
     const wire = new Wire();
     wire.send(PING);
-    expect(wire.wanted.at(-1)).toBe("lazily");
+    expect(wire.flushRequests.at(-1)).toBe("lazily");
     wire.send({ type: FrameType.settings });
-    expect(wire.wanted.at(-1)).toBe("now");
+    expect(wire.flushRequests.at(-1)).toBe("now");
   });
 });
 
@@ -212,7 +212,7 @@ describe("bounds", () => {
     for (const round of [0, 1, 2]) {
       const ids = Array.from({ length: 20_000 }, (_, at) => idOf(20_000 * round + at));
       wire.send(...ids.map((id) => headers(id)));
-      if (round > 0) wire.pass(2);
+      if (round > 0) wire.advance(2);
       expect(errorsIn(wire.exchange(...ids.map(cancel)))).toEqual([]);
     }
     expect(wire.closedCount).toBe(60_000);
@@ -231,7 +231,7 @@ describe("bounds", () => {
     const wire = new Wire();
     for (let round = 0; round < 3; round++) {
       expect(errorsIn(wire.exchange(...Array<Frame>(5_000).fill(PING)))).toEqual([]);
-      wire.pass(5);
+      wire.advance(5);
     }
   });
 
@@ -249,9 +249,9 @@ describe("bounds", () => {
     wire.send(setting(Setting.initialWindowSize, 0));
     for (const id of [1, 3]) wire.respond(id).write(bytes(10_000));
     wire.exchange();
-    wire.pass(15);
+    wire.advance(15);
     wire.exchange(windowUpdate(3, 2_000));
-    wire.pass(15);
+    wire.advance(15);
     expect(errorsIn(wire.exchange())).toEqual(["reset 1: 2"]);
   });
 
@@ -261,7 +261,7 @@ describe("bounds", () => {
     wire.send(...WIDE);
     for (const id of [1, 3]) wire.respond(id).write(bytes(id * 100_000), onSent);
     wire.connection.takeOutput();
-    wire.pass(21);
+    wire.advance(21);
     expect(wire.connection.isFinished).toBe(true);
     wire.connection.destroy();
     expect([onSent.mock.calls.length, wire.closedCount]).toEqual([2, 2]);
@@ -275,14 +275,14 @@ describe("bounds", () => {
     expect(silent.isFinished).toBe(true);
     const wire = new Wire();
     wire.send(begun);
-    wire.pass(11);
+    wire.advance(11);
     expect(errorsIn(wire.exchange())).toEqual(["goaway 0: 1"]);
   });
 
   test("an idle connection is shut down, and one with a quiet stream is not", () => {
     const [idle, quiet] = [new Wire(), new Wire()];
     quiet.respond(1);
-    for (const wire of [idle, quiet]) wire.pass(63);
+    for (const wire of [idle, quiet]) wire.advance(63);
     expect([idle.connection.isFinished, quiet.connection.isFinished]).toEqual([true, false]);
   });
 });

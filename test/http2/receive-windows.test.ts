@@ -50,7 +50,7 @@ test("the initial window fits etcd's largest put", async () => {
 test("new connections get half of the budget, and those with large requests the rest", () => {
   const budget = new WindowBudget(10 * MIB);
   const [first, second, third] = [connect(budget), connect(budget), connect(budget)];
-  const greetings = [first, second, third].map(({ greeting }) => windowsIn(greeting));
+  const greetings = [first, second, third].map(({ initialFrames }) => windowsIn(initialFrames));
   expect(greetings).toEqual([[WIDE_WINDOW_BYTES], [], []]);
   expect([acceptLarge(second, 1), acceptLarge(third, 1)]).toEqual([[WIDE_WINDOW_BYTES], []]);
   expect(errorsIn(third.exchange(...upload(3, MIB / 2)))[0]).toBe("reset 3: 3");
@@ -62,13 +62,13 @@ test("new connections get half of the budget, and those with large requests the 
 test("an idle connection gives up its wide window only if the budget is used up", () => {
   const budget = new WindowBudget(10 * MIB);
   const idle = connect(budget);
-  idle.pass(10);
+  idle.advance(10);
   expect(windowsIn(idle.exchange())).toEqual([]);
   acceptLarge(connect(budget), 1);
-  idle.pass(3);
+  idle.advance(3);
   expect([windowsIn(idle.exchange()), budget.free]).toEqual([[WINDOW_BYTES], 0]);
   idle.send(ACK);
-  idle.pass(2);
+  idle.advance(2);
   expect(budget.free).toBe(1);
 });
 
@@ -80,10 +80,10 @@ test("the window narrows while requests wait for memory, and widens again afterw
   wire.streams[0]?.openWindow(1_000);
   const [update] = wire.exchange();
   expect(WINDOW_BYTES - MIB + (update?.payload.readUInt32BE() ?? 0)).toBe(WINDOW_BYTES);
-  wire.pass(2);
+  wire.advance(2);
   expect(budget.free).toBe(0);
   wire.send(cancel(3));
-  wire.pass(2);
+  wire.advance(2);
   expect(acceptLarge(wire, 5)).toEqual([WIDE_WINDOW_BYTES]);
 });
 

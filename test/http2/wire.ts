@@ -82,9 +82,9 @@ export class Wire {
   readonly connection: Connection;
   readonly streams: Stream[] = [];
   /** The arguments of `onOutput`. */
-  readonly wanted: string[] = [];
+  readonly flushRequests: string[] = [];
   /** The first frames of the server. */
-  readonly greeting: ReadFrame[];
+  readonly initialFrames: ReadFrame[];
   closedCount = 0;
   #now = 0;
 
@@ -94,10 +94,10 @@ export class Wire {
       stream.handler = { onData() {}, onEnd() {}, onClose: () => void (this.closedCount += 1) };
       serve(stream);
     };
-    const host = { onStream, onOutput: (when: string) => void this.wanted.push(when) };
+    const host = { onStream, onOutput: (when: string) => void this.flushRequests.push(when) };
     this.connection = new Connection({ ...host, ...more }, { ...LIMITS, ...limits }, 0);
     this.connection.receive(Buffer.from(PREFACE));
-    this.greeting = this.exchange({ type: FrameType.settings });
+    this.initialFrames = this.exchange({ type: FrameType.settings });
   }
 
   send(...frames: readonly Frame[]): void {
@@ -123,7 +123,7 @@ export class Wire {
     return decodeFrames(Buffer.concat(writes)).frames;
   }
 
-  pass(seconds: number): void {
+  advance(seconds: number): void {
     for (let left = seconds; left > 0; left--) this.connection.tick((this.#now += 1_000));
   }
 }

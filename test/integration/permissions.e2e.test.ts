@@ -26,7 +26,7 @@ import {
 
 const methods = etcdApi(new Backend({ gate: new Gate(), cluster: () => null }), {
   progressMs: 1,
-  healthyMs: 0,
+  stableLeaderMs: 0,
 });
 type Asker = User | "anonymous";
 const ASKERS: readonly Asker[] = ["anonymous", ...USERS];

@@ -6,7 +6,7 @@ import { connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { inProcess } from "../cli/in-process.ts";
 import { quorate } from "../cli/run.ts";
-import { healthBy } from "../etcd/health.ts";
+import { checkGrpcHealth } from "../etcd/health.ts";
 import { Certificates } from "../support/certificates.ts";
 import { serve, type Settings, temporaryDirectory } from "../support/cluster.ts";
 import type { NodeProcess } from "../support/node-process.ts";
@@ -91,7 +91,7 @@ test("nodes with the longest names find each other", async () => {
   for (const port of [a, b, c]) await isReady(port);
 });
 
-const health = () => healthBy(certificates.identity("alice"), ports[0]);
+const health = () => checkGrpcHealth(certificates.identity("alice"), ports[0]);
 
 test("etcd's API is there over HTTP/2", async () => {
   expect(await health()).toBe("0");

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
 import { identityHeaders } from "../../src/transport/identity.ts";
 import { closed } from "../support/eventually.ts";
-import { healthBy } from "../etcd/health.ts";
+import { checkGrpcHealth } from "../etcd/health.ts";
 import { Certificates } from "../support/certificates.ts";
 import { call, type Reply } from "../support/client.ts";
 import { serve, temporaryDirectory } from "../support/cluster.ts";
@@ -110,7 +110,7 @@ describe.each(REASONS)("a certificate that is %s", (state, reason) => {
       expect(reply).toMatchObject(refused);
       expect(reply.body["error"]).toMatch(reason);
     }
-    await expect(healthBy(own.identity(`${state}-user`), clients)).rejects.toThrow();
+    await expect(checkGrpcHealth(own.identity(`${state}-user`), clients)).rejects.toThrow();
   });
 });
 

@@ -54,15 +54,15 @@ async function start({ tls, max = 100, ...given }: Plan = {}) {
   const app = { server: site.app.server, ready: () => site.app.ready(), addHook() {} };
   const limit = clientLimit(max, (why) => `HTTP/1.1 503 Unavailable\r\n\r\n${why}`);
   const scheduler = new Scheduler(nodeClock);
-  const listener = new Listener({ app, http2, scheduler, limit, silenceMs: 60_000 });
+  const listener = new Listener({ app, http2, scheduler, limit, firstByteTimeoutMs: 60_000 });
   const port = await listener.listen({ host: "127.0.0.1", port: 0 }, tls);
-  onTestFinished(() => (listener.cut(), listener.close()));
+  onTestFinished(() => (listener.destroyConnections(), listener.close()));
   const url = `${tls === undefined ? "http" : "https"}://127.0.0.1:${port}`;
   const open = (options = {}) => connect(url, { ca, ...options }).on("error", () => {});
   return { listener, url, open };
 }
 
-async function ask(session: ClientHttp2Session, headers: object, body?: string) {
+async function send(session: ClientHttp2Session, headers: object, body?: string) {
   const stream = session.request({ ...headers }, { endStream: body === undefined });
   if (body !== undefined) stream.end(body);
   const [head] = await once(stream, "response");
@@ -73,14 +73,14 @@ const put = (key: string) => ({ ":method": "PUT", ":path": `/v1/kv/${key}` });
 
 test.each([undefined, tls])("one connection serves gRPC and the HTTP API (%#)", async (tls) => {
   const session = (await start({ tls })).open();
-  expect(await ask(session, GRPC, "")).toMatchObject({ body: "grpc" });
-  expect(await ask(session, put("a"), "value")).toMatchObject({
+  expect(await send(session, GRPC, "")).toMatchObject({ body: "grpc" });
+  expect(await send(session, put("a"), "value")).toMatchObject({
     status: expect.toBeOneOf([200, 201]),
   });
-  expect(await ask(session, { ":path": "/v1/kv/a?raw=true" })).toMatchObject({ body: "value" });
-  const head = await ask(session, { ":method": "HEAD", ":path": "/v1/kv/a?raw=true" });
+  expect(await send(session, { ":path": "/v1/kv/a?raw=true" })).toMatchObject({ body: "value" });
+  const head = await send(session, { ":method": "HEAD", ":path": "/v1/kv/a?raw=true" });
   expect(head).toMatchObject({ status: 200, body: "" });
-  const web = await ask(session, { ...GRPC, "content-type": "application/grpc-web" }, "");
+  const web = await send(session, { ...GRPC, "content-type": "application/grpc-web" }, "");
   expect([web.status, JSON.parse(web.body).code]).toEqual([404, "ROUTE_NOT_FOUND"]);
 });
 
@@ -89,10 +89,10 @@ test("large bodies pass in both directions, with and without a length", async ()
   const body = "0123456789".repeat(100_000);
   const session = open();
   for (const length of [{}, { "content-length": body.length, expect: "100-continue" }]) {
-    expect((await ask(session, { ...put("large"), ...length }, body)).status).toBeLessThan(300);
-    expect((await ask(session, { ":path": "/v1/kv/large?raw=true" })).body === body).toBe(true);
+    expect((await send(session, { ...put("large"), ...length }, body)).status).toBeLessThan(300);
+    expect((await send(session, { ":path": "/v1/kv/large?raw=true" })).body === body).toBe(true);
   }
-  expect((await ask(session, put("large"), body.repeat(9))).status).toBe(413);
+  expect((await send(session, put("large"), body.repeat(9))).status).toBe(413);
   const dispatcher = new Agent({ connect: { ca }, allowH2: true });
   const response = await undiciRequest(`${url}/v1/kv/large`, { dispatcher });
   expect((await response.body.json()).value === body).toBe(true);
@@ -118,7 +118,7 @@ test("a watch streams its events, counts as a connection, and ends with its stre
     watch.on("data", (chunk) => (events += chunk)),
     "response",
   );
-  expect(await ask(session, { ":path": "/livez" })).toMatchObject({ status: 503 });
+  expect(await send(session, { ":path": "/livez" })).toMatchObject({ status: 503 });
   await site.send("/v1/kv/watched", { method: "PUT", body: "news" });
   await eventually(() => expect(events).toContain('"news"'));
   watch.close(constants.NGHTTP2_CANCEL);
@@ -128,7 +128,7 @@ test("a watch streams its events, counts as a connection, and ends with its stre
 test("the checks of the HTTP server apply", async () => {
   const session = (await start()).open();
   const codeOf = async (headers: object) =>
-    JSON.parse((await ask(session, { ...put("never"), ...headers }, "v")).body).code;
+    JSON.parse((await send(session, { ...put("never"), ...headers }, "v")).body).code;
   expect(await codeOf({ ":authority": "other.example", host: "localhost" })).toBe(
     "HOST_NOT_ALLOWED",
   );
@@ -140,7 +140,7 @@ test("the checks of the HTTP server apply", async () => {
 test("the HTTP server sees the client's address and certificate", async () => {
   const { open } = await start({ tls: { ...tls, clientCertificates: "required" } });
   const seen = once(site.app.server, "request");
-  expect((await ask(open({ cert, key }), { ":path": "/v1/status" })).status).toBe(200);
+  expect((await send(open({ cert, key }), { ":path": "/v1/status" })).status).toBe(200);
   const [{ socket }] = await seen;
   expect(socket.remoteAddress).toBe("127.0.0.1");
   expect(tlsConnectionOf(socket)?.certificate?.toString().trim()).toBe(cert.trim());
@@ -152,8 +152,8 @@ test("without a required certificate, probes are served and gRPC is not", async 
   const [probe, silent] = [open(), open()];
   const onSettings = vi.fn();
   const isClosed = closed(silent.on("remoteSettings", onSettings));
-  expect(await ask(probe, { ":path": "/livez" })).toMatchObject({ status: 200 });
-  expect((await ask(probe, put("never"), "v")).body).toContain("CERTIFICATE_REFUSED");
+  expect(await send(probe, { ":path": "/livez" })).toMatchObject({ status: 200 });
+  expect((await send(probe, put("never"), "v")).body).toContain("CERTIFICATE_REFUSED");
   const call = probe
     .request(GRPC)
     .on("error", () => {})
@@ -167,9 +167,9 @@ test("while the node starts, gRPC clients wait, and others are served", async ()
   const waiting: (() => void)[] = [];
   const { open } = await start({ whenStarted: (run) => waiting.push(run) });
   const onSettings = vi.fn();
-  const call = ask(open().on("remoteSettings", onSettings), GRPC, "");
+  const call = send(open().on("remoteSettings", onSettings), GRPC, "");
   await eventually(() => expect(waiting).toHaveLength(1));
-  expect(await ask(open(), { ":path": "/livez" })).toMatchObject({ status: 200 });
+  expect(await send(open(), { ":path": "/livez" })).toMatchObject({ status: 200 });
   expect(onSettings).not.toHaveBeenCalled();
   for (const run of waiting) run();
   expect(await call).toMatchObject({ body: "grpc" });
@@ -186,7 +186,7 @@ test("a connection that closes during startup is garbage-collected", async () =>
     accept.call(this, socket);
   };
   const gone = open();
-  const call = ask(open(), GRPC, "");
+  const call = send(open(), GRPC, "");
   await eventually(() => expect(waiting).toHaveLength(2));
   gone.destroy();
   await eventually(() => expect(listener.connectionCount).toBe(1));
@@ -209,7 +209,7 @@ test("an unexpected exception is reported, and closes only its connection", asyn
     .resume();
   await closed(session);
   expect(report).toHaveBeenCalledOnce();
-  expect(await ask(other, { ":path": "/livez" })).toMatchObject({ status: 200 });
+  expect(await send(other, { ":path": "/livez" })).toMatchObject({ status: 200 });
 });
 
 test("closing lets a running request finish", async () => {
@@ -228,7 +228,7 @@ test("cookies in separate fields reach the server as one header line", async () 
   const lines: string[] = [];
   site.app.server.prependOnceListener("request", ({ rawHeaders }) => lines.push(...rawHeaders));
   const session = (await start()).open();
-  const { status } = await ask(session, { ":path": "/livez", cookie: ["a=1", "b=2"] });
+  const { status } = await send(session, { ":path": "/livez", cookie: ["a=1", "b=2"] });
   session.close();
   expect(status).toBe(200);
   expect(lines.slice(lines.indexOf("cookie"))).toEqual(["cookie", "a=1; b=2"]);

@@ -37,8 +37,8 @@ function start({ max = 100, headersTimeout = 60_000 } = {}) {
   };
   const limit = clientLimit(max, (why) => why);
   const scheduler = new Scheduler(nodeClock);
-  const listener = new Listener({ app, http2, scheduler, limit, silenceMs: 60_000 });
-  closers.push(() => listener.cut());
+  const listener = new Listener({ app, http2, scheduler, limit, firstByteTimeoutMs: 60_000 });
+  closers.push(() => listener.destroyConnections());
   closers.push(() => app.close());
   return { app, listener };
 }

@@ -239,7 +239,7 @@ function isInvalid(status: string, text: string): boolean {
 }
 
 /** Runs the clients of one target, a quarter of which do not read. Resolves to a summary. */
-async function crowd({ url, peerUrl }: Member, target: Target, options) {
+async function runClients({ url, peerUrl }: Member, target: Target, options) {
   const { clients, random, stayMs, revision } = options;
   const bodies = bodiesFor(target, { clients, random, peerUrl });
   const sessions = [0, 1].map(() =>
@@ -250,8 +250,8 @@ async function crowd({ url, peerUrl }: Member, target: Target, options) {
     path: target.kind === "http" ? pathFor(target, revision) : target.path,
   };
   const { all, open } = await inBatches(url, bodies, (body, at) => {
-    const isDeaf = at % 4 === 3;
-    return send(target, { ...common, body, session: sessions[Number(isDeaf)], isDeaf });
+    const isNonReading = at % 4 === 3;
+    return send(target, { ...common, body, session: sessions[Number(isNonReading)], isNonReading });
   });
   const statuses = {};
   let invalid: string | undefined;
@@ -286,7 +286,7 @@ function rawInputs({ clients, clientsMax }: Run, revision: number) {
   };
 }
 
-async function rawCrowd({ url }: Member, [count, text]) {
+async function runRawClients({ url }: Member, [count, text]) {
   const input = Buffer.from(text);
   const { all, open } = await inBatches(url, Array.from({ length: count }), () => {
     const socket = connectTcp(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
@@ -323,9 +323,9 @@ export async function runLargest(run: Run): Promise<void> {
     await fill(url, keys);
     let revision = await untilServed(leader, "the start");
     const refusals: string[] = [];
-    const step = async (name: string, sendCrowd) => {
+    const step = async (name: string, runLoad) => {
       if (!only.test(name)) return;
-      const { line, invalid } = await sendCrowd();
+      const { line, invalid } = await runLoad();
       if (invalid !== undefined) refusals.push(`${name} is refused as invalid: ${invalid}`);
       revision = await untilServed(leader, name);
       report?.(`${name}: ${line} ${invalid ?? ""}`);
@@ -333,11 +333,11 @@ export async function runLargest(run: Run): Promise<void> {
     for (const target of targets.flatMap(withWaiting)) {
       const count = WAITING.test(target.name) ? clientsMax : clients;
       await step(target.name, () =>
-        crowd(leader, target, { clients: count, random, stayMs, revision }),
+        runClients(leader, target, { clients: count, random, stayMs, revision }),
       );
     }
     for (const name of run.clientsMax === undefined ? [] : Object.keys(rawInputs(run, 0)))
-      await step(name, () => rawCrowd(leader, rawInputs(run, revision)[name]));
+      await step(name, () => runRawClients(leader, rawInputs(run, revision)[name]));
     await until(
       "no memory is held",
       async () => (await metric(url, "quorate_request_memory_bytes")) === 0,

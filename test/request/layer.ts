@@ -12,11 +12,11 @@ function rethrow(error: unknown): void {
 /** Unless `onError` is given, a contained exception fails the test run. */
 export function testLayer({
   bytesMax = 512 * 1024 * 1024,
-  patienceMs = 5_000,
+  stallTimeoutMs = 5_000,
   scheduler = new Scheduler(nodeClock),
   onError = rethrow,
 } = {}): RequestLayer {
-  return new RequestLayer({ scheduler, memory: { bytesMax, patienceMs }, onError });
+  return new RequestLayer({ scheduler, memory: { bytesMax, stallTimeoutMs }, onError });
 }
 
 /** A request whose client reads only when the test says so. */

@@ -93,7 +93,7 @@ test("eviction continues after an exception in one pass", () => {
   const clock = new ManualClock();
   const report = vi.fn();
   const scheduler = new Scheduler(clock, undefined, new Guard({ failStop: vi.fn(), report }));
-  const layer = testLayer({ bytesMax: 1_000 * KB, patienceMs: 0, scheduler });
+  const layer = testLayer({ bytesMax: 1_000 * KB, stallTimeoutMs: 0, scheduler });
   const stalled = openRequest(layer);
   stalled.scope.response.write(new Uint8Array(200 * KB));
   vi.spyOn(stalled.scope, "close").mockImplementationOnce(() => {

@@ -50,18 +50,18 @@ export interface Sent {
   cancel(): void;
 }
 
-interface Sending {
+interface SendOptions {
   readonly port: number;
   readonly session: ClientHttp2Session;
   readonly path?: string;
   readonly body: Buffer | undefined;
   /** The client reads nothing. */
-  readonly isDeaf?: boolean;
+  readonly isNonReading?: boolean;
 }
 
 export function send(
   target: Target,
-  { port, session, path = target.path, body, isDeaf }: Sending,
+  { port, session, path = target.path, body, isNonReading }: SendOptions,
 ): Sent {
   const { promise: ended, resolve } = Promise.withResolvers();
   if (target.kind === "grpc") {
@@ -76,7 +76,7 @@ export function send(
       .on("response", note)
       .on("trailers", note)
       .on("close", () => resolve({ status, text }));
-    if (!isDeaf) stream.resume();
+    if (!isNonReading) stream.resume();
     stream.end(body);
     return { ended, cancel: () => stream.destroy() };
   }
@@ -89,7 +89,7 @@ export function send(
     incoming
       .on("error", reset)
       .on("end", () => resolve({ status: String(incoming.statusCode), text }));
-    if (!isDeaf)
+    if (!isNonReading)
       incoming.on("data", (chunk) => (text = (text + chunk.subarray(-500).toString()).slice(-500)));
   });
   outgoing.end(body);

@@ -11,7 +11,7 @@ import { NO_LEASE, type Operation, type Txn, txnsIn } from "../../kv/commands/op
 import type { State } from "../../kv/quota.ts";
 import type { LoggedRequest } from "./requests.ts";
 
-export interface Circumstances {
+export interface AdmissionContext {
   readonly state: State;
   readonly author: Author | null;
   readonly hasNoSpace: boolean;
@@ -20,13 +20,13 @@ export interface Circumstances {
 }
 
 /** Throws UnsupportedError if the outcome depends on etcd's release. */
-export function isAdmitted(request: LoggedRequest, circumstances: Circumstances): boolean {
-  const [strict, lenient] = verdictsOf(request, circumstances);
+export function isAdmitted(request: LoggedRequest, context: AdmissionContext): boolean {
+  const [strict, lenient] = verdictsOf(request, context);
   if (strict === lenient) return strict;
   throw new UnsupportedError("only some versions of etcd permit it");
 }
 
-function verdictsOf(request: LoggedRequest, given: Circumstances): readonly [boolean, boolean] {
+function verdictsOf(request: LoggedRequest, given: AdmissionContext): readonly [boolean, boolean] {
   const { state, author, hasNoSpace } = given;
   const { users, leases } = state;
   // Any change to users or roles invalidates all key requests that were proposed before it.
@@ -39,7 +39,10 @@ function verdictsOf(request: LoggedRequest, given: Circumstances): readonly [boo
         !(hasNoSpace && hasPut(txn)) &&
         (isEmpty(txn) ||
           (isCurrent && authorizeCommand(state, { ...txn, type: "txn" }, user) === null));
-      return [admits(request), admits(request.isSingle ? request : alwaysChecked(request))];
+      return [
+        admits(request),
+        admits(request.isSingle ? request : partCheckedByAllVersions(request)),
+      ];
     }
     case "revoke": {
       if (leases.spanOf(request.id) === null) return [true, true];
@@ -68,7 +71,7 @@ function hasPut(txn: Txn): boolean {
 }
 
 /** Older releases ignore nested transactions, and the lease and `prev_kv` of a put. */
-function alwaysChecked({ compares, success, failure }: Txn): Txn {
+function partCheckedByAllVersions({ compares, success, failure }: Txn): Txn {
   const reduce = (operation: Operation): Operation[] => {
     if (operation.type === "txn") return [];
     if (operation.type !== "put") return [operation];

@@ -45,7 +45,7 @@ export async function replay(
   const chunks = database.chunks(digest);
   // With nothing to replay, the data streams from file to file without being loaded.
   if (requests.length === 0) return chunks;
-  const machine = new Machine(database, await inSlices(load(chunks), onProgress));
+  const machine = new Replayer(database, await inSlices(load(chunks), onProgress));
   for (const [at, { index, data }] of requests.entries()) {
     if (at % REQUESTS_PER_TURN === 0) await nextTurn();
     await machine.apply(data).catch((error: unknown) => {
@@ -75,12 +75,12 @@ function* load(chunks: Iterable<Uint8Array>): Steps<Loaded> {
   return must(loaded, "the reader has delivered the state");
 }
 
-class Machine {
+class Replayer {
   readonly #state: State;
   readonly #fields: StateFields;
   readonly #hasStorageVersion: boolean;
   /** The members that have raised NOSPACE. */
-  readonly #withoutSpace = new Set<string>();
+  readonly #noSpaceMembers = new Set<string>();
 
   constructor({ bolt }: EtcdDatabase, { state, fields }: Loaded) {
     this.#state = state;
@@ -88,13 +88,13 @@ class Machine {
     this.#hasStorageVersion = bolt.get("meta", "storageVersion") !== null;
     for (const { key } of bolt.records("alarm")) {
       const alarm = new Fields(key);
-      if (alarm.number(2) === +AlarmType.NOSPACE) this.#withoutSpace.add(`${alarm.uint64(1)}`);
+      if (alarm.number(2) === +AlarmType.NOSPACE) this.#noSpaceMembers.add(`${alarm.uint64(1)}`);
     }
   }
 
   async apply(entry: Uint8Array): Promise<void> {
     const request = await decodeRequest(entry);
-    const [state, hasNoSpace] = [this.#state, this.#withoutSpace.size > 0];
+    const [state, hasNoSpace] = [this.#state, this.#noSpaceMembers.size > 0];
     const given = { state, hasNoSpace, hasStorageVersion: this.#hasStorageVersion };
     if (request === null || !isAdmitted(request, { ...given, author: authorOf(entry) })) return;
     this.#run(request);
@@ -159,7 +159,7 @@ class Machine {
 
   #changeAlarm({ alarm, isOn, member }: Extract<LoggedRequest, { type: "alarm" }>): void {
     if (alarm === +AlarmType.CORRUPT && isOn) throw new UnsupportedError("it raises CORRUPT");
-    if (alarm === +AlarmType.NOSPACE) this.#withoutSpace[isOn ? "add" : "delete"](member);
+    if (alarm === +AlarmType.NOSPACE) this.#noSpaceMembers[isOn ? "add" : "delete"](member);
   }
 
   #changeUsers(change: AuthChange): void {

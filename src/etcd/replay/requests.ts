@@ -10,7 +10,7 @@ import type { LeaseId } from "../../kv/mvcc/version.ts";
 import { RpcError } from "../../grpc/status.ts";
 import { bcrypt } from "../../service/auth/node-bcrypt.ts";
 import { permissionOf } from "../auth.ts";
-import { countOf, deleteOf, keyRangeOf, putOf } from "../messages.ts";
+import { clampToSafeInteger, deleteOf, keyRangeOf, putOf } from "../messages.ts";
 import {
   CompactionRequestSchema,
   DeleteRangeRequestSchema,
@@ -79,10 +79,10 @@ function decodeDataRequest(field: number, body: Uint8Array): LoggedRequest | nul
       };
     case 7: {
       const { revision } = fromBinary(CompactionRequestSchema, body);
-      return { type: "compact", revision: countOf(revision) };
+      return { type: "compact", revision: clampToSafeInteger(revision) };
     }
     case 8: {
-      const ttlSeconds = countOf(fromBinary(LeaseGrantRequestSchema, body).TTL);
+      const ttlSeconds = clampToSafeInteger(fromBinary(LeaseGrantRequestSchema, body).TTL);
       return { type: "grant", id: fields.uint64(2), ttlSeconds };
     }
     case 9:

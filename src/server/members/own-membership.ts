@@ -1,7 +1,7 @@
 /** Handles this node's own address change, leadership transfer at shutdown, and removal. */
 import type { Jobs } from "../../process/jobs.ts";
 import { memberOf } from "../../raft/membership.ts";
-import { ownCall } from "../../request/call.ts";
+import { internalCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { Parts } from "../parts.ts";
@@ -34,7 +34,7 @@ export function keepPeerUrl(
     const places = [...peers.moved, self];
     const moves = places.map(({ id, peerUrl }) => ({ type: "move", id, peerUrl }) as const);
     try {
-      await service.members.change(moves, ownCall(service.timeouts.requestMs));
+      await service.members.change(moves, internalCall(service.timeouts.requestMs));
       log.info(`the cluster has recorded that this node is at ${self.peerUrl}`);
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
@@ -52,7 +52,7 @@ export async function resignLeadership({ opened, service }: Parts, log: Log): Pr
     const { role, configuration } = opened.node.status();
     if (role !== "leader" || configuration.voters.length === 1) return;
     try {
-      const leader = await service.members.transfer(null, ownCall(TRANSFER_MS));
+      const leader = await service.members.transfer(null, internalCall(TRANSFER_MS));
       return log.info(`${leader} is the new leader`);
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;

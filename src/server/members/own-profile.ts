@@ -5,7 +5,7 @@ import type { KvStore } from "../../kv/store.ts";
 import type { Jobs } from "../../process/jobs.ts";
 import { isDone } from "../../raft/change.ts";
 import { isJoint, memberOf } from "../../raft/membership.ts";
-import { ownCall } from "../../request/call.ts";
+import { internalCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Config } from "../../config/config.ts";
@@ -38,7 +38,7 @@ export function publishProfile(
   const job = jobs.every("the profile update", LOOK_MS, async () => {
     if (!isDue()) return;
     try {
-      await service.members.change([change], ownCall(service.timeouts.requestMs));
+      await service.members.change([change], internalCall(service.timeouts.requestMs));
     } catch (error) {
       // The next run of the job retries.
       if (!(error instanceof ServiceError)) throw error;

@@ -118,8 +118,8 @@ export const etcd: readonly Mutation[] = [
     edits: [
       {
         file: "src/etcd/call.ts",
-        from: "    access.take(method,",
-        to: "    if (!this.isServing) access.take(method,",
+        from: "    access.chargeRateLimit(method,",
+        to: "    if (!this.isServing) access.chargeRateLimit(method,",
       },
     ],
     tests: ["test/etcd/gateway-bounds.test.ts"],

@@ -80,8 +80,8 @@ export const requests: readonly Mutation[] = [
     edits: [
       {
         file: "src/request/scope.ts",
-        from: "const SHORT_SHARE = 1 / 16;",
-        to: "const SHORT_SHARE = 0;",
+        from: "const SHORT_REQUEST_SHARE = 1 / 16;",
+        to: "const SHORT_REQUEST_SHARE = 0;",
       },
     ],
     tests: ["test/request/memory.test.ts"],

@@ -36,7 +36,7 @@ export const restores: readonly Mutation[] = [
     edits: [
       {
         file: "src/request/revisions.ts",
-        from: "if (revision > store.revision) throw inFuture(store, revision);\n",
+        from: "if (revision > store.revision) throw futureRevisionError(store, revision);\n",
         to: "",
       },
     ],

@@ -5,7 +5,7 @@
 import { ByteWriter } from "../lib/bytes.ts";
 import { IncomingMessage } from "../lib/node-http.ts";
 
-export class JoiningRequest extends IncomingMessage {
+export class CoalescingRequest extends IncomingMessage {
   /** The data that arrived while a chunk was queued. The connection is paused until it is read. */
   #waiting: ByteWriter | null = null;
 

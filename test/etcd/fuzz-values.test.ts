@@ -21,7 +21,7 @@ const LARGE = [2n ** 31n, 9_000_000_000n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 63n -
 const HEADERS = [{ "grpc-timeout": "0n" }, { "grpc-timeout": "1500u" }, { hasleader: "true" }];
 const DEPTH_MAX = 5;
 /** These methods would legitimately stop the single-node cluster or lock out the other calls. */
-const LEFT_OUT = /Member(Add|Remove|Update)|AuthEnable/;
+const EXCLUDED = /Member(Add|Remove|Update)|AuthEnable/;
 
 function scalar(random: Prng, type: ScalarType): unknown {
   // Most requests must get past the first check.
@@ -58,7 +58,7 @@ test("no field value crashes the node", async () => {
   onTestFinished(() => site.close());
   const random = new Prng(SEED);
   const session = site.session();
-  const all = [...site.methods].filter(([path]) => !LEFT_OUT.test(path));
+  const all = [...site.methods].filter(([path]) => !EXCLUDED.test(path));
   // Transactions and watches have the most fields.
   const rich = all.filter(([path]) => /KV\/|Watch\//.test(path));
   for (let round = 0; round < ROUNDS; round++) {

@@ -17,17 +17,17 @@ import { removalOf } from "../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
 import type { CallContext } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
-import { freeId } from "./lease.ts";
+import { randomLeaseId } from "./lease.ts";
 import { leaseIdOf } from "./messages.ts";
 import { Code, RpcError } from "../grpc/status.ts";
-import { failure } from "./errors.ts";
+import { etcdError } from "./errors.ts";
 import { takeTurn } from "../request/slices.ts";
 
 /** As in etcd, the TTL of the lease that the server grants if the client supplies none. */
 const TTL_MS = 60_000;
-const ANY_END = new Set(["delete", "expire"] as const);
+const REMOVAL_EVENTS = new Set(["delete", "expire"] as const);
 
-export interface Place {
+export interface QueueEntry {
   /** The name of the lock or election. */
   readonly name: Uint8Array;
   readonly key: Key;
@@ -40,11 +40,11 @@ export interface Place {
 }
 
 /** Adds a key to the queue, or finds the lease's existing key. */
-export async function enter(
+export async function joinQueue(
   backend: Backend,
   { name, lease, value }: { name: Uint8Array; lease: bigint; value: Uint8Array },
   call: Call,
-): Promise<Place> {
+): Promise<QueueEntry> {
   const { service } = backend;
   const id = lease === 0n ? await grant(backend, call) : leaseIdOf(lease);
   const prefix = prefixOf(name);
@@ -81,7 +81,7 @@ export async function enter(
 /** Resolves when the key is first in the queue. If the wait fails, the key is removed. */
 export async function waitForTurn(
   backend: Backend,
-  place: Place,
+  place: QueueEntry,
   context: CallContext,
 ): Promise<void> {
   try {
@@ -100,7 +100,7 @@ export async function waitForTurn(
  */
 async function untilOldest(
   backend: Backend,
-  { name, key, createRevision }: Place,
+  { name, key, createRevision }: QueueEntry,
   context: CallContext,
 ): Promise<void> {
   const { service } = backend;
@@ -121,17 +121,17 @@ async function untilOldest(
     for (;;) {
       const oldest = await oldestIn(backend, name, context.call);
       if (problem !== null) throw problem as RpcError;
-      if (!service.locks.queues.has(key)) throw failure("leaseNotFound");
+      if (!service.locks.queues.has(key)) throw etcdError("leaseNotFound");
       if (oldest === null || oldest.createRevision >= createRevision) return;
       // The watch ends the wait if the client loses permission or this node loses its leader.
-      const selection = { key, kinds: ANY_END, withPrevious: false };
+      const selection = { key, kinds: REMOVAL_EVENTS, withPrevious: false };
       watch ??= watchChanges(backend, context, {
         selection,
         needsLeader: true,
         onChange: () => turn.resolve(),
         onEnd,
       });
-      await context.untimed(turn.promise);
+      await context.waitUntimed(turn.promise);
       turn = Promise.withResolvers();
       if (problem !== null) throw problem as RpcError;
     }
@@ -165,11 +165,14 @@ export function prefixOf(name: Uint8Array): Key {
 }
 
 async function grant(backend: Backend, call: Call): Promise<LeaseId> {
-  const done = await backend.service.write({ type: "grant", id: freeId(), ttlMs: TTL_MS }, call);
+  const done = await backend.service.write(
+    { type: "grant", id: randomLeaseId(), ttlMs: TTL_MS },
+    call,
+  );
   return must(done.leases?.[0], "a lease that was granted").id;
 }
 
-interface Changes {
+interface ChangeSubscription {
   readonly selection: Selection;
   /** Whether the watch ends when this node has been without a leader for too long. */
   readonly needsLeader: boolean;
@@ -182,15 +185,15 @@ interface Changes {
 export function watchChanges(
   backend: Backend,
   context: CallContext,
-  { selection, needsLeader, onChange, onEnd }: Changes,
+  { selection, needsLeader, onChange, onEnd }: ChangeSubscription,
 ): Watch {
   const sink = notifyingSink({
     onChange,
     onFailure: ({ code }) => {
-      if (code === "NO_LEADER") onEnd(failure("noLeader"));
-      else onEnd(failure(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
+      if (code === "NO_LEADER") onEnd(etcdError("noLeader"));
+      else onEnd(etcdError(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
     },
-    onAbort: () => onEnd(failure("stopped")),
+    onAbort: () => onEnd(etcdError("stopped")),
   });
   const progressMs = Number.POSITIVE_INFINITY;
   const { service } = backend;

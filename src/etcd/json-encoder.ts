@@ -5,7 +5,7 @@ import { AssertionError, must } from "../lib/assert.ts";
 import { bufferOf } from "../lib/node-text.ts";
 
 /** A message whose closing brace is not written yet. */
-interface Open {
+interface OpenMessage {
   readonly schema: DescMessage;
   /** The offset at which the message ends. */
   readonly end: number;
@@ -15,7 +15,7 @@ interface Open {
 
 /** Requires that list items are adjacent in the input, and that no other field is repeated. */
 export class JsonEncoder {
-  readonly #open: Open[];
+  readonly #open: OpenMessage[];
   #offset = 0;
   #text = "{";
 
@@ -38,7 +38,7 @@ export class JsonEncoder {
         open.schema.fields.find((each) => each.number === number),
         "a response has only known fields",
       );
-      this.#text += before(field, open.last);
+      this.#text += separator(field, open.last);
       open.last = field;
       if (field.message === undefined) this.#text += scalarOf(field, reader);
       else {
@@ -66,7 +66,7 @@ export class JsonEncoder {
 }
 
 /** The text between the value of the last field and the value of this one. */
-function before(field: DescField, last: DescField | null): string {
+function separator(field: DescField, last: DescField | null): string {
   if (field === last) return ",";
   const name = field.fieldKind === "list" ? `"${field.name}":[` : `"${field.name}":`;
   if (last === null) return name;
