@@ -15,16 +15,16 @@ export function addAuthCommands(program: Command): void {
 async function enable({ client, output, passwords }: Session): Promise<void> {
   await client.users.enable(await passwords.readNew("a new password for root"));
   const next = "add users with quorate role set and quorate user set";
-  output.say(`authentication is enabled, and root has full access: ${next}`, { enabled: true });
+  output.print(`authentication is enabled, and root has full access: ${next}`, { enabled: true });
 }
 
 async function disable({ client, output }: Session): Promise<void> {
   await client.users.disable();
-  output.say("authentication is disabled", { enabled: false });
+  output.print("authentication is disabled", { enabled: false });
 }
 
 async function status({ client, output }: Session): Promise<void> {
   const { enabled, user } = await client.users.status();
   const state = `authentication is ${enabled ? "enabled" : "disabled"}`;
-  output.say(user === null ? state : `${state}; you are ${user}`, { enabled, user });
+  output.print(user === null ? state : `${state}; you are ${user}`, { enabled, user });
 }

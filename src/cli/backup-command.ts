@@ -5,7 +5,7 @@
 import type { Command } from "commander";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
 import type { Output } from "./output.ts";
-import { type WritePiece, writeOutputFile } from "./output-file.ts";
+import { type WriteChunk, writeOutputFile } from "./output-file.ts";
 import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 import { size } from "./units.ts";
@@ -48,8 +48,8 @@ export function addBackupCommand(program: Command): void {
 /** Writes the backup to standard output. Rejects with CommandError or QuorateError. */
 async function print({ client, output }: Session, signal: AbortSignal): Promise<void> {
   // Write errors are handled by `withSession`, which exits the process.
-  const write = (piece: Uint8Array) => {
-    return new Promise<void>((resolve) => process.stdout.write(piece, () => resolve()));
+  const write = (chunk: Uint8Array) => {
+    return new Promise<void>((resolve) => process.stdout.write(chunk, () => resolve()));
   };
   await receive(await client.backup({ signal }), { write, output });
 }
@@ -64,7 +64,7 @@ async function backUp(
     const backup = await client.backup({ signal });
     return { ...backup, bytes: await receive(backup, { write, output }) };
   });
-  output.say(`${file} has revision ${revision}, from ${node}: ${size(bytes)}`, {
+  output.print(`${file} has revision ${revision}, from ${node}: ${size(bytes)}`, {
     file,
     revision,
     bytes,
@@ -72,15 +72,15 @@ async function backUp(
   });
 }
 
-interface Target {
-  readonly write: WritePiece;
+interface Destination {
+  readonly write: WriteChunk;
   readonly output: Output;
 }
 
 /** Writes the backup while verifying its format and checksums. Returns its size in bytes. */
 async function receive(
-  { bytes: pieces, node }: Backup,
-  { write, output }: Target,
+  { bytes: chunks, node }: Backup,
+  { write, output }: Destination,
 ): Promise<number> {
   // Imported here, as the other commands start faster without it.
   const { SnapshotScanner } = await import("../storage/snapshot-format.ts");
@@ -88,10 +88,10 @@ async function receive(
   const progress = new Progress(output);
   let bytes = 0;
   try {
-    for await (const piece of pieces) {
-      scanner.push(piece);
-      await write(piece);
-      bytes += piece.length;
+    for await (const chunk of chunks) {
+      scanner.push(chunk);
+      await write(chunk);
+      bytes += chunk.length;
       progress.show(`${size(bytes)} received`);
     }
     scanner.finish();

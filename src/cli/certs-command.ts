@@ -10,7 +10,7 @@ import { parseList } from "../lib/parse.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import { Output, type OutputFlags } from "./output.ts";
-import { readMember, wholeNumber } from "./readers.ts";
+import { readMember, wholeNumber } from "./argument-parsers.ts";
 import { lockDirectory } from "../storage/node-lock.ts";
 import { StorageError } from "../storage/storage-error.ts";
 
@@ -19,7 +19,7 @@ interface CertsFlags extends OutputFlags {
   readonly days: number;
 }
 
-type Work = (folder: CertsFolder, output: Output) => Promise<void>;
+type CertsAction = (folder: CertsFolder, output: Output) => Promise<void>;
 
 const DAYS = 365;
 /** A hundred years. */
@@ -43,8 +43,8 @@ Examples:
   withFlags(certs.command("create"))
     .description("Create certificates for nodes (name=host,host…) and for users (name).")
     .argument("<who...>", "a node with its hosts (n1=10.0.0.1), or a user (alice)", readSubjects)
-    .action((who: readonly Subject[], flags: CertsFlags) => {
-      return withFolder(flags, (folder, output) => create(folder, who, output), true);
+    .action((requested: readonly Subject[], flags: CertsFlags) => {
+      return withFolder(flags, (folder, output) => create(folder, requested, output), true);
     });
   withFlags(certs.command("renew"))
     .description("Issue new certificates for the same names and hosts.")
@@ -61,7 +61,7 @@ Examples:
         const text =
           `${name} is revoked in ${list}: copy it to every node. Nodes without --client-crl-file ` +
           "and --peer-crl-file must be restarted with those flags";
-        output.say(text, { list, name });
+        output.print(text, { list, name });
       });
     });
 }
@@ -73,12 +73,16 @@ function withFlags(command: Command): Command {
     .addOption(outputOption());
 }
 
-async function withFolder(flags: CertsFlags, work: Work, mayMakeIt = false): Promise<void> {
+async function withFolder(
+  flags: CertsFlags,
+  work: CertsAction,
+  createIfMissing = false,
+): Promise<void> {
   const { dir, days, output: format } = flags;
   // Imported here, as other commands start faster without it.
   const folders = await import("../tls/certs/folder.ts");
   try {
-    if (mayMakeIt) mkdirSync(dir, { recursive: true, mode: 0o700 });
+    if (createIfMissing) mkdirSync(dir, { recursive: true, mode: 0o700 });
     // Concurrent commands would overwrite each other's record of issued certificates.
     const lock = existsSync(dir) ? await lockDirectory(dir) : null;
     try {
@@ -87,9 +91,11 @@ async function withFolder(flags: CertsFlags, work: Work, mayMakeIt = false): Pro
       await lock?.unlock();
     }
   } catch (error) {
-    const isPlain = [folders.CertsError, StorageError, InputError].some((t) => error instanceof t);
+    const isExpected = [folders.CertsError, StorageError, InputError].some(
+      (t) => error instanceof t,
+    );
     const { code, message } = error as NodeJS.ErrnoException;
-    if (isPlain) throw new CommandError(message, EXIT.failed);
+    if (isExpected) throw new CommandError(message, EXIT.failed);
     if (code === undefined) throw error;
     throw new CommandError(`${dir} cannot be used: ${message}`, EXIT.failed);
   }
@@ -110,24 +116,33 @@ function readSubjects(text: string, before: readonly Subject[] | undefined): rea
   return [...(before ?? []), { name, hosts: [...new Set([...hosts, name, ...LOCAL_HOSTS])] }];
 }
 
-async function create(folder: CertsFolder, who: readonly Subject[], output: Output): Promise<void> {
+async function create(
+  folder: CertsFolder,
+  requested: readonly Subject[],
+  output: Output,
+): Promise<void> {
   const known = folder.subjects.map(({ name }) => name);
-  const twice = who.find(({ name }) => known.includes(name));
-  if (twice !== undefined) {
-    const text = `${twice.name} already has a certificate: use quorate certs renew`;
+  const duplicate = requested.find(({ name }) => known.includes(name));
+  if (duplicate !== undefined) {
+    const text = `${duplicate.name} already has a certificate: use quorate certs renew`;
     throw new CommandError(text, EXIT.no);
   }
   if (!folder.hasAuthority) await folder.makeAuthority();
-  for (const subject of who) await folder.certify(subject);
-  const files = who.map(({ name }) => join(folder.path, `${name}.crt`));
-  output.say([`created ${files.join(", ")}`, ...nextSteps(folder, who)].join("\n"), { files });
+  for (const subject of requested) await folder.certify(subject);
+  const files = requested.map(({ name }) => join(folder.path, `${name}.crt`));
+  output.print([`created ${files.join(", ")}`, ...nextSteps(folder, requested)].join("\n"), {
+    files,
+  });
 }
 
 /** Returns instructions for using the new certificates. */
-function nextSteps({ path, subjects }: CertsFolder, who: readonly Subject[]): readonly string[] {
+function nextSteps(
+  { path, subjects }: CertsFolder,
+  requested: readonly Subject[],
+): readonly string[] {
   const isNode = ({ hosts }: Subject) => hosts.length > 0;
-  const node = who.find(isNode);
-  const user = who.find(({ hosts }) => hosts.length === 0);
+  const node = requested.find(isNode);
+  const user = requested.find(({ hosts }) => hosts.length === 0);
   const steps: string[] = [];
   if (node !== undefined) {
     const { name } = node;
@@ -155,8 +170,8 @@ async function renew(folder: CertsFolder, names: readonly string[], output: Outp
   const all = folder.subjects;
   const unknown = names.find((name) => !all.some((subject) => subject.name === name));
   if (unknown !== undefined || all.length === 0) {
-    const whose = unknown === undefined ? "" : ` for ${unknown}`;
-    const text = `${folder.path} has no certificate${whose}`;
+    const suffix = unknown === undefined ? "" : ` for ${unknown}`;
+    const text = `${folder.path} has no certificate${suffix}`;
     throw new CommandError(`${text}: run quorate certs create`, EXIT.no);
   }
   const hasNewAuthority = await folder.renewAuthority();
@@ -165,5 +180,5 @@ async function renew(folder: CertsFolder, names: readonly string[], output: Outp
   const files = wanted.map(({ name }) => join(folder.path, `${name}.crt`));
   if (hasNewAuthority) files.push(join(folder.path, "ca.crt"));
   const next = "Replace the old files with them: nodes reload certificates automatically.";
-  output.say(`renewed ${files.join(", ")}\n${next}`, { files });
+  output.print(`renewed ${files.join(", ")}\n${next}`, { files });
 }

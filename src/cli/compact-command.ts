@@ -1,6 +1,6 @@
 /** `quorate compact`: discards the history before a revision. */
 import type { Command } from "commander";
-import { wholeNumber } from "./readers.ts";
+import { wholeNumber } from "./argument-parsers.ts";
 import { inSession, withExamples } from "./session.ts";
 
 export function addCompactCommand(program: Command): void {
@@ -12,7 +12,7 @@ export function addCompactCommand(program: Command): void {
     inSession("write", async ({ client, output }, oldest: number) => {
       const { compactRevision, revision } = await client.compact(oldest);
       const data = { compact_revision: compactRevision, revision };
-      output.say(`compacted the history before revision ${compactRevision}`, data);
+      output.print(`compacted the history before revision ${compactRevision}`, data);
     }),
   );
 }

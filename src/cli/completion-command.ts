@@ -69,28 +69,31 @@ function completions(program: Command, words: readonly string[]): readonly Compl
   const current = words.at(-1) ?? "";
   let command = program;
   /** The option whose value comes next. */
-  let open: Option | undefined;
+  let pendingOption: Option | undefined;
   for (const word of words.slice(0, -1)) {
     if (word === "--") return [];
-    const [previous, inner] = [open, subcommand(command, word)];
-    open = undefined;
+    const [previous, inner] = [pendingOption, subcommand(command, word)];
+    pendingOption = undefined;
     if (previous !== undefined) continue;
     if (word.startsWith("-"))
-      open = optionsOf(command).find(
+      pendingOption = optionsOf(command).find(
         (option) => option.required && [option.short, option.long].includes(word),
       );
     else if (inner !== undefined) command = inner;
   }
-  return possible(command, open, current).filter(({ word }) => word.startsWith(current));
+  return candidatesFor(command, pendingOption, current).filter(({ word }) =>
+    word.startsWith(current),
+  );
 }
 
-function possible(
+function candidatesFor(
   command: Command,
-  open: Option | undefined,
+  pendingOption: Option | undefined,
   current: string,
 ): readonly Completion[] {
   const help = command.createHelp();
-  if (open !== undefined) return (open.argChoices ?? []).map((word) => ({ word, about: "" }));
+  if (pendingOption !== undefined)
+    return (pendingOption.argChoices ?? []).map((word) => ({ word, about: "" }));
   if (current.startsWith("-")) {
     return optionsOf(command).map(({ long, short, description }) => {
       return { word: long ?? short ?? "", about: description };

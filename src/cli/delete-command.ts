@@ -2,9 +2,9 @@
 import { type Command, Option } from "commander";
 import { CommandError, EXIT } from "./exit.ts";
 import { isConfirmed } from "./input.ts";
-import { readName } from "./readers.ts";
+import { readName } from "./argument-parsers.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
-import { counted } from "./units.ts";
+import { pluralize } from "./units.ts";
 
 interface DeleteFlags extends CommonOptions {
   readonly prefix?: string;
@@ -47,16 +47,16 @@ export function addDeleteCommand(program: Command): void {
 async function deleteKey({ client, output }: Session, key: string): Promise<void> {
   const { deleted: count, revision } = await client.delete(key);
   const deleted = count > 0;
-  const said = deleted ? `${key} is deleted: revision ${revision}` : `there was no key ${key}`;
-  output.say(said, { key, deleted, revision }, [count]);
+  const message = deleted ? `${key} is deleted: revision ${revision}` : `there was no key ${key}`;
+  output.print(message, { key, deleted, revision }, [count]);
 }
 
 /** Without a prefix, deletes all keys. */
 async function deleteMany({ client, output }: Session, prefix: string | undefined): Promise<void> {
   const deletion = prefix === undefined ? client.deleteAll() : client.deletePrefix(prefix);
   const { deleted, revision } = await deletion;
-  const text = `${counted(deleted, "key")} deleted: revision ${revision}`;
-  output.say(text, { prefix, deleted, revision }, [deleted]);
+  const text = `${pluralize(deleted, "key")} deleted: revision ${revision}`;
+  output.print(text, { prefix, deleted, revision }, [deleted]);
 }
 
 /** Rejects with CommandError unless the user says yes. */
@@ -67,7 +67,7 @@ async function confirm({ client }: Session): Promise<void> {
       EXIT.usage,
     );
   }
-  const question = `Delete all keys (${counted(await client.count(), "key")})?`;
+  const question = `Delete all keys (${pluralize(await client.count(), "key")})?`;
   const streams = { input: process.stdin, output: process.stderr };
   if (await isConfirmed(question, streams)) return;
   throw new CommandError("nothing was deleted", EXIT.failed);

@@ -1,7 +1,7 @@
 /** `quorate etcd`: runs a node with etcd's configuration. */
 import { basename } from "node:path";
 import type { Command } from "commander";
-import { endWithoutOutput } from "./session.ts";
+import { exitOnOutputError } from "./session.ts";
 import { variableWarnings } from "./variables.ts";
 import { start } from "./serve-command.ts";
 import { setProcessName } from "../process/process-name.ts";
@@ -43,7 +43,7 @@ export async function runAsEtcd(args: readonly string[], program: Command): Prom
   if (flags === null || flags.get("version")?.text === "true") {
     // Imported here and below, as the client commands start faster without it.
     const { helpText, versionText } = await import("../config/etcd/help.ts");
-    process.stdout.on("error", (error) => endWithoutOutput(error, "read"));
+    process.stdout.on("error", (error) => exitOnOutputError(error, "read"));
     process.stdout.write(flags === null ? helpText() : versionText());
     return;
   }

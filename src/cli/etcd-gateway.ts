@@ -59,7 +59,7 @@ type Body = Readonly<Record<string, unknown>>;
 
 /** The maximum number of attempts per request. Endpoints are tried in rotation. */
 const ATTEMPTS = 20;
-const PAUSE_MS = 250;
+const RETRY_DELAY_MS = 250;
 /** Error bodies are truncated, because a proxy may return a whole HTML page. */
 const EXCERPT_CHARS_MAX = 300;
 
@@ -80,15 +80,15 @@ export class EtcdGateway {
   }
 
   /** Rejects with CommandError. A request may be applied twice if its response is lost. */
-  async call<Answer>(path: string, body: Body): Promise<Answer> {
+  async call<Result>(path: string, body: Body): Promise<Result> {
     let problem = "";
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      if (attempt >= this.#endpoints.length) await sleep(PAUSE_MS);
+      if (attempt >= this.#endpoints.length) await sleep(RETRY_DELAY_MS);
       try {
         const response = await this.#send(path, { body, attempt });
-        if (response.ok) return (await response.json()) as Answer;
-        problem = await problemOf(response);
-        if (!mayPass(response)) break;
+        if (response.ok) return (await response.json()) as Result;
+        problem = await errorMessageOf(response);
+        if (!isRetryable(response)) break;
       } catch (error) {
         problem = error instanceof Error ? error.message : String(error);
       }
@@ -116,8 +116,8 @@ export class EtcdGateway {
     const body = { create_request: create };
     const response = await this.#send("watch", { body, attempt: this.#watches++, signal });
     if (!response.ok) {
-      const text = `${response.url} ${await problemOf(response)}`;
-      throw mayPass(response) ? new Error(text) : new CommandError(text, EXIT.failed);
+      const text = `${response.url} ${await errorMessageOf(response)}`;
+      throw isRetryable(response) ? new Error(text) : new CommandError(text, EXIT.failed);
     }
     if (response.body === null) return;
     let text = "";
@@ -142,11 +142,11 @@ export class EtcdGateway {
   }
 }
 
-function mayPass({ status }: Response): boolean {
+function isRetryable({ status }: Response): boolean {
   return status >= 500 || status === 408 || status === 429;
 }
 
-async function problemOf(response: Response): Promise<string> {
+async function errorMessageOf(response: Response): Promise<string> {
   return `returned ${response.status}: ${excerpt(await response.text())}`;
 }
 

@@ -2,12 +2,12 @@
 import type { Command } from "commander";
 import { interruptible } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
-import { offline } from "./offline-command.ts";
+import { runOffline } from "./offline-command.ts";
 import type { Output, OutputFlags } from "./output.ts";
-import { type WritePiece, writeOutputFile } from "./output-file.ts";
+import { type WriteChunk, writeOutputFile } from "./output-file.ts";
 import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
-import { counted, size } from "./units.ts";
+import { pluralize, size } from "./units.ts";
 
 const NOTES = `
 Stop all members first, in any order. The snapshot has the whole log of the newest directory, and
@@ -31,7 +31,7 @@ export function addEtcdSnapshotCommand(program: Command): void {
     .addOption(outputOption())
     .addHelpText("after", NOTES)
     .action((file: string, dataDirs: string[], flags: OutputFlags) => {
-      return offline(flags, (output) => saveSnapshot(file, dataDirs, output));
+      return runOffline(flags, (output) => saveSnapshot(file, dataDirs, output));
     });
 }
 
@@ -52,9 +52,9 @@ async function saveSnapshot(file: string, dataDirs: string[], output: Output): P
   const name = nameIn(configuration, identity.id);
   const cluster = initialClusterOf(configuration);
   const source = { name, data_dir: dataDir, term, index };
-  output.say(
+  output.print(
     `${file} has the data of ${name} up to term ${term}, index ${index}: ` +
-      `revision ${revision}, ${counted(keys, "key")}, ${size(bytes)}.\n` +
+      `revision ${revision}, ${pluralize(keys, "key")}, ${size(bytes)}.\n` +
       `Restore it with --initial-cluster ${cluster}`,
     { file, ...source, revision, keys, bytes, initial_cluster: cluster, unchecked },
   );
@@ -70,22 +70,22 @@ async function saveSnapshot(file: string, dataDirs: string[], output: Output): P
   );
 }
 
-interface Target {
-  readonly write: WritePiece;
+interface Destination {
+  readonly write: WriteChunk;
   readonly output: Output;
   readonly signal: AbortSignal;
 }
 
 /** Writes the snapshot and shows progress. Returns the number of bytes written. */
-async function copy(pieces: Iterable<Uint8Array>, target: Target): Promise<number> {
+async function copy(chunks: Iterable<Uint8Array>, target: Destination): Promise<number> {
   const progress = new Progress(target.output);
   let bytes = 0;
   try {
-    for (const piece of pieces) {
-      if (piece.length === 0) continue;
-      await target.write(piece);
+    for (const chunk of chunks) {
+      if (chunk.length === 0) continue;
+      await target.write(chunk);
       target.signal.throwIfAborted();
-      bytes += piece.length;
+      bytes += chunk.length;
       progress.show(`${size(bytes)} written`);
     }
     return bytes;

@@ -12,10 +12,10 @@ import {
 } from "./etcd-gateway.ts";
 import { EXIT_CODES, interruptible } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
-import { cut, type Line, Output, valueData } from "./output.ts";
+import { truncate, type Line, Output, valueData } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
-import { counted } from "./units.ts";
+import { pluralize } from "./units.ts";
 
 /** The maximum number of keys per request. Pages have fewer keys if the values are large. */
 const PAGE_KEYS = 1_000;
@@ -59,7 +59,7 @@ async function exportKeys(
   let count = 0;
   for await (const keys of pages) {
     signal.throwIfAborted();
-    if (keys.some(({ lease }) => lease !== undefined)) leases ??= await timesLeft(client);
+    if (keys.some(({ lease }) => lease !== undefined)) leases ??= await remainingLeaseTtls(client);
     // Each page is one awaited write, so that a slow reader applies back pressure.
     let text = "";
     const page = { isTTY: process.stdout.isTTY, write: (part: unknown) => (text += String(part)) };
@@ -67,7 +67,7 @@ async function exportKeys(
     await new Promise<void>((resolve) => process.stdout.write(text, () => resolve()));
     count += keys.length;
     // The progress line would garble keys that are printed to the same terminal.
-    if (!process.stdout.isTTY) progress.show(counted(count, "key"));
+    if (!process.stdout.isTTY) progress.show(pluralize(count, "key"));
   }
   progress.end();
 }
@@ -97,7 +97,7 @@ async function* pagesOf(
 }
 
 /** Returns each lease's remaining milliseconds by decimal ID, as large IDs arrive as strings. */
-async function timesLeft(client: QuorateClient): Promise<ReadonlyMap<string, number>> {
+async function remainingLeaseTtls(client: QuorateClient): Promise<ReadonlyMap<string, number>> {
   const left = new Map<string, number>();
   for await (const { id, leftMs } of client.leases.list()) left.set(String(id), leftMs);
   return left;
@@ -115,7 +115,7 @@ function lineOf(
   const ttlMs = lease === undefined ? null : leases?.get(String(BigInt.asUintN(64, BigInt(lease))));
   if (ttlMs === undefined) return null;
   return {
-    row: { key: name.value, value: cut(content.value), ttl_ms: ttlMs },
+    row: { key: name.value, value: truncate(content.value), ttl_ms: ttlMs },
     data: { key: name.value, ...encoding, ...content, ...(ttlMs !== null && { ttl_ms: ttlMs }) },
     raw: [name.value, content.value],
   };

@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { userOption } from "./identity.ts";
 import { FORMATS } from "./output.ts";
-import { endpointsOption, timeoutOption } from "./readers.ts";
+import { endpointsOption, timeoutOption } from "./argument-parsers.ts";
 import { tlsOptions } from "./tls-flags.ts";
 
 /** Command groups that have a default subcommand. */
@@ -49,7 +49,7 @@ export function withCommandFirst(program: Command, args: readonly string[]): str
       names.push(...rest.splice(0, 1));
       continue;
     }
-    const option = options.find((each) => isSpelling(word, each));
+    const option = options.find((each) => matchesOption(word, each));
     if (option === undefined) break;
     const count = word === option.long || word === option.short ? 2 : 1;
     if (rest.length < count) {
@@ -64,6 +64,6 @@ export function withCommandFirst(program: Command, args: readonly string[]): str
 }
 
 /** Whether `word` is the option in any form, such as `--endpoints`, `--endpoints=x` or `-ex`. */
-function isSpelling(word: string, { long, short }: Option): boolean {
+function matchesOption(word: string, { long, short }: Option): boolean {
   return word.split("=")[0] === long || (short !== undefined && word.startsWith(short));
 }

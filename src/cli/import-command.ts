@@ -1,10 +1,10 @@
 /** `quorate import`: imports keys from a file or from a running etcd. */
 import type { Command } from "commander";
-import { keysOfConsul } from "./dumps/consul.ts";
-import { checkedDump } from "./dumps/dump-file.ts";
-import type { DumpReader } from "./dumps/found.ts";
-import { keysOfLines } from "./dumps/json-lines.ts";
-import { keysOfRedis } from "./dumps/redis.ts";
+import { readConsulExport } from "./dumps/consul.ts";
+import { openValidatedDump } from "./dumps/dump-file.ts";
+import type { DumpReader } from "./dumps/dump-entry.ts";
+import { readJsonLines } from "./dumps/json-lines.ts";
+import { readRedisDump } from "./dumps/redis.ts";
 import { interruptible } from "./exit.ts";
 import { addEtcdImport } from "./import-etcd.ts";
 import { importKeys } from "./import-keys.ts";
@@ -29,7 +29,7 @@ key_encoding or encoding to base64. A JSON array of such objects is also accepte
 Examples:
   quorate import json keys.jsonl
   quorate export app/ -e http://old:4001 | quorate import json - -e http://new:4001`,
-    read: keysOfLines,
+    read: readJsonLines,
   },
   {
     name: "consul",
@@ -37,7 +37,7 @@ Examples:
     notes: `
 Example:
   consul kv export app/ | quorate import consul -`,
-    read: keysOfConsul,
+    read: readConsulExport,
   },
   {
     name: "redis",
@@ -47,7 +47,7 @@ Hashes, lists and other types are skipped, as are all databases except database 
 
 Example:
   redis-cli --rdb dump.rdb && quorate import redis dump.rdb`,
-    read: keysOfRedis,
+    read: readRedisDump,
   },
 ];
 
@@ -70,7 +70,7 @@ export function addImportCommand(program: Command): void {
       .action((file: string, flags: CommonOptions) => {
         const hasDataOnStdin = isStandardInput(file);
         return withSession({ ...flags, hasDataOnStdin }, "write", async (session) => {
-          const found = await checkedDump(file, read);
+          const found = await openValidatedDump(file, read);
           const warn = (text: string) => session.warn(hasDataOnStdin ? text : `${file}: ${text}`);
           return interruptible((signal) => importKeys({ ...session, warn }, found, signal));
         });

@@ -5,7 +5,7 @@ import type { TlsOptions } from "../client/tls-options.ts";
 import { withScheme } from "../lib/node-url.ts";
 import { CommandError, EXIT_CODES } from "./exit.ts";
 import { accountOf } from "./identity.ts";
-import { readEndpoints } from "./readers.ts";
+import { readEndpoints } from "./argument-parsers.ts";
 import { type CommonOptions, inSession, type Session, withCommonOptions } from "./session.ts";
 import { readTlsFiles } from "./tls-flags.ts";
 
@@ -58,7 +58,7 @@ export function addEtcdImport(group: Command): void {
 
 async function run(session: Session, flags: ImportFlags): Promise<void> {
   // Imported here, as the other commands start faster without it.
-  const { importEtcd } = await import("./etcd-import/move.ts");
+  const { importEtcd } = await import("./etcd-import/importer.ts");
   const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
   const exact = [flags.fromUser, flags.fromCacert, flags.fromCert, flags.deleteExtra];
   await importEtcd(session, {
@@ -69,7 +69,7 @@ async function run(session: Session, flags: ImportFlags): Promise<void> {
     prefix: flags.prefix,
     follows: flags.follow === true,
     deletesExtra: flags.deleteExtra === true,
-    mayCopyPlainly: exact.every((flag) => flag === undefined),
+    allowsPlainCopy: exact.every((flag) => flag === undefined),
   });
 }
 

@@ -2,20 +2,20 @@
 import { Buffer } from "node:buffer";
 import { QuorateError } from "../client/error.ts";
 import { bufferOf } from "../lib/node-text.ts";
-import type { Found, FoundKey } from "./dumps/found.ts";
+import type { DumpEntry, DumpKey } from "./dumps/dump-entry.ts";
 import { EXIT } from "./exit.ts";
 import { Progress } from "./progress.ts";
-import { TTL_MIN_MS } from "./readers.ts";
+import { TTL_MIN_MS } from "./argument-parsers.ts";
 import type { Session } from "./session.ts";
-import { counted } from "./units.ts";
+import { pluralize } from "./units.ts";
 
 /** Below the server's limit, to keep the latency low for other writes. */
 const KEYS_PER_TXN = 100;
 const BYTES_PER_TXN = 1024 * 1024;
 /** The maximum number of warnings printed per kind. Further skipped keys are only counted. */
-const LINES_MAX = 20;
+const WARNINGS_MAX = 20;
 /** HTTP statuses with which the cluster rejects the content of a transaction. */
-const REFUSALS = [400, 413, 414];
+const REJECTION_STATUSES = [400, 413, 414];
 
 type ImportSession = Pick<Session, "caller" | "output" | "warn">;
 
@@ -25,32 +25,32 @@ type ImportSession = Pick<Session, "caller" | "output" | "warn">;
  */
 export async function importKeys(
   session: ImportSession,
-  found: AsyncIterable<Found>,
+  found: AsyncIterable<DumpEntry>,
   signal: AbortSignal,
 ): Promise<number> {
   const work = new Import(session, signal);
   try {
-    for await (const one of found) await work.take(one);
+    for await (const one of found) await work.add(one);
     await work.send();
   } finally {
     work.end();
   }
-  const { imported, leftOut } = work;
+  const { imported, skipped } = work;
   // A failed export leaves an empty file.
-  if (imported + leftOut === 0) session.warn("there are no keys to import");
-  const others = leftOut === 0 ? "" : `; ${leftOut} skipped`;
-  session.output.say(`${imported} keys imported${others}`, { imported, left_out: leftOut });
-  return leftOut === 0 ? EXIT.done : EXIT.partly;
+  if (imported + skipped === 0) session.warn("there are no keys to import");
+  const others = skipped === 0 ? "" : `; ${skipped} skipped`;
+  session.output.print(`${imported} keys imported${others}`, { imported, left_out: skipped });
+  return skipped === 0 ? EXIT.done : EXIT.partly;
 }
 
 class Import {
   imported = 0;
-  leftOut = 0;
+  skipped = 0;
   readonly #session: ImportSession;
   readonly #signal: AbortSignal;
   readonly #progress: Progress;
   /** Keyed by the base64 key, because a transaction may write each key only once. */
-  readonly #batch = new Map<string, FoundKey>();
+  readonly #batch = new Map<string, DumpKey>();
   #bytes = 0;
   #warnings = 0;
 
@@ -60,8 +60,8 @@ class Import {
     this.#progress = new Progress(session.output);
   }
 
-  async take(found: Found): Promise<void> {
-    if ("leftOut" in found) return this.#leaveOut(found.leftOut);
+  async add(found: DumpEntry): Promise<void> {
+    if ("skipped" in found) return this.#skip(found.skipped);
     if (found.warning !== undefined) this.#warn(found.warning, ++this.#warnings);
     const size = found.key.length + found.value.length;
     const name = base64(found.key);
@@ -79,21 +79,21 @@ class Import {
     if (keys.length === 0) return;
     const refusal = await this.#set(keys);
     // Retries the keys one by one, so that only the invalid ones are skipped.
-    if (refusal !== null) for (const key of keys) await this.#setAlone(key);
-    this.#progress.show(counted(this.imported, "key"));
+    if (refusal !== null) for (const key of keys) await this.#setSingle(key);
+    this.#progress.show(pluralize(this.imported, "key"));
   }
 
   end(): void {
     this.#progress.end();
   }
 
-  async #setAlone(key: FoundKey): Promise<void> {
+  async #setSingle(key: DumpKey): Promise<void> {
     const refusal = await this.#set([key]);
-    if (refusal !== null) this.#leaveOut(`${Buffer.from(key.key).toString()}: ${refusal}`);
+    if (refusal !== null) this.#skip(`${Buffer.from(key.key).toString()}: ${refusal}`);
   }
 
   /** Writes the keys in one transaction. Returns the rejection message, or null on success. */
-  async #set(keys: readonly FoundKey[]): Promise<string | null> {
+  async #set(keys: readonly DumpKey[]): Promise<string | null> {
     const call = { kind: "write", method: "POST", path: "/v1/txn" } as const;
     try {
       const json = { success: keys.map(putOf) };
@@ -101,26 +101,27 @@ class Import {
       this.imported += keys.length;
       return null;
     } catch (error) {
-      const isRefused = error instanceof QuorateError && REFUSALS.includes(error.status ?? 0);
+      const isRefused =
+        error instanceof QuorateError && REJECTION_STATUSES.includes(error.status ?? 0);
       if (!isRefused) throw error;
       return error.message;
     }
   }
 
-  #leaveOut(why: string): void {
-    this.#warn(`skipped: ${why}`, ++this.leftOut);
+  #skip(why: string): void {
+    this.#warn(`skipped: ${why}`, ++this.skipped);
   }
 
   /** Prints a warning, unless `count` warnings of this kind exceed the limit. */
   #warn(text: string, count: number): void {
-    if (count > LINES_MAX) return;
+    if (count > WARNINGS_MAX) return;
     this.#progress.end();
     this.#session.warn(text);
-    if (count === LINES_MAX) this.#session.warn("further warnings of this kind are not shown");
+    if (count === WARNINGS_MAX) this.#session.warn("further warnings of this kind are not shown");
   }
 }
 
-function putOf({ key, value, ttlMs }: FoundKey) {
+function putOf({ key, value, ttlMs }: DumpKey) {
   const ttl = ttlMs === undefined ? undefined : Math.max(ttlMs, TTL_MIN_MS) / 1_000;
   const encoded = { key: base64(key), key_encoding: "base64", value: base64(value) };
   return { put: { ...encoded, encoding: "base64", ttl } };

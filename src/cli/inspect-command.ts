@@ -4,8 +4,8 @@ import { EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import { showEtcdSnapshot } from "./inspect-etcd-output.ts";
 import type { OutputFlags } from "./output.ts";
-import { wholeNumber } from "./readers.ts";
-import { offline } from "./offline-command.ts";
+import { wholeNumber } from "./argument-parsers.ts";
+import { runOffline } from "./offline-command.ts";
 
 /** How many entries are shown without --from. */
 const ENTRIES = 20;
@@ -40,7 +40,7 @@ export function addInspectCommand(program: Command): void {
     .addOption(outputOption())
     .addHelpText("after", NOTES)
     .action((path: string, { from, to, ...flags }: Flags) => {
-      return offline(flags, async (output) => {
+      return runOffline(flags, async (output) => {
         // Imported here, as the other commands start faster without them.
         const { inspectEtcdSnapshot } = await import("../bootstrap/etcd-check.ts");
         const report = await inspectEtcdSnapshot(path);

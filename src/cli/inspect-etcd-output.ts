@@ -1,12 +1,12 @@
 /** Prints what `quorate inspect` has found in an etcd snapshot. */
 import type { EtcdSnapshotReport } from "../bootstrap/etcd-check.ts";
 import { oneLine, type Output } from "./output.ts";
-import { counted, size } from "./units.ts";
+import { pluralize, size } from "./units.ts";
 
 /** Prints a few lines of text, or one JSON document. */
 export function showEtcdSnapshot(path: string, report: EtcdSnapshotReport, output: Output): void {
   const { needs, content, warnings, problem } = report;
-  output.say(linesOf(path, report).map(oneLine).join("\n"), {
+  output.print(linesOf(path, report).map(oneLine).join("\n"), {
     type: "etcd_snapshot",
     convertible: problem === null,
     revision: content?.revision ?? null,
@@ -30,7 +30,11 @@ function linesOf(path: string, { needs, content, warnings, problem }: EtcdSnapsh
   ];
   if (content !== null) {
     const { revision, liveKeys, leases, users } = content;
-    const counts = [counted(liveKeys, "key"), counted(leases, "lease"), counted(users, "user")];
+    const counts = [
+      pluralize(liveKeys, "key"),
+      pluralize(leases, "lease"),
+      pluralize(users, "user"),
+    ];
     lines.push(`Data:    revision ${revision}, ${counts.join(", ")}`);
   }
   if (needs !== null) {

@@ -1,6 +1,6 @@
 /** Prints what `quorate inspect` has found in a data directory. */
 import { Buffer } from "node:buffer";
-import { cut, oneLine, type Output, type Row, textIn } from "./output.ts";
+import { truncate, oneLine, type Output, type Row, decodeUtf8 } from "./output.ts";
 import { decodeCommand } from "../kv/commands/command.ts";
 import { roleOf } from "../cluster/cluster-view.ts";
 import type { Inspected } from "../bootstrap/inspect.ts";
@@ -45,30 +45,30 @@ export function show(
   print(
     "entry",
     shown.map(({ index, term, kind }, at) => {
-      return { index, term, kind, content: inWords(contents[at] ?? {}) };
+      return { index, term, kind, content: formatContent(contents[at] ?? {}) };
     }),
     contents.map((content) => ({ content })),
   );
   for (const problem of problems) {
-    output.sayPainted(output.paint("red", oneLine(problem)), { type: "problem", problem });
+    output.printUnescaped(output.colourize("red", oneLine(problem)), { type: "problem", problem });
   }
 }
 
 /** Formats the content of an entry for a table, such as `put key=a value=1`. */
-function inWords({ type, ...fields }: Readonly<Record<string, unknown>>): string {
+function formatContent({ type, ...fields }: Readonly<Record<string, unknown>>): string {
   const words = Object.entries(fields).flatMap(([name, value]) => {
     if (value === false || (Array.isArray(value) && value.length === 0)) return [];
     return [`${name}=${typeof value === "string" ? value : JSON.stringify(value)}`];
   });
-  return cut([...(typeof type === "string" ? [type] : []), ...words].join(" "));
+  return truncate([...(typeof type === "string" ? [type] : []), ...words].join(" "));
 }
 
 /** The decoded entry, for JSON. If it cannot be decoded, the field `problem` says why. */
 function contentOf({ kind, data }: Entry): Readonly<Record<string, unknown>> {
   try {
-    if (kind === "command") return plain(decodeCommand(data));
-    if (kind === "config") return plain(decodeConfiguration(data));
-    return kind === "recovery" ? plain(decodeRecoveryRequest(data)) : {};
+    if (kind === "command") return toJsonFields(decodeCommand(data));
+    if (kind === "config") return toJsonFields(decodeConfiguration(data));
+    return kind === "recovery" ? toJsonFields(decodeRecoveryRequest(data)) : {};
   } catch (error) {
     if (error instanceof MalformedError) return { problem: error.message };
     throw error;
@@ -96,22 +96,22 @@ const SHOWN_FIELDS: ReadonlySet<string> = new Set(
 );
 
 /** Converts fields to snake_case names and JSON values, and hides those not in the allowlist. */
-function plain(fields: object): Record<string, unknown> {
+function toJsonFields(fields: object): Record<string, unknown> {
   const named = Object.entries(fields).map(([name, value]) => {
-    const shown = SHOWN_FIELDS.has(name) || value === null ? plainValue(value) : "(hidden)";
+    const shown = SHOWN_FIELDS.has(name) || value === null ? toJsonValue(value) : "(hidden)";
     return [name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`), shown];
   });
   return Object.fromEntries(named) as Record<string, unknown>;
 }
 
 /** Keys and values become text. If they are not UTF-8, they become base64. */
-function plainValue(value: unknown): unknown {
+function toJsonValue(value: unknown): unknown {
   if (value instanceof Uint8Array) {
-    return textIn(value) ?? { base64: Buffer.from(value).toString("base64") };
+    return decodeUtf8(value) ?? { base64: Buffer.from(value).toString("base64") };
   }
   // Each character of a key is one of its bytes.
-  if (typeof value === "string") return plainValue(bytesOf(value));
+  if (typeof value === "string") return toJsonValue(bytesOf(value));
   if (typeof value === "bigint") return String(value);
-  if (Array.isArray(value)) return value.map(plainValue);
-  return typeof value === "object" && value !== null ? plain(value) : value;
+  if (Array.isArray(value)) return value.map(toJsonValue);
+  return typeof value === "object" && value !== null ? toJsonFields(value) : value;
 }

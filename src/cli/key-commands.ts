@@ -1,10 +1,10 @@
 /** `quorate get`, `put` and `increment`. */
 import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../client/index.ts";
-import { entryData, entryLine, oneLine, shownValue, valueData } from "./output.ts";
+import { entryData, entryLine, oneLine, displayValue, valueData } from "./output.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { readAll, standardInput } from "./input.ts";
-import { keyArgument, readLeaseId, readTtl, wholeNumber } from "./readers.ts";
+import { keyArgument, readLeaseId, readTtl, wholeNumber } from "./argument-parsers.ts";
 import {
   type CommonOptions,
   inSession,
@@ -111,7 +111,7 @@ async function get(
   }
   if (ttl) output.lines([entryLine(found, { ttl })]);
   else if (output.format === "raw") output.value(found.bytes);
-  else output.say(shownValue(found.bytes), entryData(found));
+  else output.print(displayValue(found.bytes), entryData(found));
 }
 
 async function put(
@@ -131,17 +131,17 @@ async function put(
     revision,
     ...(before !== undefined && { prev: before === null ? null : entryData(before) }),
   };
-  const text = `${key} is set: version ${version}, revision ${revision}${textBefore(before)}`;
-  output.say(text, data, before ? [revision, shownValue(before.bytes)] : [revision]);
+  const text = `${key} is set: version ${version}, revision ${revision}${previousText(before)}`;
+  output.print(text, data, before ? [revision, displayValue(before.bytes)] : [revision]);
 }
 
 async function increment({ client, output }: Session, key: string, by?: number): Promise<void> {
   const { value, version, revision } = await client.increment(key, by);
-  output.say(String(value), { key, value, version, revision }, [value]);
+  output.print(String(value), { key, value, version, revision }, [value]);
 }
 
 /** Describes the previous value: null if the key did not exist, undefined without --prev. */
-function textBefore(before: Entry | null | undefined): string {
+function previousText(before: Entry | null | undefined): string {
   if (before === undefined) return "";
-  return before === null ? "; it did not exist" : `; it was ${oneLine(shownValue(before.bytes))}`;
+  return before === null ? "; it did not exist" : `; it was ${oneLine(displayValue(before.bytes))}`;
 }

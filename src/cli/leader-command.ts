@@ -1,7 +1,7 @@
 /** `quorate leader`: shows the leader, and transfers leadership. */
 import type { Command } from "commander";
 import type { LeaderStatus } from "../client/index.ts";
-import { readMember } from "./readers.ts";
+import { readMember } from "./argument-parsers.ts";
 import { inSession, type Session, withExamples } from "./session.ts";
 
 export function addLeaderCommand(program: Command): void {
@@ -24,12 +24,12 @@ async function show({ client, output }: Session): Promise<void> {
   const found = await client.cluster.leader();
   const { leader, clientUrl, term } = found;
   const where = clientUrl === null ? "" : ` at ${clientUrl}`;
-  output.say(`${leader} is the leader in term ${term}${where}`, dataOf(found), [found.leader]);
+  output.print(`${leader} is the leader in term ${term}${where}`, dataOf(found), [found.leader]);
 }
 
 async function transfer({ client, output }: Session, target: string | undefined): Promise<void> {
   const found = await client.cluster.transfer(target);
-  output.say(`${found.leader} is now the leader, in term ${found.term}`, dataOf(found), [
+  output.print(`${found.leader} is now the leader, in term ${found.term}`, dataOf(found), [
     found.leader,
   ]);
 }

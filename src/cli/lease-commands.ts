@@ -3,9 +3,9 @@ import type { Command } from "commander";
 import type { LeaseState } from "../client/index.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
-import { readLeaseId, readTtl, timeText } from "./readers.ts";
+import { readLeaseId, readTtl, timeText } from "./argument-parsers.ts";
 import { inSession, type Session, withExamples } from "./session.ts";
-import { timeLeft } from "./units.ts";
+import { formatTimeLeft } from "./units.ts";
 
 /** Adds `lease` and its subcommands. */
 export function addLeaseCommands(program: Command): void {
@@ -45,44 +45,48 @@ Examples:
 /** Grants a lease and prints its ID. */
 async function grant({ client, output }: Session, ttlMs: number): Promise<void> {
   const lease = await client.leases.grant(ttlMs);
-  const said = `lease ${lease.id} is granted: it expires in ${timeText(lease.ttlMs)}`;
-  output.say(said, { id: lease.id, ttl_ms: lease.ttlMs }, [lease.id]);
+  const message = `lease ${lease.id} is granted: it expires in ${timeText(lease.ttlMs)}`;
+  output.print(message, { id: lease.id, ttl_ms: lease.ttlMs }, [lease.id]);
 }
 
 /** Streams one line per lease instead of a table, as there may be very many. */
 async function list({ client, output }: Session): Promise<void> {
   for await (const state of client.leases.list()) {
-    const left = `${timeLeft(state.leftMs)} (TTL ${timeText(state.ttlMs)})`;
-    output.say(`lease ${state.id} expires in ${left}`, dataOf(state));
+    const left = `${formatTimeLeft(state.leftMs)} (TTL ${timeText(state.ttlMs)})`;
+    output.print(`lease ${state.id} expires in ${left}`, dataOf(state));
   }
 }
 
 async function renew({ client, output }: Session, id: number | string): Promise<void> {
   const lease = await client.leases.find(id);
   const state = await lease.renew();
-  output.say(`lease ${id} is renewed: it expires in ${timeLeft(state.leftMs)}`, dataOf(state));
+  output.print(
+    `lease ${id} is renewed: it expires in ${formatTimeLeft(state.leftMs)}`,
+    dataOf(state),
+  );
 }
 
 async function revoke({ client, output }: Session, id: number | string): Promise<void> {
   const lease = await client.leases.find(id);
   const { deleted, revision } = await lease.revoke();
-  output.say(`lease ${id} is revoked; keys deleted: ${deleted}`, { id, deleted, revision });
+  output.print(`lease ${id} is revoked; keys deleted: ${deleted}`, { id, deleted, revision });
 }
 
 /** Prints the remaining TTL and the keys of a lease. */
 async function show({ client, output }: Session, id: number | string): Promise<void> {
   const lease = await client.leases.find(id);
   const { keys, ...state } = await lease.get();
-  const life = `lease ${id} expires in ${timeLeft(state.leftMs)} (TTL ${timeText(state.ttlMs)})`;
-  const lines = [life, ...keys.map((key) => `  ${oneLine(key)}`)];
-  output.say(lines.join("\n"), { ...dataOf(state), keys });
+  const left = formatTimeLeft(state.leftMs);
+  const summary = `lease ${id} expires in ${left} (TTL ${timeText(state.ttlMs)})`;
+  const lines = [summary, ...keys.map((key) => `  ${oneLine(key)}`)];
+  output.print(lines.join("\n"), { ...dataOf(state), keys });
 }
 
 /** Renews a lease until a signal arrives, and then rejects with Interrupted. */
 async function keepAlive({ client, output }: Session, id: number | string): Promise<void> {
   return interruptible(async (signal) => {
     const lease = await client.leases.find(id, { signal });
-    output.say(`lease ${id} is kept alive until Ctrl-C`, { id, ttl_ms: lease.ttlMs });
+    output.print(`lease ${id} is kept alive until Ctrl-C`, { id, ttl_ms: lease.ttlMs });
     await lease.keepAlive(signal);
     signal.throwIfAborted();
   });

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { type Command, Option } from "commander";
 import type { ListOptions, Page } from "../client/index.ts";
 import { entryLine, type Line } from "./output.ts";
-import { readName, wholeNumber } from "./readers.ts";
+import { readName, wholeNumber } from "./argument-parsers.ts";
 import { type CommonOptions, inSession, type Session, withExamples } from "./session.ts";
 
 interface ListFlags extends CommonOptions {
@@ -58,7 +58,7 @@ async function list(
   const { reverse = false, keysOnly = false, ttl = false, delimiter, revision } = flags;
   if (flags.count === true) {
     const count = await client.count({ prefix, revision });
-    return output.say(String(count), { count });
+    return output.print(String(count), { count });
   }
   const options: ListOptions = { prefix, reverse, keysOnly, delimiter, revision };
   let cursor: string | undefined;

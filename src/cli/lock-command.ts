@@ -5,7 +5,7 @@ import type { Lock } from "../client/index.ts";
 import { runProgram, splitAtDashes } from "./run-program.ts";
 import { CommandError, EXIT, interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
-import { duration, readName, readTtl, timeText } from "./readers.ts";
+import { duration, readName, readTtl, timeText } from "./argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 
 interface LockFlags extends CommonOptions {
@@ -55,17 +55,17 @@ export function addLockCommand(program: Command): void {
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action((name: string, _words: unknown, flags: LockFlags) => {
-      const { before, behind } = splitAtDashes(command.args, process.argv);
+      const { before, after } = splitAtDashes(command.args, process.argv);
       // `quorate lock list -- program` takes a lock that is named list.
-      if (before.length === 1 && name === "list" && behind.length === 0) {
+      if (before.length === 1 && name === "list" && after.length === 0) {
         return withSession(flags, "read", list);
       }
-      if (before.length !== 1 || behind.length === 0) {
+      if (before.length !== 1 || after.length === 0) {
         const example = `quorate lock ${name} -- make deploy`;
         throw new CommandError(`specify the program after --, as in: ${example}`, EXIT.usage);
       }
       return withSession(flags, "read", (session) => {
-        return lockAndRun(session, { name, words: behind }, flags);
+        return lockAndRun(session, { name, words: after }, flags);
       });
     });
 }
@@ -84,7 +84,7 @@ async function list({ client, output }: Session): Promise<void> {
   for await (const { name, holder, waiting } of client.locks()) {
     const text = `${name} is held by ${holder?.owner ?? "nobody"}; ${waiting} waiting`;
     const data = { name, owner: holder?.owner ?? null, token: holder?.token ?? null, waiting };
-    output.say(oneLine(text), data);
+    output.print(oneLine(text), data);
   }
 }
 
@@ -99,14 +99,14 @@ export async function lockAndRun(
     const lock = await client.lock(name, { ttlMs, waitMs, signal });
     try {
       signal.throwIfAborted();
-      return await runHolding(lock, words, environment);
+      return await runWithLock(lock, words, environment);
     } finally {
       if (!lock.signal.aborted) await release(lock, session);
     }
   });
 }
 
-async function runHolding(
+async function runWithLock(
   lock: Lock,
   words: readonly string[],
   environment: Session["environment"],

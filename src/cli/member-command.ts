@@ -3,12 +3,12 @@ import { Argument, type Command } from "commander";
 import type { ClusterStatus, Member } from "../client/index.ts";
 import { replace } from "./member-replacement.ts";
 import type { Line } from "./output.ts";
-import { readMember, readUrl } from "./readers.ts";
+import { readMember, readUrl } from "./argument-parsers.ts";
 import { inSession, type Session, withExamples } from "./session.ts";
-import { span } from "./units.ts";
+import { formatDuration } from "./units.ts";
 
 /** A subcommand that changes the membership and has no options of its own. */
-interface Change {
+interface MembershipCommand {
   readonly name: string;
   readonly about: string;
   readonly args: readonly Argument[];
@@ -16,7 +16,7 @@ interface Change {
   /** Performs the change, given the positional arguments. */
   readonly work: (session: Session, first: string, second: string) => Promise<ClusterStatus>;
   /** Returns the success message. */
-  readonly said: (first: string, second: string) => string;
+  readonly message: (first: string, second: string) => string;
 }
 
 const NAME = new Argument("<name>", "the member name").argParser(readMember);
@@ -46,14 +46,14 @@ Examples:
   for (const each of changes) addChange(member, each);
 }
 
-const changes: readonly Change[] = [
+const changes: readonly MembershipCommand[] = [
   {
     name: "remove",
     about: "Remove a member. Its name can be reused, but its data directory cannot.",
     args: [NAME],
     example: "quorate member remove n4",
     work: ({ client }, name) => client.cluster.remove(name),
-    said: (name) => `${name} is removed`,
+    message: (name) => `${name} is removed`,
   },
   {
     name: "promote",
@@ -61,7 +61,7 @@ const changes: readonly Change[] = [
     args: [NAME],
     example: "quorate member promote n4",
     work: ({ client }, name) => client.cluster.promote(name),
-    said: (name) => `${name} is a voter`,
+    message: (name) => `${name} is a voter`,
   },
   {
     name: "demote",
@@ -69,7 +69,7 @@ const changes: readonly Change[] = [
     args: [NAME],
     example: "quorate member demote n4",
     work: ({ client }, name) => client.cluster.demote(name),
-    said: (name) => `${name} is a learner`,
+    message: (name) => `${name} is a learner`,
   },
   {
     name: "move",
@@ -77,7 +77,7 @@ const changes: readonly Change[] = [
     args: [NAME, PEER_URL],
     example: "quorate member move n4 http://10.0.0.14:5001",
     work: ({ client }, name, peerUrl) => client.cluster.change({ move: [{ name, peerUrl }] }),
-    said: (name, peerUrl) => `${name} is at ${peerUrl}`,
+    message: (name, peerUrl) => `${name} is at ${peerUrl}`,
   },
   {
     name: "replace",
@@ -88,7 +88,7 @@ const changes: readonly Change[] = [
     ],
     example: "quorate member replace n1 n4",
     work: (session, oldName, newName) => replace(session, { oldName, newName }),
-    said: (oldName, newName) => `${newName} has replaced ${oldName}`,
+    message: (oldName, newName) => `${newName} has replaced ${oldName}`,
   },
 ];
 
@@ -127,7 +127,7 @@ function lineOf(member: Member, leader: string | null): Line {
     role: joining ? "joining" : role,
     leads: isLeader ? "yes" : "no",
     lag,
-    last_contact: lastContactMs === null ? null : `${span(lastContactMs)} ago`,
+    last_contact: lastContactMs === null ? null : `${formatDuration(lastContactMs)} ago`,
     peer_url: peerUrl,
     client_url: clientUrl,
   };
@@ -150,15 +150,18 @@ function lineOf(member: Member, leader: string | null): Line {
 function printChange({ output }: Session, text: string, { members }: ClusterStatus): void {
   const named = (wanted: Member["role"]) =>
     members.filter(({ role }) => role === wanted).map(({ name }) => name);
-  output.say(text, { voters: named("voter"), learners: named("learner") });
+  output.print(text, { voters: named("voter"), learners: named("learner") });
 }
 
-function addChange(member: Command, { name, about, args, example, work, said }: Change): void {
+function addChange(
+  member: Command,
+  { name, about, args, example, work, message }: MembershipCommand,
+): void {
   const command = member.command(name).description(about);
   for (const each of args) command.addArgument(each);
   withExamples(command, example).action(
     inSession("members", async (session, first: string, second: string) => {
-      printChange(session, said(first, second), await work(session, first, second));
+      printChange(session, message(first, second), await work(session, first, second));
     }),
   );
 }

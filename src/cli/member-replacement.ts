@@ -13,7 +13,7 @@ interface Replacement {
 /** How often the new member's progress is polled. */
 const POLL_MS = 500;
 /** Error codes that indicate a concurrent membership change, after which polling continues. */
-const CHANGED = new Set(["CONFIG_CHANGE_IN_PROGRESS", "INVALID_REQUEST"]);
+const CONFLICT_CODES = new Set(["CONFIG_CHANGE_IN_PROGRESS", "INVALID_REQUEST"]);
 
 /**
  * Waits until the new member has caught up, and prints its progress. Then promotes it and removes
@@ -51,7 +51,7 @@ async function tryOnce(
   try {
     return await client.cluster.change(changes, { signal });
   } catch (error) {
-    if (error instanceof QuorateError && CHANGED.has(error.code)) return null;
+    if (error instanceof QuorateError && CONFLICT_CODES.has(error.code)) return null;
     throw error;
   }
 }
@@ -61,12 +61,12 @@ function nextStep(
   { members }: ClusterStatus,
   { oldName, newName }: Replacement,
 ): MemberChanges | string {
-  const found = memberIn(
+  const found = requireMember(
     members,
     newName,
     `start it with --join, or see quorate member add --help`,
   );
-  memberIn(members, oldName, "see quorate member list");
+  requireMember(members, oldName, "see quorate member list");
   if (found.role === "voter") return { remove: [oldName] };
   if (found.keepsUp === true) return { promote: [newName], remove: [oldName] };
   if (found.lag === null) return `waiting for the leader to report the lag of ${newName}`;
@@ -74,7 +74,7 @@ function nextStep(
   return `waiting for ${newName}: it is ${found.lag} entries behind`;
 }
 
-function memberIn(members: readonly Member[], name: string, advice: string): Member {
+function requireMember(members: readonly Member[], name: string, advice: string): Member {
   const found = members.find((member) => member.name === name);
   if (found !== undefined) return found;
   throw new CommandError(`${name} is not a member: ${advice}`, EXIT.no);

@@ -1,16 +1,16 @@
 /** Runs the commands that read or write a data directory themselves, without a server. */
 import { CommandError, EXIT } from "./exit.ts";
 import { Output, type OutputFlags } from "./output.ts";
-import { endWithoutOutput } from "./session.ts";
+import { exitOnOutputError } from "./session.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { StartError } from "../process/lifetime.ts";
 
 /** Runs `work`, and converts startup and storage errors to CommandError. */
-export async function offline(
+export async function runOffline(
   flags: OutputFlags,
   work: (output: Output) => Promise<void>,
 ): Promise<void> {
-  process.stdout.on("error", (error) => endWithoutOutput(error, "read"));
+  process.stdout.on("error", (error) => exitOnOutputError(error, "read"));
   try {
     await work(new Output(process.stdout, flags.output));
   } catch (error) {

@@ -5,7 +5,7 @@ import { syncDirectory } from "../lib/node-files.ts";
 import { describeFsError } from "../storage/node-files.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
-export type WritePiece = (piece: Uint8Array) => Promise<void>;
+export type WriteChunk = (chunk: Uint8Array) => Promise<void>;
 
 /**
  * Writes a temporary file, and renames it. A pipe or a device is written directly, as the rename
@@ -13,17 +13,17 @@ export type WritePiece = (piece: Uint8Array) => Promise<void>;
  */
 export async function writeOutputFile<Result>(
   file: string,
-  produce: (write: WritePiece) => Promise<Result>,
+  produce: (write: WriteChunk) => Promise<Result>,
 ): Promise<Result> {
   const isDirect = (await stat(file).catch(() => null))?.isFile() === false;
   const temporary = `${file}.${process.pid}.tmp`;
   // The file contains all data, so only its owner may read it.
-  const handle = await onDisk(file, () =>
+  const handle = await withWriteErrors(file, () =>
     isDirect ? open(file, "w") : open(temporary, "wx", 0o600),
   );
   try {
-    const result = await produce((piece) => onDisk(file, () => handle.writeFile(piece)));
-    await onDisk(file, async () => {
+    const result = await produce((chunk) => withWriteErrors(file, () => handle.writeFile(chunk)));
+    await withWriteErrors(file, async () => {
       if (isDirect) return;
       await handle.sync();
       await rename(temporary, file);
@@ -37,7 +37,7 @@ export async function writeOutputFile<Result>(
 }
 
 /** Runs a file operation, and converts its errors to CommandError. */
-async function onDisk<Result>(file: string, work: () => Promise<Result>): Promise<Result> {
+async function withWriteErrors<Result>(file: string, work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();
   } catch (error) {

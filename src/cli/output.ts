@@ -2,10 +2,10 @@
 import { Buffer } from "node:buffer";
 import { styleText } from "node:util";
 import type { Entry, NamedKey } from "../client/index.ts";
-import { timeLeft } from "./units.ts";
+import { formatTimeLeft } from "./units.ts";
 
 /** A stream such as standard output. */
-export interface Sink {
+export interface OutputStream {
   readonly isTTY?: boolean;
   write(data: string | Uint8Array): unknown;
   /** Whether the stream supports colours, and `NO_COLOR` is not set. */
@@ -41,30 +41,30 @@ const VALUE_CHARS_MAX = 60;
 
 export class Output {
   readonly format: Format;
-  readonly #sink: Sink;
+  readonly #stream: OutputStream;
 
-  constructor(sink: Sink, format?: Format) {
-    this.#sink = sink;
+  constructor(stream: OutputStream, format?: Format) {
+    this.#stream = stream;
     this.format = format ?? (this.isTerminal ? "table" : "json");
   }
 
   get isTerminal(): boolean {
-    return this.#sink.isTTY === true;
+    return this.#stream.isTTY === true;
   }
 
   /** Prints one result: `text` with control characters escaped, or `data`, or the `raw` values. */
-  say(text: string, data: Data, raw?: readonly unknown[]): void {
-    this.sayPainted(this.format === "table" ? forTerminal(text) : text, data, raw);
+  print(text: string, data: Data, raw?: readonly unknown[]): void {
+    this.printUnescaped(this.format === "table" ? escapeForTerminal(text) : text, data, raw);
   }
 
-  /** Like `say`, but does not escape `text`, which may have colours. The caller must escape it. */
-  sayPainted(text: string, data: Data, raw?: readonly unknown[]): void {
-    this.#sink.write(`${this.format === "table" ? text : this.#forPrograms(data, raw)}\n`);
+  /** Like `print`, but does not escape `text`, which may have colours. The caller escapes it. */
+  printUnescaped(text: string, data: Data, raw?: readonly unknown[]): void {
+    this.#stream.write(`${this.format === "table" ? text : this.#machineReadable(data, raw)}\n`);
   }
 
   /** Prints a value alone: as text at a terminal, and byte for byte in a pipe. */
   value(bytes: Uint8Array): void {
-    this.#sink.write(this.isTerminal ? forTerminal(shownValue(bytes)) : bytes);
+    this.#stream.write(this.isTerminal ? escapeForTerminal(displayValue(bytes)) : bytes);
   }
 
   /** Prints a table, or one line for each row. */
@@ -75,7 +75,7 @@ export class Output {
   /** Like `table`, for items that have separate content for each format. */
   lines(lines: readonly Line[]): void {
     if (this.format !== "table") {
-      for (const { data, raw } of lines) this.sayPainted("", data, raw);
+      for (const { data, raw } of lines) this.printUnescaped("", data, raw);
     } else if (lines.length > 0) {
       this.#columns(lines.map(({ row }) => row));
     }
@@ -83,16 +83,16 @@ export class Output {
 
   /** Prints bytes without any change. */
   raw(bytes: Uint8Array): void {
-    this.#sink.write(bytes);
+    this.#stream.write(bytes);
   }
 
   /** Colours the text if the terminal supports colours. */
-  paint(colour: Colour, text: string): string {
-    const isColourful = this.isTerminal && this.#sink.hasColors?.() === true;
+  colourize(colour: Colour, text: string): string {
+    const isColourful = this.isTerminal && this.#stream.hasColors?.() === true;
     return isColourful ? styleText(colour, text, { validateStream: false }) : text;
   }
 
-  #forPrograms(data: Data, raw: readonly unknown[] | undefined): string {
+  #machineReadable(data: Data, raw: readonly unknown[] | undefined): string {
     if (this.format === "raw") return (raw ?? Object.values(data)).map(rawField).join("\t");
     // JSON leaves some control characters unescaped.
     return this.isTerminal ? oneLine(JSON.stringify(data)) : JSON.stringify(data);
@@ -107,7 +107,7 @@ export class Output {
     const widths = names.map((_, at) => Math.max(...cells.map((line) => line[at]?.length ?? 0)));
     for (const [at, line] of cells.entries()) {
       const text = line.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join("  ");
-      this.#sink.write(`${at === 0 ? this.paint("bold", text.trimEnd()) : text.trimEnd()}\n`);
+      this.#stream.write(`${at === 0 ? this.colourize("bold", text.trimEnd()) : text.trimEnd()}\n`);
     }
   }
 }
@@ -120,15 +120,15 @@ function rawField(value: unknown): string {
 }
 
 /** Escapes control characters like `oneLine`, but keeps line feeds and tabs. */
-export function forTerminal(text: string): string {
+export function escapeForTerminal(text: string): string {
   return text.replace(/[^\n\t]+/g, oneLine);
 }
 
 /** The text of a value. If it is not UTF-8, each byte outside ASCII is written as `\xff`. */
-export function shownValue(bytes: Uint8Array): string {
+export function displayValue(bytes: Uint8Array): string {
   const escaped = (byte: string) => `\\x${byte.charCodeAt(0).toString(16)}`;
   return (
-    textIn(bytes) ??
+    decodeUtf8(bytes) ??
     Buffer.from(bytes)
       .toString("latin1")
       .replace(/[\x80-\xff]/g, escaped)
@@ -163,13 +163,13 @@ export function keyData({ key, keyEncoding }: NamedKey) {
 
 /** A value for JSON, in base64 if it is not UTF-8. */
 export function valueData(bytes: Uint8Array): { value: string; encoding?: "base64" } {
-  const text = textIn(bytes);
+  const text = decodeUtf8(bytes);
   if (text !== null) return { value: text };
   return { value: Buffer.from(bytes).toString("base64"), encoding: "base64" };
 }
 
 /** Decodes UTF-8. Returns null if the bytes are invalid. */
-export function textIn(bytes: Uint8Array): string | null {
+export function decodeUtf8(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder("utf8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
@@ -180,18 +180,18 @@ export function textIn(bytes: Uint8Array): string | null {
 /** Formats an entry as a list item. `ttl` adds the remaining TTL, which JSON always includes. */
 export function entryLine(entry: Entry, { keysOnly = false, ttl = false } = {}): Line {
   const { key, version, modRevision: revision, ttlMs = null } = entry;
-  const value = shownValue(entry.bytes);
+  const value = displayValue(entry.bytes);
   return {
     row: {
       key,
-      ...(!keysOnly && { value: cut(value), version, revision }),
-      ...(ttl && { ttl: ttlMs === null ? null : timeLeft(ttlMs) }),
+      ...(!keysOnly && { value: truncate(value), version, revision }),
+      ...(ttl && { ttl: ttlMs === null ? null : formatTimeLeft(ttlMs) }),
     },
     data: entryData(entry, { keysOnly }),
     raw: [key, ...(keysOnly ? [] : [value]), ...(ttl ? [ttlMs] : [])],
   };
 }
 
-export function cut(value: string): string {
+export function truncate(value: string): string {
   return value.length <= VALUE_CHARS_MAX ? value : `${value.slice(0, VALUE_CHARS_MAX)}…`;
 }

@@ -1,7 +1,7 @@
 /** Builds and runs the `quorate` program, and maps errors to a message and an exit code. */
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
 import about from "../../package.json" with { type: "json" };
-import { AdvisingCommand } from "./advising-command.ts";
+import { CommandWithHints } from "./command-with-hints.ts";
 import { addAuthCommands } from "./auth-command.ts";
 import { addBackupCommand } from "./backup-command.ts";
 import { addCertsCommands } from "./certs-command.ts";
@@ -20,7 +20,7 @@ import { addLockCommand } from "./lock-command.ts";
 import { addManCommand } from "./man-command.ts";
 import { addMemberCommands } from "./member-command.ts";
 import { oneLine } from "./output.ts";
-import { endWithoutOutput, warn } from "./session.ts";
+import { exitOnOutputError, warn } from "./session.ts";
 import { addStatusCommand } from "./status-command.ts";
 import { addTokenCommands } from "./token-command.ts";
 import { addTopCommand } from "./top-command.ts";
@@ -67,10 +67,13 @@ const COMMANDS = [
 ];
 
 export function createProgram(): Command {
-  const program = new AdvisingCommand("quorate")
+  const program = new CommandWithHints("quorate")
     .description("A linearizable, replicated key-value server, and its client.")
     .version(about.version)
-    .configureOutput({ writeOut: printHelp, outputError: (text, write) => write(inOneLine(text)) })
+    .configureOutput({
+      writeOut: printHelp,
+      outputError: (text, write) => write(formatUsageError(text)),
+    })
     .addHelpText("after", ({ command }) => globalOptionsHelp(command))
     .showSuggestionAfterError()
     .exitOverride();
@@ -88,8 +91,8 @@ export async function runCommandLine(): Promise<void> {
     if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
   });
   try {
-    const ofEtcd = etcdArguments(process);
-    if (ofEtcd !== null) return await runAsEtcd(ofEtcd, program);
+    const etcdArgs = etcdArguments(process);
+    if (etcdArgs !== null) return await runAsEtcd(etcdArgs, program);
     await program.parseAsync(withCommandFirst(program, process.argv.slice(2)), { from: "user" });
   } catch (error) {
     // A misspelled variable may be the cause.
@@ -117,14 +120,14 @@ function fail(message: string, exitCode: number): number {
 
 /** A reader such as `head` may close the output before it has read all. */
 function printHelp(text: string): void {
-  process.stdout.on("error", (error) => endWithoutOutput(error, "read"));
+  process.stdout.on("error", (error) => exitOnOutputError(error, "read"));
   process.stdout.write(text);
 }
 
 /**
  * Reformats an error of commander as one `quorate:` line, and adds "see --help" if it has no hint.
  */
-function inOneLine(text: string): string {
+function formatUsageError(text: string): string {
   const line = text
     .replace(/^error: /, "quorate: ")
     .trim()

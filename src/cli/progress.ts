@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { Output } from "./output.ts";
 
-const PAUSE_MS = 100;
+const REDRAW_INTERVAL_MS = 100;
 const CLEAR_LINE = "\r\u001b[K";
 
 export class Progress {
@@ -16,7 +16,7 @@ export class Progress {
   /** Redraws the line. Calls are throttled. */
   show(text: string): void {
     const now = performance.now();
-    if (!this.#isShown || now - this.#shownAt < PAUSE_MS) return;
+    if (!this.#isShown || now - this.#shownAt < REDRAW_INTERVAL_MS) return;
     this.#shownAt = now;
     this.#write(`${CLEAR_LINE}${text}`);
   }

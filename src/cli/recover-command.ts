@@ -3,9 +3,9 @@ import type { Command } from "commander";
 import { CommandError, EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import type { OutputFlags } from "./output.ts";
-import { wholeNumber } from "./readers.ts";
+import { wholeNumber } from "./argument-parsers.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
-import { offline } from "./offline-command.ts";
+import { runOffline } from "./offline-command.ts";
 import type { RecoverOptions } from "../bootstrap/recover.ts";
 
 const NOTES = `
@@ -43,14 +43,14 @@ export function addRecoverCommand(program: Command): void {
 }
 
 function recoverAndPrint(config: Config, { beforeEntry, ...flags }: Flags): Promise<void> {
-  return offline(flags, async (output) => {
+  return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
     const { recover } = await import("../bootstrap/recover.ts");
     const { name, dataDir } = config;
     const { cluster, lastIndex, lastTerm, wasRecovering } = await recover(config, { beforeEntry });
     const until = beforeEntry === undefined ? "" : ` before entry ${beforeEntry}`;
     const found = { last_index: lastIndex, last_term: lastTerm, was_in_doubt: wasRecovering };
-    output.say(
+    output.print(
       `${dataDir} is now a single-node cluster with the data of ${name}${until}.\n` +
         `Start it without --initial-cluster, with:\n` +
         `  quorate serve --name ${name} --data-dir ${dataDir} …`,

@@ -6,7 +6,7 @@ import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
 import { size } from "./units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
-import { offline } from "./offline-command.ts";
+import { runOffline } from "./offline-command.ts";
 import type { RestoreOptions } from "../bootstrap/restore.ts";
 
 const NOTES = `
@@ -43,7 +43,7 @@ export function addRestoreCommand(program: Command): void {
 }
 
 function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<void> {
-  return offline(flags, async (output) => {
+  return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
     const { restore } = await import("../bootstrap/restore.ts");
     const { name, dataDir } = config;
@@ -57,7 +57,7 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
       },
     }).finally(() => progress.end());
     const { file, cluster, revision, compactRevision, keys, index } = restored;
-    output.say(
+    output.print(
       `${dataDir} holds node ${name} of a new cluster: revision ${revision}, ${keys} keys.\n` +
         `Restore every other member from ${file}, then start them all. Start this one with:\n` +
         `  quorate serve --name ${name} --data-dir ${dataDir} …`,

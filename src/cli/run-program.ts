@@ -12,10 +12,10 @@ export interface ProgramOptions {
   readonly ending?: AbortSignal | undefined;
 }
 
-type Ended = [number | null, NodeJS.Signals | null];
+type ExitEvent = [number | null, NodeJS.Signals | null];
 
 /** The grace period between SIGTERM and SIGKILL. */
-const END_WITHIN_MS = 5_000;
+const KILL_GRACE_MS = 5_000;
 
 /**
  * Splits a command's arguments at `--`. Commander removes that separator, so its position is taken
@@ -25,7 +25,7 @@ export function splitAtDashes(args: readonly string[], line: readonly string[]) 
   const dashes = line.indexOf("--");
   const count = dashes === -1 ? 0 : line.length - dashes - 1;
   const start = Math.max(0, args.length - count);
-  return { before: args.slice(0, start), behind: args.slice(start) };
+  return { before: args.slice(0, start), after: args.slice(start) };
 }
 
 /**
@@ -37,27 +37,27 @@ export async function runProgram(
   { env, ending }: ProgramOptions,
 ): Promise<number> {
   let child: ChildProcess | undefined;
-  const passOn = (signal: NodeJS.Signals) => {
+  const forwardSignal = (signal: NodeJS.Signals) => {
     if (signal !== "SIGINT" || !hasTerminal()) child?.kill(signal);
   };
-  let killing: NodeJS.Timeout | undefined;
+  let killTimer: NodeJS.Timeout | undefined;
   const end = () => {
-    if (child !== undefined) killing = endSoon(child);
+    if (child !== undefined) killTimer = terminate(child);
   };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
-  for (const signal of ENDING_SIGNALS) process.on(signal, passOn);
+  for (const signal of ENDING_SIGNALS) process.on(signal, forwardSignal);
   ending?.addEventListener("abort", end);
   try {
     child = spawn(name, args, { stdio: "inherit", env: { ...process.env, ...env } });
     if (ending?.aborted === true) end();
-    const [code, signal] = (await once(child, "exit")) as Ended;
+    const [code, signal] = (await once(child, "exit")) as ExitEvent;
     return signal === null ? (code ?? EXIT.failed) : exitCodeOf(signal);
   } catch (error) {
     throw cannotRun(name, error as NodeJS.ErrnoException);
   } finally {
-    clearTimeout(killing);
+    clearTimeout(killTimer);
     ending?.removeEventListener("abort", end);
-    for (const signal of ENDING_SIGNALS) process.off(signal, passOn);
+    for (const signal of ENDING_SIGNALS) process.off(signal, forwardSignal);
   }
 }
 
@@ -66,9 +66,9 @@ function hasTerminal(): boolean {
   return [0, 1, 2].some((fd) => isatty(fd));
 }
 
-function endSoon(child: ChildProcess): NodeJS.Timeout {
+function terminate(child: ChildProcess): NodeJS.Timeout {
   child.kill("SIGTERM");
-  return setTimeout(() => child.kill("SIGKILL"), END_WITHIN_MS);
+  return setTimeout(() => child.kill("SIGKILL"), KILL_GRACE_MS);
 }
 
 function cannotRun(name: string, { code, message }: NodeJS.ErrnoException): CommandError {

@@ -2,7 +2,7 @@
 import type { Command, Option } from "commander";
 import type { Caller, CallerOptions } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
-import { isForeign } from "../client/tls-problem.ts";
+import { isUntrustedCa } from "../client/tls-problem.ts";
 import type { QuorateClient } from "../client/index.ts";
 import { withScheme } from "../lib/node-url.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
@@ -38,10 +38,10 @@ export interface Session {
  * The kind of a command, which determines how an unknown outcome is reported. `copy` is a read that
  * fails if its output is closed early.
  */
-export type Purpose = "read" | "copy" | "write" | "members";
+export type CommandKind = "read" | "copy" | "write" | "members";
 
 /** Error codes for a missing object or a failed condition. They map to exit code 1. */
-const EXPECTED = new Set([
+const EXPECTED_ERROR_CODES = new Set([
   "KEY_NOT_FOUND",
   "LEASE_NOT_FOUND",
   "LEASE_LOST",
@@ -75,7 +75,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   VERSION_MISMATCH: "read the key again before you retry",
 };
 /** The hint that is appended to an error with an unknown outcome. */
-const UNKNOWN: Readonly<Partial<Record<Purpose, string>>> = {
+const UNKNOWN_OUTCOME_ADVICE: Readonly<Partial<Record<CommandKind, string>>> = {
   write: "the write may have been applied: check the result before you retry",
   members: "the change may have been applied: check quorate member list before you retry",
 };
@@ -108,13 +108,13 @@ export function addSubcommand(
  */
 export async function withSession(
   { timeout: timeoutMs, ...flags }: CommonOptions,
-  purpose: Purpose,
+  commandKind: CommandKind,
   work: (session: Session) => Promise<number | void>,
 ): Promise<void> {
   // Imported here, as the server and --help start faster without them.
   const { QuorateClient } = await import("../client/index.ts");
   const { Caller } = await import("../client/caller.ts");
-  process.stdout.on("error", (error) => endWithoutOutput(error, purpose));
+  process.stdout.on("error", (error) => exitOnOutputError(error, commandKind));
   checkArguments();
   const passwords = new Passwords(flags);
   const tls = readTlsFiles(flags);
@@ -134,7 +134,7 @@ export async function withSession(
     const session = { client, caller, access, environment, output, passwords, warn };
     process.exitCode = (await work(session)) ?? EXIT.done;
   } catch (error) {
-    throw error instanceof QuorateError ? commandError(error, purpose) : error;
+    throw error instanceof QuorateError ? commandError(error, commandKind) : error;
   } finally {
     await Promise.all([client.close(), caller.close()]);
   }
@@ -142,18 +142,22 @@ export async function withSession(
 
 /** Wraps `work` as a commander action. `work` gets the session, the arguments and the options. */
 export function inSession<Args extends unknown[]>(
-  purpose: Purpose,
+  commandKind: CommandKind,
   work: (session: Session, ...args: Args) => Promise<number | void>,
 ) {
   return function (this: Command, ...args: Args): Promise<void> {
-    return withSession(this.opts<CommonOptions>(), purpose, (session) => work(session, ...args));
+    return withSession(this.opts<CommonOptions>(), commandKind, (session) =>
+      work(session, ...args),
+    );
   };
 }
 
 /** Converts a client error to a one-line CommandError with a hint. */
-function commandError(error: QuorateError, purpose: Purpose): CommandError {
-  const isUnknown = error.outcome === "unknown" && purpose in UNKNOWN;
-  const text = isUnknown ? `${error.message}; ${UNKNOWN[purpose]}` : withAdvice(error);
+function commandError(error: QuorateError, commandKind: CommandKind): CommandError {
+  const isUnknown = error.outcome === "unknown" && commandKind in UNKNOWN_OUTCOME_ADVICE;
+  const text = isUnknown
+    ? `${error.message}; ${UNKNOWN_OUTCOME_ADVICE[commandKind]}`
+    : withAdvice(error);
   return new CommandError(oneLine(text), exitCodeFor(error, isUnknown));
 }
 
@@ -166,11 +170,11 @@ export function withAdvice(error: QuorateError): string {
 function adviceOn({ code, details }: QuorateError): string | undefined {
   if (!("tls" in details)) return ADVICE[code];
   // The messages of the other TLS errors already include a hint.
-  return isForeign(details["tls"]) ? "specify the right CA with --cacert" : undefined;
+  return isUntrustedCa(details["tls"]) ? "specify the right CA with --cacert" : undefined;
 }
 
 function exitCodeFor({ code }: QuorateError, isUnknown: boolean): number {
-  if (EXPECTED.has(code)) return EXIT.no;
+  if (EXPECTED_ERROR_CODES.has(code)) return EXIT.no;
   return isUnknown ? EXIT.unknown : EXIT.failed;
 }
 
@@ -180,9 +184,13 @@ export function warn(text: string): void {
 }
 
 /** Exits after a write error on standard output. EPIPE, as from `head`, fails only a `copy`. */
-export function endWithoutOutput({ code, message }: NodeJS.ErrnoException, purpose: Purpose): void {
-  if (code === "EPIPE" && purpose !== "copy") process.exit(EXIT.done);
-  const isWrite = purpose === "write";
-  warn(`standard output cannot be written: ${message}${isWrite ? `; ${UNKNOWN.write}` : ""}`);
+export function exitOnOutputError(
+  { code, message }: NodeJS.ErrnoException,
+  commandKind: CommandKind,
+): void {
+  if (code === "EPIPE" && commandKind !== "copy") process.exit(EXIT.done);
+  const isWrite = commandKind === "write";
+  const advice = isWrite ? `; ${UNKNOWN_OUTCOME_ADVICE.write}` : "";
+  warn(`standard output cannot be written: ${message}${advice}`);
   process.exit(isWrite ? EXIT.unknown : EXIT.failed);
 }

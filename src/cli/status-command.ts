@@ -28,9 +28,9 @@ async function status({ client, output, warn }: Session): Promise<number> {
   if (refusals[0] !== undefined && refusals.length === all.length) throw refusals[0];
   output.table(all.map(rowOf));
   for (const { error } of all) if (error !== null) warn(withAdvice(error));
-  const silent = all.filter(({ error }) => error !== null).length;
-  if (silent === 0) return EXIT.done;
-  if (silent < all.length) return EXIT.partly;
+  const failedCount = all.filter(({ error }) => error !== null).length;
+  if (failedCount === 0) return EXIT.done;
+  if (failedCount < all.length) return EXIT.partly;
   throw new CommandError("no endpoint responded", EXIT.failed);
 }
 

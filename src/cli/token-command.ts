@@ -1,7 +1,7 @@
 /** `quorate token …`: API tokens for programs. */
 import { type Command, Option } from "commander";
 import type { Token } from "../client/index.ts";
-import { readName, readTtl, timeText } from "./readers.ts";
+import { readName, readTtl, timeText } from "./argument-parsers.ts";
 import { addSubcommand, type CommonOptions, inSession, type Session } from "./session.ts";
 
 interface TokenFlags extends CommonOptions {
@@ -24,7 +24,7 @@ export function addTokenCommands(program: Command): void {
   addSubcommand(tokens, "revoke <id>", ["Revoke a token.", "revoke 3q2-7wAAbcde"]).action(
     inSession("write", async ({ client, output }, id: string) => {
       await client.users.revokeToken(readName(id));
-      output.say(`${id} is revoked`, { id });
+      output.print(`${id} is revoked`, { id });
     }),
   );
 }
@@ -32,7 +32,7 @@ export function addTokenCommands(program: Command): void {
 async function create({ client, output }: Session, flags: TokenFlags): Promise<void> {
   const { for: user, purpose, ttl: ttlMs } = flags;
   const { token, ...made } = await client.users.createToken({ user, purpose, ttlMs });
-  output.say(token, { token, ...dataOf(made) }, [token]);
+  output.print(token, { token, ...dataOf(made) }, [token]);
 }
 
 async function list({ client, output }: Session): Promise<void> {

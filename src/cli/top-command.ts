@@ -10,13 +10,13 @@ import { type Overview, printOverview } from "./top-screen.ts";
 
 const REDRAW_MS = 1_000;
 /** The timeout across all endpoints, so that a hanging node does not freeze the screen for long. */
-const PATIENCE_MS = 3_000;
+const REQUEST_TIMEOUT_MS = 3_000;
 const ROWS_DEFAULT = 24;
 const REQUEST = { method: "GET", path: "/v1/overview" } as const;
 
 /** Escape sequences that enter and leave the alternate screen, without cursor and line wrap. */
-const BEGIN = "\u001b[?1049h\u001b[?25l\u001b[?7l";
-const END = "\u001b[?7h\u001b[?25h\u001b[?1049l";
+const ENTER_SCREEN = "\u001b[?1049h\u001b[?25l\u001b[?7l";
+const LEAVE_SCREEN = "\u001b[?7h\u001b[?25h\u001b[?1049l";
 const HOME = "\u001b[H";
 const CLEAR_LINE = "\u001b[K";
 const CLEAR_REST = "\u001b[J";
@@ -45,7 +45,7 @@ Exit codes: 0 success; 3 no node responds; 2 usage error.`,
 async function top({ caller, output }: Session): Promise<void> {
   const overviews = new OverviewReader(caller);
   const first = await overviews.read();
-  if (output.format !== "table") output.say("", { ...first }, [first.health.state]);
+  if (output.format !== "table") output.print("", { ...first }, [first.health.state]);
   else if (output.isTerminal) await interruptible((signal) => show(first, overviews, signal));
   else printOverview(first, output, ROWS_DEFAULT);
 }
@@ -61,17 +61,17 @@ class OverviewReader {
 
   /** Rejects with QuorateError if no node returns an overview. */
   async read(signal?: AbortSignal): Promise<Overview> {
-    const options = { timeoutMs: PATIENCE_MS, signal };
+    const options = { timeoutMs: REQUEST_TIMEOUT_MS, signal };
     try {
       const found = await this.#caller.call<Overview>({ kind: "read", ...REQUEST }, options);
       this.#known = found.members.flatMap(({ client_url: url }) => url ?? []);
       return found;
     } catch (error) {
       if (!(error instanceof QuorateError) || !isTransient(error)) throw error;
-      const asked = this.#known.map((url) => {
+      const requests = this.#known.map((url) => {
         return this.#caller.callOne<Overview>(url, REQUEST, options);
       });
-      return Promise.any(asked).catch(() => {
+      return Promise.any(requests).catch(() => {
         signal?.throwIfAborted();
         throw error;
       });
@@ -82,20 +82,20 @@ class OverviewReader {
 /** Redraws the screen until `q` is pressed. */
 async function show(first: Overview, overviews: OverviewReader, signal: AbortSignal) {
   const ending = new AbortController();
-  const whole = AbortSignal.any([signal, ending.signal]);
+  const combined = AbortSignal.any([signal, ending.signal]);
   const stopReading = readKeys(() => ending.abort());
-  process.stdout.write(BEGIN);
+  process.stdout.write(ENTER_SCREEN);
   try {
     draw((output, rows) => printOverview(first, output, rows));
-    while (!whole.aborted) {
-      await sleep(REDRAW_MS, undefined, { signal: whole });
-      await redraw(overviews, whole);
+    while (!combined.aborted) {
+      await sleep(REDRAW_MS, undefined, { signal: combined });
+      await redraw(overviews, combined);
     }
   } catch (error) {
     signal.throwIfAborted();
     if (!ending.signal.aborted) throw error;
   } finally {
-    process.stdout.write(END);
+    process.stdout.write(LEAVE_SCREEN);
     stopReading();
   }
 }
@@ -108,8 +108,8 @@ async function redraw(overviews: OverviewReader, signal: AbortSignal): Promise<v
   } catch (error) {
     if (!(error instanceof QuorateError) || !isTransient(error)) throw error;
     draw((output) => {
-      output.sayPainted(
-        `${output.paint("red", "NO NODE RESPONDS")}  ${oneLine(error.message)}`,
+      output.printUnescaped(
+        `${output.colourize("red", "NO NODE RESPONDS")}  ${oneLine(error.message)}`,
         {},
       );
     });

@@ -1,7 +1,7 @@
 /** Renders the screen of `quorate top` from a cluster overview. */
 import type { Colour, Output, Row } from "./output.ts";
 import { oneLine } from "./output.ts";
-import { counted, size, span } from "./units.ts";
+import { pluralize, size, formatDuration } from "./units.ts";
 
 type Maybe<T> = T | null;
 
@@ -62,19 +62,20 @@ const EVENTS_MIN = 3;
 export function printOverview(found: Overview, output: Output, rows: number): void {
   const { health, cluster, rates, store, members, events } = found;
   const [word, colour] = STATES[health.state];
-  const print = (text: string) => output.say(text, {});
-  const since = cluster.leader_for_ms === null ? "" : ` for ${span(cluster.leader_for_ms)}`;
+  const print = (text: string) => output.print(text, {});
+  const since =
+    cluster.leader_for_ms === null ? "" : ` for ${formatDuration(cluster.leader_for_ms)}`;
   const leader = cluster.leader === null ? "no leader" : `leader ${cluster.leader}${since}`;
   const p99 = rates.p99_ms === null ? "" : `   p99 ${rates.p99_ms} ms`;
-  output.sayPainted(`${output.paint(colour, word)}  ${oneLine(health.text)}`, {});
+  output.printUnescaped(`${output.colourize(colour, word)}  ${oneLine(health.text)}`, {});
   print(`term ${cluster.term}, ${leader}`);
   print(
     `writes ${rate(rates.writes_per_s)}/s   reads ${rate(rates.reads_per_s)}/s   ` +
       `events ${rate(rates.events_per_s)}/s${p99}`,
   );
   print(
-    `${counted(store.keys, "key")} at revision ${store.revision}, ` +
-      `${counted(store.leases, "lease")}, ${counted(store.watchers, "watch", "watches")}\n`,
+    `${pluralize(store.keys, "key")} at revision ${store.revision}, ` +
+      `${pluralize(store.leases, "lease")}, ${pluralize(store.watchers, "watch", "watches")}\n`,
   );
   output.table(members.map(rowOf));
   print("");
@@ -90,7 +91,7 @@ function rowOf(member: MemberOverview): Row {
   return {
     node: member.name,
     role: member.reachable ? member.role : "unreachable",
-    contact: heard === null ? null : `${span(heard)} ago`,
+    contact: heard === null ? null : `${formatDuration(heard)} ago`,
     lag: member.lag,
     fsync: milliseconds(member.fsync_ms),
     loop: milliseconds(member.loop_delay_ms),

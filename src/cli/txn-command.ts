@@ -64,7 +64,7 @@ async function txn(
   const call = { kind: "write", method: "POST", path: "/v1/txn", headers, body } as const;
   try {
     const result = await caller.call<{ readonly succeeded: boolean }>(call);
-    output.say(JSON.stringify(result, null, 2), result, [result.succeeded]);
+    output.print(JSON.stringify(result, null, 2), result, [result.succeeded]);
     return result.succeeded ? EXIT.done : EXIT.no;
   } catch (error) {
     if (!(error instanceof QuorateError) || error.status !== STATUS_BAD_REQUEST) throw error;

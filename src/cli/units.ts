@@ -7,13 +7,13 @@ const UNITS = [
 ] as const;
 
 /** Formats a duration in its largest unit, rounded down: `3 d`. */
-export function span(ms: number): string {
+export function formatDuration(ms: number): string {
   const [unit, size] = UNITS.find(([, each]) => ms >= each) ?? ["ms", 1];
   return `${Math.floor(ms / size)} ${unit}`;
 }
 
 /** A remaining time, rounded up to whole seconds: `1h2m3s`. */
-export function timeLeft(ms: number): string {
+export function formatTimeLeft(ms: number): string {
   let rest = Math.ceil(ms / 1_000) * 1_000;
   let text = "";
   for (const [unit, size] of UNITS) {
@@ -24,7 +24,7 @@ export function timeLeft(ms: number): string {
 }
 
 /** Formats a count with a singular or plural noun: `1 key`, `2 keys`. */
-export function counted(count: number, one: string, several = `${one}s`): string {
+export function pluralize(count: number, one: string, several = `${one}s`): string {
   return `${count} ${count === 1 ? one : several}`;
 }
 

@@ -2,7 +2,7 @@
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import type { Permission, PermissionRange, Role, User } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { readName } from "./readers.ts";
+import { readName } from "./argument-parsers.ts";
 import {
   addSubcommand,
   type CommonOptions,
@@ -36,7 +36,7 @@ export function addUserCommands(program: Command): void {
 function addUsers(users: Command): void {
   addSubcommand(users, "set <name>", ["Create or update a user.", "set ann --password --role app"])
     .option("--password", "prompt for a new password")
-    .option("--role <name>", "replace the user's roles; may be repeated", several)
+    .option("--role <name>", "replace the user's roles; may be repeated", collectRepeated)
     .action(
       inSession("write", async (session, name: string, { password, role: roles }: UserFlags) => {
         const { client, passwords, warn } = session;
@@ -47,7 +47,10 @@ function addUsers(users: Command): void {
     );
   addSubcommand(users, "get <name>", ["Show a user.", "get ann"]).action(
     inSession("read", async (session, name: string) => {
-      printUser(session, (await session.client.users.get(readName(name))) ?? none("user", name));
+      printUser(
+        session,
+        (await session.client.users.get(readName(name))) ?? throwNotFound("user", name),
+      );
     }),
   );
   addSubcommand(users, "list", ["List all users.", "list"]).action(
@@ -76,7 +79,7 @@ function addRoles(roles: Command): void {
   addSubcommand(roles, "get <name>", ["Show a role.", "get app"]).action(
     inSession("read", async (session, name: string) => {
       const role = await session.client.users.getRole(readName(name));
-      printRole(session, role ?? none("role", name));
+      printRole(session, role ?? throwNotFound("role", name));
     }),
   );
   addSubcommand(roles, "list", ["List all roles.", "list"]).action(
@@ -96,9 +99,9 @@ function addRoleSet(roles: Command): void {
   const keys = "keys with this prefix; may be repeated";
   const about = "Create a role, or replace all its permissions.";
   addSubcommand(roles, "set <name>", [about, "set app --read-write app/"])
-    .option("--read <prefix>", `allow reading ${keys}`, several)
-    .option("--write <prefix>", `allow writing ${keys}`, several)
-    .option("--read-write <prefix>", `allow reading and writing ${keys}`, several)
+    .option("--read <prefix>", `allow reading ${keys}`, collectRepeated)
+    .option("--write <prefix>", `allow writing ${keys}`, collectRepeated)
+    .option("--read-write <prefix>", `allow reading and writing ${keys}`, collectRepeated)
     .option("--operator", "allow changing members and leadership, compacting, and snapshots")
     .action((name: string, { read, write, readWrite, operator, ...flags }: RoleFlags) => {
       if (!read && !write && !readWrite && !operator) {
@@ -166,16 +169,16 @@ function addDelete(
     .action(
       inSession("write", async (session, name: string) => {
         await remove(session, readName(name));
-        session.output.say(`${name} is deleted`, { name });
+        session.output.print(`${name} is deleted`, { name });
       }),
     );
 }
 
-function none(kind: "user" | "role", name: string): never {
+function throwNotFound(kind: "user" | "role", name: string): never {
   throw new CommandError(`there is no ${kind} ${name}; see quorate ${kind} list`, EXIT.no);
 }
 
-function several(text: string, before: readonly string[] = []): readonly string[] {
+function collectRepeated(text: string, before: readonly string[] = []): readonly string[] {
   if (before.length >= 1_000) throw new InvalidArgumentError("At most 1,000 are allowed.");
   return [...before, text];
 }
@@ -197,12 +200,12 @@ function printUser({ output }: Session, user: User): void {
     roles.length === 0
       ? "no role, and therefore no access: add one with quorate user grant"
       : `the role${roles.length > 1 ? "s" : ""} ${roles.join(", ")}`;
-  output.say(`${name} has ${text}`, { ...user });
+  output.print(`${name} has ${text}`, { ...user });
 }
 
 function printRole({ output }: Session, role: Role): void {
   const rights = rightsOf(role);
-  output.say(`${role.name}: ${rights}`, { ...role }, [role.name, rights]);
+  output.print(`${role.name}: ${rights}`, { ...role }, [role.name, rights]);
 }
 
 function rightsOf({ permissions, operator }: Role): string {

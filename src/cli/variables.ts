@@ -17,9 +17,10 @@ const NORMALIZED = [
   "CONFIG",
 ].map((name) => `QUORATE_${name}`);
 /** `quorate lock` and `quorate watch` set these for the programs that they run. */
-const OF_PROGRAMS = /^QUORATE_(LOCK_KEY|LOCK_TOKEN|EVENT|KEY|VALUE|REVISION)$/;
+const CHILD_PROCESS_VARIABLES = /^QUORATE_(LOCK_KEY|LOCK_TOKEN|EVENT|KEY|VALUE|REVISION)$/;
 /** Kubernetes sets these for a service named `quorate` or `quorate-…`. */
-const OF_KUBERNETES = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_[A-Z]+)?)$/;
+const KUBERNETES_VARIABLES =
+  /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_[A-Z]+)?)$/;
 
 /** Trims line endings, and unsets empty variables, as is done for the server's settings. */
 export function normalizeVariables(env: Environment): void {
@@ -34,8 +35,9 @@ export function normalizeVariables(env: Environment): void {
 export function variableWarnings(program: Command, env: Readonly<Environment>): string[] {
   const known = new Set([...NORMALIZED, ...variablesOf(program)]);
   return Object.entries(env).flatMap(([name, value = ""]) => {
-    const isService = OF_KUBERNETES.test(name) || (name.endsWith("_PORT") && value.includes("://"));
-    const isExpected = known.has(name) || OF_PROGRAMS.test(name) || isService;
+    const isService =
+      KUBERNETES_VARIABLES.test(name) || (name.endsWith("_PORT") && value.includes("://"));
+    const isExpected = known.has(name) || CHILD_PROCESS_VARIABLES.test(name) || isService;
     if (isExpected || !/^\ufeff?QUORATE_/i.test(name)) return [];
     return `the variable ${name} is unknown and ignored: did you mean ${nearestName(name, known)}?`;
   });

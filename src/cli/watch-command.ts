@@ -10,17 +10,17 @@ import type {
 import { runProgram, splitAtDashes } from "./run-program.ts";
 import {
   type Colour,
-  cut,
+  truncate,
   entryData,
   keyData,
   oneLine,
   type Output,
-  shownValue,
-  textIn,
+  displayValue,
+  decodeUtf8,
   valueData,
 } from "./output.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
-import { readKinds, readName, wholeNumber } from "./readers.ts";
+import { readKinds, readName, wholeNumber } from "./argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 
 interface WatchFlags extends CommonOptions {
@@ -78,10 +78,10 @@ export function addWatchCommand(program: Command): void {
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action((_key: unknown, _words: unknown, flags: WatchFlags) => {
-      const { before, behind } = splitAtDashes(command.args, process.argv);
+      const { before, after } = splitAtDashes(command.args, process.argv);
       const options = optionsFrom(before, flags);
       return withSession(flags, "read", (session) => {
-        return interruptible((signal) => watch(session, { ...options, signal }, behind));
+        return interruptible((signal) => watch(session, { ...options, signal }, after));
       });
     });
 }
@@ -134,11 +134,11 @@ function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions
 function print(event: WatchEvent, output: Output, { previous = false }: WatchOptions): void {
   if ("key" in event) {
     const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];
-    const texts = values.map((entry) => entry && shownValue(entry.bytes));
+    const texts = values.map((entry) => entry && displayValue(entry.bytes));
     const raw = [event.revision, event.type, event.key, ...texts];
-    output.sayPainted(textOf(event, { output, previous }), dataOf(event, previous), raw);
+    output.printUnescaped(textOf(event, { output, previous }), dataOf(event, previous), raw);
   } else if (event.type !== "progress" && output.format === "json") {
-    output.say("", { event: event.type, revision: event.revision });
+    output.print("", { event: event.type, revision: event.revision });
   }
 }
 
@@ -147,11 +147,11 @@ function textOf(
   { output, previous }: { readonly output: Output; readonly previous: boolean },
 ): string {
   const { type, key, revision } = event;
-  const value = event.type === "put" ? `  ${cut(shownValue(event.bytes))}` : "";
-  const before = event.previous && cut(shownValue(event.previous.bytes));
+  const value = event.type === "put" ? `  ${truncate(displayValue(event.bytes))}` : "";
+  const before = event.previous && truncate(displayValue(event.previous.bytes));
   const was = `it was ${before ?? "absent"}`;
   const at = String(revision).padStart(REVISION_WIDTH);
-  const kind = output.paint(COLOURS[type], type.padEnd(EVENT_WIDTH));
+  const kind = output.colourize(COLOURS[type], type.padEnd(EVENT_WIDTH));
   return `${at}  ${kind}  ${oneLine(`${key}${value}`)}${previous ? oneLine(`  (${was})`) : ""}`;
 }
 
@@ -168,7 +168,7 @@ function dataOf(event: Change, withPrevious: boolean) {
 
 function environmentOf(event: Change, { environment, warn }: Session) {
   const { type, key, revision } = event;
-  const value = event.type === "put" ? textIn(event.bytes) : undefined;
+  const value = event.type === "put" ? decodeUtf8(event.bytes) : undefined;
   const fits = (text: string | null) => {
     return text !== null && !text.includes("\0") && Buffer.byteLength(text) <= VARIABLE_BYTES_MAX;
   };

@@ -8,7 +8,7 @@ import { randomUUID } from "node:crypto";
 // The global `Headers` would load a second copy of undici, which slows down every command.
 import { Headers } from "undici";
 import { type Endpoint, endpointOf, type Identity } from "./endpoint.ts";
-import { badAnswer, isTransient, type Outcome, QuorateError } from "./error.ts";
+import { badResponseError, isTransient, type Outcome, QuorateError } from "./error.ts";
 import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";
 import { backoffMs, pause, RetryBudget } from "./retries.ts";
 import type { TlsOptions } from "./tls-options.ts";
@@ -74,7 +74,7 @@ export class Caller {
   readonly #budget = new RetryBudget();
   readonly #closing = new AbortController();
   /** Incremented on failover. Modulo the number of endpoints, it selects the current one. */
-  #turn = 0;
+  #failovers = 0;
 
   /** Throws TypeError if an option is invalid. */
   constructor({ endpoints, headers, timeoutMs, ...options }: CallerOptions) {
@@ -106,7 +106,7 @@ export class Caller {
   async call<Body>(call: Call, options: CallOptions = {}): Promise<Body> {
     const { timeoutMs = this.#timeoutMs, signal } = options;
     signal?.throwIfAborted();
-    if (this.#closing.signal.aborted) throw closed("not_applied");
+    if (this.#closing.signal.aborted) throw closedError("not_applied");
     const key = call.kind === "write" ? { "idempotency-key": randomUUID() } : {};
     const pending: PendingCall = {
       call: { ...call, headers: { ...call.headers, ...key } },
@@ -117,10 +117,10 @@ export class Caller {
     };
     this.#budget.earn();
     for (;;) {
-      const turn = this.#turn;
+      const turn = this.#failovers;
       const startedAt = performance.now();
       try {
-        return jsonIn<Body>(await this.#attempt(pending));
+        return parseJsonBody<Body>(await this.#attempt(pending));
       } catch (error) {
         signal?.throwIfAborted();
         if (!(error instanceof QuorateError)) throw error;
@@ -128,8 +128,8 @@ export class Caller {
         if (call.kind === "write" && error.outcome === "unknown") {
           pending.endsAt = Math.min(pending.endsAt, startedAt + REPEAT_MAX_MS);
         }
-        if (isTransient(error)) this.#turnFrom(turn);
-        await this.#beforeNext(pending, error);
+        if (isTransient(error)) this.#failOver(turn);
+        await this.#backOffOrThrow(pending, error);
       }
     }
   }
@@ -139,7 +139,9 @@ export class Caller {
     const endpoint = this.#endpointAt(url);
     const ms = checkedTimeout(options.timeoutMs ?? this.#timeoutMs);
     const send = (signal: AbortSignal) => this.#http.request(endpoint, request, signal);
-    return jsonIn<Body>(await this.#within(ms, { endpoint, signal: options.signal }, send));
+    return parseJsonBody<Body>(
+      await this.#withTimeout(ms, { endpoint, signal: options.signal }, send),
+    );
   }
 
   /**
@@ -148,30 +150,30 @@ export class Caller {
    */
   async open(request: HttpRequest, { timeoutMs, signal }: CallOptions = {}): Promise<HttpStream> {
     signal?.throwIfAborted();
-    if (this.#closing.signal.aborted) throw closed("not_applied");
+    if (this.#closing.signal.aborted) throw closedError("not_applied");
     const ms = checkedTimeout(timeoutMs ?? this.#timeoutMs);
     for (let left = this.#endpoints.length; ; left--) {
-      const turn = this.#turn;
+      const turn = this.#failovers;
       const endpoint = this.#current;
-      const open = (whole: AbortSignal) => this.#http.open(endpoint, request, whole);
+      const open = (combined: AbortSignal) => this.#http.open(endpoint, request, combined);
       try {
-        const { headers, chunks } = await this.#within(ms, { endpoint, signal }, open);
-        return { headers, chunks: this.#turningAfter(chunks, { turn, signal }) };
+        const { headers, chunks } = await this.#withTimeout(ms, { endpoint, signal }, open);
+        return { headers, chunks: this.#failOverAfterStream(chunks, { turn, signal }) };
       } catch (error) {
         if (!(error instanceof QuorateError) || !isTransient(error) || left === 1) throw error;
-        this.#turnFrom(turn);
+        this.#failOver(turn);
       }
     }
   }
 
   /** Aborts all requests, which reject with the code CLOSED. */
   async close(): Promise<void> {
-    this.#closing.abort(closed("unknown"));
+    this.#closing.abort(closedError("unknown"));
     await this.#http.close();
   }
 
   get #current(): Endpoint {
-    const endpoint = this.#endpoints[this.#turn % this.#endpoints.length];
+    const endpoint = this.#endpoints[this.#failovers % this.#endpoints.length];
     if (endpoint === undefined) throw new TypeError("at least one endpoint is required");
     return endpoint;
   }
@@ -182,33 +184,33 @@ export class Caller {
    * because then both the reporting node and the reported server are authenticated.
    */
   #endpointAt(text: string): Endpoint {
-    const asked = endpointOf(text);
+    const requested = endpointOf(text);
     const known =
-      this.#endpoints.find(({ url }) => url === asked.url) ??
-      this.#endpoints.find(({ origin }) => origin === asked.origin);
+      this.#endpoints.find(({ url }) => url === requested.url) ??
+      this.#endpoints.find(({ origin }) => origin === requested.origin);
     if (known !== undefined) {
-      return { ...asked, headers: { ...known.headers, ...asked.headers } };
+      return { ...requested, headers: { ...known.headers, ...requested.headers } };
     }
-    const isProven = [asked, ...this.#endpoints].every(({ url }) => url.startsWith("https:"));
-    return isProven ? endpointOf(text, this.#identity) : asked;
+    const isAllTls = [requested, ...this.#endpoints].every(({ url }) => url.startsWith("https:"));
+    return isAllTls ? endpointOf(text, this.#identity) : requested;
   }
 
   /** Switches to the next endpoint. Concurrent calls that saw the same failure switch only once. */
-  #turnFrom(turn: number): void {
-    if (this.#turn === turn) this.#turn += 1;
+  #failOver(turn: number): void {
+    if (this.#failovers === turn) this.#failovers += 1;
   }
 
   /**
    * Switches endpoints when the stream ends, because its node may be partitioned from the cluster.
    */
-  async *#turningAfter(
+  async *#failOverAfterStream(
     chunks: HttpStream["chunks"],
     { turn, signal }: { readonly turn: number; readonly signal: AbortSignal | undefined },
   ): AsyncGenerator<Uint8Array, void, void> {
     try {
       yield* chunks;
     } finally {
-      if (signal?.aborted !== true) this.#turnFrom(turn);
+      if (signal?.aborted !== true) this.#failOver(turn);
     }
   }
 
@@ -222,19 +224,19 @@ export class Caller {
     // The server's timeout is slightly shorter, so that its error arrives before the client's.
     const serverMs = Math.max(1, Math.min(Math.floor(ms * 0.9), SERVER_TIMEOUT_MAX_MS));
     const headers = { ...call.headers, "quorate-timeout-ms": String(serverMs) };
-    return this.#within(ms, { endpoint, signal }, (whole) => {
-      return this.#http.request(endpoint, { ...request, headers }, whole);
+    return this.#withTimeout(ms, { endpoint, signal }, (combined) => {
+      return this.#http.request(endpoint, { ...request, headers }, combined);
     });
   }
 
   /** Runs `work` with a signal that aborts after `ms`, on the caller's signal, or on close. */
-  async #within<T>(
+  async #withTimeout<T>(
     ms: number,
     { endpoint, signal }: { readonly endpoint: Endpoint; readonly signal: AbortSignal | undefined },
-    work: (whole: AbortSignal) => Promise<T>,
+    work: (combined: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const timeout = new AbortController();
-    const timer = setTimeout(() => timeout.abort(noAnswer(endpoint)), ms);
+    const timer = setTimeout(() => timeout.abort(timeoutError(endpoint)), ms);
     const signals = [timeout.signal, this.#closing.signal];
     if (signal !== undefined) signals.push(signal);
     try {
@@ -245,19 +247,19 @@ export class Caller {
   }
 
   /** Backs off before the next attempt. Throws the final error if the call must not be retried. */
-  async #beforeNext(pending: PendingCall, error: QuorateError) {
+  async #backOffOrThrow(pending: PendingCall, error: QuorateError) {
     const { failures, call, endsAt, retryMinMs, signal } = pending;
     const isUnsent = error.code === "UNREACHABLE";
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
     const lastRound = failures.slice(-this.#endpoints.length);
-    const isNobodyThere =
+    const isAllUnreachable =
       lastRound.length === this.#endpoints.length &&
       lastRound.every(({ code }) => code === "UNREACHABLE");
-    if (!mayRepeat || isNobodyThere) throw summary(failures, call);
+    if (!mayRepeat || isAllUnreachable) throw combineFailures(failures, call);
     if (isUnsent) return; // An unsent request adds no load, so it needs no backoff.
     const ms = backoffMs(failures.length);
     const isLate = performance.now() + ms + retryMinMs >= endsAt;
-    if (isLate || !this.#budget.spend()) throw summary(failures, call);
+    if (isLate || !this.#budget.spend()) throw combineFailures(failures, call);
     await pause(ms, signal);
   }
 }
@@ -266,19 +268,19 @@ export class Caller {
  * Statuses that the cluster returns before it checks the idempotency key, so an earlier attempt may
  * have been applied: authentication, permission, host name and quota errors.
  */
-const UNSETTLING_STATUSES = new Set([401, 403, 421, 507]);
+const INCONCLUSIVE_STATUSES = new Set([401, 403, 421, 507]);
 
 /**
  * Combines the failures of all attempts into one error. If the last failure is transient, an
  * earlier attempt with an unknown outcome may have been applied. Most other failures are
  * definitive, because the cluster returns the same result for the same idempotency key.
  */
-function summary(failures: readonly QuorateError[], { kind }: Call): QuorateError {
+function combineFailures(failures: readonly QuorateError[], { kind }: Call): QuorateError {
   const last = failures.at(-1);
   if (last === undefined) throw new TypeError("there was no failure");
-  const isOpen =
-    isTransient(last) || last.code === "CLOSED" || UNSETTLING_STATUSES.has(last.status);
-  const isSettled = kind === "write" && !isOpen;
+  const isInconclusive =
+    isTransient(last) || last.code === "CLOSED" || INCONCLUSIVE_STATUSES.has(last.status);
+  const isSettled = kind === "write" && !isInconclusive;
   const decisive = isSettled ? [last] : failures;
   const isUnknown = kind !== "read" && decisive.some(({ outcome }) => outcome === "unknown");
   const { code, retryable, status, details } = last;
@@ -288,20 +290,20 @@ function summary(failures: readonly QuorateError[], { kind }: Call): QuorateErro
   return new QuorateError(message, { code, outcome, retryable, status, details, cause: last });
 }
 
-function jsonIn<Body>({ status, body }: HttpResponse): Body {
+function parseJsonBody<Body>({ status, body }: HttpResponse): Body {
   try {
     return JSON.parse(body) as Body;
   } catch (error) {
-    throw badAnswer(status, error); // The body was probably altered in transit, as by a proxy.
+    throw badResponseError(status, error); // The body was probably altered in transit.
   }
 }
 
-function noAnswer({ url }: Endpoint): QuorateError {
+function timeoutError({ url }: Endpoint): QuorateError {
   const facts = { code: "NO_ANSWER", outcome: "unknown", retryable: true } as const;
   return new QuorateError(`${url}: the request timed out`, facts);
 }
 
-function closed(outcome: Outcome): QuorateError {
+function closedError(outcome: Outcome): QuorateError {
   return new QuorateError("the client is closed", { code: "CLOSED", outcome, retryable: false });
 }
 

@@ -3,7 +3,7 @@ import { Caller, type CallOptions } from "./caller.ts";
 import type { Identity } from "./endpoint.ts";
 import { Cluster } from "./cluster.ts";
 import { Election } from "./election.ts";
-import { badAnswer } from "./error.ts";
+import { badResponseError } from "./error.ts";
 import { type Entries, type Followed, followKey, followPrefix } from "./follow.ts";
 import { Leases } from "./leases.ts";
 import {
@@ -236,7 +236,7 @@ export class QuorateClient {
     }
     await chunks.next(); // `return` closes the connection only once the generator has started.
     await chunks.return();
-    throw badAnswer(200);
+    throw badResponseError(200);
   }
 
   /**

@@ -90,12 +90,12 @@ export class Cluster {
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
     const path = "/v1/cluster";
     const call = { kind: "read", method: "GET", path } as const;
-    const found = statusIn(await this.#caller.call(call, options));
+    const found = parseStatus(await this.#caller.call(call, options));
     const leader = found.members.find(({ name }) => name === found.leader);
     const isFromLeader = leader === undefined || leader.matched !== null;
     if (isFromLeader || leader.clientUrl === null) return found;
     try {
-      return statusIn(await this.#caller.callOne(leader.clientUrl, call, options));
+      return parseStatus(await this.#caller.callOne(leader.clientUrl, call, options));
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       return found; // The leader has changed, or this client cannot reach it.
@@ -153,11 +153,11 @@ export class Cluster {
   }
 
   async #change(change: HttpRequest, options: CallOptions): Promise<ClusterStatus> {
-    return statusIn(await this.#caller.call({ kind: "idempotent", ...change }, options));
+    return parseStatus(await this.#caller.call({ kind: "idempotent", ...change }, options));
   }
 }
 
-function statusIn(body: object): ClusterStatus {
+function parseStatus(body: object): ClusterStatus {
   return camelCased(body) as ClusterStatus;
 }
 

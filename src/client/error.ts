@@ -56,9 +56,9 @@ export function isTransient({ code, status }: QuorateError): boolean {
 }
 
 /** Parses an error response. Returns a BAD_ANSWER error if the body is not a Quorate error. */
-export function errorIn(status: number, body: string): QuorateError {
+export function parseError(status: number, body: string): QuorateError {
   const { code, error, outcome, retryable, details } = parseObject(body);
-  if (typeof code !== "string" || typeof error !== "string") return badAnswer(status);
+  if (typeof code !== "string" || typeof error !== "string") return badResponseError(status);
   return new QuorateError(`${code}: ${error}`, {
     code,
     outcome: outcome === "not_applied" ? outcome : "unknown",
@@ -69,7 +69,7 @@ export function errorIn(status: number, body: string): QuorateError {
 }
 
 /** Creates the error for a response that is not from a Quorate node. */
-export function badAnswer(status: number, cause?: unknown): QuorateError {
+export function badResponseError(status: number, cause?: unknown): QuorateError {
   const facts = { code: "BAD_ANSWER", outcome: "unknown", retryable: false } as const;
   const message = `the response (status ${status}) is not from a Quorate node`;
   return new QuorateError(message, { ...facts, status, cause });

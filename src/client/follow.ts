@@ -78,7 +78,7 @@ export class Followed<T> {
     const mayRetry = () => this.#count > 0;
     const options = { ...range, initial: true, signal, onCurrent, mayRetry };
     let entries = new Map<string, Entry>();
-    let isWhole = false;
+    let isSynced = false;
     try {
       for await (const event of watch(caller, options)) {
         if (event.type === "progress") continue;
@@ -86,13 +86,13 @@ export class Followed<T> {
         if (event.type === "delete" || event.type === "expire") entries.delete(event.key);
         if (event.type === "reset") {
           entries = new Map();
-          isWhole = false;
+          isSynced = false;
         }
         if (event.type === "synced") {
-          isWhole = true;
+          isSynced = true;
           this.#isStale = false;
         }
-        if (!isWhole) continue;
+        if (!isSynced) continue;
         if (view.onEvent !== undefined) await view.onEvent(event, entries, signal);
         this.#publish(view, entries);
       }

@@ -6,7 +6,7 @@
  */
 import { Agent, type Dispatcher } from "undici";
 import type { Endpoint } from "./endpoint.ts";
-import { badAnswer, errorIn, QuorateError } from "./error.ts";
+import { badResponseError, parseError, QuorateError } from "./error.ts";
 import { secureContextOf, type TlsOptions } from "./tls-options.ts";
 import { tlsProblem } from "./tls-problem.ts";
 
@@ -42,7 +42,7 @@ const CONNECT_MIN_MS = 900;
 /** The maximum connect timeout. A working network connects faster than this. */
 const CONNECT_MAX_MS = 5_000;
 /** The idle timeout of streams. A watch sends data at least every 15 seconds. */
-const SILENCE_MAX_MS = 45_000;
+const STREAM_IDLE_TIMEOUT_MS = 45_000;
 /** Every response of a node has this header. */
 const NODE_HEADER = "quorate-node";
 
@@ -79,7 +79,11 @@ export class HttpClient {
 
   /** Like `request`, but resolves when the headers arrive. The signal also aborts the body. */
   async open(endpoint: Endpoint, request: HttpRequest, signal: AbortSignal): Promise<HttpStream> {
-    const options = { ...optionsFor(endpoint, request), signal, bodyTimeout: SILENCE_MAX_MS };
+    const options = {
+      ...optionsFor(endpoint, request),
+      signal,
+      bodyTimeout: STREAM_IDLE_TIMEOUT_MS,
+    };
     try {
       const response = await this.#agent.request(options);
       if (response.statusCode !== 200) checkedStatus(response, await response.body.text());
@@ -123,8 +127,8 @@ async function* chunksOf(
 
 /** Returns the status of a successful response from a node. Otherwise throws QuorateError. */
 function checkedStatus({ statusCode, headers }: Dispatcher.ResponseData, body: string): number {
-  if (statusCode >= 400) throw errorIn(statusCode, body);
-  if (statusCode >= 300 || headers[NODE_HEADER] === undefined) throw badAnswer(statusCode);
+  if (statusCode >= 400) throw parseError(statusCode, body);
+  if (statusCode >= 300 || headers[NODE_HEADER] === undefined) throw badResponseError(statusCode);
   return statusCode;
 }
 

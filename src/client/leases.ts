@@ -1,7 +1,7 @@
 /** Leases. Keys that are attached to a lease are deleted when it expires. */
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
-import { listed } from "./lists.ts";
+import { listPaginated } from "./lists.ts";
 import { keepRenewed, safeUntil } from "./renewal.ts";
 import { leaseIdOf, secondsOf } from "./values.ts";
 
@@ -124,7 +124,7 @@ export class Leases {
 
   /** Iterates over all leases in ID order. Pages are fetched on demand. */
   list(options: CallOptions = {}): AsyncGenerator<LeaseState, void, void> {
-    return listed(this.#caller, { path: "/v1/leases", read: stateOf }, options);
+    return listPaginated(this.#caller, { path: "/v1/leases", read: stateOf }, options);
   }
 
   /** Looks up an existing lease by ID. Rejects with LEASE_NOT_FOUND if it has ended. */

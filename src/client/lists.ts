@@ -89,7 +89,7 @@ export async function* listAll(
 }
 
 /** Iterates over a paginated route, such as leases or locks. Pages are fetched on demand. */
-export async function* listed<Json, Item>(
+export async function* listPaginated<Json, Item>(
   caller: Caller,
   { path, read }: { readonly path: string; readonly read: (json: Json) => Item },
   options: CallOptions,

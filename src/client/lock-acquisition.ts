@@ -37,7 +37,7 @@ export async function acquireLock(
   return new Acquisition(caller, { ...options, name, ttlMs, waitMs }).run();
 }
 
-interface Wanted extends AcquireOptions {
+interface LockRequest extends AcquireOptions {
   readonly name: string;
   readonly ttlMs: number;
   readonly waitMs: number;
@@ -45,7 +45,7 @@ interface Wanted extends AcquireOptions {
 
 class Acquisition {
   readonly #caller: Caller;
-  readonly #wanted: Wanted;
+  readonly #options: LockRequest;
   readonly #startedAt = performance.now();
   readonly #roundMs: number;
   #isClusterKnown: boolean;
@@ -56,12 +56,12 @@ class Acquisition {
   /** The error of a request that may still be in flight. Its owner ID must not be reused. */
   #unsettled: QuorateError | null = null;
 
-  constructor(caller: Caller, wanted: Wanted) {
+  constructor(caller: Caller, options: LockRequest) {
     this.#caller = caller;
-    this.#wanted = wanted;
-    this.#roundMs = Math.min(Math.max(wanted.ttlMs * ROUND_SHARE, ROUND_MIN_MS), ROUND_MAX_MS);
-    this.#isClusterKnown = wanted.isClusterKnown ?? false;
-    this.#owner = uniqueOwner(wanted.owner);
+    this.#options = options;
+    this.#roundMs = Math.min(Math.max(options.ttlMs * ROUND_SHARE, ROUND_MIN_MS), ROUND_MAX_MS);
+    this.#isClusterKnown = options.isClusterKnown ?? false;
+    this.#owner = uniqueOwner(options.owner);
   }
 
   async run(): Promise<Lock> {
@@ -77,7 +77,7 @@ class Acquisition {
   }
 
   async #untilAcquired(): Promise<Lock> {
-    const { waitMs, signal } = this.#wanted;
+    const { waitMs, signal } = this.#options;
     const waitUntil = this.#startedAt + waitMs;
     for (let failures = 0; ; ) {
       try {
@@ -100,11 +100,11 @@ class Acquisition {
   }
 
   get #keepsPlace(): boolean {
-    return this.#wanted.waitMs > this.#roundMs;
+    return this.#options.waitMs > this.#roundMs;
   }
 
   async #request(waitMs: number): Promise<Lock> {
-    const { name, ttlMs, signal } = this.#wanted;
+    const { name, ttlMs, signal } = this.#options;
     const json = { owner: this.#owner, ttl: ttlMs / 1_000, wait: waitMs / 1_000 };
     const headers = this.#keepsPlace ? KEEP_PLACE : {};
     const path = pathOf("locks", name);
@@ -129,16 +129,16 @@ class Acquisition {
    * key is deleted first, or the client would wait behind itself. Throws `cause` if that fails.
    */
   async #replaceOwner(cause: QuorateError): Promise<void> {
-    const failure = await this.#deleteKey({ signal: this.#wanted.signal });
+    const failure = await this.#deleteKey({ signal: this.#options.signal });
     if (failure !== null && isTransient(failure)) throw cause;
-    this.#owner = uniqueOwner(this.#wanted.owner);
+    this.#owner = uniqueOwner(this.#options.owner);
     this.#mayHaveKey = false;
     this.#unsettled = null;
   }
 
   /** Deletes the queue key, and returns any error. Uses a txn, as the key may not fit in a URL. */
   async #deleteKey(options: CallOptions): Promise<QuorateError | null> {
-    const key = `${queueOf(this.#wanted.name)}${encodeURIComponent(this.#owner)}`;
+    const key = `${queueOf(this.#options.name)}${encodeURIComponent(this.#owner)}`;
     try {
       await runTxn(this.#caller, { success: [{ delete: { key } }] }, options);
       return null;

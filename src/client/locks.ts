@@ -6,7 +6,7 @@
  */
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
-import { listed } from "./lists.ts";
+import { listPaginated } from "./lists.ts";
 import { keepRenewed, type Lifetime, safeUntil } from "./renewal.ts";
 import { TIMER_MAX_MS } from "./retries.ts";
 import { pathOf, queryOf } from "./values.ts";
@@ -57,7 +57,7 @@ export function listLocks(
     const known = holder === null ? null : { owner: holder.owner, token: holder.token };
     return { name, holder: known, waiting };
   };
-  return listed(caller, { path: "/v1/locks", read }, options);
+  return listPaginated(caller, { path: "/v1/locks", read }, options);
 }
 
 interface HeldLock {
@@ -79,7 +79,7 @@ export class Lock {
   readonly #released = new AbortController();
   readonly #lost = new AbortController();
   /** The time until which the lock is guaranteed to be held, by `performance.now()`. */
-  #until: number;
+  #validUntil: number;
 
   constructor(caller: Caller, { name, held, lifetime }: HeldLock) {
     this.name = name;
@@ -87,8 +87,8 @@ export class Lock {
     this.guard = { key: held.key, createRevision: held.token };
     this.#caller = caller;
     this.signal = this.#lost.signal;
-    this.#until = safeUntil(lifetime);
-    void this.#keep(lifetime);
+    this.#validUntil = safeUntil(lifetime);
+    void this.#keepRenewing(lifetime);
   }
 
   /**
@@ -96,7 +96,7 @@ export class Lock {
    * blocked or the process was stopped: call this before and after each important step.
    */
   throwIfLost(): void {
-    if (performance.now() >= this.#until) this.#lose(undefined);
+    if (performance.now() >= this.#validUntil) this.#markLost(undefined);
     this.signal.throwIfAborted();
   }
 
@@ -117,13 +117,13 @@ export class Lock {
   }
 
   /** Renews the lock until it is released, and aborts `signal` if it may have been lost. */
-  async #keep(lifetime: Lifetime): Promise<void> {
+  async #keepRenewing(lifetime: Lifetime): Promise<void> {
     const { name, token } = this;
     const { ttlMs } = lifetime;
     // Uses a separate timer, so that a hanging renewal cannot delay the signal.
     const watch = () => {
-      const leftMs = this.#until - performance.now();
-      if (leftMs <= 0) this.#lose(undefined);
+      const leftMs = this.#validUntil - performance.now();
+      if (leftMs <= 0) this.#markLost(undefined);
       else timer = setTimeout(watch, Math.min(leftMs, TIMER_MAX_MS));
     };
     let timer: NodeJS.Timeout | undefined;
@@ -132,19 +132,19 @@ export class Lock {
       await keepRenewed(lifetime, {
         renew: (options) => renewLock(this.#caller, { name, token, ttlMs }, options),
         onRenewed: (startedAt) => {
-          this.#until = safeUntil({ ttlMs, startedAt });
+          this.#validUntil = safeUntil({ ttlMs, startedAt });
         },
         signal: AbortSignal.any([this.#released.signal, this.signal]),
       });
     } catch (error) {
-      this.#lose(error);
+      this.#markLost(error);
     } finally {
       clearTimeout(timer);
     }
   }
 
   /** Aborts `signal`, unless the lock was already released. */
-  #lose(cause: unknown): void {
+  #markLost(cause: unknown): void {
     if (!this.#released.signal.aborted) this.#lost.abort(lockLost(this.name, cause));
   }
 }

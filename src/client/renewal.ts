@@ -41,7 +41,7 @@ const ATTEMPT_MAX_MS = 10_000;
 const PAUSE_SHARE = 1 / 20;
 
 /** Error codes after which the lease or lock cannot be renewed. */
-const ENDED = new Set(["LEASE_NOT_FOUND", "LOCK_HELD", "CLOSED"]);
+const TERMINAL_ERROR_CODES = new Set(["LEASE_NOT_FOUND", "LOCK_HELD", "CLOSED"]);
 
 /** The time until which the lease or lock is guaranteed to be valid, by `performance.now()`. */
 export function safeUntil({ startedAt, ttlMs }: Lifetime): number {
@@ -86,7 +86,12 @@ async function renewOnce(lifetime: Lifetime, { renew, signal }: RenewalOptions):
       await renew({ timeoutMs, signal });
       return startedAt;
     } catch (error) {
-      if (signal.aborted || !(error instanceof QuorateError) || ENDED.has(error.code)) throw error;
+      if (
+        signal.aborted ||
+        !(error instanceof QuorateError) ||
+        TERMINAL_ERROR_CODES.has(error.code)
+      )
+        throw error;
       const leftMs = until - performance.now();
       if (leftMs <= 0) throw error;
       await pause(Math.min(ttlMs * PAUSE_SHARE, ATTEMPT_MAX_MS, leftMs), signal);

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** The long-term ratio of retries to requests. */
-const SHARE = 0.1;
+const RETRY_RATIO = 0.1;
 /** The burst size of the budget, so that in-flight requests can be retried when a node dies. */
 const BURST = 100;
 const BACKOFF_FIRST_MS = 50;
@@ -12,17 +12,17 @@ export const TIMER_MAX_MS = 2 ** 31 - 1;
 
 /** Allows about one retry for ten requests, so that clients do not add to an overload. */
 export class RetryBudget {
-  #left = BURST;
+  #tokens = BURST;
 
   /** Adds the credit for one request. */
   earn(): void {
-    this.#left = Math.min(BURST, this.#left + SHARE);
+    this.#tokens = Math.min(BURST, this.#tokens + RETRY_RATIO);
   }
 
   /** Takes one retry from the budget. Returns false if the budget is exhausted. */
   spend(): boolean {
-    if (this.#left < 1) return false;
-    this.#left -= 1;
+    if (this.#tokens < 1) return false;
+    this.#tokens -= 1;
     return true;
   }
 }

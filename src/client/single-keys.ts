@@ -141,7 +141,7 @@ export async function putKey(
   options: PutOptions,
 ): Promise<PutResult> {
   const { version, headers } = conditionsOf(options);
-  const query = queryOf({ version, ...lifeOf(options), prev: options.previous });
+  const query = queryOf({ version, ...expiryFieldsOf(options), prev: options.previous });
   const call = {
     kind: "write",
     method: "PUT",
@@ -205,7 +205,7 @@ export async function incrementKey(
 }
 
 /** Converts `LifeOptions` to HTTP API fields. Throws TypeError if more than one is set. */
-export function lifeOf({ ttlMs, keepTtl, lease }: LifeOptions) {
+export function expiryFieldsOf({ ttlMs, keepTtl, lease }: LifeOptions) {
   const given = [ttlMs !== undefined, keepTtl === true, lease !== undefined].filter(Boolean);
   if (given.length > 1) throw new TypeError("specify at most one of ttlMs, keepTtl and lease");
   const ttl = keepTtl === true ? "keep" : secondsOf("ttlMs", ttlMs);

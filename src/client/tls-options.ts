@@ -28,8 +28,8 @@ export function secureContextOf({ ca, cert, key }: TlsOptions): SecureContext | 
     return createSecureContext({ ...Object.fromEntries(given), allowPartialTrustChain: true });
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    const isOther = code === "ERR_OSSL_X509_KEY_VALUES_MISMATCH";
-    const problem = isOther
+    const isKeyMismatch = code === "ERR_OSSL_X509_KEY_VALUES_MISMATCH";
+    const problem = isKeyMismatch
       ? "the private key does not belong to the certificate"
       : `the CA, the certificate or the key is not valid PEM (${message})`;
     throw new TypeError(problem, { cause });

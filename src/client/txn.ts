@@ -1,6 +1,6 @@
 /** Transactions: comparisons and operations that run atomically at one revision. */
 import type { Caller, CallOptions } from "./caller.ts";
-import { lifeOf, type LifeOptions } from "./single-keys.ts";
+import { expiryFieldsOf, type LifeOptions } from "./single-keys.ts";
 import {
   type Entry,
   type EntryJson,
@@ -126,7 +126,9 @@ function compareJson(compare: Compare) {
 function operationJson(operation: Operation) {
   if ("put" in operation) {
     const { key, value, previous: prev, ...life } = operation.put;
-    return { put: { key: keyOf("a key", key), ...valueJson(value), ...lifeOf(life), prev } };
+    return {
+      put: { key: keyOf("a key", key), ...valueJson(value), ...expiryFieldsOf(life), prev },
+    };
   }
   if ("get" in operation) return { get: getJson(operation.get) };
   if ("delete" in operation) {

@@ -1,6 +1,6 @@
 /** Decodes the server-sent events of a watch, and groups them by revision. */
 import { createParser, type EventSourceMessage } from "eventsource-parser";
-import { badAnswer, QuorateError } from "./error.ts";
+import { badResponseError, QuorateError } from "./error.ts";
 import {
   type Entry,
   entryOf,
@@ -60,7 +60,7 @@ const STATUS_GONE = 410;
 const STATUS_UNAVAILABLE = 503;
 
 /** Rejects with QuorateError if the node ends the watch, or if the chunks are not events. */
-export async function* batchesIn(
+export async function* decodeBatches(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Batch, void, void> {
   const decoder = new TextDecoder();
@@ -69,14 +69,14 @@ export async function* batchesIn(
     maxBufferSize: LINE_CHARS_MAX,
     onEvent: (message) => messages.push(message),
     onError: (error) => {
-      if (error.type === "max-buffer-size-exceeded") throw badAnswer(200, error);
+      if (error.type === "max-buffer-size-exceeded") throw badResponseError(200, error);
     },
   });
   let events: WatchEvent[] = [];
   for await (const chunk of chunks) {
     parser.feed(decoder.decode(chunk, { stream: true }));
     for (const message of messages.splice(0)) {
-      const event = eventIn(message);
+      const event = decodeEvent(message);
       if (event !== null) events.push(event);
       // Only the last event of a revision has an ID, so that a watch never resumes mid-revision.
       if (message.id === undefined) continue;
@@ -87,11 +87,11 @@ export async function* batchesIn(
 }
 
 /** Decodes one event. Returns null for an unknown event type. */
-function eventIn({ event: type = "message", data }: EventSourceMessage): WatchEvent | null {
-  const fields = fieldsIn(data);
+function decodeEvent({ event: type = "message", data }: EventSourceMessage): WatchEvent | null {
+  const fields = parseFields(data);
   switch (type) {
     case "put":
-      return putIn(fields as unknown as PutJson);
+      return decodePut(fields as unknown as PutJson);
     case "delete":
     case "expire": {
       const { mod_revision: revision, prev, ...key } = fields as unknown as GoneJson;
@@ -100,7 +100,7 @@ function eventIn({ event: type = "message", data }: EventSourceMessage): WatchEv
     case "progress":
       return { type, revision: Number(fields["revision"]) };
     case "error":
-      throw endIn(fields);
+      throw streamErrorOf(fields);
     default:
       return null;
   }
@@ -115,7 +115,7 @@ interface GoneJson extends KeyJson {
   readonly prev?: EntryJson;
 }
 
-function putIn(fields: PutJson): PutEvent {
+function decodePut(fields: PutJson): PutEvent {
   return putEventOf(entryOf(fields), entryOrNull(fields.prev));
 }
 
@@ -123,16 +123,16 @@ export function putEventOf(entry: Entry, previous: Entry | null): PutEvent {
   return { type: "put", ...entry, revision: entry.modRevision, previous };
 }
 
-function fieldsIn(data: string): Readonly<Record<string, unknown>> {
+function parseFields(data: string): Readonly<Record<string, unknown>> {
   try {
     return JSON.parse(data) as Readonly<Record<string, unknown>>;
   } catch (error) {
-    throw badAnswer(200, error);
+    throw badResponseError(200, error);
   }
 }
 
 /** Converts an error event to a QuorateError. All but REVISION_COMPACTED are retryable. */
-function endIn({ code, ...details }: Readonly<Record<string, unknown>>): QuorateError {
+function streamErrorOf({ code, ...details }: Readonly<Record<string, unknown>>): QuorateError {
   const isCompacted = code === "REVISION_COMPACTED";
   return new QuorateError(`${String(code)}: the node closed the watch`, {
     code: String(code),

@@ -10,7 +10,7 @@ import type { HttpRequest, HttpStream } from "./http-client.ts";
 import { listAll, listPage } from "./lists.ts";
 import { backoffMs, pause } from "./retries.ts";
 import { keyOf, queryOf, textOf, wholeNumber } from "./values.ts";
-import { type Batch, batchesIn, putEventOf, type WatchEvent } from "./watch-stream.ts";
+import { type Batch, decodeBatches, putEventOf, type WatchEvent } from "./watch-stream.ts";
 
 export type WatchEventKind = "put" | "delete" | "expire";
 
@@ -32,7 +32,7 @@ export interface WatchOptions {
 }
 
 /** Watch options with the internal hooks that `follow` uses. */
-interface Observed extends WatchOptions {
+interface InternalWatchOptions extends WatchOptions {
   /** Called with true when the watch has caught up, and with false when its stream ends. */
   readonly onCurrent?: (isCurrent: boolean) => void;
   /** Whether a started watch retries after a transient error. Defaults to true. */
@@ -67,7 +67,10 @@ const KINDS: readonly unknown[] = ["put", "delete", "expire"];
  * unavailable (REVISION_COMPACTED or REVISION_IN_FUTURE). A started watch survives outages. If it
  * missed changes or its initial keys were interrupted, it sends `reset` and the existing keys.
  */
-export function watch(caller: Caller, options: Observed): AsyncIterableIterator<WatchEvent> {
+export function watch(
+  caller: Caller,
+  options: InternalWatchOptions,
+): AsyncIterableIterator<WatchEvent> {
   checkOptions(options);
   const ending = new AbortController();
   const { signal: given } = options;
@@ -95,7 +98,7 @@ export function watch(caller: Caller, options: Observed): AsyncIterableIterator<
 
 async function* eventsOf(
   caller: Caller,
-  options: Observed,
+  options: InternalWatchOptions,
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent, void, void> {
   const position: Position = { revision: options.since ?? 0, bookmark: -1, cluster: null };
@@ -118,12 +121,12 @@ async function* eventsOf(
       needsKeys = false;
       const stream = await caller.open(requestOf(options, position), { signal });
       hasStarted = true;
-      needsKeys = isOfAnotherCluster(stream, position);
-      for await (const batch of batchesIn(stream.chunks)) {
+      needsKeys = isFromAnotherCluster(stream, position);
+      for await (const batch of decodeBatches(stream.chunks)) {
         // Leaving the loop closes the stream.
         if (needsKeys) break;
         failures = 0;
-        yield* unsent(batch, position);
+        yield* withoutRepeatedBookmarks(batch, position);
         position.revision = Math.max(position.revision, batch.revision);
         // A node sends `progress` as soon as the watch has caught up.
         if (batch.events.some(({ type }) => type === "progress")) options.onCurrent?.(true);
@@ -131,10 +134,10 @@ async function* eventsOf(
     } catch (error) {
       signal.throwIfAborted();
       if (!(error instanceof QuorateError)) throw error;
-      const isPatient = hasStarted ? mayRetry() : performance.now() < startBy;
-      const mayReset = hasStarted ? isPatient : since === undefined;
+      const canRetry = hasStarted ? mayRetry() : performance.now() < startBy;
+      const mayReset = hasStarted ? canRetry : since === undefined;
       if (POSITION_LOST.has(error.code) && mayReset) needsKeys = true;
-      else if (!isTransient(error) || !isPatient) throw error;
+      else if (!isTransient(error) || !canRetry) throw error;
     } finally {
       options.onCurrent?.(false);
     }
@@ -144,7 +147,7 @@ async function* eventsOf(
 }
 
 /** Whether the stream is from a different cluster than before. Older servers send no ID. */
-function isOfAnotherCluster({ headers }: HttpStream, position: Position): boolean {
+function isFromAnotherCluster({ headers }: HttpStream, position: Position): boolean {
   const cluster = headers["quorate-cluster-id"];
   if (typeof cluster !== "string") return false;
   position.cluster ??= cluster;
@@ -152,7 +155,10 @@ function isOfAnotherCluster({ headers }: HttpStream, position: Position): boolea
 }
 
 /** Filters out duplicate bookmarks. A node sends one at the start of every resumed stream. */
-function* unsent({ events }: Batch, position: Position): Generator<WatchEvent, void, void> {
+function* withoutRepeatedBookmarks(
+  { events }: Batch,
+  position: Position,
+): Generator<WatchEvent, void, void> {
   for (const event of events) {
     if (event.type === "progress" || event.type === "synced") {
       if (event.revision <= position.bookmark) continue;

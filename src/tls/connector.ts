@@ -4,7 +4,7 @@
 import { X509Certificate } from "node:crypto";
 import { type PeerCertificate, TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
-import { isPlainAnswer, tlsProblem } from "../client/tls-problem.ts";
+import { isPlaintextResponse, tlsProblem } from "../client/tls-problem.ts";
 import { SELF_SIGNED_ERROR_CODE } from "../lib/node-openssl-quirks.ts";
 import { isValidForAnyHost } from "../lib/node-tls.ts";
 import type { LiveCredentials } from "./live-credentials.ts";
@@ -58,7 +58,7 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
         onProblem(`${asked.protocol}//${asked.host}: ${why}`);
         return callback(new Error(why), null);
       }
-      const needsPlain = target !== asked && isPlainAnswer(error);
+      const needsPlain = target !== asked && isPlaintextResponse(error);
       const problem = needsPlain ? NO_TLS : handshakeProblem(error);
       if (problem !== null) onProblem(`${asked.protocol}//${asked.host}: ${problem}`);
       callback(needsPlain ? new Error(NO_TLS) : error, null);

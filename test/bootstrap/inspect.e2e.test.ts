@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { openNodeDisk } from "../../src/storage/node-disk.ts";
-import { documents, quorate } from "../cli/run.ts";
+import { parseJsonLines, quorate } from "../cli/run.ts";
 import { filesIn, temporaryFolder } from "./data-dirs.ts";
 
 const GOLDEN = join(import.meta.dirname, "..", "golden", "v0.1", "n4");
@@ -51,7 +51,7 @@ test("piped output has one JSON line per item, even while the directory is locke
   const folder = dataDirectory();
   const before = filesIn(folder);
   const disk = await openNodeDisk({ path: folder, fail: () => {} });
-  const printed = documents(await quorate(["inspect", folder, "--from", "44"]));
+  const printed = parseJsonLines(await quorate(["inspect", folder, "--from", "44"]));
   expect(printed.map(({ type }) => type)).toEqual([
     "node",
     "member",

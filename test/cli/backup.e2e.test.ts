@@ -11,17 +11,17 @@ import { keyFor } from "../service/lab.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { inProcess } from "./in-process.ts";
 import { PROGRAM, printed, quorate } from "./run.ts";
-import { NOBODY, Site } from "./site.ts";
+import { UNREACHABLE_URL, CliFixture } from "./fixture.ts";
 
 const run = promisify(execFile);
-let site: Site;
+let fixture: CliFixture;
 beforeAll(async () => {
-  site = await Site.start();
+  fixture = await CliFixture.start();
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 async function put(key: string, value: string): Promise<number> {
-  return Number(printed(await site.call(["put", key, value]))["revision"]);
+  return Number(printed(await fixture.call(["put", key, value]))["revision"]);
 }
 
 describe("backup", () => {
@@ -29,7 +29,7 @@ describe("backup", () => {
     const folder = temporaryFolder();
     const file = join(folder, "monday.backup");
     const revision = await put("b/pipe", "hello");
-    const bytes = await site.run(["backup", file]);
+    const bytes = await fixture.run(["backup", file]);
     const size = statSync(file).size;
     expect(printed(bytes)).toEqual({ file, revision, bytes: size, node: "n1" });
     expect(statSync(file).mode & 0o777).toBe(0o600);
@@ -42,7 +42,7 @@ describe("backup", () => {
   test("shows progress and then a summary at a terminal", async () => {
     const file = join(temporaryFolder(), "b");
     for (let at = 0; at < 5; at++) await put(`b/large/${at}`, "x".repeat(100_000));
-    const { code, stdout, stderr } = await site.run(["backup", file], { terminal: true });
+    const { code, stdout, stderr } = await fixture.run(["backup", file], { terminal: true });
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout).toMatch(/^\r\S+\d \wB received/);
     const last = stdout.trimEnd().split("\u001b[K").at(-1);
@@ -54,7 +54,7 @@ describe("backup", () => {
     const folder = temporaryFolder();
     const env = {
       ...process.env,
-      QUORATE_ENDPOINTS: site.endpoints,
+      QUORATE_ENDPOINTS: fixture.endpoints,
       PROGRAM,
       NODE: process.execPath,
     };
@@ -63,12 +63,12 @@ describe("backup", () => {
     expect({ stdout, stderr }).toEqual({ stdout: "0\n", stderr: "" });
     expect(contentOf(readFileSync(join(folder, "b"))).store.revision).toBe(revision);
     expect(readdirSync(folder)).toEqual(["b"]);
-    const cut = site.start(["backup", "-"]);
+    const cut = fixture.start(["backup", "-"]);
     cut.closeOutput();
     const { code, stderr: why } = await cut.ended;
     expect(code).toBe(3);
     expect(why).toMatch(/^quorate: standard output cannot be written: .*EPIPE/);
-    const shown = await site.run(["backup", "-"], { terminal: true });
+    const shown = await fixture.run(["backup", "-"], { terminal: true });
     expect(shown).toMatchObject({ code: 2, stdout: "" });
   });
 
@@ -77,7 +77,7 @@ describe("backup", () => {
     await run("mkfifo", [pipe]);
     const reading = run("cat", [pipe], { encoding: "buffer", maxBuffer: 2 ** 26 });
     onTestFinished(() => void reading.child.kill());
-    const { revision } = printed(await site.run(["backup", pipe]));
+    const { revision } = printed(await fixture.run(["backup", pipe]));
     expect(statSync(pipe).isFIFO()).toBe(true);
     expect(contentOf((await reading).stdout).store.revision).toBe(revision);
   });
@@ -86,37 +86,37 @@ describe("backup", () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     writeFileSync(file, "the old one");
-    const nobody = await inProcess(["backup", file, "--endpoints", NOBODY]);
-    expect(nobody.code).toBe(3);
-    expect(nobody.stderr).toMatch(
+    const unreachable = await inProcess(["backup", file, "--endpoints", UNREACHABLE_URL]);
+    expect(unreachable.code).toBe(3);
+    expect(unreachable.stderr).toMatch(
       /^quorate: .*check that a node is running there, or set --endpoints/,
     );
     expect(readFileSync(file, "utf8")).toBe("the old one");
     expect(readdirSync(folder)).toEqual(["b"]);
-    expect((await site.call(["backup", file])).code).toBe(0);
+    expect((await fixture.call(["backup", file])).code).toBe(0);
     contentOf(readFileSync(file));
     expect(readdirSync(folder)).toEqual(["b"]);
   });
 
   test("fails over to the next endpoint if one is unreachable", async () => {
     const file = join(temporaryFolder(), "b");
-    const both = `${NOBODY},${site.endpoints}`;
+    const both = `${UNREACHABLE_URL},${fixture.endpoints}`;
     expect(printed(await inProcess(["backup", file, "--endpoints", both]))["node"]).toBe("n1");
   });
 
   test.each([
     ["is truncated", (whole: Buffer) => whole.subarray(0, whole.length - 1)],
     ["is corrupted", (whole: Buffer) => whole.fill(0, 60, 61)],
-  ])("leaves no file if the download %s", async (_what, spoil) => {
+  ])("leaves no file if the download %s", async (_what, corrupt) => {
     const folder = temporaryFolder();
-    const response = await fetch(`${site.endpoints}/v1/admin/backup`);
-    const spoiled = spoil(Buffer.from(await response.arrayBuffer()));
+    const response = await fetch(`${fixture.endpoints}/v1/admin/backup`);
+    const corrupted = corrupt(Buffer.from(await response.arrayBuffer()));
     const headers = Object.fromEntries(
       ["quorate-node", "quorate-revision"].map((name) => [name, response.headers.get(name) ?? ""]),
     );
     const proxy = createServer((_request, reply) => {
       reply.writeHead(200, headers);
-      reply.end(spoiled);
+      reply.end(corrupted);
     });
     await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
     onTestFinished(() => {
@@ -132,7 +132,7 @@ describe("backup", () => {
   });
 
   test("reports why the file cannot be written", async () => {
-    const { code, stderr } = await site.call(["backup", "/nowhere/b"]);
+    const { code, stderr } = await fixture.call(["backup", "/nowhere/b"]);
     expect(stderr).toMatch(/^quorate: cannot write \/nowhere\/b: ENOENT.*\n$/);
     expect(code).toBe(3);
   });
@@ -143,7 +143,7 @@ describe("restore and recover", () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     const revision = await put("r", "1");
-    await site.call(["backup", file]);
+    await fixture.call(["backup", file]);
     const dataDir = join(folder, "n1");
     const flags = ["--name", "n1", "--data-dir", dataDir];
     const cluster = ["--initial-cluster", "n1=http://127.0.0.1:5001"];
@@ -165,7 +165,7 @@ describe("restore and recover", () => {
   test("read settings from environment variables, like serve", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
-    await site.call(["backup", file]);
+    await fixture.call(["backup", file]);
     const env = {
       QUORATE_NAME: "n9",
       QUORATE_DATA_DIR: join(folder, "n9"),
@@ -180,7 +180,7 @@ describe("restore and recover", () => {
   test("do not require certificates for https peer URLs", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
-    await site.call(["backup", file]);
+    await fixture.call(["backup", file]);
     const flags = ["--name", "n1", "--data-dir", join(folder, "n1")];
     const cluster = ["--initial-cluster", "n1=https://127.0.0.1:5001"];
     expect(printed(await quorate(["restore", file, ...flags, ...cluster]))["name"]).toBe("n1");

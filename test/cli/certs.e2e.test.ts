@@ -147,7 +147,7 @@ test("a command fails while the certificate directory is locked", async () => {
 test("errors are reported in one line with the right exit code", async () => {
   const file = join(folder, "file");
   writeFileSync(file, "");
-  const told = [
+  const cases = [
     [await certs("create", "n2"), 1, /n2 already has a certificate: use quorate certs renew/],
     [await certs("create", "ca"), 3, /ca is reserved for the certificate authority/],
     [await certs("create", "n5=10.0.0.5:4001"), 2, /without ports/],
@@ -157,7 +157,7 @@ test("errors are reported in one line with the right exit code", async () => {
     [await inProcess(["certs", "renew", "--dir", join(folder, "none")]), 1, /quorate certs create/],
     [await inProcess(["certs", "create", "a", "--dir", file]), 3, /file cannot be used/],
   ] as const;
-  for (const [{ code, stderr }, expected, line] of told) {
+  for (const [{ code, stderr }, expected, line] of cases) {
     expect([code, stderr]).toEqual([expected, expect.stringMatching(line)]);
     expect(stderr.trim().split("\n")).toHaveLength(1);
   }

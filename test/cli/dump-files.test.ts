@@ -2,10 +2,10 @@
 import { Buffer } from "node:buffer";
 import { Readable } from "node:stream";
 import { expect, test } from "vitest";
-import { keysOfConsul } from "../../src/cli/dumps/consul.ts";
-import type { DumpReader, Found } from "../../src/cli/dumps/found.ts";
-import { keysOfLines } from "../../src/cli/dumps/json-lines.ts";
-import { keysOfRedis } from "../../src/cli/dumps/redis.ts";
+import { readConsulExport } from "../../src/cli/dumps/consul.ts";
+import type { DumpReader, DumpEntry } from "../../src/cli/dumps/dump-entry.ts";
+import { readJsonLines } from "../../src/cli/dumps/json-lines.ts";
+import { readRedisDump } from "../../src/cli/dumps/redis.ts";
 import { SAVED_AS } from "../support/saved-as.ts";
 
 /** Valkey 9: a string, and a hash with a field that expires. */
@@ -21,10 +21,10 @@ ZnNldMAA+ghhb2YtYmFzZcAA/gD7AgAcA2FycgEAAAMBYQAIZ3JlZXRpbmcFaGVsbG//b39TrEzk5Cs=
 /** Returns the reader's entries as text. Feeds single bytes, to split multi-byte characters. */
 async function found(read: DumpReader, file: string | Uint8Array): Promise<string[]> {
   const bytes = Readable.from([...Buffer.from(file)].map((byte) => Buffer.of(byte)));
-  const all: Found[] = [];
+  const all: DumpEntry[] = [];
   for await (const one of read(bytes, "FILE")) all.push(one);
   return all.map((one) => {
-    if ("leftOut" in one) return `left out: ${one.leftOut}`;
+    if ("skipped" in one) return `left out: ${one.skipped}`;
     const pair = [one.key, one.value].map((part) => Buffer.from(part).toString()).join("=");
     return [pair, one.ttlMs, one.warning].filter(Boolean).join(" ");
   });
@@ -32,9 +32,9 @@ async function found(read: DumpReader, file: string | Uint8Array): Promise<strin
 
 test.each(SAVED_AS)("JSON lines and Consul exports are read with %s", async (_, save) => {
   const lines = '{"key":"größe","value":"😀\\r\\n"}\n\n{"key":"b","value":"2"}\n';
-  expect(await found(keysOfLines, save(lines))).toEqual(["größe=😀\r\n", "b=2"]);
+  expect(await found(readJsonLines, save(lines))).toEqual(["größe=😀\r\n", "b=2"]);
   const consul = '[\n{"key":"größe","flags":0,"value":"MQ=="}\n]\n';
-  expect(await found(keysOfConsul, save(consul))).toEqual(["größe=1"]);
+  expect(await found(readConsulExport, save(consul))).toEqual(["größe=1"]);
 });
 
 const line = (more: string) => `{"key":"a","value":"1"${more}}\n`;
@@ -57,7 +57,7 @@ test.each([
   ['{\n  "key": "a",\n  "value": "1"\n}', "write each object on one line"],
   [`${line("")}\ufeff{"key":"b","value":"2"}`, "b=2"],
 ])("JSON lines case %# is parsed exactly or reported as invalid", async (file, expected) => {
-  expect((await found(keysOfLines, file)).at(-1)).toContain(expected);
+  expect((await found(readJsonLines, file)).at(-1)).toContain(expected);
 });
 
 test.each([
@@ -66,12 +66,16 @@ test.each([
   ['[{"Key":"folder/","Value":null}]', "folder/="],
   ['[\n{"key":"a"}]', "left out: entry 1 (line 2) has no key, or no value in base64"],
 ])("the Consul export %s is read as %s", async (file, expected) => {
-  expect(await found(keysOfConsul, file)).toEqual([expected]);
+  expect(await found(readConsulExport, file)).toEqual([expected]);
 });
 
 test.each([
-  [keysOfConsul, Buffer.from('[\n{"key":"ö","value":""}]', "latin1"), "FILE is not UTF-8 (line 2)"],
-  [keysOfLines, `\n[${line("")},\n]`, "FILE is not JSON (line 4)"],
+  [
+    readConsulExport,
+    Buffer.from('[\n{"key":"ö","value":""}]', "latin1"),
+    "FILE is not UTF-8 (line 2)",
+  ],
+  [readJsonLines, `\n[${line("")},\n]`, "FILE is not JSON (line 4)"],
 ])("an unreadable JSON array is rejected with a line number (%#)", async (read, file, expected) => {
   await expect(found(read, file)).rejects.toThrow(expected);
 });
@@ -79,15 +83,15 @@ test.each([
 test.each([
   [VALKEY, "left out: h is a hash"],
   [REDIS_ARRAY, "left out: arr is an array"],
-])("string keys are read from a recent Redis or Valkey dump (%#)", async (dump, leftOut) => {
-  const keys = await found(keysOfRedis, Buffer.from(dump, "base64"));
-  expect(keys.toSorted()).toEqual(["greeting=hello", leftOut]);
+])("string keys are read from a recent Redis or Valkey dump (%#)", async (dump, skipped) => {
+  const keys = await found(readRedisDump, Buffer.from(dump, "base64"));
+  expect(keys.toSorted()).toEqual(["greeting=hello", skipped]);
 });
 
 test("an RDB checksum is verified unless it is 0", async () => {
   const dump = Buffer.from(REDIS_ARRAY, "base64");
-  await expect(found(keysOfRedis, dump.subarray(0, -1))).rejects.toThrow("it is truncated");
+  await expect(found(readRedisDump, dump.subarray(0, -1))).rejects.toThrow("it is truncated");
   dump.write("j", dump.indexOf("hello"));
-  await expect(found(keysOfRedis, dump)).rejects.toThrow("its checksum is wrong");
-  expect(await found(keysOfRedis, dump.fill(0, dump.length - 8))).toContain("greeting=jello");
+  await expect(found(readRedisDump, dump)).rejects.toThrow("its checksum is wrong");
+  expect(await found(readRedisDump, dump.fill(0, dump.length - 8))).toContain("greeting=jello");
 });

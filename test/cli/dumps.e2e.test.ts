@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { call } from "../support/client.ts";
-import { documents, printed } from "./run.ts";
-import { Site } from "./site.ts";
+import { parseJsonLines, printed } from "./run.ts";
+import { CliFixture } from "./fixture.ts";
 
 /** A Redis 8.8 dump with a value of each type, and a key in another database. */
 const REDIS = Buffer.from(
@@ -23,29 +23,29 @@ AAAAAAAABAZEBkAAAA/gP7AQAABW90aGVyAmRi/0sPNb/GAKH2
   "base64",
 );
 
-let site: Site;
+let fixture: CliFixture;
 beforeAll(async () => {
-  site = await Site.start();
+  fixture = await CliFixture.start();
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
-const value = async (key: string) => printed(await site.call(["get", key]))["value"];
+const value = async (key: string) => printed(await fixture.call(["get", key]))["value"];
 
 /** Imports a text or bytes from standard input. */
 const importOf = (format: string, input: string | Uint8Array) => {
-  return site.call(["import", format, "-"], { input });
+  return fixture.call(["import", format, "-"], { input });
 };
 
 test("export and import round-trip text, binary keys and values, and TTLs", async () => {
   // Some line readers treat U+2028 as a line break.
   const lines = "three\n\u2028lines";
-  await site.call(["put", "out/text", lines]);
-  await site.call(["put", "out/raw", "-"], { input: Buffer.of(0xff, 0) });
-  await site.call(["put", "out/ends", "x", "--ttl", "1h"]);
+  await fixture.call(["put", "out/text", lines]);
+  await fixture.call(["put", "out/raw", "-"], { input: Buffer.of(0xff, 0) });
+  await fixture.call(["put", "out/ends", "x", "--ttl", "1h"]);
   const odd = JSON.stringify({ key: "b3V0/w==", key_encoding: "base64", value: "odd" });
   expect(await importOf("json", odd)).toMatchObject({ code: 0 });
   const file = join(temporaryFolder(), "keys.jsonl");
-  const exported = await site.call(["export", "out"]);
+  const exported = await fixture.call(["export", "out"]);
   writeFileSync(file, exported.stdout);
   const expected = [
     { key: "out/ends", value: "x", ttl_ms: expect.closeTo(3_600_000, -5) as number },
@@ -53,25 +53,25 @@ test("export and import round-trip text, binary keys and values, and TTLs", asyn
     { key: "out/text", value: lines },
     { key: "b3V0/w==", key_encoding: "base64", value: "odd" },
   ];
-  expect(documents(exported)).toEqual(expected);
-  await site.call(["del", "--prefix", "out"]);
+  expect(parseJsonLines(exported)).toEqual(expected);
+  await fixture.call(["del", "--prefix", "out"]);
   for (const _again of [1, 2]) {
-    expect(printed(await site.call(["import", "json", file]))).toEqual({
+    expect(printed(await fixture.call(["import", "json", file]))).toEqual({
       imported: 4,
       left_out: 0,
     });
   }
-  expect(documents(await site.call(["export", "out"]))).toEqual(expected);
+  expect(parseJsonLines(await fixture.call(["export", "out"]))).toEqual(expected);
 });
 
 test("export includes the remaining TTL of a key whose lease ID is 2^63 - 1", async () => {
   const lease = "9223372036854775807";
   const post = (path: string, body: object) => {
-    return call(`${site.endpoints}${path}`, { method: "POST", body });
+    return call(`${fixture.endpoints}${path}`, { method: "POST", body });
   };
   expect(await post("/v3/lease/grant", { ID: lease, TTL: 3_600 })).toMatchObject({ status: 200 });
   expect(await post("/v1/kv/leased", { value: "x", lease })).toMatchObject({ status: 201 });
-  expect(documents(await site.call(["export", "leased"]))).toEqual([
+  expect(parseJsonLines(await fixture.call(["export", "leased"]))).toEqual([
     { key: "leased", value: "x", ttl_ms: expect.closeTo(3_600_000, -5) as number },
   ]);
 });
@@ -99,9 +99,9 @@ test("import reports each invalid line, and imports the valid ones", async () =>
     expect.stringMatching(/^quorate: skipped: bad\/longlong.* a key has at most 4096 bytes/),
     expect.stringMatching(/^quorate: skipped: bad\/large: .*1572864/),
   ]);
-  expect({ code, said: JSON.parse(stdout) }).toEqual({
+  expect({ code, summary: JSON.parse(stdout) }).toEqual({
     code: 6,
-    said: { imported: 2, left_out: 7 },
+    summary: { imported: 2, left_out: 7 },
   });
   expect([await value("good/1"), await value("good/2")]).toEqual(["1", "2"]);
 });
@@ -111,12 +111,12 @@ test("2,500 keys round-trip in order, with progress shown at a terminal", async 
     return JSON.stringify({ key: `many/${String(at).padStart(4, "0")}`, value: "v".repeat(at) });
   });
   const input = lines.join("\n");
-  const { stdout } = await site.call(["import", "json", "-"], { input, terminal: true });
+  const { stdout } = await fixture.call(["import", "json", "-"], { input, terminal: true });
   expect(stdout).toMatch(/^\r\S+\d keys/);
   expect(stdout).toMatch(/2500 keys imported\n$/);
-  expect((await site.call(["export", "many/"])).stdout).toBe(`${input}\n`);
+  expect((await fixture.call(["export", "many/"])).stdout).toBe(`${input}\n`);
   const env = { NODE_OPTIONS: "--import=data:text/javascript,process.stderr.isTTY=true" };
-  const exported = (terminal: boolean) => site.run(["export", "many/"], { env, terminal });
+  const exported = (terminal: boolean) => fixture.run(["export", "many/"], { env, terminal });
   expect((await exported(false)).stderr).toContain(" keys");
   expect((await exported(true)).stderr).not.toContain(" keys");
 });
@@ -159,25 +159,25 @@ test("imports the strings of a Redis dump, and skips other types", async () => {
     "quorate: skipped: sorted is a sorted set",
     "quorate: skipped: stream is a stream",
   ]);
-  expect({ code, said: JSON.parse(stdout) }).toEqual({
+  expect({ code, summary: JSON.parse(stdout) }).toEqual({
     code: 6,
-    said: { imported: 8, left_out: 7 },
+    summary: { imported: 8, left_out: 7 },
   });
   const keys = ["greeting", "n8", "n16", "n32", "n64", "packed"];
   const found = await Promise.all(keys.map(value));
   const packed = "abc".repeat(100) + "q".repeat(400);
   expect(found).toEqual(["hello", "-5", "-3000", "1000000", "12345678901", packed]);
-  const session = printed(await site.call(["get", "session"]));
+  const session = printed(await fixture.call(["get", "session"]));
   // The key `session` expires in the year 2100. The key `old` has already expired.
   expect(Date.now() + Number(session["ttl_ms"])).toBeCloseTo(4_102_444_800_000, -5);
-  expect(await site.call(["get", "old"])).toMatchObject({ code: 1 });
-  expect((await site.call(["get", "raw", "--raw"])).stdout).toBe("\ufffd\ufffd");
+  expect(await fixture.call(["get", "old"])).toMatchObject({ code: 1 });
+  expect((await fixture.call(["get", "raw", "--raw"])).stdout).toBe("\ufffd\ufffd");
 });
 
 test("a truncated, invalid or missing Redis dump fails with a one-line error", async () => {
   const cut = await importOf("redis", REDIS.subarray(0, 300));
   const none = await importOf("redis", "hello, world");
-  const lost = await site.call(["import", "redis", "/nowhere.rdb"]);
+  const lost = await fixture.call(["import", "redis", "/nowhere.rdb"]);
   // A decompression bomb: the key `a` has one compressed byte that claims to expand to 2^52.
   const bomb = await importOf(
     "redis",

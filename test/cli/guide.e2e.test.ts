@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
 import { EXIT } from "../../src/cli/exit.ts";
 import { AS_TERMINAL, PROGRAM } from "./run.ts";
-import { Site } from "./site.ts";
+import { CliFixture } from "./fixture.ts";
 
 const run = promisify(execFile);
 const guide = readFileSync(join(import.meta.dirname, "..", "..", "docs", "CLI.md"), "utf8");
@@ -70,10 +70,10 @@ test.skipIf(process.platform !== "linux")(
     const folder = mkdtempSync(join(tmpdir(), "quorate-guide-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     install(folder);
-    const site = await Site.start();
-    onTestFinished(() => site.end());
+    const fixture = await CliFixture.start();
+    onTestFinished(() => fixture.end());
     const path = `${folder}:${process.env["PATH"] ?? ""}`;
-    const env = { ...process.env, PATH: path, QUORATE_ENDPOINTS: site.endpoints };
+    const env = { ...process.env, PATH: path, QUORATE_ENDPOINTS: fixture.endpoints };
     const steps = stepsIn(guide);
     expect(steps.length).toBeGreaterThan(12);
     for (const step of steps) {

@@ -2,11 +2,11 @@
 import { Buffer } from "node:buffer";
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";
-import { keysOfLines } from "../../src/cli/dumps/json-lines.ts";
+import { readJsonLines } from "../../src/cli/dumps/json-lines.ts";
 import { importKeys } from "../../src/cli/import-keys.ts";
 import { Output } from "../../src/cli/output.ts";
 import { Caller } from "../../src/client/caller.ts";
-import { clusterAndClient, urlsOf } from "../client/faces.ts";
+import { clusterAndClient, urlsOf } from "../client/fixtures.ts";
 
 test("a repeated key gets its last valid value, and each entry is counted", async () => {
   const { cluster, client, end } = await clusterAndClient({ size: 1 });
@@ -25,7 +25,7 @@ test("a repeated key gets its last valid value, and each entry is counted", asyn
     output: new Output({ write: (text) => (printed += String(text)) }),
     warn: () => {},
   };
-  const found = keysOfLines(Readable.from([Buffer.from(lines.join("\n"))]), "FILE");
+  const found = readJsonLines(Readable.from([Buffer.from(lines.join("\n"))]), "FILE");
   expect(await importKeys(session, found, new AbortController().signal)).toBe(6);
   expect(JSON.parse(printed)).toEqual({ imported: 3, left_out: 1 });
   expect([(await client.get("a"))?.value, (await client.get("b"))?.value]).toEqual([

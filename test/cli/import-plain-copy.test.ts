@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import { json } from "node:stream/consumers";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { copyPlainly } from "../../src/cli/etcd-import/plain-copy.ts";
+import { runPlainCopy } from "../../src/cli/etcd-import/plain-copy.ts";
 import { endpointOf } from "../../src/client/endpoint.ts";
 
 /** Starts a fake gateway that serves these sorted keys, and ignores writes. */
@@ -27,8 +27,8 @@ function copy(
   to: string,
   { follows = false, warn = vi.fn(), stop = new AbortController() } = {},
 ) {
-  const session = { access: { endpoints: [to] }, output: { say() {} }, warn };
-  return copyPlainly(session, { endpoints: [endpointOf(from)], prefix: "", follows }, stop.signal);
+  const session = { access: { endpoints: [to] }, output: { print() {} }, warn };
+  return runPlainCopy(session, { endpoints: [endpointOf(from)], prefix: "", follows }, stop.signal);
 }
 
 test.for(["a", "z"])("finds 10,001 extra keys that begin with %s", async (letter) => {

@@ -2,26 +2,26 @@
 import { once } from "node:events";
 import { createServer, request as httpRequest } from "node:http";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { deadUrls } from "../client/faces.ts";
+import { deadUrls } from "../client/fixtures.ts";
 import { bytes, type Clients, clientsOf, keysAt } from "../etcd-data/members.ts";
 import { call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
-import { quorate, Running } from "./run.ts";
+import { quorate, CliProcess } from "./run.ts";
 
 let old: Cluster;
 let own: Cluster;
 let from: string;
 let to: string;
-let nobody: string;
+let deadUrl: string;
 let source: Clients;
 let target: Clients;
 beforeAll(async () => {
   [old, own] = await Promise.all([Cluster.start({ size: 1 }), Cluster.start({ size: 1 })]);
   from = old.members[0]?.url ?? "";
   to = own.members[0]?.url ?? "";
-  [nobody = ""] = await deadUrls(1);
+  [deadUrl = ""] = await deadUrls(1);
   [source, target] = [clientsOf(from), clientsOf(to)];
 });
 afterAll(async () => {
@@ -36,8 +36,8 @@ const revisionOf = async ({ kv }: Clients) =>
   (await kv.range({ key: bytes("a") })).header?.revision ?? 0n;
 
 /** Starts an import that is killed after the test, so that it cannot affect the next test. */
-function start(args: readonly string[]): Running {
-  const running = new Running(args);
+function start(args: readonly string[]): CliProcess {
+  const running = new CliProcess(args);
   onTestFinished(() => running.kill());
   return running;
 }
@@ -72,7 +72,7 @@ test("deletes keys that are not in the source only with --delete-extra", async (
 
 test("--follow skips a dead endpoint, blocks other writes, and holds leases", async () => {
   for (let at = 0; at < 10; at++) await source.put("other", "ahead of the target");
-  const running = start(importing("--follow", "--from", `${nobody},${from}`));
+  const running = start(importing("--follow", "--from", `${deadUrl},${from}`));
   await running.printed('"copied"');
   await expect(target.put("intruder", "1")).rejects.toThrow("an import from etcd is running");
   const refused = await call(`${to}/v1/kv/intruder`, { method: "PUT", body: { value: "1" } });
@@ -126,9 +126,9 @@ test("does not lock a cluster that has keys outside the prefix", async () => {
 });
 
 test("reports an unreachable source in one line", async () => {
-  const { code, stderr } = await quorate(importing("--from", nobody, "--timeout", "100ms"));
+  const { code, stderr } = await quorate(importing("--from", deadUrl, "--timeout", "100ms"));
   expect(code).toBe(3);
-  expect(stderr).toMatch(new RegExp(`^quorate: ${nobody}: .+\n$`));
+  expect(stderr).toMatch(new RegExp(`^quorate: ${deadUrl}: .+\n$`));
 });
 
 test("copies and follows keys without revisions through a proxy that has no HTTP/2", async () => {
@@ -141,7 +141,7 @@ test("copies and follows keys without revisions through a proxy that has no HTTP
     response.on("close", () => passed.destroy());
   }).listen((await freePorts(1))[0], "127.0.0.1");
   await once(proxy, "listening");
-  const urls = `${nobody},http://127.0.0.1:${proxy.address().port}`;
+  const urls = `${deadUrl},http://127.0.0.1:${proxy.address().port}`;
   const flags = importing("--from", urls, "--prefix", "plain/", "--timeout", "10s");
   await source.lease.leaseGrant({ TTL: 600n, ID: 88n });
   await source.put("plain/a", "1", 88n);

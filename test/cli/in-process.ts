@@ -2,7 +2,7 @@
 import { PassThrough, Readable } from "node:stream";
 import { runCommandLine } from "../../src/cli/program.ts";
 import { cleanEnv } from "../support/node-process.ts";
-import type { Given, Result } from "./run.ts";
+import type { RunOptions, Result } from "./run.ts";
 
 let previous: Promise<unknown> = Promise.resolve();
 
@@ -10,13 +10,13 @@ let previous: Promise<unknown> = Promise.resolve();
  * Like `quorate` in run.ts, but in this process and serialized. Do not use it for commands that
  * serve, wait for signals or other commands, read a password, or spawn a program.
  */
-export function inProcess(args: readonly string[], given: Given = {}): Promise<Result> {
+export function inProcess(args: readonly string[], given: RunOptions = {}): Promise<Result> {
   const result = previous.then(() => run(args, given));
   previous = result.catch(() => {});
   return result;
 }
 
-async function run(args: readonly string[], given: Given): Promise<Result> {
+async function run(args: readonly string[], given: RunOptions): Promise<Result> {
   const printed = { stdout: "", stderr: "" };
   const sink = (name: keyof typeof printed, isTTY = false) => {
     const write = (part: string | Uint8Array, done?: () => void) => {

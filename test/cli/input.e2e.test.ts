@@ -8,30 +8,30 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { call } from "../support/client.ts";
 import { until } from "../support/until.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
-import { type Given, PROGRAM, printed, Running } from "./run.ts";
-import { Site } from "./site.ts";
+import { type RunOptions, PROGRAM, printed, CliProcess } from "./run.ts";
+import { CliFixture } from "./fixture.ts";
 
 const COMMAND = `'${process.execPath}' '${PROGRAM}'`;
 const hasScript = spawnSync("script", ["--version"]).status === 0;
 
-let site: Site;
+let fixture: CliFixture;
 beforeAll(async () => {
-  site = await Site.start();
-  await call(`${site.endpoints}/v1/auth`, {
+  fixture = await CliFixture.start();
+  await call(`${fixture.endpoints}/v1/auth`, {
     method: "PUT",
     body: { enabled: true, password: "pw" },
   });
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
-const asRoot = (args: readonly string[], given: Given = {}) => {
-  return site.run(args, { ...given, env: { QUORATE_USER: "root:pw", ...given.env } });
+const asRoot = (args: readonly string[], given: RunOptions = {}) => {
+  return fixture.run(args, { ...given, env: { QUORATE_USER: "root:pw", ...given.env } });
 };
 
 /** Returns the HTTP status and value of a key. */
 async function stored(key: string, user = "root:pw") {
   const headers = { authorization: `Basic ${Buffer.from(user).toString("base64")}` };
-  const response = await fetch(`${site.endpoints}/v1/kv/${key}`, { headers });
+  const response = await fetch(`${fixture.endpoints}/v1/kv/${key}`, { headers });
   return { status: response.status, value: ((await response.json()) as { value?: string }).value };
 }
 
@@ -39,14 +39,14 @@ test.each(["put conf -", "import json -", "txn"])(
   "%s never reads a password from its data, and fails without a terminal",
   async (words) => {
     const given = { input: "pw\nmy value\n", detached: true };
-    const { code, stderr } = await site.run([...words.split(" "), "--user", "root"], given);
+    const { code, stderr } = await fixture.run([...words.split(" "), "--user", "root"], given);
     expect(stderr).toContain("no terminal to ask for the password of root");
     expect([code, (await stored("conf")).status]).toEqual([2, 404]);
   },
 );
 
 test.skipIf(!hasScript)("with data in a pipe, the password comes from the terminal", async () => {
-  const line = `printf 'my value' | ${COMMAND} put typed - --user root -e ${site.endpoints}`;
+  const line = `printf 'my value' | ${COMMAND} put typed - --user root -e ${fixture.endpoints}`;
   const child = spawn("script", ["--quiet", "--return", "--command", line, "/dev/null"]);
   onTestFinished(() => void child.kill());
   const closed = once(child, "close");
@@ -64,13 +64,13 @@ test.each([
   ["wide", Buffer.from("\ufeffpw\r\nnew\r\n", "utf16le")],
 ])("two passwords are read from the lines of a file (%s)", async (name, input) => {
   const args = ["user", "set", name, "--password", "--role", "root", "--user", "root"];
-  expect(printed(await site.run(args, { input }))).toMatchObject({ name });
+  expect(printed(await fixture.run(args, { input }))).toMatchObject({ name });
   expect((await stored("none", `${name}:new`)).status).toBe(404);
 });
 
 test("lock passes the input after the password to its program", async () => {
   const args = ["lock", "l", "--user", "root", "--", "cat"];
-  expect(await site.run(args, { input: "pw\nrest" })).toMatchObject({ code: 0, stdout: "rest" });
+  expect(await fixture.run(args, { input: "pw\nrest" })).toMatchObject({ code: 0, stdout: "rest" });
 });
 
 test("a value is stored byte for byte, and a transaction is read as text", async () => {
@@ -85,7 +85,7 @@ test.each([
   ["put bad - < /", "standard input is a directory"],
   [`put bad "$(printf 'K\\366ln')"`, "an argument is not UTF-8"],
 ])("%s is refused", async (words, expected) => {
-  const line = `${COMMAND} ${words} --user root:pw -e ${site.endpoints}`;
+  const line = `${COMMAND} ${words} --user root:pw -e ${fixture.endpoints}`;
   const { status, stderr } = spawnSync("sh", ["-c", line], { encoding: "utf8" });
   expect(stderr).toContain(expected);
   expect([status, (await stored("bad")).status]).toEqual([2, 404]);
@@ -106,7 +106,7 @@ test("an empty import gets a warning", async () => {
 });
 
 test("a comma in a prefix and a misspelled variable each get a warning", async () => {
-  const env = { QUORATE_ENDPOINTS: `${site.endpoints},`, QUORATE_TOKNE: "x" };
+  const env = { QUORATE_ENDPOINTS: `${fixture.endpoints},`, QUORATE_TOKNE: "x" };
   const { stdout, stderr } = await asRoot(["role", "set", "r", "--read", "a/,b/"], { env });
   expect(stdout).toContain('"prefix":"a/,b/"');
   expect(stderr).toMatch(/did you mean QUORATE_TOKEN\?\n.*for several, repeat --read\n$/);
@@ -118,10 +118,10 @@ test("a node reads a settings file with a BOM, and logs a misspelled variable", 
   // The ports are in use, so the node exits before it serves.
   const env = {
     QUORATE_CLIENT_CERT_AUHT: "true",
-    QUORATE_CLIENT_LISTEN: new URL(site.endpoints).host,
-    QUORATE_PEER_LISTEN: new URL(site.cluster.member("n1").peerUrl).host,
+    QUORATE_CLIENT_LISTEN: new URL(fixture.endpoints).host,
+    QUORATE_PEER_LISTEN: new URL(fixture.cluster.member("n1").peerUrl).host,
   };
-  const { stdout } = await new Running(["serve", "--config", file], { env }).ended;
+  const { stdout } = await new CliProcess(["serve", "--config", file], { env }).ended;
   expect(stdout).toContain("did you mean QUORATE_CLIENT_CERT_AUTH?");
 });
 

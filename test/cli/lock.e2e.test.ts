@@ -9,33 +9,33 @@ import { lockAndRun } from "../../src/cli/lock-command.ts";
 import { Output } from "../../src/cli/output.ts";
 import { QuorateClient } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
-import { documents, PROGRAM, printed } from "./run.ts";
-import { Site } from "./site.ts";
+import { parseJsonLines, PROGRAM, printed } from "./run.ts";
+import { CliFixture } from "./fixture.ts";
 
-let site: Site;
+let fixture: CliFixture;
 let folder = "";
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "quorate-lock-"));
-  site = await Site.start();
+  fixture = await CliFixture.start();
 });
 afterAll(async () => {
-  await site.end();
+  await fixture.end();
   rmSync(folder, { recursive: true });
 });
 
 /** Returns the number of holders and waiters of a lock. */
 async function countOf(name: string): Promise<unknown> {
-  return printed(await site.call(["list", `locks/${name}/`, "--count"]))["count"];
+  return printed(await fixture.call(["list", `locks/${name}/`, "--count"]))["count"];
 }
 
 describe("lock", () => {
   test("runs the program with a fencing token, and releases the lock", async () => {
     const script = 'echo "$QUORATE_LOCK_TOKEN $QUORATE_LOCK_KEY"';
-    const one = await site.run(["lock", "l1", "--", "sh", "-c", script]);
+    const one = await fixture.run(["lock", "l1", "--", "sh", "-c", script]);
     expect(one).toMatchObject({ code: 0, stderr: "" });
     expect(one.stdout).toMatch(/^\d+ locks\/l1\/\S+\n$/);
     expect(await countOf("l1")).toBe(0);
-    const two = await site.run(["lock", "l1", "--", "sh", "-c", script]);
+    const two = await fixture.run(["lock", "l1", "--", "sh", "-c", script]);
     expect(Number.parseInt(two.stdout, 10)).toBeGreaterThan(Number.parseInt(one.stdout, 10));
   });
 
@@ -44,45 +44,45 @@ describe("lock", () => {
     ["kill -KILL $$", 137],
     ["exit 0", 0],
   ])("propagates the exit code of %j as %d", async (script, expected) => {
-    const { code, stderr } = await site.run(["lock", "l2", "--", "sh", "-c", script]);
+    const { code, stderr } = await fixture.run(["lock", "l2", "--", "sh", "-c", script]);
     expect({ code, stderr }).toEqual({ code: expected, stderr: "" });
   });
 
   test("lock list shows the holders, but locks the name list if a program follows", async () => {
     const nested = `"${process.execPath}" "${PROGRAM}" lock list`;
-    const { stdout, stderr } = await site.run(["lock", "list", "--", "sh", "-c", nested]);
+    const { stdout, stderr } = await fixture.run(["lock", "list", "--", "sh", "-c", nested]);
     const token = expect.any(Number) as number;
     expect({ locks: JSON.parse(stdout) as unknown, stderr }).toEqual({
       locks: { name: "list", owner: expect.any(String) as string, token, waiting: 0 },
       stderr: "",
     });
-    expect(documents(await site.run(["lock", "list"]))).toEqual([]);
+    expect(parseJsonLines(await fixture.run(["lock", "list"]))).toEqual([]);
   });
 
   test("exits with 127 for a missing program, and 126 for one that is not executable", async () => {
-    const missing = await site.run(["lock", "l3", "--", "no-such-program"]);
+    const missing = await fixture.run(["lock", "l3", "--", "no-such-program"]);
     expect(missing).toMatchObject({ code: 127 });
     expect(missing.stderr).toBe("quorate: no-such-program: command not found; check PATH\n");
-    expect(await site.run(["lock", "l3", "--", folder])).toMatchObject({ code: 126 });
+    expect(await fixture.run(["lock", "l3", "--", folder])).toMatchObject({ code: 126 });
     expect(await countOf("l3")).toBe(0);
   });
 
   test("concurrent commands run their programs one at a time", async () => {
     const file = join(folder, "turns");
     const script = `echo in >> ${file}; sleep 0.5; echo out >> ${file}`;
-    const both = [1, 2].map(() => site.run(["lock", "l4", "--", "sh", "-c", script]));
+    const both = [1, 2].map(() => fixture.run(["lock", "l4", "--", "sh", "-c", script]));
     for (const { code } of await Promise.all(both)) expect(code).toBe(0);
     expect(readFileSync(file, "utf8")).toBe("in\nout\nin\nout\n");
   });
 
   test("exits with 1 without running the program if the lock is held", async () => {
-    const holder = site.start(["lock", "l5", "--", "sh", "-c", "echo held; exec sleep 60"]);
+    const holder = fixture.start(["lock", "l5", "--", "sh", "-c", "echo held; exec sleep 60"]);
     await holder.printed("held");
-    const { code, stdout, stderr } = await site.run(["lock", "l5", "--wait", "0s", "--", "pwd"]);
+    const { code, stdout, stderr } = await fixture.run(["lock", "l5", "--wait", "0s", "--", "pwd"]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
     expect(stderr).toContain('the lock "l5" is held by another owner; wait longer with --wait');
     // An interrupted waiter must remove its key from the queue.
-    const waiter = site.start(["lock", "l5", "--wait", "forever", "--", "pwd"]);
+    const waiter = fixture.start(["lock", "l5", "--wait", "forever", "--", "pwd"]);
     await until("two want it", async () => (await countOf("l5")) === 2);
     waiter.signal("SIGINT");
     expect(await waiter.ended).toMatchObject({ code: 130, stdout: "" });
@@ -100,7 +100,7 @@ describe("lock", () => {
     "forwards %s to the program, and releases the lock when it exits",
     async (name, trap) => {
       const script = `trap 'echo caught; exit 9' ${trap}; echo on; while :; do sleep 0.05; done`;
-      const running = site.start(["lock", "l6", "--", "sh", "-c", script]);
+      const running = fixture.start(["lock", "l6", "--", "sh", "-c", script]);
       await running.printed("on\n");
       running.signal(name);
       expect(await running.ended).toMatchObject({ code: 9, stdout: "on\ncaught\n" });
@@ -111,9 +111,9 @@ describe("lock", () => {
   test("terminates the program and exits with 5 if the lock is lost", async () => {
     const script = "trap 'echo told; exit 0' TERM; echo on; while :; do sleep 0.05; done";
     const flags = ["--ttl", "2s"];
-    const running = site.start(["lock", "l7", ...flags, "--", "sh", "-c", script]);
+    const running = fixture.start(["lock", "l7", ...flags, "--", "sh", "-c", script]);
     await running.printed("on\n");
-    await site.call(["del", "--prefix", "locks/l7/"]);
+    await fixture.call(["del", "--prefix", "locks/l7/"]);
     const { code, stdout, stderr } = await running.ended;
     expect(stdout).toBe("on\ntold\n");
     expect(stderr).toMatch(/^quorate: the lock "l7" may be lost: .*left partial work\n$/);
@@ -122,20 +122,20 @@ describe("lock", () => {
 
   test("exits with 5 if the lock expires while the event loop is blocked", async () => {
     const file = join(folder, "runs");
-    const client = new QuorateClient({ endpoints: [site.endpoints] });
+    const client = new QuorateClient({ endpoints: [fixture.endpoints] });
     onTestFinished(() => client.close());
     const session = {
       client,
-      access: { endpoints: [site.endpoints], timeoutMs: 5_000 },
+      access: { endpoints: [fixture.endpoints], timeoutMs: 5_000 },
       environment: {},
       output: new Output(process.stdout),
       warn: () => {},
     };
-    const standStill = (ms: number) => {
+    const blockEventLoop = (ms: number) => {
       for (const end = performance.now() + ms; performance.now() < end; );
     };
     // The event loop handles socket reads first, then the child's exit, and then timers.
-    const server = createServer((socket) => socket.once("data", () => standStill(3_500)));
+    const server = createServer((socket) => socket.once("data", () => blockEventLoop(3_500)));
     server.listen(0, "127.0.0.1");
     await once(server, "listening");
     const socket = connect((server.address() as AddressInfo).port, "127.0.0.1");
@@ -146,7 +146,7 @@ describe("lock", () => {
     await until("the program runs", () => existsSync(file));
     socket.write("go");
     rmSync(file);
-    standStill(500);
+    blockEventLoop(500);
     expect(await ended).toMatchObject({
       exitCode: 5,
       message: expect.stringMatching(/may be lost: .*partial work$/) as string,
@@ -158,9 +158,9 @@ describe("lock", () => {
   test("kills a program that ignores SIGTERM after the lock is lost", async () => {
     const script = "trap '' TERM; echo on; while :; do sleep 0.05; done";
     const flags = ["--ttl", "2s"];
-    const running = site.start(["lock", "l8", ...flags, "--", "sh", "-c", script]);
+    const running = fixture.start(["lock", "l8", ...flags, "--", "sh", "-c", script]);
     await running.printed("on\n");
-    await site.call(["del", "--prefix", "locks/l8/"]);
+    await fixture.call(["del", "--prefix", "locks/l8/"]);
     expect((await running.ended).code).toBe(5);
   });
 
@@ -168,47 +168,47 @@ describe("lock", () => {
     const guarded = `quorate() { ${process.execPath} ${PROGRAM} "$@"; }; quorate txn << END
       {"compare": [{"key": "$QUORATE_LOCK_KEY", "create_revision": $QUORATE_LOCK_TOKEN}],
        "success": [{"put": {"key": "deployed", "value": "v2"}}]}\nEND`;
-    const result = await site.run(["lock", "l9", "--", "sh", "-c", guarded]);
+    const result = await fixture.run(["lock", "l9", "--", "sh", "-c", guarded]);
     expect(printed(result)).toMatchObject({ succeeded: true });
   });
 });
 
 describe("lease", () => {
   test("a lease can be granted, attached, shown, renewed, and revoked with its key", async () => {
-    const granted = printed(await site.call(["lease", "grant", "1m"]));
+    const granted = printed(await fixture.call(["lease", "grant", "1m"]));
     const id = String(granted["id"]);
     expect(granted).toMatchObject({ ttl_ms: 60_000 });
-    await site.call(["put", "leased", "v", "--lease", id]);
-    expect(printed(await site.call(["get", "leased"]))).toMatchObject({ lease: granted["id"] });
-    const shown = printed(await site.run(["lease", "get", id]));
+    await fixture.call(["put", "leased", "v", "--lease", id]);
+    expect(printed(await fixture.call(["get", "leased"]))).toMatchObject({ lease: granted["id"] });
+    const shown = printed(await fixture.run(["lease", "get", id]));
     expect(shown).toMatchObject({ id: granted["id"], ttl_ms: 60_000, keys: ["leased"] });
     expect(shown["left_ms"]).toBeLessThan(60_000);
     // Retried, because the response's remaining TTL already excludes the renewal's commit time.
     await until("a renewal extends it", async () => {
-      const renewed = printed(await site.call(["lease", "renew", id]));
+      const renewed = printed(await fixture.call(["lease", "renew", id]));
       return Number(renewed["left_ms"]) > Number(shown["left_ms"]);
     });
-    const revoked = printed(await site.call(["lease", "revoke", id]));
+    const revoked = printed(await fixture.call(["lease", "revoke", id]));
     expect(revoked).toMatchObject({ id: granted["id"], deleted: 1 });
-    expect((await site.call(["get", "leased"])).code).toBe(1);
+    expect((await fixture.call(["get", "leased"])).code).toBe(1);
   });
 
   test("an ID as large as those of etcd is not rounded", async () => {
     const id = "7587891234567890123";
     const body = JSON.stringify({ ID: id, TTL: 60 });
-    await fetch(`${site.cluster.members[0]?.url}/v3/lease/grant`, { method: "POST", body });
-    expect((await site.call(["put", "imported", "v", "--lease", id])).code).toBe(0);
-    const run = async (name: string) => printed(await site.call(["lease", name, id]));
+    await fetch(`${fixture.cluster.members[0]?.url}/v3/lease/grant`, { method: "POST", body });
+    expect((await fixture.call(["put", "imported", "v", "--lease", id])).code).toBe(0);
+    const run = async (name: string) => printed(await fixture.call(["lease", name, id]));
     expect(await run("get")).toMatchObject({ id, keys: ["imported"] });
     expect(await run("renew")).toMatchObject({ id });
     expect(await run("revoke")).toMatchObject({ id, deleted: 1 });
-    expect((await site.call(["lease", "get", String(2n ** 64n)])).code).toBe(2);
+    expect((await fixture.call(["lease", "get", String(2n ** 64n)])).code).toBe(2);
   });
 
   test.each(["renew", "revoke", "get", "keep-alive"])(
     "%s of a missing lease exits with 1",
     async (name) => {
-      const { code, stdout, stderr } = await site.call(["lease", name, "999999"]);
+      const { code, stdout, stderr } = await fixture.call(["lease", name, "999999"]);
       expect(stderr).toMatch(/^quorate: LEASE_NOT_FOUND: .*grant a new one.*\n$/);
       expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
     },
@@ -217,23 +217,23 @@ describe("lease", () => {
   test("keep-alive renews until Ctrl-C, and exits with 1 if the lease is revoked", async () => {
     // The lease must outlast the start of the process, which can take long on a busy machine.
     const { id, running } = await until("a lease is kept alive", async () => {
-      const { id } = printed(await site.call(["lease", "grant", "5s"]));
-      const running = site.start(["lease", "keep-alive", String(id)]);
+      const { id } = printed(await fixture.call(["lease", "grant", "5s"]));
+      const running = fixture.start(["lease", "keep-alive", String(id)]);
       await until("it renews or fails", () => running.stdout !== "" || running.stderr !== "");
       return running.stdout.includes("ttl_ms") && { id, running };
     });
     const begun = performance.now();
     await until("it has outlived its time", () => performance.now() - begun > 5_500);
-    expect((await site.call(["lease", "get", String(id)])).code).toBe(0);
+    expect((await fixture.call(["lease", "get", String(id)])).code).toBe(0);
     running.signal("SIGINT");
     expect(await running.ended).toMatchObject({ code: 130, stderr: "" });
-    const again = printed(await site.call(["lease", "grant", "30s"]));
-    const other = site.start(["lease", "keep-alive", String(again["id"])]);
+    const again = printed(await fixture.call(["lease", "grant", "30s"]));
+    const other = fixture.start(["lease", "keep-alive", String(again["id"])]);
     await other.printed("ttl_ms");
-    await site.call(["lease", "revoke", String(again["id"])]);
+    await fixture.call(["lease", "revoke", String(again["id"])]);
     const { code, stderr } = await other.ended;
     expect(stderr).toContain("LEASE_NOT_FOUND");
     expect(code).toBe(1);
-    expect(documents({ code: 0, stdout: other.stdout, stderr: "" })).toHaveLength(1);
+    expect(parseJsonLines({ code: 0, stdout: other.stdout, stderr: "" })).toHaveLength(1);
   });
 });

@@ -18,14 +18,14 @@ const rows = [
 ];
 
 test("prints text and tables at a terminal", () => {
-  expect(printedBy(true, (output) => output.say("blue", { value: "blue" }))).toBe("blue\n");
+  expect(printedBy(true, (output) => output.print("blue", { value: "blue" }))).toBe("blue\n");
   expect(printedBy(true, (output) => output.table(rows))).toBe(
     "NAME  ROLE    TERM\nn1    leader  12\nn2    -       -\n",
   );
 });
 
 test("prints JSON lines in a pipe", () => {
-  expect(printedBy(false, (output) => output.say("blue", { value: "blue" }))).toBe(
+  expect(printedBy(false, (output) => output.print("blue", { value: "blue" }))).toBe(
     '{"value":"blue"}\n',
   );
   expect(printedBy(false, (output) => output.table(rows))).toBe(
@@ -35,7 +35,7 @@ test("prints JSON lines in a pipe", () => {
 
 test("uses colours only at a terminal that supports them", () => {
   const paint = (output: Output) => {
-    output.sayPainted(output.paint("green", "put"), { event: "put" });
+    output.printUnescaped(output.colourize("green", "put"), { event: "put" });
   };
   expect(printedBy(true, paint, () => true)).toBe("\u001b[32mput\u001b[39m\n");
   expect(printedBy(true, paint)).toBe("put\n");
@@ -44,7 +44,7 @@ test("uses colours only at a terminal that supports them", () => {
 
 test("a terminal gets escape sequences as text, and a pipe gets the exact bytes", () => {
   const text = "a\u001b[2J\r\n\tb\u202e";
-  expect(printedBy(true, (output) => output.say(text, {}))).toBe("a\\u001b[2J\\r\n\tb\\u202e\n");
+  expect(printedBy(true, (output) => output.print(text, {}))).toBe("a\\u001b[2J\\r\n\tb\\u202e\n");
   expect(printedBy(true, (output) => output.value(Buffer.of(0x1b, 0xff)))).toBe("\\u001b\\xff");
   expect(printedBy(false, (output) => output.value(Buffer.from(text)))).toBe(text);
 });

@@ -15,7 +15,7 @@ export interface Result {
   readonly stderr: string;
 }
 
-export interface Given {
+export interface RunOptions {
   readonly input?: string | Uint8Array;
   /** Extra environment variables. The test's own `QUORATE_*` variables are not inherited. */
   readonly env?: Readonly<Record<string, string>>;
@@ -26,13 +26,13 @@ export interface Given {
 }
 
 /** A running `quorate` process, and its output so far. */
-export class Running {
+export class CliProcess {
   stdout = "";
   stderr = "";
   readonly ended: Promise<Result>;
   readonly #child: ChildProcessWithoutNullStreams;
 
-  constructor(args: readonly string[], given: Given = {}) {
+  constructor(args: readonly string[], given: RunOptions = {}) {
     const { input = "", env = {}, terminal = false, detached = false } = given;
     const flags = terminal ? ["--import", AS_TERMINAL] : [];
     const child = spawn(process.execPath, [...flags, PROGRAM, ...args], {
@@ -82,12 +82,12 @@ export class Running {
 }
 
 /** Runs `quorate` until it exits. */
-export function quorate(args: readonly string[], given: Given = {}): Promise<Result> {
-  return new Running(args, given).ended;
+export function quorate(args: readonly string[], given: RunOptions = {}): Promise<Result> {
+  return new CliProcess(args, given).ended;
 }
 
 /** Asserts that a command succeeded, and parses its JSON lines. */
-export function documents({ code, stdout, stderr }: Result): Record<string, unknown>[] {
+export function parseJsonLines({ code, stdout, stderr }: Result): Record<string, unknown>[] {
   expect(stderr).toBe("");
   expect(code).toBe(0);
   const lines = stdout.split("\n").filter((line) => line !== "");
@@ -96,7 +96,7 @@ export function documents({ code, stdout, stderr }: Result): Record<string, unkn
 
 /** Asserts that a command succeeded, and parses its only JSON line. */
 export function printed(result: Result): Record<string, unknown> {
-  const [first, ...more] = documents(result);
+  const [first, ...more] = parseJsonLines(result);
   expect(more).toEqual([]);
   return first ?? {};
 }

@@ -3,23 +3,23 @@ import { PassThrough } from "node:stream";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { isConfirmed } from "../../src/cli/input.ts";
 import { printed } from "./run.ts";
-import { Site } from "./site.ts";
+import { CliFixture } from "./fixture.ts";
 
-let site: Site;
+let fixture: CliFixture;
 beforeAll(async () => {
-  site = await Site.start();
+  fixture = await CliFixture.start();
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 /** What a command shows at a terminal. */
 async function shown(...args: string[]): Promise<string> {
-  const { stdout, stderr } = await site.call(args, { terminal: true });
+  const { stdout, stderr } = await fixture.call(args, { terminal: true });
   expect(stderr).toBe("");
   return stdout;
 }
 
 test("key commands and status print text at a terminal", async () => {
-  const { revision } = printed(await site.call(["put", "t/first", "1"]));
+  const { revision } = printed(await fixture.call(["put", "t/first", "1"]));
   const next = Number(revision) + 1;
   const set = `t/a is set: version 1, revision ${next}; it did not exist\n`;
   expect(await shown("put", "t/a", "blue", "--prev")).toBe(set);
@@ -49,24 +49,24 @@ test("key commands and status print text at a terminal", async () => {
 test("lease and txn commands print text at a terminal", async () => {
   const granted = await shown("lease", "grant", "90s");
   const [, id = ""] = /^lease (\d+) is granted: it expires in 90s\n$/.exec(granted) ?? [];
-  await site.call(["put", "t/leased", "v", "--lease", id]);
+  await fixture.call(["put", "t/leased", "v", "--lease", id]);
   expect(await shown("lease", "get", id)).toMatch(
     /^lease \d+ expires in \S+ \(TTL 90s\)\n {2}t\/leased\n$/,
   );
   expect(await shown("lease", "renew", id)).toMatch(/^lease \d+ is renewed: it expires in \S+\n$/);
   expect(await shown("lease", "revoke", id)).toBe(`lease ${id} is revoked; keys deleted: 1\n`);
-  const { stdout } = await site.call(["txn"], { input: "{}", terminal: true });
+  const { stdout } = await fixture.call(["txn"], { input: "{}", terminal: true });
   expect(stdout).toMatch(/^\{\n {2}"succeeded": true,\n/);
 });
 
 test("escape sequences in stored keys and values are escaped at a terminal", async () => {
-  const strange = "t/\u001b]0;title\u0007";
+  const hostile = "t/\u001b]0;title\u0007";
   const escaped = "t/\\u001b]0;title\\u0007";
-  const { id } = printed(await site.call(["lease", "grant", "90s"]));
-  await site.call(["put", strange, strange, "--lease", String(id)]);
+  const { id } = printed(await fixture.call(["lease", "grant", "90s"]));
+  await fixture.call(["put", hostile, hostile, "--lease", String(id)]);
   expect(await shown("lease", "get", String(id))).toContain(`\n  ${escaped}\n`);
-  expect(await shown("put", strange, "", "--prev")).toContain(`; it was ${escaped}\n`);
-  const holder = site.start(["lock", strange, "--", "sh", "-c", "echo held; exec sleep 60"]);
+  expect(await shown("put", hostile, "", "--prev")).toContain(`; it was ${escaped}\n`);
+  const holder = fixture.start(["lock", hostile, "--", "sh", "-c", "echo held; exec sleep 60"]);
   await holder.printed("held");
   expect(await shown("lock", "list")).toContain(`${escaped} is held by `);
   holder.signal("SIGTERM");
@@ -74,10 +74,10 @@ test("escape sequences in stored keys and values are escaped at a terminal", asy
 });
 
 test("watch prints one line per change at a terminal", async () => {
-  const { revision } = printed(await site.call(["put", "t/w", "\u001b[2J"]));
-  await site.call(["del", "t/w"]);
+  const { revision } = printed(await fixture.call(["put", "t/w", "\u001b[2J"]));
+  await fixture.call(["del", "t/w"]);
   const since = ["--since", String(Number(revision) - 1)];
-  const running = site.start(["watch", "t/w", ...since, "--prev"], { terminal: true });
+  const running = fixture.start(["watch", "t/w", ...since, "--prev"], { terminal: true });
   await running.printed("delete");
   running.signal("SIGINT");
   const { stdout } = await running.ended;

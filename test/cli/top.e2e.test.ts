@@ -4,7 +4,7 @@ import { Output } from "../../src/cli/output.ts";
 import { type Overview, printOverview } from "../../src/cli/top-screen.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
-import { printed, quorate, Running } from "./run.ts";
+import { printed, quorate, CliProcess } from "./run.ts";
 
 let cluster: Cluster;
 
@@ -106,7 +106,7 @@ test("exits on q, and restores the terminal", async () => {
 
 test("fails over to another node when its endpoint is killed", async () => {
   const [asked] = cluster.members;
-  const running = new Running(["top", "--endpoints", asked?.url ?? ""], { terminal: true });
+  const running = new CliProcess(["top", "--endpoints", asked?.url ?? ""], { terminal: true });
   onTestFinished(() => running.kill());
   await running.printed("from n1");
   await asked?.kill();

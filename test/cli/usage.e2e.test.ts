@@ -1,10 +1,10 @@
 /** Usage errors and help texts of the command line. */
 import { expect, test } from "vitest";
 import { inProcess } from "./in-process.ts";
-import { Running } from "./run.ts";
+import { CliProcess } from "./run.ts";
 
-const NOBODY = "http://127.0.0.1:1";
-const NOBODY_ELSE = "http://127.0.0.1:2";
+const UNREACHABLE_URL = "http://127.0.0.1:1";
+const OTHER_UNREACHABLE_URL = "http://127.0.0.1:2";
 
 test.each([
   [["serve", "--heartbeet-ms", "50"], "unknown option '--heartbeet-ms'"],
@@ -130,7 +130,7 @@ test.each(
 test.each([["serve", "--help"], ["--version"]])(
   "%s exits with 0 if standard output is closed",
   async (...args) => {
-    const running = new Running(args);
+    const running = new CliProcess(args);
     running.closeOutput();
     expect(await running.ended).toEqual({ code: 0, stdout: "", stderr: "" });
   },
@@ -153,7 +153,7 @@ test.each([
   ["lock", "a", "--wait", "0s", "--timeout", "1s", "--", "pwd"],
   ["lease", "grant", "10s"],
 ])("%s exits with 3 (not applied) if all endpoints refuse connections", async (...args) => {
-  const env = { QUORATE_ENDPOINTS: `${NOBODY},${NOBODY_ELSE}` };
+  const env = { QUORATE_ENDPOINTS: `${UNREACHABLE_URL},${OTHER_UNREACHABLE_URL}` };
   const { code, stdout, stderr } = await inProcess(args, { env });
   expect(stderr.match(/ECONNREFUSED/g)).toHaveLength(2);
   expect(stderr).toMatch(/; check that a node is running there, or set --endpoints\n$/);

@@ -1,18 +1,18 @@
 /** `quorate watch` against three nodes. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { deadUrls } from "../client/faces.ts";
+import { deadUrls } from "../client/fixtures.ts";
 import { printed } from "./run.ts";
-import { Site } from "./site.ts";
+import { CliFixture } from "./fixture.ts";
 
-let site: Site;
+let fixture: CliFixture;
 beforeAll(async () => {
-  site = await Site.start({ size: 3 });
+  fixture = await CliFixture.start({ size: 3 });
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 /** Sets a key, and returns the revision of the write. */
 async function put(key: string, value: string, ...flags: string[]): Promise<number> {
-  const result = await site.call(["put", key, value, ...flags]);
+  const result = await fixture.call(["put", key, value, ...flags]);
   return Number(printed(result)["revision"]);
 }
 
@@ -23,10 +23,10 @@ function lines(text: string): Record<string, unknown>[] {
 
 test("--initial prints existing keys and then changes, and Ctrl-C exits with 130", async () => {
   const revision = await put("w1/a", "1");
-  const running = site.start(["watch", "--prefix", "w1/", "--initial", "--prev"]);
+  const running = fixture.start(["watch", "--prefix", "w1/", "--initial", "--prev"]);
   await running.printed("synced");
   const next = await put("w1/a", "2");
-  await site.call(["del", "w1/a"]);
+  await fixture.call(["del", "w1/a"]);
   await running.printed("delete");
   running.signal("SIGINT");
   const { code, stdout, stderr } = await running.ended;
@@ -42,8 +42,8 @@ test("--initial prints existing keys and then changes, and Ctrl-C exits with 130
 });
 
 test("SIGTERM ends a watch whose output pipe is full", async () => {
-  await site.call(["put", "w0", "-"], { input: "x".repeat(900_000) });
-  const running = site.start(["watch", "w0", "--initial"]);
+  await fixture.call(["put", "w0", "-"], { input: "x".repeat(900_000) });
+  const running = fixture.start(["watch", "w0", "--initial"]);
   await running.stopReading();
   running.signal("SIGTERM");
   expect((await running.ended).code).toBe(143);
@@ -53,7 +53,7 @@ test("filters by key and --events, and starts after --since", async () => {
   const revision = await put("w2", "1", "--ttl", "500ms");
   await put("w2/other", "1");
   const since = ["--since", String(revision - 1)];
-  const running = site.start(["watch", "w2", ...since, "--events", "delete,expire"]);
+  const running = fixture.start(["watch", "w2", ...since, "--events", "delete,expire"]);
   await running.printed("expire");
   running.signal("SIGTERM");
   const { code, stdout } = await running.ended;
@@ -64,10 +64,10 @@ test("filters by key and --events, and starts after --since", async () => {
 test("runs the program for each change in order, with the change in its environment", async () => {
   const since = (await put("w3/a", "1")) - 1;
   const second = await put("w3/b", "x\ny");
-  await site.call(["del", "w3/a"]);
+  await fixture.call(["del", "w3/a"]);
   const script = 'echo "$QUORATE_EVENT $QUORATE_KEY=${QUORATE_VALUE-none} $QUORATE_REVISION"';
   const flags = ["--prefix", "w3/", "--since", String(since)];
-  const running = site.start(["watch", ...flags, "--", "sh", "-c", script]);
+  const running = fixture.start(["watch", ...flags, "--", "sh", "-c", script]);
   await running.printed("delete");
   running.signal("SIGINT");
   const { code, stdout } = await running.ended;
@@ -80,14 +80,14 @@ test("runs the program for each change in order, with the change in its environm
 test("the program inherits the endpoints in QUORATE_ENDPOINTS", async () => {
   const revision = await put("w4", "seen");
   const flags = ["watch", "w4", "--since", String(revision - 1), "--", "sh", "-c"];
-  const result = await site.run([...flags, 'echo "$QUORATE_ENDPOINTS"; exit 1']);
-  expect(result.stdout).toBe(`${site.endpoints}\n`);
+  const result = await fixture.run([...flags, 'echo "$QUORATE_ENDPOINTS"; exit 1']);
+  expect(result.stdout).toBe(`${fixture.endpoints}\n`);
 });
 
 test("exits with a failed program's exit code, and prints how to resume", async () => {
   const revision = await put("w5", "1");
   const flags = ["watch", "w5", "--since", String(revision - 1), "--", "sh", "-c", "exit 7"];
-  expect(await site.run(flags)).toEqual({
+  expect(await fixture.run(flags)).toEqual({
     code: 7,
     stdout: "",
     stderr: `quorate: the program exited with 7 for w5: resume with --since ${revision - 1}\n`,
@@ -99,12 +99,12 @@ test("suggests --initial only if the program fails on an initial key", async () 
   const revision = await put("w10/a", "1");
   const flags = ["watch", "--prefix", "w10/", "--initial", "--", "sh", "-c"];
   // Initial keys arrive in key order, so --since would skip b, which is older than a.
-  const first = await site.run([...flags, "exit 7"]);
+  const first = await fixture.run([...flags, "exit 7"]);
   expect(first).toMatchObject({ code: 7 });
-  const said = "quorate: the program exited with 7 for w10/a: start again with --initial\n";
-  expect(first.stderr).toBe(said);
+  const expected = "quorate: the program exited with 7 for w10/a: start again with --initial\n";
+  expect(first.stderr).toBe(expected);
   const script = 'test "$QUORATE_VALUE" = 1 && echo "$QUORATE_KEY"';
-  const running = site.start([...flags, script]);
+  const running = fixture.start([...flags, script]);
   await running.printed("w10/b");
   await put("w10/b", "2");
   const { code, stderr } = await running.ended;
@@ -116,17 +116,17 @@ test("suggests --initial only if the program fails on an initial key", async () 
 
 test("omits a value that is too large for the environment, with a warning", async () => {
   const input = "x".repeat(200_000);
-  const { revision } = printed(await site.call(["put", "w6", "-"], { input }));
+  const { revision } = printed(await fixture.call(["put", "w6", "-"], { input }));
   const script = 'echo "${QUORATE_VALUE-none}"; exit 1';
   const flags = ["watch", "w6", "--since", String(Number(revision) - 1), "--", "sh", "-c"];
-  const { stdout, stderr } = await site.run([...flags, script]);
+  const { stdout, stderr } = await fixture.run([...flags, script]);
   expect(stdout).toBe("none\n");
   expect(stderr).toContain("quorate: QUORATE_VALUE cannot hold the value of w6\n");
 });
 
 test("exits with 0 at the next change after standard output is closed", async () => {
   await put("w7", "1");
-  const running = site.start(["watch", "w7", "--initial"]);
+  const running = fixture.start(["watch", "w7", "--initial"]);
   await running.printed("synced");
   running.closeOutput();
   await put("w7", "2");
@@ -135,15 +135,15 @@ test("exits with 0 at the next change after standard output is closed", async ()
 
 test("exits with 3 if no node is reachable", async () => {
   const flags = ["watch", "w8", "--timeout", "1s", "--endpoints", ...(await deadUrls(1))];
-  const { code, stderr } = await site.run(flags);
+  const { code, stderr } = await fixture.run(flags);
   expect(stderr).toContain("ECONNREFUSED");
   expect(code).toBe(3);
 });
 
 test("no change is missed or duplicated when the watched node is killed", async () => {
-  const [first] = site.cluster.members;
+  const [first] = fixture.cluster.members;
   await put("w9/0", "v");
-  const running = site.start(["watch", "--prefix", "w9/", "--initial"]);
+  const running = fixture.start(["watch", "--prefix", "w9/", "--initial"]);
   await running.printed("synced");
   await put("w9/1", "v");
   await running.printed("w9/1");
@@ -151,7 +151,7 @@ test("no change is missed or duplicated when the watched node is killed", async 
   for (const key of ["w9/2", "w9/3"]) await put(key, "v");
   await running.printed("w9/3");
   first?.start();
-  await site.cluster.ready();
+  await fixture.cluster.ready();
   running.signal("SIGINT");
   const { stdout } = await running.ended;
   const keys = lines(stdout).flatMap(({ key }) => (key === undefined ? [] : [key]));

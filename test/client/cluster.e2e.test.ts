@@ -4,28 +4,28 @@ import { QuorateClient } from "../../src/client/index.ts";
 import type { Cluster } from "../support/cluster.ts";
 import { steadyCluster } from "../support/steady.ts";
 import { until } from "../support/until.ts";
-import { clientOf, deadUrls, failureOf, PATIENT, urlsOf } from "./faces.ts";
+import { clientOf, deadUrls, failureOf, LONG_TIMEOUT, urlsOf } from "./fixtures.ts";
 
-let site: { cluster: Cluster; client: QuorateClient };
+let fixture: { cluster: Cluster; client: QuorateClient };
 
 beforeAll(async () => {
   const cluster = await steadyCluster();
   // n1 leads, so requests go through a follower.
   const endpoints = urlsOf(cluster).toReversed();
-  site = { cluster, client: new QuorateClient({ ...PATIENT, endpoints }) };
+  fixture = { cluster, client: new QuorateClient({ ...LONG_TIMEOUT, endpoints }) };
 });
 
 afterAll(async () => {
-  await site.client.close();
-  await site.cluster[Symbol.asyncDispose]();
+  await fixture.client.close();
+  await fixture.cluster[Symbol.asyncDispose]();
 });
 
 test("status returns the leader's view even through a follower", async () => {
-  const { cluster } = site;
+  const { cluster } = fixture;
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
   const client = clientOf({ endpoints: [follower?.url ?? ""] });
-  const found = await until("all have all, and the follower knows the leader's URL", async () => {
+  const found = await until("no member lags, and the follower knows the leader's URL", async () => {
     const status = await client.cluster.status();
     return status.members.every(({ lag }) => lag === 0) && status;
   });
@@ -36,7 +36,7 @@ test("status returns the leader's view even through a follower", async () => {
 });
 
 test("members are added, demoted, promoted and removed, one by one and in one step", async () => {
-  const { client, cluster } = site;
+  const { client, cluster } = fixture;
   const [follower] = await cluster.followers();
   const name = follower?.name ?? "";
   const [firstUrl = "", otherUrl = "", peerUrl = ""] = await deadUrls(3);
@@ -67,7 +67,7 @@ test("members are added, demoted, promoted and removed, one by one and in one st
 });
 
 test("leader returns the leader, and transfer changes it", async () => {
-  const { client, cluster } = site;
+  const { client, cluster } = fixture;
   const leader = await cluster.leader();
   expect(await client.cluster.leader()).toMatchObject({ leader: leader.name });
   const [follower] = await cluster.followers();
@@ -78,12 +78,12 @@ test("leader returns the leader, and transfer changes it", async () => {
 });
 
 test("an empty member name rejects with TypeError", async () => {
-  const { client } = site;
+  const { client } = fixture;
   await expect(client.cluster.remove("")).rejects.toThrow(TypeError);
 });
 
 test("the client fails over to another node after MEMBER_REMOVED", async () => {
-  const { cluster } = site;
+  const { cluster } = fixture;
   const gone = cluster.member("n1");
   const others = urlsOf(cluster).filter((url) => url !== gone.url);
   const client = clientOf({ endpoints: [gone.url, ...others] });

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { Certificates, type Identity } from "../support/certificates.ts";
 import { temporaryDirectory } from "../support/cluster.ts";
-import { clientOf } from "./faces.ts";
+import { clientOf } from "./fixtures.ts";
 
 let identity: Identity;
 beforeAll(async () => {
@@ -17,41 +17,41 @@ beforeAll(async () => {
 
 /** Starts a fake follower that reports `leaderUrl` as the leader's client URL. */
 async function follower(scheme: "http" | "https", leaderUrl: string | null) {
-  const asked: IncomingHttpHeaders[] = [];
+  const requests: IncomingHttpHeaders[] = [];
   const members = [{ name: "n1", matched: null, client_url: leaderUrl }];
-  const answer: RequestListener = ({ headers }, response) => {
-    asked.push(headers);
+  const respond: RequestListener = ({ headers }, response) => {
+    requests.push(headers);
     response.setHeader("quorate-node", "n2").end(JSON.stringify({ leader: "n1", members }));
   };
-  const server = scheme === "http" ? createServer(answer) : createTlsServer(identity, answer);
+  const server = scheme === "http" ? createServer(respond) : createTlsServer(identity, respond);
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   onTestFinished(() => void server.close());
-  return { asked, url: `${scheme}://localhost:${(server.address() as AddressInfo).port}` };
+  return { requests, url: `${scheme}://localhost:${(server.address() as AddressInfo).port}` };
 }
 
 test.each([
-  { from: "https", to: "https", isTold: true },
-  { from: "https", to: "http", isTold: false },
-  { from: "http", to: "https", isTold: false },
-  { from: "http", to: "http", isTold: false },
+  { from: "https", to: "https", getsCredentials: true },
+  { from: "https", to: "http", getsCredentials: false },
+  { from: "http", to: "https", getsCredentials: false },
+  { from: "http", to: "http", getsCredentials: false },
 ] as const)(
-  "a $to leader reported by a $from node gets credentials: $isTold",
-  async ({ from, to, isTold }) => {
+  "a $to leader reported by a $from node gets credentials: $getsCredentials",
+  async ({ from, to, getsCredentials }) => {
     const leader = await follower(to, null);
     const named = await follower(from, leader.url);
     const headers = { "X-Proxy": "secret" };
     const options = { ca: identity.ca, token: "t", headers };
     await clientOf({ ...options, endpoints: [named.url] }).cluster.status();
-    expect(named.asked).toMatchObject([{ authorization: "Bearer t", "x-proxy": "secret" }]);
-    expect(leader.asked.map(({ authorization }) => authorization)).toEqual([
-      isTold ? "Bearer t" : undefined,
+    expect(named.requests).toMatchObject([{ authorization: "Bearer t", "x-proxy": "secret" }]);
+    expect(leader.requests.map(({ authorization }) => authorization)).toEqual([
+      getsCredentials ? "Bearer t" : undefined,
     ]);
-    expect(leader.asked[0]).not.toHaveProperty("x-proxy");
+    expect(leader.requests[0]).not.toHaveProperty("x-proxy");
 
     // A configured endpoint always gets the credentials and custom headers.
     await clientOf({ ...options, endpoints: [named.url, leader.url] }).cluster.status();
-    expect(leader.asked[1]).toMatchObject({ authorization: "Bearer t", "x-proxy": "secret" });
+    expect(leader.requests[1]).toMatchObject({ authorization: "Bearer t", "x-proxy": "secret" });
   },
 );
 

@@ -4,32 +4,32 @@ import type { Leader } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
 import { sized } from "../support/sized.ts";
 import {
-  abortOf,
+  abortTimeOf,
   behindProxy,
   clientOf,
   clusterAndClient,
   deadUrls,
   failureOf,
   nowAfterDueTimers,
-  PATIENT,
-} from "./faces.ts";
+  LONG_TIMEOUT,
+} from "./fixtures.ts";
 
-let site: Awaited<ReturnType<typeof clusterAndClient>>;
+let fixture: Awaited<ReturnType<typeof clusterAndClient>>;
 let count = 0;
 let name: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient({ size: sized(1, 3) });
+  fixture = await clusterAndClient({ size: sized(1, 3) });
 });
 beforeEach(() => {
   name = `e/${++count}`;
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 /** Observes an election, and records each leader in order. */
 async function leadersOf(election: string) {
   const seen: (Leader | null)[] = [];
-  const observed = await site.client.election(election).observe();
+  const observed = await fixture.client.election(election).observe();
   onTestFinished(() => observed.close());
   const reading = (async () => {
     for await (const leader of observed) seen.push(leader);
@@ -39,11 +39,11 @@ async function leadersOf(election: string) {
 
 function untilQueued(length: number): Promise<unknown> {
   const queue = { prefix: `locks/${encodeURIComponent(name)}/` };
-  return until("all wait", async () => (await site.client.count(queue)) === length);
+  return until("all wait", async () => (await fixture.client.count(queue)) === length);
 }
 
 test("the next candidate leads after a resignation, and observers see each leader", async () => {
-  const { client } = site;
+  const { client } = fixture;
   const { observed, seen, reading } = await leadersOf(name);
   expect(observed.value).toBeNull();
   const sees = (candidate: string) =>
@@ -68,12 +68,12 @@ test("the next candidate leads after a resignation, and observers see each leade
 });
 
 test("a partitioned leader's signal aborts before another candidate leads", async () => {
-  const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+  const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
   const alice = await clientOf({ endpoints: [endpoint] })
     .election(name)
     .campaign("alice", { ttlMs: 2_000 });
-  const aborted = abortOf(alice);
-  const waiting = site.client.election(name).campaign("bob");
+  const aborted = abortTimeOf(alice);
+  const waiting = fixture.client.election(name).campaign("bob");
   proxy.loseRequests("");
   await waiting;
   const ledAt = await nowAfterDueTimers();
@@ -83,13 +83,13 @@ test("a partitioned leader's signal aborts before another candidate leads", asyn
 
 test("a campaign survives an outage, unless no node was ever reachable", async () => {
   const [dead = ""] = await deadUrls(1);
-  const hopeless = clientOf({ endpoints: [dead], timeoutMs: 1_000 });
-  const failure = await failureOf(hopeless.election(name).campaign("alice"));
+  const unreachable = clientOf({ endpoints: [dead], timeoutMs: 1_000 });
+  const failure = await failureOf(unreachable.election(name).campaign("alice"));
   expect(failure).toMatchObject({ code: "UNREACHABLE" });
 
-  const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+  const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
   const election = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 }).election(name);
-  await (await election.campaign("alice")).resign(PATIENT);
+  await (await election.campaign("alice")).resign(LONG_TIMEOUT);
   const port = Number(new URL(endpoint).port);
   proxy.close();
   let hasEnded = false;
@@ -98,13 +98,13 @@ test("a campaign survives an outage, unless no node was ever reachable", async (
   await until("a call would have failed", () => performance.now() > gaveUpAt);
   expect(hasEnded).toBe(false);
   await proxy.listen(port);
-  await (await campaign).resign(PATIENT);
+  await (await campaign).resign(LONG_TIMEOUT);
 });
 
 test("a standby's first campaign outlasts an outage, and then leads", async () => {
-  const { client } = site;
+  const { client } = fixture;
   const alice = await client.election(name).campaign("alice");
-  const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+  const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
   const standby = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 });
   let hasEnded = false;
   const campaign = standby.election(name).campaign("bob");
@@ -116,11 +116,11 @@ test("a standby's first campaign outlasts an outage, and then leads", async () =
   expect(hasEnded).toBe(false);
   await proxy.listen(Number(new URL(endpoint).port));
   await alice.resign();
-  await (await campaign).resign(PATIENT);
+  await (await campaign).resign(LONG_TIMEOUT);
 });
 
 test("observers do not see a dead candidate that is first in the queue", async () => {
-  const { client } = site;
+  const { client } = fixture;
   const alice = await client.election(name).campaign("alice");
   const early = await leadersOf(name);
   const deadKey = `locks/${encodeURIComponent(name)}/dead`;
@@ -140,10 +140,10 @@ test("observers do not see a dead candidate that is first in the queue", async (
 });
 
 test("an aborted campaign rejects with the signal's reason", async () => {
-  const leading = await site.client.election(name).campaign("alice");
+  const leading = await fixture.client.election(name).campaign("alice");
   const stop = new AbortController();
   const reason = new Error("enough");
-  const waiting = site.client.election(name).campaign("bob", { signal: stop.signal });
+  const waiting = fixture.client.election(name).campaign("bob", { signal: stop.signal });
   stop.abort(reason);
   await expect(waiting).rejects.toBe(reason);
   await leading.resign();

@@ -7,18 +7,18 @@ import type { Readable } from "node:stream";
 import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { sized } from "../support/sized.ts";
-import { clusterAndClient, urlsOf } from "./faces.ts";
+import { clusterAndClient, urlsOf } from "./fixtures.ts";
 import { until } from "../support/until.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const HOOK = pathToFileURL(join(import.meta.dirname, "package-from-source.ts")).href;
 const STOP = pathToFileURL(join(import.meta.dirname, "stop-after-first-line.ts")).href;
 
-let site: Awaited<ReturnType<typeof clusterAndClient>>;
+let fixture: Awaited<ReturnType<typeof clusterAndClient>>;
 beforeAll(async () => {
-  site = await clusterAndClient({ size: sized(1, 3) });
+  fixture = await clusterAndClient({ size: sized(1, 3) });
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 /** A running example, and the lines that it has printed. */
 class Example {
@@ -28,7 +28,7 @@ class Example {
   /** Starts the example, which is killed when the test ends. */
   constructor(name: string, args: readonly string[] = [], imports: readonly string[] = []) {
     const file = join(ROOT, "examples", `${name}.ts`);
-    const env = { ...process.env, QUORATE_ENDPOINTS: urlsOf(site.cluster).join(",") };
+    const env = { ...process.env, QUORATE_ENDPOINTS: urlsOf(fixture.cluster).join(",") };
     const stdio = ["ignore", "pipe", "inherit"] as const;
     const flags = [HOOK, ...imports].flatMap((url) => ["--import", url]);
     this.#child = spawn(process.execPath, [...flags, file, ...args], {
@@ -72,7 +72,7 @@ test("leader-election: another process leads after the leader was killed", async
   await alice.printed("alice leads");
   const bob = new Example("leader-election", ["bob"]);
   await until("bob waits", async () => {
-    for await (const { waiting } of site.client.locks()) if (waiting > 0) return true;
+    for await (const { waiting } of fixture.client.locks()) if (waiting > 0) return true;
     return false;
   });
   expect(bob.lines).toEqual([]);
@@ -101,20 +101,20 @@ test("fenced-lock: the write of a process that was paused for too long is refuse
   await late.printed("not written: another process has the lock");
   expect(await late.end()).toBe(0);
   const [, token = ""] = /^locked with token (\d+)$/.exec(next.lines[0] ?? "") ?? [];
-  const report = await site.client.get("examples/report");
+  const report = await fixture.client.get("examples/report");
   expect(report?.value).toBe(`written with token ${token}`);
 });
 
 test("configuration-reload: a valid configuration is applied, an invalid one ignored", async () => {
   const key = "examples/configuration";
-  await site.client.put(key, '{"workers":8}');
+  await fixture.client.put(key, '{"workers":8}');
   const example = new Example("configuration-reload");
   await example.shows('configuration: {"logLevel":"info","workers":8}');
-  await site.client.put(key, "{");
+  await fixture.client.put(key, "{");
   await until("it ignores that", () => example.lines.at(-1)?.includes("is ignored") === true);
-  await site.client.put(key, '{"logLevel":"debug"}');
+  await fixture.client.put(key, '{"logLevel":"debug"}');
   await example.shows('configuration: {"logLevel":"debug","workers":4}');
-  await site.client.delete(key);
+  await fixture.client.delete(key);
   await example.shows('configuration: {"logLevel":"info","workers":4}');
 });
 

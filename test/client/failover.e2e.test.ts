@@ -15,18 +15,18 @@ import {
   failureOf,
   killForTest,
   urlsOf,
-} from "./faces.ts";
+} from "./fixtures.ts";
 
-let site: Awaited<ReturnType<typeof clusterAndClient>>;
+let fixture: Awaited<ReturnType<typeof clusterAndClient>>;
 
 beforeAll(async () => {
-  site = await clusterAndClient();
+  fixture = await clusterAndClient();
 });
 
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 /** Starts a server that returns the same response to every request. */
-async function answering(status: number, body: string) {
+async function fixedResponseServer(status: number, body: string) {
   let count = 0;
   const server: Server = createServer((request, response) => {
     count += 1;
@@ -44,7 +44,7 @@ async function listen(server: Server | ReturnType<typeof createTcpServer>): Prom
 }
 
 test("500 increments are each applied once when the leader is killed", async () => {
-  const { cluster } = site;
+  const { cluster } = fixture;
   const leader = await cluster.leader();
   const others = urlsOf(cluster).filter((url) => url !== leader.url);
   const endpoints = [...(await deadUrls(1)), leader.url, ...others];
@@ -73,16 +73,16 @@ test("500 increments are each applied once when the leader is killed", async () 
 });
 
 test("a write whose response is lost is retried, and applied once", async () => {
-  const [first, other] = site.cluster.members;
+  const [first, other] = fixture.cluster.members;
   const { proxy, endpoint } = await behindProxy(first);
   const client = clientOf({ endpoints: [endpoint, other?.url ?? ""] });
   expect(await client.increment("lossy")).toMatchObject({ value: 1 });
   proxy.loseAnswers("");
   const second = client.increment("lossy");
-  await until("it is applied", async () => (await site.client.get("lossy"))?.value === "2");
+  await until("it is applied", async () => (await fixture.client.get("lossy"))?.value === "2");
   proxy.close();
   expect(await second).toMatchObject({ value: 2, version: 2 });
-  expect(await site.client.get("lossy")).toMatchObject({ value: "2" });
+  expect(await fixture.client.get("lossy")).toMatchObject({ value: "2" });
 });
 
 test("an unreachable cluster causes UNREACHABLE with outcome not_applied", async () => {
@@ -97,13 +97,13 @@ test("an unreachable cluster causes UNREACHABLE with outcome not_applied", async
 
 test("a write to a node that never responds has outcome unknown", async () => {
   const server = createTcpServer((socket) => socket.on("error", () => {}).resume());
-  const mute = await listen(server);
-  const client = clientOf({ endpoints: [mute], timeoutMs: 300 });
+  const silentUrl = await listen(server);
+  const client = clientOf({ endpoints: [silentUrl], timeoutMs: 300 });
   const error = await failureOf(client.put("a", "b"));
   expect(error).toMatchObject({ code: "NO_ANSWER", outcome: "unknown" });
   expect(await failureOf(client.get("a"))).toMatchObject({ outcome: "not_applied" });
   // The silent server takes half of the time, and the rest has to outlast an election.
-  const other = clientOf({ endpoints: [mute, ...urlsOf(site.cluster)], timeoutMs: 10_000 });
+  const other = clientOf({ endpoints: [silentUrl, ...urlsOf(fixture.cluster)], timeoutMs: 10_000 });
   expect(await other.put("a", "b")).toMatchObject({ created: true });
   server.close();
 });
@@ -111,7 +111,7 @@ test("a write to a node that never responds has outcome unknown", async () => {
 test("PERMISSION_DENIED on a retry leaves the outcome of the first attempt unknown", async () => {
   const server = createTcpServer((socket) => socket.once("data", () => socket.destroy()));
   const denied = { code: "PERMISSION_DENIED", error: "no", outcome: "not_applied" };
-  const { url, server: refusing } = await answering(403, JSON.stringify(denied));
+  const { url, server: refusing } = await fixedResponseServer(403, JSON.stringify(denied));
   const client = clientOf({ endpoints: [await listen(server), url] });
   const facts = { code: "PERMISSION_DENIED", status: 403 };
   expect(await failureOf(client.put("a", "b"))).toMatchObject({ ...facts, outcome: "unknown" });
@@ -151,7 +151,7 @@ test("a response from a server that is not Quorate causes BAD_ANSWER", async () 
 
 test("the retry budget limits retries to a burst plus a tenth of the requests", async () => {
   const code = { code: "OVERLOADED", error: "too much", outcome: "not_applied", retryable: true };
-  const { url, count, server } = await answering(503, JSON.stringify(code));
+  const { url, count, server } = await fixedResponseServer(503, JSON.stringify(code));
   // The timeout is long enough that only the budget limits the retries.
   const client = clientOf({ endpoints: [url], timeoutMs: 20_000 });
   const calls = Array.from({ length: 300 }, () => client.put("a", "b").catch((error) => error));
@@ -165,7 +165,7 @@ test("the retry budget limits retries to a burst plus a tenth of the requests", 
 
 test("a refused write is not retried so late that its outcome would be unknown", async () => {
   const code = { code: "OVERLOADED", error: "too much", outcome: "not_applied", retryable: true };
-  const { url, count, server } = await answering(503, JSON.stringify(code));
+  const { url, count, server } = await fixedResponseServer(503, JSON.stringify(code));
   onTestFinished(() => void server.close());
   // After the first attempt, the remaining time barely exceeds the longest backoff.
   const times = [0, 30_000 - 120, 30_000];

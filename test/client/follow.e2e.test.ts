@@ -2,22 +2,22 @@
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
 import { sized } from "../support/sized.ts";
-import { behindProxy, clientOf, clusterAndClient, failureOf } from "./faces.ts";
+import { behindProxy, clientOf, clusterAndClient, failureOf } from "./fixtures.ts";
 
-let site: Awaited<ReturnType<typeof clusterAndClient>>;
+let fixture: Awaited<ReturnType<typeof clusterAndClient>>;
 let count = 0;
 let key: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient({ size: sized(1, 3) });
+  fixture = await clusterAndClient({ size: sized(1, 3) });
 });
 beforeEach(() => {
   key = `f${++count}/a`;
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 test("follow has the value at once, and its iterator yields each change until close", async () => {
-  const { client } = site;
+  const { client } = fixture;
   await client.put(key, "1");
   const followed = await client.follow(key);
   expect([followed.value, followed.isStale]).toEqual(["1", false]);
@@ -39,10 +39,10 @@ test("follow has the value at once, and its iterator yields each change until cl
 });
 
 test("followPrefix is stale during an outage, and catches up afterwards", async () => {
-  const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+  const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
   const client = clientOf({ endpoints: [endpoint] });
   const prefix = key.slice(0, -1);
-  await site.client.put(key, "1");
+  await fixture.client.put(key, "1");
   const followed = await client.followPrefix(prefix);
   onTestFinished(() => followed.close());
   const values = () => Array.from(followed.value.values(), ({ value }) => value).join();
@@ -50,7 +50,7 @@ test("followPrefix is stale during an outage, and catches up afterwards", async 
   proxy.close();
   await until("it is stale", () => followed.isStale);
   // Writes through the watched node, so that it has applied them when the watch resumes.
-  const direct = clientOf({ endpoints: site.client.endpoints.slice(0, 1) });
+  const direct = clientOf({ endpoints: fixture.client.endpoints.slice(0, 1) });
   await direct.delete(key);
   await direct.put(`${prefix}b`, "2");
   await direct.put(`${prefix}c`, "3");
@@ -61,7 +61,7 @@ test("followPrefix is stale during an outage, and catches up afterwards", async 
 });
 
 test("iterators reject with CLOSED when the client is closed", async () => {
-  const client = clientOf({ endpoints: site.client.endpoints });
+  const client = clientOf({ endpoints: fixture.client.endpoints });
   const followed = await client.follow(key);
   const iterator = followed[Symbol.asyncIterator]();
   expect(await iterator.next()).toEqual({ done: false, value: null });

@@ -3,39 +3,39 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import type { Lock, QuorateClient } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
 import {
-  abortOf,
+  abortTimeOf,
   behindProxy,
-  begun,
+  watchStarted,
   clientOf,
   clusterAndClient,
   failureOf,
   killForTest,
   nowAfterDueTimers,
-  PATIENT,
+  LONG_TIMEOUT,
   take,
   urlsOf,
-} from "./faces.ts";
+} from "./fixtures.ts";
 
 /** A TTL for leases and locks that must not expire. Its renewals survive a 3-second stall. */
 const TTL_MS = 5_000;
 
-let site: Awaited<ReturnType<typeof clusterAndClient>>;
+let fixture: Awaited<ReturnType<typeof clusterAndClient>>;
 let client: QuorateClient;
 let count = 0;
 let name: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient();
-  ({ client } = site);
+  fixture = await clusterAndClient();
+  ({ client } = fixture);
 });
 
 beforeEach(() => {
   name = `l${++count}`;
 });
 
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
-async function hasPassed(ms: number): Promise<void> {
+async function elapse(ms: number): Promise<void> {
   const end = performance.now() + ms;
   await until("time passes", () => performance.now() > end, 2 * ms + 1_000);
 }
@@ -88,7 +88,7 @@ describe("leases", () => {
   });
 
   test("keepAlive of a found lease rejects with LEASE_LOST if renewals are lost", async () => {
-    const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+    const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const cutOff = clientOf({ endpoints: [endpoint], timeoutMs: 10_000 });
     const granted = await client.leases.grant(TTL_MS);
     const lease = await cutOff.leases.find(granted.id);
@@ -98,10 +98,10 @@ describe("leases", () => {
   });
 
   test("a partitioned client gets LEASE_LOST before the cluster expires the lease", async () => {
-    const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+    const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const cutOff = clientOf({ endpoints: [endpoint] });
     const events = client.watch({ key: name, events: ["expire"] });
-    await begun(events);
+    await watchStarted(events);
     const lease = await cutOff.leases.grant(TTL_MS);
     await client.put(name, "v", { lease: lease.id });
     const expiredAt = take(events, 1).then(nowAfterDueTimers);
@@ -152,11 +152,11 @@ describe("locks", () => {
   });
 
   test("a lock is renewed beyond its TTL, even if the leader dies", async () => {
-    const { cluster } = site;
+    const { cluster } = fixture;
     const leader = await cluster.leader();
     const lock = await client.lock(name, { ttlMs: 2 * TTL_MS });
     await killForTest(cluster, leader);
-    await hasPassed(2 * TTL_MS + 1_000);
+    await elapse(2 * TTL_MS + 1_000);
     expect(lock.signal.aborted).toBe(false);
     const refused = await failureOf(client.lock(name, { ttlMs: 3_000 }));
     expect(refused).toMatchObject({ code: "LOCK_HELD", details: { token: lock.token } });
@@ -164,22 +164,22 @@ describe("locks", () => {
   });
 
   test("a waiter fails over to another node when its node dies", async () => {
-    const { cluster } = site;
+    const { cluster } = fixture;
     const [follower] = await cluster.followers();
     if (follower === undefined) throw new Error("no followers");
     const others = urlsOf(cluster).filter((url) => url !== follower.url);
     const waiter = clientOf({ endpoints: [follower.url, ...others] });
     const held = await client.lock(name, { ttlMs: 5_000 });
     const waiting = waiter.lock(name, { ttlMs: 5_000, waitMs: 30_000 });
-    const wishes = async () => {
+    const queuedOwners = async () => {
       const { items } = await client.list({ prefix: `locks/${name}/` });
       return items.map(({ value }) => value);
     };
-    await until("another one waits", async () => (await wishes()).length === 2);
-    const before = await wishes();
+    await until("another one waits", async () => (await queuedOwners()).length === 2);
+    const before = await queuedOwners();
     await killForTest(cluster, follower);
-    await until("its wish is cleared away, and made anew", async () => {
-      const now = await wishes();
+    await until("its queue key is replaced", async () => {
+      const now = await queuedOwners();
       return now.length === 2 && now.join() !== before.join();
     });
     await held.release();
@@ -214,7 +214,7 @@ describe("locks", () => {
 
   test("a silent waiter expires from the queue although its connection stays open", async () => {
     const held = await client.lock(name, { ttlMs: TTL_MS });
-    const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+    const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const options = { ttlMs: 2_000, waitMs: Number.POSITIVE_INFINITY };
     const dead = clientOf({ endpoints: [endpoint] });
     const waiting = failureOf(dead.lock(name, options));
@@ -242,42 +242,46 @@ describe("locks", () => {
 });
 
 test("a lock whose response was lost is released, even with a very long name", async () => {
-  const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
-  const deaf = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 });
+  const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
+  const lossy = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 });
   const long = `${name}${"é".repeat(400)}`;
-  expect(await deaf.get(name, PATIENT)).toBeNull();
+  expect(await lossy.get(name, LONG_TIMEOUT)).toBeNull();
   proxy.loseAnswers("");
-  const lost = await failureOf(deaf.lock(long, { ttlMs: 60_000 }));
+  const lost = await failureOf(lossy.lock(long, { ttlMs: 60_000 }));
   expect(lost).toMatchObject({ code: "NO_ANSWER", outcome: "unknown" });
   const next = await client.lock(long, { waitMs: 10_000 });
   await next.release();
 });
 
 test("a client deletes the key of its lost request before it waits again", async () => {
-  const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
-  const patient = clientOf({ endpoints: [endpoint] });
+  const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
+  const waiter = clientOf({ endpoints: [endpoint] });
   proxy.loseAnswers("");
-  const waiting = patient.lock(name, { ttlMs: 600_000, waitMs: 600_000 });
+  const waiting = waiter.lock(name, { ttlMs: 600_000, waitMs: 600_000 });
   await until("it holds the lock unknowingly", async () => {
     const { items } = await client.list({ prefix: `locks/${name}/` });
     return items.some(({ version }) => version > 1);
   });
   proxy.close();
   proxy.heal();
-  await hasPassed(500);
+  await elapse(500);
   await proxy.listen(Number(new URL(endpoint).port));
   await (await waiting).release();
 });
 
 describe("lock loss", () => {
-  async function lostInTime(holder: QuorateClient, other: QuorateClient, breakOff: () => void) {
+  async function expectLossBeforeHandover(
+    holder: QuorateClient,
+    other: QuorateClient,
+    injectFault: () => void,
+  ) {
     const lock = await holder.lock(name, { ttlMs: TTL_MS });
-    const aborted = abortOf(lock);
+    const aborted = abortTimeOf(lock);
     const revision = async () => (await other.get(lock.guard.key))?.modRevision ?? 0;
     const first = await revision();
     await until("it is renewed", async () => (await revision()) > first);
     expect(lock.signal.aborted).toBe(false);
-    breakOff();
+    injectFault();
     const next = await other.lock(name, { ttlMs: 5_000, waitMs: 20_000 });
     const gotAt = await nowAfterDueTimers();
     expect(lock.signal.aborted).toBe(true);
@@ -295,24 +299,26 @@ describe("lock loss", () => {
   }
 
   test("is signaled before the next holder acquires the lock when renewals are lost", async () => {
-    const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+    const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const holder = clientOf({ endpoints: [endpoint] });
-    await lostInTime(holder, client, () => proxy.loseRequests(""));
+    await expectLossBeforeHandover(holder, client, () => proxy.loseRequests(""));
   });
 
   test("is signaled before the next holder acquires it when the leader is paused", async () => {
-    const leader = await site.cluster.leader();
-    const endpoints = urlsOf(site.cluster).filter((url) => url !== leader.url);
+    const leader = await fixture.cluster.leader();
+    const endpoints = urlsOf(fixture.cluster).filter((url) => url !== leader.url);
     const holder = clientOf({ endpoints: [leader.url] });
     onTestFinished(async () => {
       leader.process.signal("SIGCONT");
-      await site.cluster.ready();
+      await fixture.cluster.ready();
     });
-    await lostInTime(holder, clientOf({ endpoints }), () => leader.process.signal("SIGSTOP"));
+    await expectLossBeforeHandover(holder, clientOf({ endpoints }), () =>
+      leader.process.signal("SIGSTOP"),
+    );
   });
 
   /** Blocks the event loop for `ms`. */
-  function standStill(ms: number): void {
+  function blockEventLoop(ms: number): void {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
   }
 
@@ -322,7 +328,7 @@ describe("lock loss", () => {
     const lock = await client.lock(name, options);
     lock.throwIfLost();
     const work = () => {
-      standStill(options.ttlMs);
+      blockEventLoop(options.ttlMs);
       expect(lock.signal.aborted).toBe(false); // The expiry timer has not run yet.
       expect(() => lock.throwIfLost()).toThrow(/may be lost/);
     };
@@ -339,11 +345,11 @@ describe("lock loss", () => {
   });
 
   test("makes withLock reject with LOCK_LOST", async () => {
-    const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+    const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const holder = clientOf({ endpoints: [endpoint] });
     const work = async (lock: Lock) => {
       proxy.loseRequests("");
-      await abortOf(lock);
+      await abortTimeOf(lock);
     };
     const error = await failureOf(holder.withLock(name, { ttlMs: 1_500 }, work));
     expect(error).toMatchObject({ code: "LOCK_LOST", outcome: "unknown" });

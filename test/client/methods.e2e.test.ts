@@ -4,23 +4,23 @@ import { type AddressInfo, createServer } from "node:net";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { type Entry, QuorateClient } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
-import { clusterAndClient, deadUrls, failureOf, urlsOf } from "./faces.ts";
+import { clusterAndClient, deadUrls, failureOf, urlsOf } from "./fixtures.ts";
 
-let site: Awaited<ReturnType<typeof clusterAndClient>>;
+let fixture: Awaited<ReturnType<typeof clusterAndClient>>;
 let client: QuorateClient;
 let count = 0;
 let key: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient();
-  ({ client } = site);
+  fixture = await clusterAndClient();
+  ({ client } = fixture);
 });
 
 beforeEach(() => {
   key = `k${++count}/a`;
 });
 
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 async function all(entries: AsyncIterable<Entry>): Promise<string[]> {
   const keys: string[] = [];
@@ -226,7 +226,7 @@ test("txn runs the branch that its comparisons select, and returns each result",
 });
 
 test("status returns the status of every endpoint", async () => {
-  const [first = ""] = urlsOf(site.cluster);
+  const [first = ""] = urlsOf(fixture.cluster);
   // Each node reports its own view, which differs during an election.
   await eventually(async () => {
     const statuses = await client.status();

@@ -5,53 +5,53 @@ import { QuorateClient, type WatchEvent } from "../../src/client/index.ts";
 import { until } from "../support/until.ts";
 import { sized } from "../support/sized.ts";
 import {
-  begun,
+  watchStarted,
   clientOf,
   clusterAndClient,
   failureOf,
   killForTest,
   take,
   urlsOf,
-} from "./faces.ts";
+} from "./fixtures.ts";
 
-let site: Awaited<ReturnType<typeof clusterAndClient>>;
+let fixture: Awaited<ReturnType<typeof clusterAndClient>>;
 let client: QuorateClient;
 let count = 0;
 let prefix: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient();
-  ({ client } = site);
+  fixture = await clusterAndClient();
+  ({ client } = fixture);
 });
 
 beforeEach(() => {
   prefix = `w${++count}/`;
 });
 
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 test("delivers put, delete and expire events with previous values", async () => {
   const events = client.watch({ prefix, previous: true });
-  await begun(events);
+  await watchStarted(events);
   const put = await client.put(`${prefix}a`, "1");
   await client.put(`${prefix}a`, new Uint8Array([255]), { ttlMs: 200 });
   await client.put(`other-${prefix}`, "x");
   await client.put(`${prefix}b`, "2");
   const gone = await client.delete(`${prefix}b`);
   const found = await take(events, 5);
-  const told = found.map((event) => `${event.type} ${"key" in event ? event.key : ""}`);
+  const received = found.map((event) => `${event.type} ${"key" in event ? event.key : ""}`);
   const { revision } = put;
   expect(found[0]).toMatchObject({ type: "put", value: "1", revision, previous: null });
   expect(found[1]).toMatchObject({ previous: { value: "1", version: 1 }, version: 2 });
   const deleted = found.find(({ type }) => type === "delete");
   expect(deleted).toMatchObject({ revision: gone.revision, previous: { value: "2" } });
-  expect(told).toContain(`expire ${prefix}a`);
+  expect(received).toContain(`expire ${prefix}a`);
   await events.return?.();
 });
 
 test("filters by key and event type", async () => {
   const events = client.watch({ key: `${prefix}a`, events: ["delete"] });
-  await begun(events);
+  await watchStarted(events);
   for (const key of ["a", "ab"]) await client.put(prefix + key, "v");
   for (const key of ["ab", "a"]) await client.delete(prefix + key);
   expect(await take(events, 1)).toMatchObject([{ type: "delete", key: `${prefix}a` }]);
@@ -79,7 +79,7 @@ test("initial sends the existing keys, synced, and then later changes without a 
 
 test("a slow consumer misses no events", async () => {
   const events = client.watch({ prefix });
-  await begun(events);
+  await watchStarted(events);
   const value = "v".repeat(50_000);
   for (let at = 0; at < 300; at += 10) {
     const puts = Array.from({ length: 10 }, (_, i) => ({ put: { key: `${prefix}${i}`, value } }));
@@ -92,20 +92,20 @@ test("a slow consumer misses no events", async () => {
 
 test("a pending next ends on return, on abort, and when the client is closed", async () => {
   const quiet = client.watch({ prefix });
-  await begun(quiet);
+  await watchStarted(quiet);
   const waiting = quiet.next();
   await quiet.return?.();
   expect(await waiting).toEqual({ done: true, value: undefined });
   const stop = new AbortController();
   const reason = new Error("enough");
   const stopped = client.watch({ prefix, signal: stop.signal });
-  await begun(stopped);
+  await watchStarted(stopped);
   const next = stopped.next();
   stop.abort(reason);
   await expect(next).rejects.toBe(reason);
-  const other = new QuorateClient({ endpoints: urlsOf(site.cluster) });
+  const other = new QuorateClient({ endpoints: urlsOf(fixture.cluster) });
   const closed = other.watch({ prefix });
-  await begun(closed);
+  await watchStarted(closed);
   const last = failureOf(closed.next());
   await other.close();
   expect(await last).toMatchObject({ code: "CLOSED" });
@@ -152,14 +152,14 @@ class PairWriter {
 }
 
 test("no event is lost or repeated when the leader and the watched node are killed", async () => {
-  const { cluster } = site;
+  const { cluster } = fixture;
   const [reading] = await cluster.followers();
   if (reading === undefined) throw new Error("no followers");
   const others = urlsOf(cluster).filter((url) => url !== reading.url);
   const watcher = clientOf({ endpoints: [reading.url, ...others] });
   const found: WatchEvent[] = [];
   const events = watcher.watch({ prefix });
-  await begun(events);
+  await watchStarted(events);
   const collecting = (async () => {
     for await (const event of events) if (event.type === "put") found.push(event);
   })();
@@ -176,8 +176,10 @@ test("no event is lost or repeated when the leader and the watched node are kill
   const pairs = await writer.stop();
   await until("all events", () => found.length >= 2 * pairs);
   const wanted = Array.from({ length: pairs }, (_, at) => [`a=${at}`, `b=${at}`]).flat();
-  const told = found.map((event) => (event.type === "put" ? `${event.key}=${event.value}` : ""));
-  expect(told).toEqual(wanted.map((pair) => prefix + pair));
+  const received = found.map((event) =>
+    event.type === "put" ? `${event.key}=${event.value}` : "",
+  );
+  expect(received).toEqual(wanted.map((pair) => prefix + pair));
   const revisions = found.map(({ revision }) => revision);
   expect(revisions).toEqual(revisions.toSorted((a, b) => a - b));
   expect(new Set(revisions).size).toBe(pairs);
@@ -222,7 +224,7 @@ describe("compacted history", () => {
     const { client: alone } = single;
     await alone.put("small", "v");
     const events = alone.watch({ prefix: "" });
-    await begun(events);
+    await watchStarted(events);
     // This exceeds all buffers between the node and the client.
     const last = await fill(40);
     await compact(last);

@@ -1,7 +1,7 @@
 /** The image under faults and load, with other settings, with compose, and as members change. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
-import { documents } from "../cli/run.ts";
+import { parseJsonLines } from "../cli/run.ts";
 import { endureChaos } from "./chaos.ts";
 import { DockerCluster, type DockerNode, IMAGE } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
@@ -47,7 +47,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     await hosts.start(IMAGE);
     const isWritten = async () => (await hosts.quorate("put", "k", "v")).code === 0;
     await until("the hosts take writes", isWritten);
-    const nodes = documents(await hosts.quorate("status"));
+    const nodes = parseJsonLines(await hosts.quorate("status"));
     expect(nodes.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
   });
 

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import { clientOf } from "../client/faces.ts";
+import { clientOf } from "../client/fixtures.ts";
 import { call, keyUrl } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";

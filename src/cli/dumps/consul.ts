@@ -1,29 +1,29 @@
 /** Reads what `consul kv export` writes: an array of keys, with their values in base64. */
 import { buffer } from "node:stream/consumers";
 import { decodeText, InputError, parseJson } from "../../lib/node-text.ts";
-import type { Found } from "./found.ts";
-import { bytesIn, linesOfEntries } from "./json-lines.ts";
+import type { DumpEntry } from "./dump-entry.ts";
+import { decodeField, entryLineNumbers } from "./json-lines.ts";
 
 /** Consul's HTTP API adds these counters to an entry. They have no meaning in another store. */
 const COUNTERS = /^(Lock|Create|Modify)Index$/;
 
 /** Reads the whole file into memory. Exports are small, as Consul keeps all keys in memory too. */
-export async function* keysOfConsul(
+export async function* readConsulExport(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
-): AsyncGenerator<Found> {
+): AsyncGenerator<DumpEntry> {
   const text = decodeText(await buffer(bytes), source);
   const entries = parseJson(text, source);
   if (!Array.isArray(entries)) throw new InputError("the input is not a Consul KV export");
-  const lines = linesOfEntries(text);
+  const lines = entryLineNumbers(text);
   for (const [at, entry] of (entries as readonly unknown[]).entries()) {
     // The HTTP API capitalizes the names, and has null for an empty value.
     const { Key, Value, ...fields } = (entry ?? {}) as Readonly<Record<string, unknown>>;
     const { key: name = Key, value: encoded = Value, ...others } = fields;
-    const key = bytesIn(name);
-    const value = bytesIn(encoded === null ? "" : encoded, "base64");
+    const key = decodeField(name);
+    const value = decodeField(encoded === null ? "" : encoded, "base64");
     if (key === null || key.length === 0 || value === null) {
-      yield { leftOut: `entry ${at + 1} (line ${lines[at]}) has no key, or no value in base64` };
+      yield { skipped: `entry ${at + 1} (line ${lines[at]}) has no key, or no value in base64` };
       continue;
     }
     const dropped = Object.entries(others)

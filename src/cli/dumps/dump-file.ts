@@ -4,17 +4,20 @@ import { Readable } from "node:stream";
 import { InputError } from "../../lib/node-text.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, standardInput } from "../input.ts";
-import type { DumpReader, Found } from "./found.ts";
+import type { DumpReader, DumpEntry } from "./dump-entry.ts";
 
 /**
  * Reads the file once to check it, and returns a second pass over its keys. Only a pipe, which
  * cannot be read twice, is kept in memory. Rejects with CommandError.
  */
-export async function checkedDump(file: string, read: DumpReader): Promise<AsyncIterable<Found>> {
+export async function openValidatedDump(
+  file: string,
+  read: DumpReader,
+): Promise<AsyncIterable<DumpEntry>> {
   const open = await reopenable(file).catch((error: unknown) => {
     throw commandError(file, error);
   });
-  async function* pass(): AsyncGenerator<Found> {
+  async function* pass(): AsyncGenerator<DumpEntry> {
     try {
       yield* read(open(), isStandardInput(file) ? "standard input" : file);
     } catch (error) {

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { decodeLines, InputError, parseJson } from "../../lib/node-text.ts";
 import { parseDuration, type TimeUnit, UNIT_MS } from "../../lib/parse.ts";
-import type { Found, FoundKey } from "./found.ts";
+import type { DumpEntry, DumpKey } from "./dump-entry.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -13,10 +13,10 @@ const FIELDS = new Set([
 ]);
 
 /** Yields the entries of a JSON lines file. Also accepts the same objects in one JSON array. */
-export async function* keysOfLines(
+export async function* readJsonLines(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
-): AsyncGenerator<Found> {
+): AsyncGenerator<DumpEntry> {
   let number = 0;
   let isArray: boolean | undefined;
   let array = "";
@@ -28,19 +28,19 @@ export async function* keysOfLines(
       if (line === null) throw new InputError(`${source} is not UTF-8 (line ${number})`);
       array += `${line}\n`;
     } else if (!isBlank) {
-      yield located(`line ${number}`, line === null ? "this is not UTF-8" : keyOfLine(line));
+      yield withLocation(`line ${number}`, line === null ? "this is not UTF-8" : parseLine(line));
     }
   }
   if (isArray !== true) return;
   const entries = parseJson(array, source) as readonly unknown[];
-  const lines = linesOfEntries(array);
+  const lines = entryLineNumbers(array);
   for (const [at, entry] of entries.entries()) {
-    yield located(`entry ${at + 1} (line ${lines[at]})`, keyOf(entry));
+    yield withLocation(`entry ${at + 1} (line ${lines[at]})`, parseEntry(entry));
   }
 }
 
 /** The line on which each entry of a valid JSON array begins. */
-export function linesOfEntries(array: string): number[] {
+export function entryLineNumbers(array: string): number[] {
   const lines: number[] = [];
   let [line, depth, isEntryNext] = [1, 0, false];
   for (let at = 0; at < array.length; at++) {
@@ -56,23 +56,23 @@ export function linesOfEntries(array: string): number[] {
   return lines;
 }
 
-function located(place: string, found: FoundKey | string): Found {
-  if (typeof found === "string") return { leftOut: `${place}: ${found}` };
+function withLocation(place: string, found: DumpKey | string): DumpEntry {
+  if (typeof found === "string") return { skipped: `${place}: ${found}` };
   return found.warning === undefined ? found : { ...found, warning: `${place}: ${found.warning}` };
 }
 
 /** Returns the key of an entry, or an error message if the entry is invalid. */
-function keyOf(entry: unknown): FoundKey | string {
+function parseEntry(entry: unknown): DumpKey | string {
   if (typeof entry !== "object" || entry === null || Array.isArray(entry)) {
     return "this is not a JSON object";
   }
   const json = entry as Fields;
   const unknown = Object.keys(json).find((name) => !FIELDS.has(name));
   if (unknown !== undefined) return `the field "${unknown}" is unknown`;
-  const key = bytesIn(json["key"], json["key_encoding"]);
-  const value = bytesIn(json["value"], json["encoding"]);
-  if (key === null || key.length === 0) return flawOf(json, "key", "key_encoding");
-  if (value === null) return flawOf(json, "value", "encoding");
+  const key = decodeField(json["key"], json["key_encoding"]);
+  const value = decodeField(json["value"], json["encoding"]);
+  if (key === null || key.length === 0) return decodeErrorMessage(json, "key", "key_encoding");
+  if (value === null) return decodeErrorMessage(json, "value", "encoding");
   const ttlMs = ttlOf(json);
   if (typeof ttlMs === "string") return ttlMs;
   if (ttlMs !== null) return { key, value, ttlMs };
@@ -83,27 +83,27 @@ function keyOf(entry: unknown): FoundKey | string {
 /** Returns the TTL in milliseconds, null if there is none, or an error message. */
 function ttlOf({ ttl = null, ttl_ms: ttlMs = null }: Fields): number | string | null {
   if (ttl !== null && ttlMs !== null) return 'specify either "ttl" or "ttl_ms"';
-  if (ttlMs !== null) return timeIn(ttlMs, "ms") ?? '"ttl_ms" must be a number of milliseconds';
-  return ttl === null ? null : (timeIn(ttl, "s") ?? '"ttl" must be a number of seconds');
+  if (ttlMs !== null) return parseTtl(ttlMs, "ms") ?? '"ttl_ms" must be a number of milliseconds';
+  return ttl === null ? null : (parseTtl(ttl, "s") ?? '"ttl" must be a number of seconds');
 }
 
-function timeIn(time: unknown, unit: TimeUnit): number | null {
+function parseTtl(time: unknown, unit: TimeUnit): number | null {
   if (typeof time === "string") return parseDuration(time, unit) || null;
   return typeof time === "number" && time > 0 ? time * UNIT_MS[unit] : null;
 }
 
-function keyOfLine(line: string): FoundKey | string {
+function parseLine(line: string): DumpKey | string {
   let entry: unknown;
   try {
     entry = JSON.parse(line);
   } catch {
     return "this is not valid JSON: write each object on one line";
   }
-  return keyOf(entry);
+  return parseEntry(entry);
 }
 
 /** Returns the error message for a field that cannot be decoded. */
-function flawOf(json: Fields, field: string, encodingField: string): string {
+function decodeErrorMessage(json: Fields, field: string, encodingField: string): string {
   const { [field]: text, [encodingField]: encoding = "utf8" } = json;
   if (typeof text !== "string" || text === "") {
     return `"${field}" must be a string, or base64 with ${encodingField}`;
@@ -114,7 +114,7 @@ function flawOf(json: Fields, field: string, encodingField: string): string {
 }
 
 /** Decodes a string field. Returns null if it is not a string, or is invalid in the encoding. */
-export function bytesIn(text: unknown, encoding: unknown = "utf8"): Uint8Array | null {
+export function decodeField(text: unknown, encoding: unknown = "utf8"): Uint8Array | null {
   if (typeof text !== "string" || (encoding !== "utf8" && encoding !== "base64")) return null;
   const bytes = Buffer.from(text, encoding);
   return bytes.toString(encoding) === text ? bytes : null;

@@ -1,11 +1,11 @@
 /** Reads the string keys of Redis and Valkey dumps (RDB files). */
 import { MalformedError } from "../../lib/bytes.ts";
 import { InputError } from "../../lib/node-text.ts";
-import type { Found } from "./found.ts";
-import { RedisBytes } from "./redis-bytes.ts";
+import type { DumpEntry } from "./dump-entry.ts";
+import { RdbReader } from "./rdb-reader.ts";
 
 /** RDB opcodes that affect the import. A byte that is not an opcode is a value type. */
-const MARK = { endsAtMs: 0xfc, endsAtSeconds: 0xfd, database: 0xfe, end: 0xff } as const;
+const OPCODE = { endsAtMs: 0xfc, endsAtSeconds: 0xfd, database: 0xfe, end: 0xff } as const;
 
 /** The only value type that is imported. */
 const STRING = 0;
@@ -15,7 +15,7 @@ const STRING = 0;
  * number, a digit that many raw bytes, `m` module data, and `a` an array. A group in parentheses is
  * preceded in the file by its repeat count.
  */
-const SKIPPED: Readonly<Record<number, readonly [kind: string, parts: string]>> = {
+const SKIPPED_TYPES: Readonly<Record<number, readonly [kind: string, parts: string]>> = {
   1: ["list", "(s)"],
   2: ["set", "(s)"],
   4: ["hash", "(ss)"],
@@ -47,7 +47,7 @@ const SKIPPED: Readonly<Record<number, readonly [kind: string, parts: string]>> 
 const CHECKSUM_VERSION = 5;
 
 /** The layouts of opcodes that are skipped: file metadata, and hints such as LRU idle times. */
-const BESIDES: Readonly<Record<number, string>> = {
+const SKIPPED_OPCODES: Readonly<Record<number, string>> = {
   0xf4: "nnn",
   0xf5: "s",
   0xf7: "nnnm",
@@ -58,33 +58,34 @@ const BESIDES: Readonly<Record<number, string>> = {
 };
 
 /** Rejects with InputError if the file is not an RDB file, is corrupt, or has unknown types. */
-export async function* keysOfRedis(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Found> {
+export async function* readRedisDump(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<DumpEntry> {
   try {
-    yield* keysIn(new RedisBytes(bytes));
+    yield* readEntries(new RdbReader(bytes));
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
     throw new InputError(`cannot read the Redis dump: ${error.message}`);
   }
 }
 
-async function* keysIn(dump: RedisBytes): AsyncGenerator<Found> {
+async function* readEntries(dump: RdbReader): AsyncGenerator<DumpEntry> {
   const magic = await dump.take(9);
   const [, version] = /^(?:REDIS|VALKEY)(\d+)$/.exec(magic.toString("latin1")) ?? [];
   if (version === undefined) throw new MalformedError("it is not an RDB file");
   let database = 0;
-  let endsAt: number | null = null;
+  let expiresAt: number | null = null;
   for (;;) {
-    const mark = await dump.byte();
-    if (mark === MARK.end) break;
-    if (mark === MARK.database) database = await dump.number();
-    else if (mark === MARK.endsAtMs) endsAt = Number((await dump.take(8)).readBigInt64LE());
-    else if (mark === MARK.endsAtSeconds) endsAt = 1_000 * (await dump.take(4)).readInt32LE();
-    else if (mark in BESIDES) await skip(dump, BESIDES[mark] ?? "");
+    const opcode = await dump.byte();
+    if (opcode === OPCODE.end) break;
+    if (opcode === OPCODE.database) database = await dump.number();
+    else if (opcode === OPCODE.endsAtMs) expiresAt = Number((await dump.take(8)).readBigInt64LE());
+    else if (opcode === OPCODE.endsAtSeconds)
+      expiresAt = 1_000 * (await dump.take(4)).readInt32LE();
+    else if (opcode in SKIPPED_OPCODES) await skip(dump, SKIPPED_OPCODES[opcode] ?? "");
     else {
-      const found = await keyAfter(dump, { kind: mark, database });
-      const ttlMs = endsAt === null ? undefined : endsAt - Date.now();
-      endsAt = null;
-      if ("leftOut" in found || ttlMs === undefined) yield found;
+      const found = await readEntry(dump, { kind: opcode, database });
+      const ttlMs = expiresAt === null ? undefined : expiresAt - Date.now();
+      expiresAt = null;
+      if ("skipped" in found || ttlMs === undefined) yield found;
       else if (ttlMs > 0) yield { ...found, ttlMs };
     }
   }
@@ -95,24 +96,24 @@ async function* keysIn(dump: RedisBytes): AsyncGenerator<Found> {
   if (stored !== 0n && stored !== computed) throw new MalformedError("its checksum is wrong");
 }
 
-async function keyAfter(
-  dump: RedisBytes,
+async function readEntry(
+  dump: RdbReader,
   { kind, database }: { readonly kind: number; readonly database: number },
-): Promise<Found> {
+): Promise<DumpEntry> {
   const key = await dump.string();
   const text = key.toString();
   if (kind === STRING) {
     const value = await dump.string();
-    return database === 0 ? { key, value } : { leftOut: `${text} is in database ${database}` };
+    return database === 0 ? { key, value } : { skipped: `${text} is in database ${database}` };
   }
-  const [name, parts] = SKIPPED[kind] ?? [];
+  const [name, parts] = SKIPPED_TYPES[kind] ?? [];
   if (parts === undefined) throw new MalformedError(`${text} has a value of unknown kind ${kind}`);
   await skip(dump, parts);
-  return { leftOut: `${text} is ${name === "array" ? "an" : "a"} ${name}` };
+  return { skipped: `${text} is ${name === "array" ? "an" : "a"} ${name}` };
 }
 
 /** Skips data with the given layout. */
-async function skip(dump: RedisBytes, parts: string): Promise<void> {
+async function skip(dump: RdbReader, parts: string): Promise<void> {
   for (let at = 0; at < parts.length; at++) {
     const part = parts[at];
     if (part === "s") await dump.string();
@@ -121,7 +122,7 @@ async function skip(dump: RedisBytes, parts: string): Promise<void> {
     else if (part === "a") await skipArray(dump);
     else if (part !== "(") await dump.take(Number(part));
     else {
-      const end = closing(parts, at);
+      const end = closingParenthesis(parts, at);
       const repeated = parts.slice(at + 1, end);
       for (let left = await dump.number(); left > 0; left--) await skip(dump, repeated);
       at = end;
@@ -130,7 +131,7 @@ async function skip(dump: RedisBytes, parts: string): Promise<void> {
 }
 
 /** Returns the index of the parenthesis that closes the one at `from`. */
-function closing(parts: string, from: number): number {
+function closingParenthesis(parts: string, from: number): number {
   let depth = 0;
   for (let at = from; ; at++) {
     if (parts[at] === "(") depth++;
@@ -141,7 +142,7 @@ function closing(parts: string, from: number): number {
 /**
  * Skips an array: a count, an optional insert position, and each element's index, type and value.
  */
-async function skipArray(dump: RedisBytes): Promise<void> {
+async function skipArray(dump: RdbReader): Promise<void> {
   const count = await dump.number();
   if ((await dump.number()) !== 0) await dump.number();
   for (let left = count; left > 0; left--) {
@@ -153,7 +154,7 @@ async function skipArray(dump: RedisBytes): Promise<void> {
 }
 
 /** Skips module data: a sequence of typed fields that ends with type 0. */
-async function skipModule(dump: RedisBytes): Promise<void> {
+async function skipModule(dump: RdbReader): Promise<void> {
   for (let type = await dump.number(); type !== 0; type = await dump.number()) {
     const parts = ["n", "n", "4", "8", "s"][type - 1];
     if (parts === undefined) throw new MalformedError(`a module has data of unknown type ${type}`);

@@ -20,9 +20,9 @@ export class Batches {
   readonly #target: Target;
   readonly #leases: HeldLeases;
   /** The changes of the revision that is not complete yet. */
-  #open: KeyRecord[] = [];
+  #currentRevision: KeyRecord[] = [];
   /** Complete revisions that are queued for the next request. */
-  #waiting: (readonly KeyRecord[])[] = [];
+  #queued: (readonly KeyRecord[])[] = [];
   #size = { changes: 0, bytes: 0 };
   #sending: Promise<void> = Promise.resolve();
 
@@ -33,21 +33,21 @@ export class Batches {
 
   /** Queues a change. The caller must already hold its lease (see `HeldLeases`). */
   async add(change: KeyRecord): Promise<void> {
-    if (this.#open[0]?.modRevision !== change.modRevision) await this.endRevision();
-    this.#open.push(change);
+    if (this.#currentRevision[0]?.modRevision !== change.modRevision) await this.endRevision();
+    this.#currentRevision.push(change);
   }
 
   /** Marks the current revision as complete. Waits for a flush only if the batch is full. */
   async endRevision(): Promise<void> {
     // An etcd transaction may put a key inside its own open-ended delete. The last change wins.
-    const changes = [...new Map(this.#open.map((each) => [each.key, each])).values()];
-    this.#open = [];
+    const changes = [...new Map(this.#currentRevision.map((each) => [each.key, each])).values()];
+    this.#currentRevision = [];
     if (changes.length > REQUEST.changes && (await this.#deleteAsRange(changes))) return;
     for (const { part, bytes } of partsOf(changes)) {
       const isFull =
         this.#size.changes + part.length > BATCH.changes || this.#size.bytes + bytes > BATCH.bytes;
       if (isFull) await this.flush();
-      this.#waiting.push(part);
+      this.#queued.push(part);
       this.#size = { changes: this.#size.changes + part.length, bytes: this.#size.bytes + bytes };
     }
   }
@@ -59,9 +59,9 @@ export class Batches {
   }
 
   async #send(): Promise<void> {
-    const waiting = this.#waiting;
+    const waiting = this.#queued;
     if (waiting.length === 0) return;
-    this.#waiting = [];
+    this.#queued = [];
     this.#size = { changes: 0, bytes: 0 };
     const ids = new Set(waiting.flat().map(({ lease }) => lease));
     ids.delete(0);

@@ -49,7 +49,7 @@ interface Keyed {
 /** Both sides must be sorted by key. The callback compares keys that exist on both sides. */
 export async function compareKeys<Theirs extends Keyed, Own extends Keyed>(
   sides: { readonly theirs: AsyncIterable<Theirs>; readonly own: AsyncGenerator<Own, void> },
-  judge: (theirs: Theirs, own: Own) => "same" | "raised" | "different",
+  compareEntry: (theirs: Theirs, own: Own) => "same" | "raised" | "different",
 ): Promise<Comparison> {
   const result: Comparison = { compared: 0, differing: 0, examples: [], raised: 0 };
   const differs = (key: string) => {
@@ -65,7 +65,7 @@ export async function compareKeys<Theirs extends Keyed, Own extends Keyed>(
       differs(key);
       continue;
     }
-    const verdict = judge(theirs, next);
+    const verdict = compareEntry(theirs, next);
     if (verdict === "different") differs(key);
     if (verdict === "raised") result.raised++;
     next = (await own.next()).value;

@@ -27,32 +27,35 @@ const RECONNECT_MS = 500;
 /** The maximum base64 size of a transaction. Servers accept requests of up to 1.5 MiB. */
 const TXN_CHARS_MAX = 1_000_000;
 
-export interface PlainOptions {
+export interface PlainCopyOptions {
   readonly endpoints: readonly Endpoint[];
   readonly prefix: string;
   readonly follows: boolean;
 }
 
-interface Sides {
+interface CopyContext {
   readonly from: EtcdGateway;
   readonly to: EtcdGateway;
   readonly range: KeyRange;
 }
 
 /** Whether both gateways let this client read the prefix. */
-export async function canCopyPlainly(session: Session, options: PlainOptions): Promise<boolean> {
-  const { from, to, range } = sidesOf(session, options);
+export async function canRunPlainCopy(
+  session: Session,
+  options: PlainCopyOptions,
+): Promise<boolean> {
+  const { from, to, range } = contextOf(session, options);
   const { timeoutMs } = session.access;
   return (await from.canRead(range, timeoutMs)) && (await to.canRead(range, timeoutMs));
 }
 
 /** Rejects with CommandError. */
-export async function copyPlainly(
+export async function runPlainCopy(
   session: Session,
-  options: PlainOptions,
+  options: PlainCopyOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const sides = sidesOf(session, options);
+  const sides = contextOf(session, options);
   const revision = await copyKeys(sides, session);
   signal.throwIfAborted();
   if (options.follows) {
@@ -62,13 +65,16 @@ export async function copyPlainly(
   return compare(sides, session);
 }
 
-function sidesOf({ access }: Session, { endpoints, prefix }: PlainOptions): Sides {
+function contextOf({ access }: Session, { endpoints, prefix }: PlainCopyOptions): CopyContext {
   const from = new EtcdGateway(endpoints, access);
   return { from, to: gatewayOf(access), range: rangeOf(prefix) };
 }
 
 /** Copies all keys at the current revision, and returns that revision. */
-async function copyKeys({ from, to, range }: Sides, { output, warn }: Session): Promise<number> {
+async function copyKeys(
+  { from, to, range }: CopyContext,
+  { output, warn }: Session,
+): Promise<number> {
   const order = { sort_order: "ASCEND", sort_target: "MOD", limit: PAGE };
   let revision = 0;
   let copied = 0;
@@ -90,7 +96,7 @@ async function copyKeys({ from, to, range }: Sides, { output, warn }: Session): 
     next = last === next ? last + 1 : last;
     warn(`${copied} keys copied`);
   }
-  output.say(`copied ${copied} keys of revision ${revision}`, { copied, revision });
+  output.print(`copied ${copied} keys of revision ${revision}`, { copied, revision });
   return revision;
 }
 
@@ -127,7 +133,7 @@ async function grant(to: EtcdGateway, from: EtcdGateway, id: string): Promise<vo
 
 /** Copies changes after this revision, until the signal is aborted. Reports each outage once. */
 async function follow(
-  sides: Sides,
+  sides: CopyContext,
   revision: number,
   { warn, signal }: Pick<Session, "warn"> & { readonly signal: AbortSignal },
 ): Promise<void> {
@@ -154,7 +160,7 @@ async function follow(
 
 /** Applies the events of a watch message to the target. Returns the next revision to watch. */
 async function copyEvents(
-  { from, to }: Sides,
+  { from, to }: CopyContext,
   message: WatchMessage,
   next: number,
 ): Promise<number> {
@@ -176,7 +182,7 @@ async function copyEvents(
 }
 
 /** Compares keys and values, in the order of the keys. */
-async function compare({ from, to, range }: Sides, { output }: Session): Promise<void> {
+async function compare({ from, to, range }: CopyContext, { output }: Session): Promise<void> {
   const sides = { theirs: keysOf(from, range), own: keysOf(to, range) };
   const { compared, differing, examples } = await compareKeys(sides, (theirs, own) => {
     return theirs.value === own.value ? "same" : "different";
@@ -186,7 +192,7 @@ async function compare({ from, to, range }: Sides, { output }: Session): Promise
     const text = `${differing} of ${compared} keys differ, such as ${names}`;
     throw new CommandError(`${text}: start the import again`, EXIT.failed);
   }
-  output.say(`all ${compared} keys are the same on both sides`, { compared, differing });
+  output.print(`all ${compared} keys are the same on both sides`, { compared, differing });
 }
 
 /** Yields all keys of a range. Keys are byte strings, and values are base64. */

@@ -6,7 +6,7 @@ import type { Key } from "../../kv/mvcc/key.ts";
 import type { Origin } from "../../kv/mvcc/version.ts";
 import type { Target } from "./target.ts";
 
-interface Present {
+interface ExistingKey {
   readonly createRevision: number;
   readonly fingerprint: string;
 }
@@ -31,7 +31,7 @@ export async function planOf(
 ): Promise<Plan> {
   const { keys } = database;
   const revision = await target.revision();
-  const present = new Map<Key, Present>();
+  const present = new Map<Key, ExistingKey>();
   for await (const each of target.keys(prefix)) {
     present.set(each.key, {
       createRevision: each.createRevision,

@@ -33,7 +33,7 @@ export class CompactedError extends Error {
 }
 
 /** One attempt of a request, on one endpoint. */
-type Work<Result> = (
+type Attempt<Result> = (
   transport: Transport,
   options: CallOptions & { readonly timeoutMs: number },
 ) => Promise<Result>;
@@ -46,11 +46,11 @@ interface Connection {
 
 /** A range with this byte as both start and end selects all keys. */
 const ZERO = Uint8Array.of(0);
-const PAUSE_MS = 250;
+const RETRY_DELAY_MS = 250;
 /** etcd closes connections that ping more often than every 5 seconds. */
 const PINGS = { pingIntervalMs: 10_000, pingTimeoutMs: 10_000 };
 /** The gRPC codes that are not retryable. */
-const FINAL = new Set([
+const NON_RETRYABLE_CODES = new Set([
   Code.InvalidArgument,
   Code.PermissionDenied,
   Code.FailedPrecondition,
@@ -60,11 +60,11 @@ const NEEDS_TOKEN = /invalid auth token|revision of auth store is old|user name 
 
 export class Source {
   /** How long a request is retried after every endpoint has failed once. */
-  patienceMs: number;
+  retryTimeoutMs: number;
   readonly #options: SourceOptions;
   readonly #connections: readonly Connection[];
   /** Incremented on failover. Modulo the number of connections, it selects the current one. */
-  #turn = 0;
+  #failovers = 0;
   /** The auth token. Null before authentication, and empty if etcd does not require one. */
   #token: string | null = null;
   #clusterId: bigint | null = null;
@@ -72,7 +72,7 @@ export class Source {
 
   constructor(options: SourceOptions) {
     this.#options = options;
-    this.patienceMs = options.timeoutMs;
+    this.retryTimeoutMs = options.timeoutMs;
     const { ca, cert, key } = options.tls;
     this.#connections = options.endpoints.map((endpoint) => {
       const sessions = new Http2SessionManager(endpoint.origin, PINGS, { ca, cert, key });
@@ -125,9 +125,12 @@ export class Source {
         yield { requestUnion: { case: "createRequest" as const, value } };
         await ended;
       }
-      const whole = { ...options, signal: AbortSignal.any([signal, ending.signal]) };
+      const streamOptions = { ...options, signal: AbortSignal.any([signal, ending.signal]) };
       try {
-        for await (const response of createClient(Watch, transport).watch(requests(), whole)) {
+        for await (const response of createClient(Watch, transport).watch(
+          requests(),
+          streamOptions,
+        )) {
           if (response.compactRevision > 0n) throw new CompactedError();
           if (response.canceled) throw new ConnectError(response.cancelReason, Code.Aborted);
           if (await take(response)) return;
@@ -143,41 +146,41 @@ export class Source {
    * Runs `work`, and fails over between endpoints. Rejects with CommandError, CompactedError, the
    * signal's reason, or any non-gRPC error that `work` throws.
    */
-  async call<Result>(work: Work<Result>, signal?: AbortSignal): Promise<Result> {
+  async call<Result>(work: Attempt<Result>, signal?: AbortSignal): Promise<Result> {
     const problems = new Map<string, string>();
     let failingSince = performance.now();
     let hasWarned = false;
     for (let attempt = 1; ; attempt++) {
       if (this.#isClosed) throw new CommandError("the import was stopped", EXIT.failed);
-      const turn = this.#turn;
-      const connection = this.#connections[turn % this.#connections.length] as Connection;
+      const failovers = this.#failovers;
+      const connection = this.#connections[failovers % this.#connections.length] as Connection;
       const startedAt = performance.now();
       try {
         return await this.#attempt(connection, work, signal);
       } catch (error) {
         signal?.throwIfAborted();
         if (!(error instanceof ConnectError)) throw error;
-        problems.set(connection.endpoint.url, this.#problemOf(error, connection.endpoint));
+        problems.set(connection.endpoint.url, this.#retryableMessageOf(error, connection.endpoint));
       }
-      if (this.#turn === turn) this.#turn++;
+      if (this.#failovers === failovers) this.#failovers++;
       // A stream that ran for a while before it failed resets the attempt count and the retry
       // timeout.
       const now = performance.now();
       if (now - startedAt > 2 * this.#options.timeoutMs) [attempt, failingSince] = [0, now];
       if (attempt < this.#connections.length) continue;
       const text = [...problems].map(([url, problem]) => `${url}: ${problem}`).join("; ");
-      if (now - failingSince >= this.patienceMs) throw new AccessError(text);
+      if (now - failingSince >= this.retryTimeoutMs) throw new AccessError(text);
       if (!hasWarned && now - failingSince > this.#options.timeoutMs) {
         this.#options.warn(`cannot reach etcd, retrying: ${text}`);
         hasWarned = true;
       }
-      await sleep(PAUSE_MS);
+      await sleep(RETRY_DELAY_MS);
     }
   }
 
   async #attempt<Result>(
     { endpoint, transport }: Connection,
-    work: Work<Result>,
+    work: Attempt<Result>,
     signal: AbortSignal | undefined,
   ): Promise<Result> {
     // A member without a leader fails the call, instead of leaving a watch silent.
@@ -200,14 +203,14 @@ export class Source {
   }
 
   /** Returns the message of a retryable error. Throws if the error is not retryable. */
-  #problemOf({ code, rawMessage, cause }: ConnectError, { url }: Endpoint): string {
+  #retryableMessageOf({ code, rawMessage, cause }: ConnectError, { url }: Endpoint): string {
     if (rawMessage.includes("required revision has been compacted")) throw new CompactedError();
     const needsToken = NEEDS_TOKEN.test(rawMessage);
     if (needsToken) this.#token = null;
     if (needsToken && this.#options.account !== null) return rawMessage;
     const isAboutUser = needsToken || /permission denied|authentication failed/.test(rawMessage);
     const advice = isAboutUser ? "; give --from-user, a user of etcd with the role root" : "";
-    if (isAboutUser || (FINAL.has(code) && cause === undefined)) {
+    if (isAboutUser || (NON_RETRYABLE_CODES.has(code) && cause === undefined)) {
       throw new AccessError(`${url}: ${rawMessage}${advice}`);
     }
     const isTls = /certificate|ssl|tls/i.test(rawMessage);

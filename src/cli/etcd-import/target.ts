@@ -14,11 +14,11 @@ import { AccessError } from "./access-error.ts";
 
 /** A large batch on a busy cluster takes longer than a usual write. */
 const WRITE_TIMEOUT_MIN_MS = 30_000;
-const PAUSE_MS = 500;
+const RETRY_DELAY_MS = 500;
 
 export class Target {
   /** How long a write is retried after transient errors. */
-  patienceMs = 0;
+  retryTimeoutMs = 0;
   #access: CallerOptions;
   #caller: Caller;
   readonly #retired: Caller[] = [];
@@ -108,15 +108,15 @@ export class Target {
   async #write<Body>(path: string, json: object): Promise<Body> {
     const headers = { "idempotency-key": randomUUID() };
     const call: Call = { kind: "idempotent", method: "POST", path, json, headers };
-    const isFirst = this.patienceMs === 0;
+    const isFirst = this.retryTimeoutMs === 0;
     const timeoutMs = Math.max(this.#access.timeoutMs, isFirst ? 0 : WRITE_TIMEOUT_MIN_MS);
-    for (const startedAt = performance.now(); ; await sleep(PAUSE_MS)) {
+    for (const startedAt = performance.now(); ; await sleep(RETRY_DELAY_MS)) {
       try {
         return await this.#caller.call<Body>(call, { timeoutMs });
       } catch (error) {
-        const mayPass = error instanceof QuorateError && isTransient(error);
-        const isLate = performance.now() - startedAt >= this.patienceMs;
-        if (!mayPass || isLate) throw error;
+        const isRetryable = error instanceof QuorateError && isTransient(error);
+        const isLate = performance.now() - startedAt >= this.retryTimeoutMs;
+        if (!isRetryable || isLate) throw error;
       }
     }
   }

@@ -8,7 +8,7 @@ export interface UsersOptions {
   /** Whether etcd's users and roles overwrite existing ones with the same name. */
   readonly replaces: boolean;
   /** The user that runs the import, if any. Its password and roles are never overwritten. */
-  readonly spared: string | null;
+  readonly importingUser: string | null;
   readonly warn: (text: string) => void;
 }
 
@@ -16,7 +16,7 @@ export interface UsersOptions {
 export async function copyUsers(
   { users, roles }: AuthData,
   target: Target,
-  { replaces, spared, warn }: UsersOptions,
+  { replaces, importingUser, warn }: UsersOptions,
 ): Promise<number> {
   if (users.length + roles.length === 0) return 0;
   let changed = 0;
@@ -31,16 +31,18 @@ export async function copyUsers(
   for (const { name, passwordHash, roles: granted } of users) {
     const names = granted.filter((role) => known.has(role)).map((role) => btoa(role));
     const user = { name: btoa(name), password_hash: passwordHash, roles: names };
-    const replace = replaces && textOf(name) !== spared;
+    const replace = replaces && textOf(name) !== importingUser;
     if (await target.importUsers({ user, replace })) changed++;
   }
   if (!replaces) return changed;
   const theirs = new Set(users.map(({ name }) => textOf(name)));
-  if (spared !== null && theirs.has(spared)) {
-    warn(`user ${spared} runs this import, and keeps the password and roles of this cluster`);
+  if (importingUser !== null && theirs.has(importingUser)) {
+    warn(
+      `user ${importingUser} runs this import, and keeps the password and roles of this cluster`,
+    );
   }
   const others = (await target.users.list()).filter(
-    ({ name }) => !theirs.has(name) && name !== spared,
+    ({ name }) => !theirs.has(name) && name !== importingUser,
   );
   if (others.length > 0) {
     warn(`these users are not in etcd, and are kept: ${others.map(({ name }) => name).join(", ")}`);

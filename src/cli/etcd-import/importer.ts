@@ -20,56 +20,56 @@ import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
-import { counted, size } from "../units.ts";
+import { pluralize, size } from "../units.ts";
 import { AccessError } from "./access-error.ts";
 import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
 import { type Comparison, compare } from "./compare.ts";
 import { HeldLeases, RENEW_MS } from "./leases.ts";
-import { canCopyPlainly, copyPlainly } from "./plain-copy.ts";
+import { canRunPlainCopy, runPlainCopy } from "./plain-copy.ts";
 import { planOf } from "./plan.ts";
 import { CompactedError, Source, type SourceOptions } from "./source.ts";
 import { Target } from "./target.ts";
 import { copyUsers } from "./users.ts";
 import { WriteLock } from "./write-lock.ts";
 
-export interface MoveOptions extends Omit<SourceOptions, "warn"> {
+export interface EtcdImportOptions extends Omit<SourceOptions, "warn"> {
   readonly prefix: string;
   readonly follows: boolean;
   /** Whether keys that did not come from etcd may be deleted. */
   readonly deletesExtra: boolean;
   /** Whether to fall back to a plain copy, without revisions, if no snapshot can be imported. */
-  readonly mayCopyPlainly: boolean;
+  readonly allowsPlainCopy: boolean;
 }
 
 /** How long to retry after both sides have responded once. Following retries indefinitely. */
-const PATIENCE_MS = 60_000;
+const RETRY_TIMEOUT_MS = 60_000;
 /** The attempt limit for stale snapshots, and for comparisons interrupted by a compaction. */
 const ATTEMPTS_MAX = 5;
-const NEVER = new AbortController().signal;
+const NEVER_ABORTED = new AbortController().signal;
 
 /** Rejects with CommandError, QuorateError or Interrupted. */
-export async function importEtcd(session: Session, options: MoveOptions): Promise<void> {
-  const move = new Move(session, options);
+export async function importEtcd(session: Session, options: EtcdImportOptions): Promise<void> {
+  const importer = new EtcdImporter(session, options);
   try {
-    await interruptible((signal) => move.start(signal));
-    await move.finish();
+    await interruptible((signal) => importer.start(signal));
+    await importer.finish();
   } catch (error) {
-    if (error instanceof AccessError && options.mayCopyPlainly && !move.hasWritten) {
-      if (!(await canCopyPlainly(session, options))) throw error;
+    if (error instanceof AccessError && options.allowsPlainCopy && !importer.hasWritten) {
+      if (!(await canRunPlainCopy(session, options))) throw error;
       session.warn(`copying keys and leases only, without revisions and users: ${error.message}`);
-      return await interruptible((signal) => copyPlainly(session, options, signal));
+      return await interruptible((signal) => runPlainCopy(session, options, signal));
     }
     if (!(error instanceof UnsupportedError || error instanceof MalformedError)) throw error;
     const what = error instanceof MalformedError ? "its snapshot is damaged: " : "";
     throw new CommandError(`cannot import from etcd: ${what}${error.message}`, EXIT.failed);
   } finally {
-    await move.close();
+    await importer.close();
   }
 }
 
-class Move {
+class EtcdImporter {
   readonly #output: Output;
-  readonly #options: MoveOptions;
+  readonly #options: EtcdImportOptions;
   readonly #source: Source;
   readonly #target: Target;
   readonly #leases: HeldLeases;
@@ -83,12 +83,12 @@ class Move {
   /** The users that were copied. */
   #auth: AuthData | null = null;
   /** The target's user that runs the import. Null if there is none, or it is the --from-user. */
-  #spared: string | null = null;
+  #importingUser: string | null = null;
   #timer: NodeJS.Timeout | undefined;
   #renewing: Promise<unknown> | null = null;
   #isUpdating = false;
 
-  constructor({ access, output, warn }: Session, options: MoveOptions) {
+  constructor({ access, output, warn }: Session, options: EtcdImportOptions) {
     this.#output = output;
     this.#options = options;
     this.#warn = (text) => {
@@ -113,16 +113,16 @@ class Move {
   async start(signal: AbortSignal): Promise<void> {
     await this.#source.revision(signal);
     await this.#signIn();
-    this.#setPatience(PATIENCE_MS);
+    this.#setRetryTimeout(RETRY_TIMEOUT_MS);
     this.#timer = setInterval(() => this.#renewLeases(), RENEW_MS);
     const copied = await this.#copy(signal);
     const revision = this.#revision;
-    this.#output.say(`copied ${copied} keys of revision ${revision}`, { copied, revision });
+    this.#output.print(`copied ${copied} keys of revision ${revision}`, { copied, revision });
     signal.throwIfAborted();
     if (!this.#options.follows) return;
     this.#warn(`following from revision ${revision}; Ctrl-C stops and compares both sides`);
-    this.#setPatience(Number.POSITIVE_INFINITY);
-    signal.addEventListener("abort", () => this.#setPatience(PATIENCE_MS));
+    this.#setRetryTimeout(Number.POSITIVE_INFINITY);
+    signal.addEventListener("abort", () => this.#setRetryTimeout(RETRY_TIMEOUT_MS));
     try {
       await this.#follow(Number.POSITIVE_INFINITY, signal);
     } catch (error) {
@@ -132,17 +132,19 @@ class Move {
 
   /** Catches up, compares both sides, and lets the leases expire normally again. */
   async finish(): Promise<void> {
-    this.#setPatience(PATIENCE_MS);
+    this.#setRetryTimeout(RETRY_TIMEOUT_MS);
     const { compared, differing, examples, raised } = await this.#compare();
-    const isWhole = this.#options.prefix === "";
+    const isFullImport = this.#options.prefix === "";
     // After a prefix import etcd may keep serving, so its clients may have seen a later revision.
-    await this.#raiseTo(isWhole ? this.#revision : (await this.#source.revision()) + 1);
+    await this.#raiseRevisionTo(
+      isFullImport ? this.#revision : (await this.#source.revision()) + 1,
+    );
     await this.#updateUsers();
-    await this.#leases.update({ imported: this.#revision, takesAll: isWhole });
+    await this.#leases.update({ imported: this.#revision, takesAll: isFullImport });
     await this.#stopRenewing();
     await this.#leases.release();
     await this.#lock.release();
-    if (isWhole && this.#auth?.isEnabled) await this.#target.users.enable();
+    if (isFullImport && this.#auth?.isEnabled) await this.#target.users.enable();
     if (differing > 0) {
       const names = examples.map(quoted).join(", ");
       const text = `${differing} of ${compared} keys differ, such as ${names}`;
@@ -153,25 +155,25 @@ class Move {
     }
     if (raised > 0) {
       this.#warn(
-        `${counted(raised, "key")} got a later modification revision than in etcd, as this ` +
+        `${pluralize(raised, "key")} got a later modification revision than in etcd, as this ` +
           "cluster had passed that revision: clients must list them again",
       );
     }
-    this.#output.say(`all ${compared} keys are the same on both sides`, { compared, differing });
+    this.#output.print(`all ${compared} keys are the same on both sides`, { compared, differing });
   }
 
   async close(): Promise<void> {
     this.#progress.end();
-    this.#setPatience(0);
+    this.#setRetryTimeout(0);
     await this.#stopRenewing();
     await this.#lock.release();
     this.#source.close();
     await this.#target.close();
   }
 
-  #setPatience(ms: number): void {
-    this.#source.patienceMs = ms;
-    this.#target.patienceMs = ms;
+  #setRetryTimeout(ms: number): void {
+    this.#source.retryTimeoutMs = ms;
+    this.#target.retryTimeoutMs = ms;
   }
 
   /** Checks access to the target. Falls back to etcd's user, which an earlier import copied. */
@@ -179,7 +181,7 @@ class Move {
     const { account } = this.#options;
     try {
       await this.#target.check();
-      this.#spared = (await this.#target.users.status()).user ?? null;
+      this.#importingUser = (await this.#target.users.status()).user ?? null;
     } catch (error) {
       const needsUser = error instanceof QuorateError && error.code === "AUTH_REQUIRED";
       if (!needsUser || account === null) throw error;
@@ -211,10 +213,10 @@ class Move {
         revision = change.modRevision;
         await this.#leases.hold(change.lease, leases);
         await this.#batches.add(change);
-        this.#progress.show(`${counted(++count, "change")} copied`);
+        this.#progress.show(`${pluralize(++count, "change")} copied`);
       }
       await this.#batches.endRevision();
-      await this.#raiseTo(keys.revision);
+      await this.#raiseRevisionTo(keys.revision);
       // The cluster lacks what etcd has compacted, so reads and watches must not start there.
       if (keys.compactRevision > plan.revision) await this.#target.compact(keys.compactRevision);
       this.#revision = keys.revision;
@@ -231,9 +233,11 @@ class Move {
       signal.throwIfAborted();
       this.#progress.show(`${size(bytes)} of etcd's snapshot ${done}`);
     };
-    const least = await this.#source.revision(signal);
+    const minRevision = await this.#source.revision(signal);
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-      const file = await this.#source.snapshot(show("received"), signal).catch(noTemporaryFile);
+      const file = await this.#source
+        .snapshot(show("received"), signal)
+        .catch(rethrowTempFileError);
       try {
         if (!isBolt(file.read(0, Math.min(file.size, Meta.end)))) {
           throw new AccessError(
@@ -242,7 +246,7 @@ class Move {
         }
         const options = { isWanted: this.#isWanted, valueBytesMax: VALUE_BYTES_MAX };
         const database = await inSlices(readSnapshot(file, options), show("checked"));
-        if (database.keys.revision >= least) return await use(database);
+        if (database.keys.revision >= minRevision) return await use(database);
       } finally {
         file.close();
       }
@@ -252,7 +256,11 @@ class Move {
 
   async #copyUsers(auth: AuthData): Promise<void> {
     const { prefix, account } = this.#options;
-    const options = { replaces: prefix === "", spared: this.#spared, warn: this.#warn };
+    const options = {
+      replaces: prefix === "",
+      importingUser: this.#importingUser,
+      warn: this.#warn,
+    };
     const changed = await copyUsers(auth, this.#target, options);
     if (changed > 0) this.#warn(`users and roles copied: ${changed}`);
     this.#auth = auth;
@@ -277,14 +285,14 @@ class Move {
     // etcd 3.4 does not report its auth revision.
     const mayDiffer = this.#options.follows && (this.#auth?.users.length ?? 0) > 0;
     if (revision === null ? !mayDiffer : Math.max(1, revision) === this.#auth?.revision) return;
-    await this.#withSnapshot(NEVER, ({ auth }) => this.#copyUsers(auth));
+    await this.#withSnapshot(NEVER_ABORTED, ({ auth }) => this.#copyUsers(auth));
   }
 
   /** Copies changes until revision `last` is applied. Rejects with the signal's reason on abort. */
   async #follow(last: number, signal: AbortSignal): Promise<void> {
     const failure = new AbortController();
     const take = async ({ events }: WatchResponse) => {
-      await this.#pass(events.map(changeOf));
+      await this.#enqueue(events.map(changeOf));
       // Not awaited, so that further changes are batched while this request is in flight.
       this.#batches.flush().catch((error: unknown) => failure.abort(error));
       return this.#revision >= last;
@@ -306,7 +314,7 @@ class Move {
   }
 
   /** Queues changes for the target. They must consist of complete revisions. */
-  async #pass(changes: readonly KeyRecord[]): Promise<void> {
+  async #enqueue(changes: readonly KeyRecord[]): Promise<void> {
     const wanted = changes.filter(({ key }) => this.#isWanted(key));
     const obstacles = new Obstacles();
     for (const change of wanted) checkSize(change, VALUE_BYTES_MAX, obstacles);
@@ -320,7 +328,7 @@ class Move {
   async #compare(): Promise<Comparison> {
     const sides = { source: this.#source, target: this.#target };
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-      await this.#follow(await this.#source.revision(), NEVER);
+      await this.#follow(await this.#source.revision(), NEVER_ABORTED);
       try {
         return await compare(sides, this.#options.prefix, this.#revision);
       } catch (error) {
@@ -332,7 +340,7 @@ class Move {
     );
   }
 
-  async #raiseTo(revision: number): Promise<void> {
+  async #raiseRevisionTo(revision: number): Promise<void> {
     await this.#batches.flush();
     await this.#target.import({ revisions: [{ revision }] });
   }
@@ -376,14 +384,14 @@ function changeOf({ type, kv }: Event): KeyRecord {
 function refuseForeign(keys: readonly Key[]): void {
   if (keys.length === 0) return;
   throw new CommandError(
-    `this cluster has ${counted(keys.length, "key")} that etcd does not have, such as ` +
+    `this cluster has ${pluralize(keys.length, "key")} that etcd does not have, such as ` +
       `${keys.slice(0, 3).map(quoted).join(", ")}, so nothing was imported: choose a --prefix ` +
       "without them, or let --delete-extra delete them",
     EXIT.failed,
   );
 }
 
-function noTemporaryFile(error: unknown): never {
+function rethrowTempFileError(error: unknown): never {
   if (!(error instanceof Error) || !("syscall" in error)) throw error;
   const text = `cannot store etcd's snapshot: ${error.message}; set TMPDIR to a folder with room`;
   throw new CommandError(text, EXIT.failed);

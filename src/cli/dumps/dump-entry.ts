@@ -1,9 +1,9 @@
 /** The types shared by the readers of import files. */
 
 /** An entry of an import file: a key, or the reason why the entry is skipped. */
-export type Found = FoundKey | { readonly leftOut: string };
+export type DumpEntry = DumpKey | { readonly skipped: string };
 
-export interface FoundKey {
+export interface DumpKey {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** If absent, the key does not expire. */
@@ -13,4 +13,7 @@ export interface FoundKey {
 }
 
 /** Reads one format. `source` names the file. Throws InputError if the whole file is unusable. */
-export type DumpReader = (bytes: AsyncIterable<Uint8Array>, source: string) => AsyncIterable<Found>;
+export type DumpReader = (
+  bytes: AsyncIterable<Uint8Array>,
+  source: string,
+) => AsyncIterable<DumpEntry>;

@@ -1,21 +1,21 @@
 /** A client watch whose node is partitioned from the cluster. */
 import { expect, onTestFinished, test } from "vitest";
 import { Cluster } from "../support/cluster.ts";
-import { begun, clientOf, take } from "./faces.ts";
+import { watchStarted, clientOf, take } from "./fixtures.ts";
 
 test("a watch fails over from a partitioned node without missing events", async () => {
   const cluster = await Cluster.start({ partitionable: true });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
-  const [lonely, other] = await cluster.followers();
-  if (lonely === undefined || other === undefined) throw new Error("no followers");
-  const client = clientOf({ endpoints: [lonely.url, other.url] });
+  const [isolated, other] = await cluster.followers();
+  if (isolated === undefined || other === undefined) throw new Error("no followers");
+  const client = clientOf({ endpoints: [isolated.url, other.url] });
   const writer = clientOf({ endpoints: [other.url] });
   const events = client.watch({ prefix: "k" });
-  await begun(events);
+  await watchStarted(events);
   await writer.put("k/1", "before");
   expect(await take(events, 1)).toMatchObject([{ key: "k/1" }]);
 
-  cluster.isolate(lonely);
+  cluster.isolate(isolated);
   await writer.put("k/2", "meanwhile");
   expect(await take(events, 1)).toMatchObject([{ key: "k/2", value: "meanwhile" }]);
 });

@@ -4,27 +4,27 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
-import { documents, printed } from "./run.ts";
-import { Site } from "./site.ts";
+import { parseJsonLines, printed } from "./run.ts";
+import { CliFixture } from "./fixture.ts";
 
-let site: Site;
+let fixture: CliFixture;
 beforeAll(async () => {
-  site = await Site.start();
+  fixture = await CliFixture.start();
   const success = ["a", "b/1", "b/2", "c"].map((name) => ({
     put: { key: `many/${name}`, value: name },
   }));
-  printed(await site.call(["txn"], { input: JSON.stringify({ success }) }));
+  printed(await fixture.call(["txn"], { input: JSON.stringify({ success }) }));
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
 async function listed(...args: string[]): Promise<unknown[]> {
-  const found = documents(await site.call(["list", ...args]));
+  const found = parseJsonLines(await fixture.call(["list", ...args]));
   return found.map(({ key, prefix }) => key ?? prefix);
 }
 
 describe("list", () => {
   test("prints one JSON line per key, in order", async () => {
-    const [first, ...others] = documents(await site.call(["list", "many/"]));
+    const [first, ...others] = parseJsonLines(await fixture.call(["list", "many/"]));
     expect(first).toMatchObject({ key: "many/a", value: "a", version: 1 });
     expect(others).toHaveLength(3);
   });
@@ -35,12 +35,12 @@ describe("list", () => {
     const grouped = ["many/a", "many/b/", "many/c"];
     expect(await listed("many/", "--delimiter", "/")).toEqual(grouped);
     expect(await listed("many/", "--delimiter", "/", "--reverse")).toEqual(grouped.toReversed());
-    const [only] = documents(await site.call(["list", "many/a", "--keys-only"]));
+    const [only] = parseJsonLines(await fixture.call(["list", "many/a", "--keys-only"]));
     expect(only).not.toHaveProperty("value");
   });
 
   test("lists and counts more keys than fit in one page", async () => {
-    const client = new QuorateClient({ endpoints: [site.endpoints] });
+    const client = new QuorateClient({ endpoints: [fixture.endpoints] });
     onTestFinished(() => client.close());
     for (let from = 0; from < 1_100; from += 100) {
       const success = Array.from({ length: 100 }, (_, at) => ({
@@ -52,17 +52,17 @@ describe("list", () => {
     const names = Array.from({ length: 1_100 }, (_, at) => `page/${String(at).padStart(4, "0")}`);
     expect(all).toEqual(names);
     expect(await listed("page/", "--limit", "1050")).toEqual(all.slice(0, 1_050));
-    expect(printed(await site.call(["list", "page/", "--count"]))).toEqual({ count: 1_100 });
+    expect(printed(await fixture.call(["list", "page/", "--count"]))).toEqual({ count: 1_100 });
   });
 
   test("reads a past revision with --revision", async () => {
-    const { revision } = printed(await site.call(["put", "past/a", "1"]));
-    await site.call(["put", "past/b", "2"]);
+    const { revision } = printed(await fixture.call(["put", "past/a", "1"]));
+    await fixture.call(["put", "past/b", "2"]);
     expect(await listed("past/", "--revision", String(revision))).toEqual(["past/a"]);
   });
 
   test("exits with 0 and no error if standard output is closed early", async () => {
-    const running = site.start(["list", "page/"]);
+    const running = fixture.start(["list", "page/"]);
     running.closeOutput();
     expect(await running.ended).toMatchObject({ code: 0, stderr: "" });
   });
@@ -72,8 +72,8 @@ describe("txn", () => {
   test("JSON syntax inside a string is stored as text", async () => {
     const value = '"success": [\\",": {}';
     const input = JSON.stringify({ success: [{ put: { key: 'txn/:"', value } }] });
-    expect(printed(await site.call(["txn"], { input }))).toMatchObject({ succeeded: true });
-    expect(printed(await site.call(["get", 'txn/:"']))).toMatchObject({ value });
+    expect(printed(await fixture.call(["txn"], { input }))).toMatchObject({ succeeded: true });
+    expect(printed(await fixture.call(["get", 'txn/:"']))).toMatchObject({ value });
   });
 
   const swap = {
@@ -96,7 +96,7 @@ describe("txn", () => {
 
   test("runs every operation type, and exits with 1 if a comparison fails", async () => {
     const input = JSON.stringify(swap);
-    const done = printed(await site.call(["txn"], { input }));
+    const done = printed(await fixture.call(["txn"], { input }));
     expect(done).toMatchObject({
       succeeded: true,
       results: [
@@ -110,11 +110,11 @@ describe("txn", () => {
         { delete: { deleted: 0 } },
       ],
     });
-    const bytes = printed(await site.call(["get", "txn/a"]));
+    const bytes = printed(await fixture.call(["get", "txn/a"]));
     expect(bytes).toMatchObject({ value: "/w==", encoding: "base64" });
     expect(bytes["ttl_ms"]).toBeGreaterThan(0);
     const failing = { ...swap, compare: [{ key: "many/a", version: 1 }] };
-    const { code, stdout } = await site.call(["txn"], { input: JSON.stringify(failing) });
+    const { code, stdout } = await fixture.call(["txn"], { input: JSON.stringify(failing) });
     expect(code).toBe(1);
     expect(JSON.parse(stdout)).toMatchObject({
       succeeded: false,
@@ -126,7 +126,7 @@ describe("txn", () => {
     const text = '{"success":[{"put":{"key":"a","value":"?"}}]}';
     const input = Buffer.from(text);
     input[text.indexOf("?")] = 0xff;
-    const { code, stdout, stderr } = await site.call(["txn"], { input });
+    const { code, stdout, stderr } = await fixture.call(["txn"], { input });
     expect(stderr).toContain("standard input is not UTF-8 (line 1)");
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
   });
@@ -135,9 +135,9 @@ describe("txn", () => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-txn-"));
     const file = join(folder, "txn.json");
     writeFileSync(file, '{"success":[{"put":{"key":"filed","value":"1"}}]}');
-    expect(printed(await site.call(["txn", "--file", file]))).toMatchObject({ succeeded: true });
+    expect(printed(await fixture.call(["txn", "--file", file]))).toMatchObject({ succeeded: true });
     rmSync(folder, { recursive: true });
-    const { code, stderr } = await site.call(["txn", "--file", file]);
+    const { code, stderr } = await fixture.call(["txn", "--file", file]);
     expect(stderr).toContain(`cannot read --file ${file}: ENOENT`);
     expect(code).toBe(2);
   });
@@ -152,7 +152,7 @@ describe("txn", () => {
     ['{"success":[{"put":{"key":"a","value":"YQ","encoding":"base64"}}]}', "is not base64"],
     ['{"compare":[{"key":"a"}]}', "exactly one of version"],
   ])("rejects the invalid transaction %s", async (input, expected) => {
-    const { code, stdout, stderr } = await site.call(["txn"], { input });
+    const { code, stdout, stderr } = await fixture.call(["txn"], { input });
     expect(stderr).toMatch(/^quorate: standard input is not a valid transaction: .*\n$/);
     expect(stderr).toContain(expected);
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });

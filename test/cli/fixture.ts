@@ -3,11 +3,11 @@ import { onTestFinished } from "vitest";
 import { Cluster, type ClusterOptions } from "../support/cluster.ts";
 import { PATIENT, steadyCluster } from "../support/steady.ts";
 import { inProcess } from "./in-process.ts";
-import { type Given, quorate, type Result, Running } from "./run.ts";
+import { type RunOptions, quorate, type Result, CliProcess } from "./run.ts";
 
-export const NOBODY = "http://127.0.0.1:1";
+export const UNREACHABLE_URL = "http://127.0.0.1:1";
 
-export class Site {
+export class CliFixture {
   readonly cluster: Cluster;
 
   private constructor(cluster: Cluster) {
@@ -15,13 +15,15 @@ export class Site {
   }
 
   /** Starts a cluster, by default with one node. */
-  static async start(options: ClusterOptions = { size: 1, settings: PATIENT }): Promise<Site> {
-    return new Site(await Cluster.start(options));
+  static async start(
+    options: ClusterOptions = { size: 1, settings: PATIENT },
+  ): Promise<CliFixture> {
+    return new CliFixture(await Cluster.start(options));
   }
 
   /** Three nodes, led by n1 until the test changes that. */
-  static async steady(): Promise<Site> {
-    return new Site(await steadyCluster());
+  static async steady(): Promise<CliFixture> {
+    return new CliFixture(await steadyCluster());
   }
 
   get endpoints(): string {
@@ -29,19 +31,19 @@ export class Site {
   }
 
   /** Runs a command in a child process until it exits. */
-  run(args: readonly string[], given: Given = {}): Promise<Result> {
+  run(args: readonly string[], given: RunOptions = {}): Promise<Result> {
     return quorate(args, { ...given, env: { QUORATE_ENDPOINTS: this.endpoints, ...given.env } });
   }
 
   /** Runs a command in the test's own process. See `inProcess` for the limits. */
-  call(args: readonly string[], given: Given = {}): Promise<Result> {
+  call(args: readonly string[], given: RunOptions = {}): Promise<Result> {
     return inProcess(args, { ...given, env: { QUORATE_ENDPOINTS: this.endpoints, ...given.env } });
   }
 
   /** Starts a command in a child process, which is killed when the test ends. */
-  start(args: readonly string[], given: Given = {}): Running {
+  start(args: readonly string[], given: RunOptions = {}): CliProcess {
     const env = { QUORATE_ENDPOINTS: this.endpoints, ...given.env };
-    const running = new Running(args, { ...given, env });
+    const running = new CliProcess(args, { ...given, env });
     onTestFinished(() => running.kill());
     return running;
   }

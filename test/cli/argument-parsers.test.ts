@@ -1,6 +1,6 @@
 /** The parsers of command arguments. */
 import { expect, test } from "vitest";
-import { readLeaseId } from "../../src/cli/readers.ts";
+import { readLeaseId } from "../../src/cli/argument-parsers.ts";
 
 test("a lease ID stays text if a number cannot hold it", () => {
   const texts = ["1", "007", "9007199254740991", "9007199254740992", "18446744073709551615"];

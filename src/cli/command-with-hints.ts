@@ -2,9 +2,9 @@
 import { Command, type ErrorOptions } from "commander";
 import { commandHint, optionHint } from "./hints.ts";
 
-export class AdvisingCommand extends Command {
+export class CommandWithHints extends Command {
   override createCommand(name?: string): Command {
-    return new AdvisingCommand(name);
+    return new CommandWithHints(name);
   }
 
   override error(message: string, options?: ErrorOptions): never {

@@ -14,11 +14,11 @@ const EXPANSION_MAX = 88;
 const STRING_BYTES_MAX = 2 ** 32;
 
 /** A streaming reader. Every read rejects with MalformedError if the file is truncated. */
-export class RedisBytes {
+export class RdbReader {
   readonly #source: AsyncIterator<Uint8Array>;
   #rest: Buffer = Buffer.alloc(0);
   /** The current chunk, whose unread part is `#rest`. `#crc` covers all earlier chunks. */
-  #piece: Buffer = Buffer.alloc(0);
+  #chunk: Buffer = Buffer.alloc(0);
   #crc = 0n;
 
   constructor(source: AsyncIterable<Uint8Array>) {
@@ -34,7 +34,7 @@ export class RedisBytes {
 
   /** Returns the checksum of all bytes read so far. */
   checksum(): bigint {
-    return crc64(this.#crc, this.#piece.subarray(0, this.#piece.length - this.#rest.length));
+    return crc64(this.#crc, this.#chunk.subarray(0, this.#chunk.length - this.#rest.length));
   }
 
   async byte(): Promise<number> {
@@ -44,19 +44,19 @@ export class RedisBytes {
   /** Reads a length-encoded unsigned integer. */
   async number(): Promise<number> {
     const first = await this.byte();
-    const length = await this.#numberAfter(first);
+    const length = await this.#decodeLength(first);
     if (length === null) throw new MalformedError("found a string where a number was expected");
     return length;
   }
 
   async string(): Promise<Buffer> {
     const first = await this.byte();
-    const length = await this.#numberAfter(first);
-    return length === null ? this.#special(first & 0x3f) : this.take(length);
+    const length = await this.#decodeLength(first);
+    return length === null ? this.#encodedString(first & 0x3f) : this.take(length);
   }
 
   /** Reads the rest of a length. Returns null if `first` marks a specially encoded string. */
-  async #numberAfter(first: number): Promise<number | null> {
+  async #decodeLength(first: number): Promise<number | null> {
     if (first < 0x40) return first;
     if (first < 0x80) return ((first & 0x3f) << 8) | (await this.byte());
     if (first === 0x80) return (await this.take(4)).readUInt32BE();
@@ -65,28 +65,28 @@ export class RedisBytes {
     throw new MalformedError("a length has an unknown form");
   }
 
-  async #special(encoding: number): Promise<Buffer> {
+  async #encodedString(encoding: number): Promise<Buffer> {
     if (encoding === INT8) return Buffer.from(String((await this.take(1)).readInt8()));
     if (encoding === INT16) return Buffer.from(String((await this.take(2)).readInt16LE()));
     if (encoding === INT32) return Buffer.from(String((await this.take(4)).readInt32LE()));
     if (encoding !== COMPRESSED) throw new MalformedError("a string has an unknown encoding");
     const packed = await this.number();
     const length = await this.number();
-    return unpacked(await this.take(packed), length);
+    return decompressLzf(await this.take(packed), length);
   }
 
   async #fill(length: number): Promise<void> {
     if (length > STRING_BYTES_MAX) throw new MalformedError("a string is too long");
-    const pieces: Uint8Array[] = [this.#rest];
+    const chunks: Uint8Array[] = [this.#rest];
     for (let have = this.#rest.length; have < length; ) {
       const next = await this.#source.next();
       if (next.done === true) throw new MalformedError("it is truncated");
-      pieces.push(next.value);
+      chunks.push(next.value);
       have += next.value.length;
     }
     this.#crc = this.checksum();
-    this.#piece = Buffer.concat(pieces);
-    this.#rest = this.#piece;
+    this.#chunk = Buffer.concat(chunks);
+    this.#rest = this.#chunk;
   }
 }
 
@@ -94,7 +94,7 @@ export class RedisBytes {
  * Decompresses LZF. A control byte below 32 is followed by that number plus one of literal bytes.
  * Any other control byte starts a back reference: 3 bits of length and 13 bits of offset.
  */
-function unpacked(packed: Buffer, length: number): Buffer {
+function decompressLzf(packed: Buffer, length: number): Buffer {
   if (length > EXPANSION_MAX * packed.length) {
     throw new MalformedError("a compressed string is too short");
   }

@@ -4,7 +4,7 @@ import { setTimeout } from "node:timers/promises";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { connectTimeoutMs } from "../../src/client/http-client.ts";
 import type { Caller } from "../../src/client/caller.ts";
-import { errorIn, isTransient, QuorateError } from "../../src/client/error.ts";
+import { parseError, isTransient, QuorateError } from "../../src/client/error.ts";
 import { Lease } from "../../src/client/leases.ts";
 import { keepRenewed, renewAt, safeUntil } from "../../src/client/renewal.ts";
 import { backoffMs, RetryBudget } from "../../src/client/retries.ts";
@@ -16,7 +16,7 @@ import {
   valueJson,
   wholeNumber,
 } from "../../src/client/values.ts";
-import { type Batch, batchesIn } from "../../src/client/watch-stream.ts";
+import { type Batch, decodeBatches } from "../../src/client/watch-stream.ts";
 import { FIXED } from "../../src/kv/rules.ts";
 
 describe("the retry budget", () => {
@@ -78,24 +78,24 @@ describe("errors", () => {
   const body = { code: "OVERLOADED", error: "x", outcome: "not_applied", retryable: true };
 
   test("a node's error is parsed, and any other body is BAD_ANSWER with outcome unknown", () => {
-    expect(errorIn(503, JSON.stringify(body))).toMatchObject({
+    expect(parseError(503, JSON.stringify(body))).toMatchObject({
       code: "OVERLOADED",
       outcome: "not_applied",
       retryable: true,
       message: "OVERLOADED: x",
     });
     for (const text of ["", "<html>", "null", "[]", '{"code":1}']) {
-      expect(errorIn(500, text)).toMatchObject({ code: "BAD_ANSWER", outcome: "unknown" });
+      expect(parseError(500, text)).toMatchObject({ code: "BAD_ANSWER", outcome: "unknown" });
     }
     const vague = { ...body, outcome: "perhaps" };
-    expect(errorIn(503, JSON.stringify(vague)).outcome).toBe("unknown");
+    expect(parseError(503, JSON.stringify(vague)).outcome).toBe("unknown");
   });
 
   test("only 408, 429 and server errors are transient", () => {
-    const passing = [400, 404, 409, 410, 412, 408, 429, 500, 502, 503, 504].filter((status) =>
-      isTransient(errorIn(status, JSON.stringify(body))),
+    const transient = [400, 404, 409, 410, 412, 408, 429, 500, 502, 503, 504].filter((status) =>
+      isTransient(parseError(status, JSON.stringify(body))),
     );
-    expect(passing).toEqual([408, 429, 500, 502, 503, 504]);
+    expect(transient).toEqual([408, 429, 500, 502, 503, 504]);
   });
 });
 
@@ -110,7 +110,7 @@ describe("events", () => {
 
   async function batches(chunks: readonly Uint8Array[]): Promise<Batch[]> {
     const found: Batch[] = [];
-    for await (const batch of batchesIn(Readable.from(chunks))) found.push(batch);
+    for await (const batch of decodeBatches(Readable.from(chunks))) found.push(batch);
     return found;
   }
 
@@ -118,9 +118,12 @@ describe("events", () => {
     const bytes = new TextEncoder().encode(stream);
     for (let at = 0; at <= bytes.length; at++) {
       const found = await batches([bytes.subarray(0, at), bytes.subarray(at)]);
-      const told = found.map(({ revision, events }) => [revision, events.map(({ type }) => type)]);
+      const delivered = found.map(({ revision, events }) => [
+        revision,
+        events.map(({ type }) => type),
+      ]);
       // The last put has no ID, so its revision is incomplete and is not delivered.
-      expect(told).toEqual([
+      expect(delivered).toEqual([
         [6, ["progress"]],
         [7, ["put", "delete"]],
         [8, ["put"]],
@@ -142,9 +145,9 @@ describe("events", () => {
       batches([new TextEncoder().encode(`event: error\ndata: {"code":"${code}","oldest":3}\n\n`)]);
     const leaderless = await ended("NO_LEADER").catch((error: unknown) => error);
     expect(isTransient(leaderless as QuorateError)).toBe(true);
-    const forgotten = await ended("REVISION_COMPACTED").catch((error: unknown) => error);
-    expect(isTransient(forgotten as QuorateError)).toBe(false);
-    expect(forgotten).toMatchObject({ code: "REVISION_COMPACTED", details: { oldest: 3 } });
+    const compacted = await ended("REVISION_COMPACTED").catch((error: unknown) => error);
+    expect(isTransient(compacted as QuorateError)).toBe(false);
+    expect(compacted).toMatchObject({ code: "REVISION_COMPACTED", details: { oldest: 3 } });
   });
 });
 

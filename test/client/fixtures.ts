@@ -12,12 +12,12 @@ import { PeerProxy } from "../support/peer-proxy.ts";
 import { freePorts } from "../support/ports.ts";
 
 /** A timeout that outlasts stalls and elections, so that no slow write is sent twice. */
-export const PATIENT = { timeoutMs: 30_000 } as const;
+export const LONG_TIMEOUT = { timeoutMs: 30_000 } as const;
 
 /** Starts a cluster and a client for all its nodes. `end` closes both. */
 export async function clusterAndClient(options?: ClusterOptions) {
   const cluster = await Cluster.start(options);
-  const client = new QuorateClient({ ...PATIENT, endpoints: urlsOf(cluster) });
+  const client = new QuorateClient({ ...LONG_TIMEOUT, endpoints: urlsOf(cluster) });
   const end = async () => {
     await client.close();
     await cluster[Symbol.asyncDispose]();
@@ -27,7 +27,7 @@ export async function clusterAndClient(options?: ClusterOptions) {
 
 /** A client that is closed when the test ends. */
 export function clientOf(options: ClientOptions): QuorateClient {
-  const client = new QuorateClient({ ...PATIENT, ...options });
+  const client = new QuorateClient({ ...LONG_TIMEOUT, ...options });
   onTestFinished(() => client.close());
   return client;
 }
@@ -51,7 +51,7 @@ export async function killForTest(cluster: Cluster, member: Member): Promise<voi
 }
 
 /** Resolves when the signal aborts, with the time by `performance.now()`. */
-export function abortOf({ signal }: { readonly signal: AbortSignal }): Promise<number> {
+export function abortTimeOf({ signal }: { readonly signal: AbortSignal }): Promise<number> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve(performance.now());
     else signal.addEventListener("abort", () => resolve(performance.now()));
@@ -98,7 +98,7 @@ export async function take(events: AsyncIterator<WatchEvent>, count: number) {
 }
 
 /** Waits for the first `progress` event of a watch, and returns its revision. */
-export async function begun(events: AsyncIterator<WatchEvent>): Promise<number> {
+export async function watchStarted(events: AsyncIterator<WatchEvent>): Promise<number> {
   const next = await events.next();
   expect(next.value).toMatchObject({ type: "progress" });
   return (next.value as WatchEvent).revision;

@@ -2,15 +2,15 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { inProcess } from "./in-process.ts";
 import { printed } from "./run.ts";
-import { NOBODY, Site } from "./site.ts";
+import { UNREACHABLE_URL, CliFixture } from "./fixture.ts";
 
-let site: Site;
+let fixture: CliFixture;
 beforeAll(async () => {
-  site = await Site.start();
+  fixture = await CliFixture.start();
 });
-afterAll(() => site.end());
+afterAll(() => fixture.end());
 
-const call = (line: string, terminal = false) => site.call(line.split(" "), { terminal });
+const call = (line: string, terminal = false) => fixture.call(line.split(" "), { terminal });
 const shown = async (line: string, terminal = false) => (await call(line, terminal)).stdout;
 
 test("--output overrides the default of a pipe and of a terminal", async () => {
@@ -31,11 +31,11 @@ test("--output overrides the default of a pipe and of a terminal", async () => {
 
 test("global options may precede the command, and those after it win", async () => {
   await call("put g 1");
-  const url = site.endpoints;
+  const url = fixture.endpoints;
   for (const line of [
     `--endpoints=${url} -o raw get g`,
     `-e${url} --timeout 9s get g -oraw`,
-    `-e ${NOBODY} -o json get g -e ${url} -o raw`,
+    `-e ${UNREACHABLE_URL} -o json get g -e ${url} -o raw`,
   ]) {
     expect(await inProcess(line.split(" "))).toEqual({ code: 0, stdout: "1", stderr: "" });
   }
@@ -48,7 +48,7 @@ test("global options may precede the command, and those after it win", async () 
 test("QUORATE_TIMEOUT is the default of --timeout", async () => {
   await call("put timed 1");
   const get = (text: string, ...flags: string[]) => {
-    return site.call(["get", "timed", ...flags], { env: { QUORATE_TIMEOUT: text } });
+    return fixture.call(["get", "timed", ...flags], { env: { QUORATE_TIMEOUT: text } });
   };
   const refused = await get("1h");
   expect(refused.code).toBe(2);
