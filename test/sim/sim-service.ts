@@ -191,15 +191,15 @@ export class SimServices {
         call(peer, timeoutMs, (asked) => acceptForward(asked, { from: node.id, proposals })),
       readIndex: (peer, mayLease, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptRead(asked, mayLease ? "lease" : "quorum")),
-      members: (peer, question, timeoutMs) =>
+      members: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptMembers(asked, { from: node.id, request })),
       catchUp: () => Promise.reject(new Error("no simulated client changes rights")),
-      digest: (peer, question, timeoutMs) =>
-        call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(question)),
+      digest: (peer, request, timeoutMs) =>
+        call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),
     };
   }
 
-  /** A connection repeats nothing; the question or the answer may be lost. */
+  /** A connection repeats nothing; the request or the answer may be lost. */
   private call<Reply>({ node, generation, peer, timeoutMs, ask }: Call<Reply>): Promise<Reply> {
     const { network, events } = this.deps;
     return new Promise((resolve, reject) => {
