@@ -15,7 +15,7 @@ const POLL_INTERVAL_MS = 1_000;
 /** As in etcd, only the empty service name, which means the whole server, has a status. */
 export function healthHandlers({ gate, settings }: Backend): Handlers<typeof Health> {
   // etcd reports SERVING even without a leader, and liveness probes rely on that.
-  const isServing = () => (settings.hasEtcdProbes ? gate.isOpen : gate.isReady);
+  const isServing = () => (settings.hasEtcdProbes ? gate.isOpen : gate.health.isReady);
   const currentStatus = () => (isServing() ? Status.SERVING : Status.NOT_SERVING);
   return {
     async check({ service }) {

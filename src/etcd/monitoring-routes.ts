@@ -1,7 +1,7 @@
 /** etcd's HTTP monitoring routes. The HTTP API itself serves `/livez` and `/readyz`. */
 import type { FastifyInstance } from "fastify";
 import type { Gate } from "../service/gate.ts";
-import { PROBE_CHECKS, probeQueryOf, runHealth, runProbe } from "../service/probes.ts";
+import { PROBE_CHECKS } from "../service/health.ts";
 
 export interface MonitoringRoutesOptions {
   readonly gate: Gate;
@@ -17,13 +17,13 @@ export function addMonitoringRoutes(
     return reply.type("text/plain; version=0.0.4").send(await metrics());
   });
   app.get("/health", async ({ url }, reply) => {
-    const { status, body } = await runHealth(gate, probeQueryOf(url));
+    const { status, body } = await gate.health.etcdHealth(url);
     return reply.code(status).type("application/json").send(body);
   });
   for (const probe of ["livez", "readyz"] as const) {
     for (const only of PROBE_CHECKS[probe]) {
       app.get(`/${probe}/${only}`, async ({ url }, reply) => {
-        const { status, body } = await runProbe(gate, { probe, only }, probeQueryOf(url));
+        const { status, body } = await gate.health.etcdProbe(probe, url, only);
         return reply.code(status).type("text/plain; charset=utf-8").send(body);
       });
     }

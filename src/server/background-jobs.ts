@@ -25,7 +25,7 @@ export function startBackgroundJobs(parts: Parts, gate: Gate, context: Context):
   jobs.onStop(parts.opened.node.start());
   jobs.onStop(parts.service.start());
   jobs.onStop(startDivergenceCheck(parts, log));
-  jobs.onStop(announceReady(() => gate.isReady, log));
+  jobs.onStop(announceReady(() => gate.health.isReady, log));
   startMembershipJobs(parts, context);
   startMaintenanceJobs(parts, context);
 }

@@ -60,7 +60,7 @@ export class ClientListener {
       warn: (line) => options.log.warn(line),
       settings: { ...config, profile: profileOf(config) },
     });
-    if (config.restrictsLearners) gate.isLearner = () => backend.isLearner;
+    if (config.restrictsLearners) gate.health.isLearner = () => backend.isLearner;
     const stableLeaderMs = config.strictReconfigCheck ? HEALTHY_MS : 0;
     const methods = etcdApi(backend, { progressMs: config.watchProgressMs, stableLeaderMs });
     const access = new CallAccess(gate);
@@ -74,7 +74,7 @@ export class ClientListener {
       scheduler: requests.scheduler,
     });
     addGrpcMetrics(metrics, rpcMethods, grpc);
-    metrics.register(PROBE_METRICS, gate.probeCounts);
+    metrics.register(PROBE_METRICS, gate.health);
     metrics.register(MEMBER_METRICS, { gate, backend });
     this.#http = httpServer(gate, { ...options, cluster }, grpc);
     const { app, receiveBody } = this.#http;

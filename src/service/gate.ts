@@ -1,7 +1,7 @@
 /** Admits client requests on both APIs only while this node can serve them. */
 import { ServiceError } from "../request/errors.ts";
-import type { Check, KvService } from "./kv-service.ts";
-import { ProbeCounts } from "./probe-counts.ts";
+import { Health } from "./health.ts";
+import type { KvService } from "./kv-service.ts";
 
 /**
  * The API servers get the service from the gate. They listen before the service starts and after it
@@ -16,9 +16,7 @@ export class Gate {
   quarantined: string | null = null;
   /** If this node was removed from the cluster, the reason for rejecting all requests. */
   removed: string | null = null;
-  /** If set, a learner fails the readiness check, as in etcd. */
-  isLearner: (() => boolean) | null = null;
-  readonly probeCounts = new ProbeCounts();
+  readonly health: Health = new Health(this);
   #service: KvService | null = null;
   readonly #startCallbacks: (() => void)[] = [];
   #isStopping = false;
@@ -60,42 +58,25 @@ export class Gate {
     throw this.notStarted();
   }
 
-  /** The node is ready if all of these are ok. */
-  checks(): readonly Check[] {
-    return [
-      { name: "started", ok: this.#isStarted, why: this.#waitingMessage },
-      ...(this.#service?.checks() ?? []),
-      { name: "not-stopping", ok: !this.#isStopping },
-      { name: "same-state", ok: this.quarantined === null, why: this.quarantined },
-      { name: "member", ok: this.removed === null, why: this.removed },
-    ];
-  }
-
-  /** The checks of `/readyz`. A learner is healthy, but in etcd it is not ready. */
-  readinessChecks(): readonly Check[] {
-    if (this.isLearner === null || this.#service === null) return this.checks();
-    return [...this.checks(), { name: "non_learner", ok: !this.isLearner() }];
-  }
-
   /** Whether `open` would return the service. */
   get isOpen(): boolean {
     const isRefusing = this.#isStopping || this.quarantined !== null || this.removed !== null;
-    return this.#isStarted && !isRefusing;
+    return this.isStarted && !isRefusing;
   }
 
-  get isReady(): boolean {
-    return this.checks().every(({ ok }) => ok);
+  get isStopping(): boolean {
+    return this.#isStopping;
   }
 
   notStarted(): ServiceError {
-    return new ServiceError("NOT_READY", this.#waitingMessage ?? "this node is starting");
+    return new ServiceError("NOT_READY", this.waitingMessage ?? "this node is starting");
   }
 
-  get #isStarted(): boolean {
+  get isStarted(): boolean {
     return this.#service !== null && this.waitsFor === null;
   }
 
-  get #waitingMessage(): string | null {
+  get waitingMessage(): string | null {
     return this.waitsFor === null ? null : `waiting for ${this.waitsFor}`;
   }
 }

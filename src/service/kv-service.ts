@@ -1,7 +1,6 @@
 /** One node's service layer, shared by the HTTP and etcd APIs. */
 import type { Clock } from "../lib/clock.ts";
 import { rangeRequirement, leaseKeyRequirements } from "../kv/auth/authorize.ts";
-import { hasAlarm } from "../kv/alarms.ts";
 import type { PlainCommand, Quota } from "../kv/commands/command.ts";
 import type { ClusterIds } from "../kv/format.ts";
 import type { Lease } from "../kv/leases.ts";
@@ -37,7 +36,7 @@ import { QuotaManager } from "../cluster/quota-manager.ts";
 import { Reads, type WithExpiry } from "./reads.ts";
 import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
 import type { StoreTotals } from "../cluster/self-report.ts";
-import { spaceWarning } from "../cluster/space-warning.ts";
+import { type Check, serviceChecks } from "./health.ts";
 import { RequestRateLimit } from "./request-rate-limit.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../kv/commands/operation.ts";
@@ -101,18 +100,8 @@ export interface StoreStatus extends StoreTotals {
   readonly agreed: number | null;
 }
 
-/** One condition of readiness. */
-export interface Check {
-  readonly name: string;
-  readonly ok: boolean;
-  /** What is wrong, and what to do about it. */
-  readonly why?: string | null;
-}
-
 /** The memory that a watch uses, excluding the keys of its range. */
 const WATCH_BYTES = 1024;
-const NOSPACE_ALARM_MESSAGE =
-  "an operator has raised the NOSPACE alarm: etcdctl alarm disarm clears it";
 
 /**
  * All operations that a node offers to clients. Every promise settles by the deadline of its call.
@@ -400,22 +389,9 @@ export class KvService {
     this.#caughtUpCallbacks.push(run);
   }
 
-  /** The readiness checks. If one fails, requests would block. */
   checks(): readonly Check[] {
-    const { isRecovering, diskHangs } = this.raftStatus();
-    const { store } = this.#deps;
-    return [
-      { name: "leader", ok: this.leadership.leader !== null },
-      { name: "caught-up", ok: this.#isCaughtUp },
-      { name: "certain", ok: !isRecovering },
-      { name: "disk", ok: !diskHangs },
-      // A full cluster still serves reads and deletes, so the node stays ready.
-      {
-        name: "space",
-        ok: true,
-        why: hasAlarm(store.alarms, "noSpace") ? NOSPACE_ALARM_MESSAGE : spaceWarning(store),
-      },
-    ];
+    const status = { ...this.raftStatus(), leader: this.leadership.leader };
+    return serviceChecks(status, this.#deps.store, this.#isCaughtUp);
   }
 
   /** Waits until this node has applied every write that was acknowledged before its start. */

@@ -58,7 +58,7 @@ test.each([
 
 test("/health fails and counts the failure if the read barrier times out", async () => {
   const failures = () =>
-    site.site.gate.probeCounts.all.find(({ type }) => type === "health")?.failures ?? 0;
+    site.site.gate.health.counts.find(({ type }) => type === "health")?.failures ?? 0;
   const before = failures();
   vi.spyOn(site.service, "tryCatchUp").mockResolvedValueOnce(false);
   expect(await get("/health")).toEqual(unhealthy("RANGE ERROR:etcdserver: request timed out"));

@@ -74,7 +74,7 @@ export class LineServer {
   }
 
   #ready(): string {
-    const missing = this.#gate.checks().filter(({ ok }) => !ok);
+    const missing = this.#gate.health.checks().filter(({ ok }) => !ok);
     return missing.length === 0 ? "YES" : `NO ${missing.map(({ name }) => name).join(" ")}`;
   }
 }

@@ -2,8 +2,7 @@
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
-import type { Check } from "../../service/kv-service.ts";
-import { type Probe, probeQueryOf, readinessWithout, runProbe } from "../../service/probes.ts";
+import type { Probe } from "../../service/health.ts";
 import { text } from "../openapi/common.ts";
 import { flag } from "../params.ts";
 import { urlOf } from "../request.ts";
@@ -18,12 +17,12 @@ export function probeRoutes(
     isPublic: true,
     query: z.strictObject({ verbose: flag(), exclude: z.string().optional() }),
     paramDescriptions: { exclude: "the name of a check to leave out; may be repeated" },
-    // `probeQueryOf` parses the parameters that are removed here.
+    // `Health` parses the parameters that are removed here.
     checkedUrl: (url: string) =>
       hasEtcdProbes ? "" : url.replace(/(?<=[?&])exclude(=[^&]*)?(?=&|$)/g, ""),
   } as const;
   const asEtcd = async (probe: Probe, request: FastifyRequest): Promise<HttpResponse> => {
-    return { headers: TEXT, ...(await runProbe(gate, { probe }, probeQueryOf(urlOf(request)))) };
+    return { headers: TEXT, ...(await gate.health.etcdProbe(probe, urlOf(request))) };
   };
   return [
     nodeRoute("/livez", "Check liveness", {
@@ -40,22 +39,8 @@ export function probeRoutes(
       example: { url: "/readyz?verbose" },
       handle(request, { verbose }) {
         if (hasEtcdProbes) return asEtcd("readyz", request);
-        const { excluded } = probeQueryOf(urlOf(request));
-        return readiness(readinessWithout(gate, excluded), { isVerbose: verbose === true });
+        return { headers: TEXT, ...gate.health.readyz(urlOf(request), verbose === true) };
       },
     }),
   ];
-}
-
-function readiness(
-  checks: readonly Check[],
-  { isVerbose }: { readonly isVerbose: boolean },
-): HttpResponse {
-  const isReady = checks.every(({ ok }) => ok);
-  const word = isReady ? "ok" : "not ready";
-  const lines = checks.map(({ name, ok, why }) => {
-    return `[${ok ? "+" : "-"}] ${name}${why ? `: ${why}` : ""}`;
-  });
-  const all = isVerbose ? [...lines, word] : [word];
-  return { status: isReady ? 200 : 503, headers: TEXT, body: `${all.join("\n")}\n` };
 }

@@ -57,7 +57,7 @@ export function statusRoutes(gate: Gate, about: NodeInfo): readonly NodeRoute[] 
           quarantined: gate.quarantined !== null,
           loop_delay_ms: delayOf(about.loopDelay),
           long_turn: about.longTurn(),
-          ready: gate.isReady,
+          ready: gate.health.isReady,
         });
       },
     }),
