@@ -164,6 +164,7 @@ export function serviceSettings(config: Config) {
   const ageMs = historySeconds * 1_000;
   return {
     retention: ageMs === 0 ? null : { ageMs, bytesMax, scarceBytesMax },
+    autoCompaction: config.autoCompaction,
     isQuotaSet: config.quotaBytes !== null,
     quotaCountsLikeEtcd: config.quotaCountsLikeEtcd,
     valueBytesMax: valueBytes,

@@ -2,7 +2,6 @@
 import { startBackups } from "../backup/schedule.ts";
 import { isToJoin } from "../bootstrap/join.ts";
 import { announceReady } from "../process/ready.ts";
-import { startAutoCompaction } from "../service/auto-compaction.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../storage/scrub.ts";
 import { backupSourceOf } from "./backup-source.ts";
@@ -50,10 +49,6 @@ function startMaintenanceJobs(parts: Parts, context: Context): void {
   const { opened, service } = parts;
   watchSpace(parts, context);
   jobs.every("the scrub", SCRUB_STEP_MS, () => opened.scrub.step());
-  if (config.autoCompaction !== null) {
-    const deps = { ...parts, node: opened.node, scheduler: service.scheduler };
-    jobs.onStop(startAutoCompaction(deps, config.autoCompaction));
-  }
   if (backupTarget !== null) startBackups(backupSourceOf(parts), backupTarget, context);
   if (config.statusSeconds > 0) {
     jobs.every("the status line", 1_000 * config.statusSeconds, () => {

@@ -1,10 +1,10 @@
 /**
- * Compacts the history on etcd's schedules. Unlike the retention in compaction.ts, it never drops
- * history early because of its size: the history counts towards the quota instead.
+ * etcd's compaction schedules. Unlike the default retention, they never drop history early because
+ * of its size: the history counts towards the quota instead.
  */
-import { encodeCommand } from "../kv/commands/command.ts";
 import { Timeline } from "../kv/mvcc/retention.ts";
-import type { CompactionDeps } from "./compaction.ts";
+import type { KvStore } from "../kv/store.ts";
+import type { Clock } from "../lib/clock.ts";
 
 export interface CompactionPolicy {
   readonly mode: "periodic" | "revision";
@@ -12,26 +12,26 @@ export interface CompactionPolicy {
   readonly keep: number;
 }
 
-const CHECK_MS = 1_000;
 /** These intervals match etcd's, because clients rely on history until the next compaction. */
 const REVISION_INTERVAL_MS = 300_000;
 const PERIODIC_INTERVAL_MS_MAX = 3_600_000;
 
 /**
- * Every node records revisions, so that a new leader keeps the schedule. Returns a stop function.
+ * Returns a function that gives the revision to compact now, or null. Every node must call it
+ * regularly, because it records revisions so that a new leader keeps the schedule.
  */
-export function startAutoCompaction(
-  { node, store, leaders, scheduler: { clock } }: Omit<CompactionDeps, "retention">,
+export function compactionSchedule(
   { mode, keep }: CompactionPolicy,
-): () => void {
+  store: Pick<KvStore, "revision" | "compactRevision">,
+  clock: Pick<Clock, "now">,
+): (isLeader: boolean) => number | null {
   const intervalMs =
     mode === "revision" ? REVISION_INTERVAL_MS : Math.min(keep, PERIODIC_INTERVAL_MS_MAX);
   // Uses this node's clock, because cluster time does not advance while nothing is written.
   const timeline = new Timeline();
   let dueAt = clock.now() + intervalMs;
   let compacted = store.compactRevision;
-  const check = () => {
-    stop = clock.after(CHECK_MS, check);
+  return (isLeader) => {
     const now = clock.now();
     if (store.compactRevision !== compacted) {
       compacted = store.compactRevision;
@@ -39,13 +39,11 @@ export function startAutoCompaction(
     }
     const oldest = Math.max(compacted, 1);
     if (mode === "periodic" && store.revision > oldest) timeline.note(now, store.revision);
-    if (now < dueAt || leaders.leader !== leaders.self) return;
+    if (now < dueAt || !isLeader) return null;
     const revision =
       mode === "revision" ? store.revision - keep : (timeline.revisionBefore(now - keep) ?? 0);
     // In periodic mode, the interval restarts only after a compaction.
     if (revision > oldest || mode === "revision") dueAt = now + intervalMs;
-    if (revision > oldest) node.submit([encodeCommand({ type: "compact", revision })], () => {});
+    return revision > oldest ? revision : null;
   };
-  let stop = clock.after(CHECK_MS, check);
-  return () => stop();
 }

@@ -10,14 +10,17 @@ import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "../request/call.ts";
 import { takeTurn } from "../request/slices.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import { type CompactionPolicy, compactionSchedule } from "./auto-compaction.ts";
 
 export interface CompactionDeps {
   readonly node: Pick<RaftNode<unknown>, "submit">;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly scheduler: Scheduler;
-  /** Null if only clients compact the history. */
+  /** The limits on the age and size of the history; null for none. */
   readonly retention: Retention | null;
+  /** One of etcd's schedules, if the operator has set one. */
+  readonly autoCompaction?: CompactionPolicy | null;
 }
 
 /** The check interval. It is short compared with the retention, which is minutes. */
@@ -27,11 +30,19 @@ const PURGE_MAX = 2_048;
 
 /** Returns a stop function. */
 export function startCompaction(deps: CompactionDeps): () => void {
-  const { leaders, store } = deps;
+  const { node, leaders, store, retention, autoCompaction } = deps;
   const clock = deps.scheduler.clockFor("compaction");
+  const schedule = autoCompaction ? compactionSchedule(autoCompaction, store, clock) : null;
+  const propose = (revision: number | null) => {
+    // If this entry is lost, a later check proposes another. Compacting twice is harmless.
+    if (revision !== null) node.submit([encodeCommand({ type: "compact", revision })], () => {});
+  };
   const check = () => {
     stopChecking = clock.after(INTERVAL_MS, check);
-    if (leaders.leader === leaders.self) compactIfDue(deps);
+    const isLeader = leaders.leader === leaders.self;
+    // The time of the last command is never ahead of cluster time, so nothing is compacted early.
+    if (isLeader && retention !== null) propose(store.compactionDue(store.clusterTime, retention));
+    if (schedule !== null) propose(schedule(isLeader));
   };
   const purge = () => {
     const hasMore = store.purge(PURGE_MAX) === PURGE_MAX;
@@ -52,14 +63,4 @@ export async function whenPurged(
 ): Promise<void> {
   do await takeTurn(scheduler, call);
   while (store.purge(PURGE_MAX) === PURGE_MAX);
-}
-
-/**
- * The time of the last command is never ahead of cluster time, so nothing is compacted too early.
- */
-function compactIfDue({ node, store, retention }: CompactionDeps): void {
-  const revision = retention && store.compactionDue(store.clusterTime, retention);
-  if (revision === null) return;
-  // If this entry is lost, the next check proposes it again. Compacting twice is harmless.
-  node.submit([encodeCommand({ type: "compact", revision })], () => {});
 }

@@ -195,7 +195,7 @@ export class KvService {
   /** Starts compaction, lease expiry and leader loss detection. Returns a stop function. */
   start(): () => void {
     const { node, leaders, limits, foundedAt = 0 } = this.#deps;
-    const { retention } = limits;
+    const { scheduler } = this;
     const lead = () => {
       // The log of a new cluster has only the entry that begins its first term.
       const isNew = node.status().lastIndex <= foundedAt + 1;
@@ -203,7 +203,7 @@ export class KvService {
     };
     lead();
     const stopListening = leaders.listen(lead);
-    const stopCompaction = startCompaction({ ...this.#deps, retention, scheduler: this.scheduler });
+    const stopCompaction = startCompaction({ ...this.#deps, ...limits, scheduler });
     const stopExpiry = startExpiry(this.#deps);
     const stopLeaderLoss = this.leaderLoss.start();
     void this.#catchUpAfterStart();

@@ -1,6 +1,7 @@
 /** The limits of the service. */
 import type { Retention } from "../kv/mvcc/retention.ts";
 import type { WatchLimits } from "../watch/limits.ts";
+import type { CompactionPolicy } from "./auto-compaction.ts";
 import type { WriteLimits } from "./writes.ts";
 
 export interface ServiceLimits {
@@ -8,8 +9,10 @@ export interface ServiceLimits {
   readonly electionMs: number;
   /** The timeout of calls from this node to the leader. */
   readonly callTimeoutMs: number;
-  /** Null if only clients compact the history. */
+  /** The limits on the age and size of the history; null for none. */
   readonly retention: Retention | null;
+  /** One of etcd's compaction schedules, if the operator has set one. */
+  readonly autoCompaction?: CompactionPolicy | null;
   /** Whether the operator has set a quota, in place of the default. */
   readonly isQuotaSet?: boolean;
   /** Whether that quota was set through etcd's flag. etcd stores small keys in less space. */

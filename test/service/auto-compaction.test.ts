@@ -2,25 +2,28 @@
 import { expect, test } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { type CompactionPolicy, startAutoCompaction } from "../../src/service/auto-compaction.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
+import type { CompactionPolicy } from "../../src/service/auto-compaction.ts";
+import { startCompaction } from "../../src/service/compaction.ts";
+import { ManualClock } from "../watch/fixtures.ts";
 import { putOf } from "./lab.ts";
 
 const MINUTE = 60;
 
-function nodeWith(policy: CompactionPolicy) {
+function nodeWith(autoCompaction: CompactionPolicy) {
   const store = new KvStore();
   const leaders = { self: "n1", leader: "n1" };
-  let now = 0;
-  let timer = () => {};
-  const clock = { now: () => now, after: (_ms: number, run: () => void) => void (timer = run) };
+  const clock = new ManualClock();
+  const scheduler = new Scheduler(clock);
   const node = { submit: ([bytes]: Uint8Array[]) => store.apply(bytes, 0) };
-  startAutoCompaction({ node, store, leaders, scheduler: { clock } } as never, policy);
+  startCompaction({ node, store, leaders, scheduler, retention: null, autoCompaction } as never);
+  // `clock.pass` stops just before its end, so start 1 ms late to include each second's timer.
+  clock.pass(1);
   /** Lets time pass, with one write each second if `isBusy`. */
   const pass = (seconds: number, isBusy = true) => {
     for (let second = 0; second < seconds; second++) {
       if (isBusy) store.apply(encodeCommand(putOf("a", "b")), 0);
-      now += 1_000;
-      timer();
+      clock.pass(1_000);
     }
   };
   return { store, leaders, pass };
