@@ -12,7 +12,7 @@ import type { Backup, Backups } from "../service/backups.ts";
 import { internalCall } from "../request/call.ts";
 import type { Config } from "../config/config.ts";
 import { durationMs } from "../config/values.ts";
-import { clientMemoryBytes } from "../config/sizing.ts";
+import { memoryAllowances } from "../config/memory.ts";
 import type { Log } from "../process/log.ts";
 import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
 
@@ -179,6 +179,6 @@ class BackupSchedule {
 function lagOf(backup: Backup, takenAt: number): string | null {
   if (performance.now() - takenAt > STALL_MS) return "the destination has stopped accepting data";
   // A running backup keeps overwritten values in memory.
-  const isLarge = backup.replacedBytes() > clientMemoryBytes() / 2;
+  const isLarge = backup.replacedBytes() > memoryAllowances().backup;
   return isLarge ? "the upload is too slow for the current write rate" : null;
 }

@@ -1,6 +1,12 @@
 /** Limits that are derived from the available memory and disk space, or fixed. */
-import { getHeapStatistics } from "node:v8";
 import type { Config } from "./config.ts";
+import {
+  availableBytes,
+  IDLE_BYTES,
+  memoryAllowances,
+  QUOTA_BYTES_MIN,
+  QUOTA_SHARE,
+} from "./memory.ts";
 import { machineBytes } from "../process/heap-limit.ts";
 import type { SnapshotLimits } from "../node/snapshots.ts";
 import type { RaftOptions } from "../raft/options.ts";
@@ -25,15 +31,8 @@ const HISTORY_DISK_SHARE = 1 / 8;
 /** How long a stopping node waits for running requests. Fixed, as Docker kills it after 10 s. */
 export const DRAIN_MS = 5_000;
 
-/** The memory of a node without data. */
-const IDLE_BYTES = 40 * MIB;
 /** Enough for a node with little data and many clients. */
 const RECOMMENDED_BYTES_MIN = 512e6;
-/**
- * The default quota, as a share of the memory beyond IDLE_BYTES. History and stored responses add
- * up to 40 % to the data, and the log, clients, garbage collector and page cache need the rest.
- */
-const QUOTA_SHARE = 0.25;
 /** A configured quota above this share of the memory causes a warning. */
 const QUOTA_SHARE_MAX = 0.5;
 /**
@@ -41,23 +40,9 @@ const QUOTA_SHARE_MAX = 0.5;
  * is a margin, because free space is checked only once a second.
  */
 const QUOTA_DISK_SHARE = 1 / 4;
-const QUOTA_BYTES_MIN = 4 * MIB;
-/** The share of the memory for requests and responses. The minimum fits a few of the largest. */
-const CLIENTS_SHARE = 1 / 8;
-const CLIENTS_BYTES_MIN = 80 * MIB;
-const CLIENTS_BYTES_MAX = 512 * MIB;
-/** The memory required per allowed connection. One with a pending request uses up to 19 KB. */
-const CONNECTION_SHARE_BYTES = 40 * 1024;
-const CONNECTIONS_MIN = 1_024;
-/**
- * The old state stays in memory while a received snapshot loads only if it is within this share.
- */
-const BESIDE_SHARE = 1 / 16;
-const BESIDE_BYTES_MAX = 64 * MIB;
 /** A snapshot is due when the log reaches this share of the memory. */
 const LOG_SHARE = 1 / 16;
-/** The shares of the memory and of the disk for the log while a snapshot is written. */
-const LOG_SHARE_MAX = 1 / 4;
+/** The share of the disk for the log while a snapshot is written. */
 const LOG_DISK_SHARE_MAX = 1 / 8;
 /** Beyond a gigabyte, the log may grow to this share of the quota. */
 const LOG_QUOTA_SHARE_MAX = 1 / 2;
@@ -65,36 +50,10 @@ const UNLIMITED = Number.MAX_SAFE_INTEGER;
 /** The memory required per log entry: about twenty times the heap size of the smallest entry. */
 const ENTRY_SHARE_BYTES = 5_000;
 
-/** The maximum size of V8's young generation, which cannot hold long-lived data. */
-const YOUNG_BYTES = 96 * MIB;
-
-/**
- * The memory available to this process. Keys and small values live in V8's heap, whose limit is the
- * machine's memory unless the operator has set one: see heap-limit.ts.
- */
-function availableBytes(): number {
-  return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machineBytes());
-}
-
-/** How much memory the requests and responses of all clients may take. */
-export function clientMemoryBytes(): number {
-  const bytes = Math.min(Math.floor(availableBytes() * CLIENTS_SHARE), CLIENTS_BYTES_MAX);
-  return Math.max(bytes, CLIENTS_BYTES_MIN);
-}
-
-/** The maximum number of client connections. Their memory is outside the request budget. */
-export function connectionsFor(bytes = availableBytes()): number {
-  return Math.max(Math.floor((bytes - IDLE_BYTES) / CONNECTION_SHARE_BYTES), CONNECTIONS_MIN);
-}
-
 /** How much data this node can hold, as `src/kv/quota.ts` counts it. */
 export function quotaBytes(config: Pick<Config, "quotaBytes" | "diskQuotaBytes">): number {
   const ofDisk = Math.floor((config.diskQuotaBytes ?? UNLIMITED) * QUOTA_DISK_SHARE);
-  return config.quotaBytes ?? Math.min(memoryQuotaBytes(), ofDisk);
-}
-
-function memoryQuotaBytes(): number {
-  return Math.max(Math.floor((availableBytes() - IDLE_BYTES) * QUOTA_SHARE), QUOTA_BYTES_MIN);
+  return config.quotaBytes ?? Math.min(memoryAllowances().data, ofDisk);
 }
 
 /** A warning if the quota may need more memory than this node has. */
@@ -179,7 +138,7 @@ export function serviceSettings(config: Config) {
 function logBytesMax(config: Config): number {
   const ofDisk = (config.diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
   const ofQuota = Math.max(GIB, quotaBytes(config) * LOG_QUOTA_SHARE_MAX);
-  return Math.floor(Math.min(availableBytes() * LOG_SHARE_MAX, ofDisk, ofQuota));
+  return Math.floor(Math.min(memoryAllowances().log, ofDisk, ofQuota));
 }
 
 /** The WAL segment size. Large segments slow startup, and each segment holds a file descriptor. */
@@ -232,6 +191,6 @@ export function snapshotLimits(config: Config): SnapshotLimits {
     logBytes: config.snapshotBytes,
     // Keep recent entries, so that a briefly disconnected follower catches up without a snapshot.
     trailingEntries: Math.floor(entries / 2),
-    liveLoadBytesMax: Math.min(availableBytes() * BESIDE_SHARE, BESIDE_BYTES_MAX),
+    liveLoadBytesMax: memoryAllowances().oldState,
   };
 }

@@ -6,7 +6,6 @@ import { newIncarnation, ownPeerUrl } from "../bootstrap/local-identity.ts";
 import { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Config } from "../config/config.ts";
 import {
-  clientMemoryBytes,
   fitted,
   quotaBytes,
   raftOptions,
@@ -14,6 +13,7 @@ import {
   serviceSettings,
   snapshotLimits,
 } from "../config/sizing.ts";
+import { memoryAllowances } from "../config/memory.ts";
 import type { Quota } from "../kv/commands/command.ts";
 import { FORMAT } from "../kv/format.ts";
 import { LOWERED_FORMAT } from "../kv/snapshot/oldest-format.ts";
@@ -177,7 +177,11 @@ function serviceOptions(
     memberOf(node.currentMembers().configuration, id)?.profile?.clientUrls.find(isClientUrl) ??
     null;
   return {
-    limits: serviceLimits(config.electionMs, serviceSettings(config), clientMemoryBytes()),
+    limits: serviceLimits(
+      config.electionMs,
+      serviceSettings(config),
+      memoryAllowances().pendingWrites,
+    ),
     clientUrlOf: (id) => (id === name ? config.clientUrl : clientUrlOf(id)),
     peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),
     formatOf: (id) => (id === name ? FORMAT : transport.formatOf(id)),

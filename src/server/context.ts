@@ -2,7 +2,8 @@
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
-import { connectionsFor, largeQuotaLine } from "../config/sizing.ts";
+import { connectionsFor } from "../config/memory.ts";
+import { largeQuotaLine } from "../config/sizing.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import { WorkProfiler } from "../lib/work-profiler.ts";
 import { affordable, fewFilesLine, filesMax } from "../process/descriptors.ts";

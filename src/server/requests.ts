@@ -6,7 +6,7 @@ import { Scheduler } from "../lib/scheduler.ts";
 import type { WorkProfiler } from "../lib/work-profiler.ts";
 import { RequestLayer } from "../request/scope.ts";
 import { failStop } from "../process/lifetime.ts";
-import { clientMemoryBytes } from "../config/sizing.ts";
+import { memoryAllowances } from "../config/memory.ts";
 import type { Log } from "../process/log.ts";
 import { counter, gauge, type Metrics, type MetricTable } from "../metrics/registry.ts";
 import { throttled } from "../process/throttle.ts";
@@ -35,7 +35,7 @@ export function guardOf(log: Log, report: GuardDeps["report"]): Guard {
 }
 
 export function createRequestLayer(log: Log, turns: WorkProfiler, metrics: Metrics): RequestLayer {
-  const bytesMax = clientMemoryBytes();
+  const bytesMax = memoryAllowances().requests;
   const guard = guardOf(log, (error, what) => requests.report(error, what));
   const requests: RequestLayer = new RequestLayer({
     scheduler: new Scheduler(nodeClock, (what) => turns.begin(what), guard),

@@ -31,11 +31,11 @@ const MIB = 1024 * 1024;
 export function serviceLimits(
   electionMs: number,
   settings: Omit<ServiceLimits, "writes" | "electionMs" | "callTimeoutMs">,
-  clientMemoryBytes = 512 * MIB,
+  pendingWriteBytes = 128 * MIB,
 ): ServiceLimits {
   return {
-    // 20,000 is about one second of a leader's throughput. Commands are copies of the requests.
-    writes: { writesMax: 20_000, bytesMax: clientMemoryBytes / 4 },
+    // 20,000 is about one second of a leader's throughput.
+    writes: { writesMax: 20_000, bytesMax: pendingWriteBytes },
     electionMs,
     // A healthy leader responds much sooner, and clients still get an error reasonably fast.
     callTimeoutMs: 4 * electionMs,

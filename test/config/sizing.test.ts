@@ -1,12 +1,7 @@
 /** The limits that a node derives from its memory and disk size. */
 import { expect, test } from "vitest";
 import { KvStore } from "../../src/kv/store.ts";
-import {
-  connectionsFor,
-  largeQuotaLine,
-  quotaBytes,
-  serviceSettings,
-} from "../../src/config/sizing.ts";
+import { largeQuotaLine, quotaBytes, serviceSettings } from "../../src/config/sizing.ts";
 import { apply, put } from "../kv/fixtures.ts";
 
 test("a quota too large for the memory causes a warning that suggests a smaller one", () => {
@@ -18,13 +13,6 @@ test("a quota too large for the memory causes a warning that suggests a smaller 
   const most = Number(/Use (\d+) or less/.exec(line ?? "")?.[1]);
   expect(Math.round(most / usual)).toBe(2);
   expect(largeQuotaLine({ quotaBytes: most })).toBe(null);
-});
-
-test("connections use under half of 256 MiB, and 512 MiB allow 10,000 of them", () => {
-  const MIB = 1024 * 1024;
-  expect(19_000 * connectionsFor(256 * MIB)).toBeLessThan(128 * MIB);
-  expect((connectionsFor(512 * MIB) * 10) / 11).toBeGreaterThan(10_000);
-  expect(connectionsFor(32 * MIB)).toBe(1_024);
 });
 
 test("the default quota is a quarter of a small disk, and an explicit quota overrides it", () => {

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { frameOf } from "./frames.ts";
 import { KV, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";
-import { clientMemoryBytes } from "../../src/config/sizing.ts";
+import { memoryAllowances } from "../../src/config/memory.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 import { callHeaders, Flag, type Frame, headerBlock, RawConnection, Type } from "./raw-http2.ts";
@@ -16,7 +16,7 @@ type AnyMethod = Parameters<typeof methodOf<DescMessage, DescMessage>>[0];
 
 const MIB = 1024 * 1024;
 /** The memory budget, doubled to allow for garbage from encoding. */
-const GROWTH_MAX_BYTES = 2 * clientMemoryBytes();
+const GROWTH_MAX_BYTES = 2 * memoryAllowances().requests;
 
 let cluster: Cluster;
 let node: Member;

@@ -5,7 +5,7 @@ import { request } from "node:http";
 import { connect, type Socket } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { clientServerLimits } from "../../src/http/limits.ts";
-import { clientMemoryBytes } from "../../src/config/sizing.ts";
+import { memoryAllowances } from "../../src/config/memory.ts";
 import { watchLimits } from "../../src/watch/limits.ts";
 import { call, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
@@ -17,7 +17,7 @@ const MIB = 1024 * KIB;
 /** Much less than what would be held for clients that never read, and more than a heap's breath. */
 const GROWTH_MAX_BYTES = 256 * MIB;
 /** All that may be unread, and as much again for how it is made. */
-const UNSENT_GROWTH_MAX_BYTES = 2 * clientMemoryBytes();
+const UNSENT_GROWTH_MAX_BYTES = 2 * memoryAllowances().requests;
 
 let cluster: Cluster;
 let node: Member;

@@ -389,8 +389,8 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [
       {
         file: "src/config/sizing.ts",
-        from: "Math.min(memoryQuotaBytes(), ofDisk)",
-        to: "memoryQuotaBytes()",
+        from: "Math.min(memoryAllowances().data, ofDisk)",
+        to: "memoryAllowances().data",
       },
     ],
     tests: ["test/config/sizing.test.ts"],
