@@ -96,7 +96,7 @@ test("the front end has at most 100 lines, and imports only the service, request
     ([, name]) => name,
   );
   expect(source.split("\n").length).toBeLessThanOrEqual(101);
-  expect(imported.filter((name) => !/^(service\/|request\/|kv\/key$)/.test(name ?? ""))).toEqual(
-    [],
-  );
+  expect(
+    imported.filter((name) => !/^(service\/|request\/|kv\/mvcc\/key$)/.test(name ?? "")),
+  ).toEqual([]);
 });
