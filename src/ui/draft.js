@@ -81,7 +81,7 @@ export function ttlError({ keepsExpiry, ttl }) {
   return "The TTL must be a number of seconds, at least 0.1.";
 }
 
-/** Converts a valid draft to a change for `guarded` in transactions.js. */
+/** Converts a valid draft to a change for `guardedTxn` in transactions.js. */
 export function changeOf(draft) {
   const seconds = draft.ttl.trim() === "" ? undefined : Number(draft.ttl);
   const ttl = draft.keepsExpiry ? "keep" : seconds;
