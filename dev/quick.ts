@@ -11,8 +11,8 @@ const ROOT = join(import.meta.dirname, "..");
 const TYPES = "node_modules/.cache/quick.tsbuildinfo";
 
 /**
- * Where to look for tests: changed ones themselves, and those of the folders of `src` that have
- * changed. Of these, vitest runs only the tests that import something changed.
+ * Selects the changed test files, and the test folders of the changed `src` folders. Of these,
+ * vitest runs only the tests that import a changed file.
  */
 export function placesOfTests(changed: readonly string[]): readonly string[] {
   const places = changed.flatMap((path) => {
@@ -27,7 +27,7 @@ function git(...args: readonly string[]): string {
   return execFileSync("git", args, { cwd: ROOT, encoding: "utf8", stdio: "pipe" }).trim();
 }
 
-/** Runs a tool, and prints what it says when it has ended. Returns whether it found nothing. */
+/** Runs a tool, and prints its output after it exits. Returns whether it succeeded. */
 async function passes(tool: string, args: readonly string[]): Promise<boolean> {
   const path = join(ROOT, "node_modules/.bin", tool);
   const child = spawn(path, args, { cwd: ROOT, stdio: ["ignore", "pipe", "inherit"] });

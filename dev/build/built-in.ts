@@ -16,7 +16,7 @@ export interface Locked {
 
 const locked: ReadonlyMap<string, Locked> = new Map(Object.entries(lock.packages));
 
-/** Those packages and all that they depend on, by their paths, in the order of the lock file. */
+/** The bundled packages and their transitive dependencies, by path, in lock file order. */
 export function builtInPackages(): readonly (readonly [path: string, Locked])[] {
   const paths = new Set(about.builtIn.map((name) => resolved(name, "")));
   for (const path of paths) {

@@ -1,4 +1,4 @@
-/** Joins the program and its packages in a few files, which start twice as fast as the source. */
+/** Bundles the program and its packages into a few files, which halves the startup time. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build, type Plugin } from "rolldown";
@@ -9,8 +9,8 @@ const ROOT = join(import.meta.dirname, "..", "..");
 const ASSET = "asset:";
 
 /**
- * Makes each file of `/docs` and `/ui` a module of its own, which is loaded when the file is asked
- * for. The program then finds them wherever it is copied to.
+ * Embeds each file of `/docs` and `/ui` as a lazily loaded module, so that the program needs no
+ * asset files at run time.
  */
 const assetsInside: Plugin = {
   name: "assets-inside",
@@ -31,7 +31,7 @@ const assetsInside: Plugin = {
       }`;
   },
 };
-/** The thread that makes bcrypt hashes gets the library as text. */
+/** Embeds the bcrypt library as source text for the hashing worker thread. */
 const bcryptInside: Plugin = {
   name: "bcrypt-inside",
   load(id) {
@@ -55,14 +55,14 @@ export async function bundle(folder: string): Promise<string> {
       dir: folder,
       format: "esm",
       chunkFileNames: "lib/[name]-[hash].js",
-      // Some packages need others to have run before them, such as `reflect-metadata`.
+      // Some packages depend on the side effects of others, such as `reflect-metadata`.
       strictExecutionOrder: true,
     },
   });
   return join(folder, "quorate.js");
 }
 
-/** Writes the whole program into one file, which needs no other one. */
+/** Writes the whole program into one self-contained file. */
 export async function bundleInOne(file: string): Promise<void> {
   const output = { file, format: "esm", codeSplitting: false } as const;
   await build({ ...common, input: "src/main.ts", output });

@@ -19,7 +19,7 @@ const manifest = {
   type,
   engines,
   exports: { types: "./index.d.ts", default: "./index.js" },
-  // Ranges, so that a program gets fixes, and shares the packages with others.
+  // Version ranges let users get fixes and deduplicate these packages.
   dependencies: {
     "eventsource-parser": `^${versions["eventsource-parser"]}`,
     undici: `^${versions.undici}`,

@@ -19,7 +19,7 @@ interface Manifest {
 const ROOT = join(import.meta.dirname, "..", "..");
 const LICENSE_FILE = /^(?:mit-)?(?:licen[cs]e|copying)/i;
 const APACHE_END = "END OF TERMS AND CONDITIONS";
-/** Source files that begin with a notice which their package has nowhere else. */
+/** Source files whose header is the only place where their package has its notice. */
 const HEADERS: Readonly<Record<string, readonly string[]>> = {
   "@bufbuild/protobuf": ["dist/esm/index.js", "dist/esm/wire/varint.js"],
   "@connectrpc/connect": ["dist/esm/index.js"],
@@ -65,7 +65,7 @@ function standardText(license: string, { name, author }: Manifest): string {
   return terms.trimStart() + APACHE_END;
 }
 
-/** Replaces each text that an earlier package has too with a reference to that package. */
+/** Replaces each duplicate license text with a reference to the first package that has it. */
 export function withoutRepeats(notices: readonly Notice[]): Notice[] {
   return notices.map((notice) => {
     const first = notices.find(({ text }) => text === notice.text) ?? notice;

@@ -1,4 +1,4 @@
-/** The licenses of the packages that are built into the program, which must go with it. */
+/** Collects the licenses of the bundled packages, which must ship with the program. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { builtInPackages } from "./built-in.ts";

@@ -13,7 +13,7 @@ const DIST = join(ROOT, "dist");
 
 rmSync(DIST, { recursive: true, force: true });
 await bundle(DIST);
-// The paths of the program and the client in 0.1.0.
+// Keep the paths that the program and the client had in 0.1.0.
 mkdirSync(join(DIST, "src/client"), { recursive: true });
 const main = '#!/usr/bin/env node\nimport "../quorate.js";\n';
 writeFileSync(join(DIST, "src/main.js"), main, { mode: 0o755 });

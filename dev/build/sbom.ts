@@ -8,7 +8,7 @@ import { swaggerUi } from "./swagger-ui.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 
-/** In the format of CycloneDX. `time` is in seconds since 1970. */
+/** Returns CycloneDX JSON. `time` is a Unix timestamp in seconds. */
 export function billOfMaterials(time: number): string {
   const args = ["sbom", "--sbom-format=cyclonedx", "--package-lock-only"];
   const text = execFileSync("npm", args, { cwd: ROOT, encoding: "utf8", maxBuffer: 2 ** 26 });
@@ -39,7 +39,7 @@ export function billOfMaterials(time: number): string {
       .filter(({ ref }) => refs.has(ref))
       .map(({ ref, dependsOn }) => ({ ref, dependsOn: dependsOn.filter((on) => refs.has(on)) })),
   ];
-  // These would differ each time.
+  // Remove the fields that would make the output irreproducible.
   delete bill.serialNumber;
   bill.metadata.timestamp = new Date(time * 1_000).toISOString();
   const { node: version } = process.versions;

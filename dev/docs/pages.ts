@@ -1,7 +1,4 @@
-/**
- * The documents as pages of a site: which there are, in which order, and where a link leads.
- * README.md has the order.
- */
+/** Lists the pages of the documentation site in README.md's order, and resolves their links. */
 import { existsSync, readFileSync } from "node:fs";
 import { basename, join, posix } from "node:path";
 
@@ -10,13 +7,13 @@ interface Page {
   readonly link: string;
 }
 
-/** A group of the side bar. */
+/** A group of pages in the sidebar. */
 export interface Section {
   readonly text: string;
   readonly items: Page[];
 }
 
-/** The rows of the README's table of pages. One with a first cell starts a section. */
+/** Parses the README's table of pages. A row with a non-empty first cell starts a section. */
 export function sectionsOf(root: string): Section[] {
   const readme = readFileSync(join(root, "README.md"), "utf8");
   const rows = readme.matchAll(/^\|([^|]*)\|\[.*?\]\(([\w/-]+\.md)\)\|/gm);
@@ -29,8 +26,8 @@ export function sectionsOf(root: string): Section[] {
 }
 
 /**
- * Where a link of the document `from` leads on the site: a page begins with a slash. `null`: to a
- * file that is no page.
+ * Resolves a link in the document `from` to its address on the site. Page addresses start with a
+ * slash. Returns null if the target file is not a page.
  */
 export function pageLink(root: string, from: string, href: string): string | null {
   if (/^([a-z]+:|#)/.test(href)) return href;
@@ -41,12 +38,12 @@ export function pageLink(root: string, from: string, href: string): string | nul
   return `${addressOf(target)}${anchor === undefined ? "" : `#${anchor}`}`;
 }
 
-/** Documents are those of `docs`, and those beside README.md. */
+/** Pages are the Markdown files in `docs` and in the repository root. */
 export function isPage(path: string): boolean {
   return /^(docs\/)?[\w-]+\.md$/.test(path);
 }
 
-/** Its title is its first heading. */
+/** A page's title is its first heading. */
 export function pageOf(root: string, path: string): Page {
   const [, title = basename(path)] = /^# (.*)$/m.exec(readFileSync(join(root, path), "utf8")) ?? [];
   return { text: title, link: addressOf(path) };

@@ -92,7 +92,7 @@ async function take(page: Page, view: string): Promise<void> {
   await page.setViewportSize(SIZES.desktop);
 }
 
-/** Takes the dialog that the first button with this name opens, in the element `within`. */
+/** Captures the dialog opened by the first button with this name inside `within`. */
 async function takeDialog(page: Page, view: string, name: string, within = "main"): Promise<void> {
   await page.locator(within).getByRole("button", { name, exact: true }).first().click();
   await take(page, `dialog-${view}`);

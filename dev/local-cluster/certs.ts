@@ -1,12 +1,12 @@
-/** Certificates for `make run CERTS=certs`, which `quorate certs create` has made before. */
+/** Loads the certificates from `quorate certs create` for `make run CERTS=certs`. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
 import { CertsFolder } from "../../src/tls/certs/folder.ts";
 
-/** Those of nodes that are added are valid for so long, as `quorate certs create` has it. */
+/** The validity of certificates for added nodes, the same as in `quorate certs create`. */
 const DAYS = 365;
-/** Whose certificate this process shows, as the cluster may have authentication. */
+/** The user whose certificate this process presents, in case authentication is enabled. */
 const USER = "root";
 
 export class DevCerts {
@@ -14,7 +14,7 @@ export class DevCerts {
   readonly agent: Agent;
   readonly #folder: string;
 
-  /** Throws, in one line, if a file is missing. */
+  /** Throws a one-line error if a file is missing. */
   constructor(folder: string) {
     this.#folder = folder;
     try {
@@ -29,14 +29,14 @@ export class DevCerts {
     }
   }
 
-  /** Makes the certificate of a node that is new. Throws, in one line, where it cannot. */
+  /** Creates the node's certificate if it has none. Throws a one-line error on failure. */
   async make(node: string): Promise<void> {
     const folder = new CertsFolder(this.#folder, DAYS);
     if (folder.subjects.some(({ name }) => name === node)) return;
     await folder.certify({ name: node, hosts: ["127.0.0.1"] });
   }
 
-  /** The settings of a node. Clients may show a certificate, or say who they are otherwise. */
+  /** The node's TLS flags. Client certificates are optional. */
   flagsOf(node: string): Readonly<Record<string, string>> {
     const files = {
       "cert-file": join(this.#folder, `${node}.crt`),

@@ -1,4 +1,4 @@
-/** The nodes of `make run`: those that have a directory in its folder. */
+/** The cluster of `make run`. Each node has a data directory in the cluster's folder. */
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -6,14 +6,14 @@ import { fetch, type Response } from "undici";
 import type { DevCerts } from "./certs.ts";
 import { DevNode } from "./node.ts";
 
-/** Whoever founds the cluster, where there is none yet. */
+/** The initial members of a new cluster. */
 const FOUNDERS = ["n1", "n2", "n3"];
-/** So many names there are: each has its ports. */
+/** The number of node names, each with its own ports. */
 const NODES_MAX = 9;
-/** For the cluster to agree on who is a member, or the leader. */
+/** The timeout for a membership change or an election. */
 const CHANGE_MS = 10_000;
 const POLL_MS = 100;
-/** The life of the token by which a node joins. */
+/** The TTL of a join token. */
 const JOIN_SECONDS = 60;
 
 const USERS_WITHOUT_CERTS =
@@ -35,13 +35,13 @@ export interface DevClusterOptions {
   readonly certs: DevCerts | null;
   /** Prints one line of a node. */
   readonly print: (name: string, line: string) => void;
-  /** A node has ended, and nobody here wanted that. */
+  /** Called when a node exits unexpectedly. */
   readonly onLost: (name: string, how: string) => void;
 }
 
 /**
- * A cluster on this machine that grows and shrinks. Methods for people answer in one line, or
- * reject with one.
+ * A local cluster whose nodes can be added and removed. The methods behind user commands return a
+ * short message, or reject with one.
  */
 export class DevCluster {
   readonly #options: DevClusterOptions;
@@ -62,7 +62,7 @@ export class DevCluster {
     return [...this.#nodes.values()];
   }
 
-  /** Throws, in one line, where one cannot. */
+  /** Throws a one-line error if a node cannot start. */
   async start(): Promise<void> {
     for (const node of this.nodes) await node.start(this.#membershipOf(node.name));
   }
@@ -76,7 +76,7 @@ export class DevCluster {
     return answers.every((response) => response?.ok === true);
   }
 
-  /** The running node that says it leads. Throws, in one line, if it says so only to users. */
+  /** The running leader, or null. Throws if the status endpoint requires authentication. */
   async leader(): Promise<DevNode | null> {
     for (const node of this.nodes) {
       if (!node.isRunning) continue;
@@ -107,7 +107,7 @@ export class DevCluster {
     return `${name} was the leader, and was killed with kill -9. To restart it: make start`;
   }
 
-  /** Without a name, all that have ended. */
+  /** Restarts the named node, or all stopped nodes if the name is empty. */
   async startAgain(name: string): Promise<string> {
     const named = this.#nodes.get(name);
     if (name !== "" && named === undefined) return this.#noSuchNode();
@@ -121,7 +121,7 @@ export class DevCluster {
     return `error: NODE must be one of ${[...this.#nodes.keys()].join(", ")}`;
   }
 
-  /** A new node, which joins by itself. */
+  /** Starts a new node that joins the cluster. */
   async add(): Promise<string> {
     const free = Array.from({ length: NODES_MAX }, (_, at) => `n${at + 1}`);
     const name = free.find((candidate) => !this.#nodes.has(candidate));
@@ -138,7 +138,7 @@ export class DevCluster {
     return `error: ${name} could not join: see its last log line in the terminal of make run`;
   }
 
-  /** Undefined: the cluster has no users. */
+  /** Returns undefined if no token is issued, as when authentication is disabled. */
   async #joinToken(): Promise<string | undefined> {
     const leader = await this.#awaitLeader();
     const body = { purpose: "join", ttl: JOIN_SECONDS };
@@ -146,7 +146,7 @@ export class DevCluster {
     return response?.ok === true ? ((await response.json()) as { token: string }).token : undefined;
   }
 
-  /** Waits until the node is ready. False: it has ended before. */
+  /** Waits until the node is ready. Returns false if it exits first. */
   async #hasJoined(node: DevNode): Promise<boolean> {
     const giveUpAt = performance.now() + CHANGE_MS;
     while (node.isRunning && performance.now() < giveUpAt) {
@@ -156,7 +156,7 @@ export class DevCluster {
     return node.isRunning;
   }
 
-  /** Takes a node out of the cluster, ends it, and removes its data, which is of no more use. */
+  /** Removes a node from the cluster, stops it, and deletes its data. */
   async remove(name: string): Promise<string> {
     const node = this.#nodes.get(name);
     if (node === undefined) return this.#noSuchNode();
@@ -168,7 +168,7 @@ export class DevCluster {
     return `${name} was removed, and its data was deleted`;
   }
 
-  /** Asks the others, as some may be joining or gone. Null: it is no member any more. */
+  /** Tries each other node, since some may be joining or down. Returns an error text or null. */
   async #takeOut(node: DevNode): Promise<string | null> {
     const others = this.nodes.filter((other) => other !== node && other.isRunning);
     let complaint = "no other node is running";
@@ -189,7 +189,7 @@ export class DevCluster {
     const giveUpAt = performance.now() + CHANGE_MS;
     for (;;) {
       const response = await this.#ask(memberUrl, "DELETE");
-      // One that was asked before may have done it, and not have said so.
+      // A 404 means that an earlier attempt may have succeeded without a response.
       if (response?.ok === true || response?.status === 404) return null;
       const refusal = (await response?.json()) as Refusal | undefined;
       const isBusy = refusal?.code === "CONFIG_CHANGE_IN_PROGRESS";
@@ -213,8 +213,8 @@ export class DevCluster {
   }
 
   /**
-   * Whoever has data knows from it who the members are; a founder is told who the first ones were
-   * all the same, so that it says so where its data is of another cluster.
+   * Chooses a node's bootstrap flags. A node with data needs none, but initial members still get
+   * the initial cluster, so that they report data from a different cluster.
    */
   #membershipOf(name: string): { join: string } | { founders: string } | null {
     const { folder, peerPort, certs } = this.#options;
@@ -231,7 +231,7 @@ export class DevCluster {
     return this.nodes.map(({ url }) => url).join(",");
   }
 
-  /** Null: there was no answer. */
+  /** Returns null if there is no response. */
   #ask(
     url: string,
     method: "GET" | "POST" | "DELETE" = "GET",
@@ -249,7 +249,7 @@ export class DevCluster {
   }
 }
 
-/** The 3 of n3; null: not the name of such a node. */
+/** Returns 3 for "n3", or null for an invalid node name. */
 function numberOf(name: string): number | null {
   const found = /^n([1-9])$/.exec(name)?.[1];
   return found === undefined ? null : Number(found);

@@ -1,12 +1,12 @@
-/** How another terminal talks to a running `make run`: one line there, one line back. */
+/** The control socket of `make run`. Another terminal sends one command line and gets a reply. */
 import { rmSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 /**
- * Answers each line, with `error: …` where `answer` rejects. Throws where another process
- * does so already for this folder.
+ * Responds to each line, with `error: …` if the handler rejects. Throws if another process already
+ * serves this folder.
  */
 export async function serveControl(
   folder: string,
@@ -17,7 +17,7 @@ export async function serveControl(
   }
   rmSync(socketIn(folder), { force: true });
   const server = createServer((socket) => {
-    socket.on("error", () => socket.destroy()); // Whoever asked has gone.
+    socket.on("error", () => socket.destroy()); // The client has disconnected.
     createInterface(socket).once("line", (line) => {
       void answer(line)
         .catch((error: Error) => `error: ${error.message}`)
@@ -30,7 +30,7 @@ export async function serveControl(
   });
 }
 
-/** Sends a line and returns what is said to it; null where nobody listens. */
+/** Sends a command and returns the response, or null if no server is listening. */
 export function tell(folder: string, line: string): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = connect(socketIn(folder));
@@ -45,7 +45,7 @@ export function tell(folder: string, line: string): Promise<string | null> {
   });
 }
 
-/** The path of a socket must be short, so that of the folder should be relative. */
+/** Unix socket paths must be short, so `folder` should be a relative path. */
 function socketIn(folder: string): string {
   return join(folder, "run.sock");
 }

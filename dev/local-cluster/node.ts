@@ -1,4 +1,4 @@
-/** One node of `make run`: its process, and its lines on this terminal. */
+/** Runs one node process of `make run`, and forwards its output to the terminal. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
@@ -15,13 +15,13 @@ export interface DevNodeOptions {
   readonly certs: DevCerts | null;
   /** Prints one line. */
   readonly print: (line: string) => void;
-  /** The process has ended, and nobody here wanted that. */
+  /** Called when the process exits unexpectedly. */
   readonly onLost: (how: string) => void;
 }
 
 /**
- * Where a node without data comes from: it joins, by a token where there are users, or founds the
- * cluster. Null: it has data.
+ * How a node bootstraps: by joining (with a token if authentication is enabled), or as an initial
+ * member. Null if it only needs its existing data.
  */
 export type Membership =
   | { readonly join: string; readonly token?: string | undefined }
@@ -46,7 +46,7 @@ export class DevNode {
     return this.#process !== null;
   }
 
-  /** Throws, in one line, where a port is taken. */
+  /** Throws a one-line error if a port is in use. */
   async start(membership: Membership): Promise<void> {
     const { name, clientPort, peerPort, dataDir, certs, print } = this.#options;
     await checkFree(clientPort);
@@ -59,11 +59,11 @@ export class DevNode {
       ...settingOf(membership),
       ...certs?.flagsOf(name),
       "log-format": "pretty",
-      // Elections and what to do next would be lost among those lines.
+      // Status lines would bury the election messages and the instructions.
       "status-seconds": "0",
     };
     const flags = Object.entries(settings).flatMap(([flag, value]) => [`--${flag}`, value]);
-    // A process with a channel to its parent cannot raise the limit of its heap by itself.
+    // A process with an IPC channel to its parent cannot raise its own heap limit.
     const heap = `--max-old-space-size=${Math.floor(machineBytes() / 2 ** 20)}`;
     const args = [
       heap,
@@ -73,7 +73,7 @@ export class DevNode {
       "serve",
       ...flags,
     ];
-    // In a group of its own: Ctrl-C is for the one who started it, who then ends all in order.
+    // Use a separate process group, so that Ctrl-C reaches only the parent, which stops the nodes.
     const child = spawn(process.execPath, args, {
       detached: true,
       env: { ...process.env, ...tokenOf(membership) },
@@ -84,19 +84,19 @@ export class DevNode {
     for (const stream of [child.stdout, child.stderr]) {
       if (stream !== null) createInterface(stream).on("line", print);
     }
-    // At "exit", its last lines may still be unread.
+    // Wait for "close", because output may still be unread at "exit".
     child.once("close", (code, signal) => {
       this.#process = null;
       if (this.#isWanted) this.#options.onLost(signal ?? `exit code ${code}`);
     });
   }
 
-  /** As a power failure would. */
+  /** Simulates a crash. */
   async kill(): Promise<void> {
     await this.#end("SIGKILL");
   }
 
-  /** In good order. */
+  /** Shuts down gracefully. */
   async stop(): Promise<void> {
     await this.#end("SIGTERM");
   }

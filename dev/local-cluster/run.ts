@@ -1,11 +1,11 @@
-/** `make run`: a cluster on this machine, until Ctrl-C. `make start` etc. talk to it. */
+/** `make run`: runs a local cluster until Ctrl-C. Targets such as `make start` control it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createColors } from "picocolors";
 import { serveControl } from "./control.ts";
 import { DevCerts } from "./certs.ts";
 import { DevCluster } from "./cluster.ts";
 
-/** Colours are for people: picocolors would also use them where the variable CI is set. */
+/** Use colors only on a terminal. By default, picocolors also uses them if CI is set. */
 const colors = createColors(process.stdout.isTTY === true);
 const COLORS = [colors.cyan, colors.magenta, colors.yellow, colors.blue, colors.green];
 const POLL_MS = 100;
@@ -53,7 +53,7 @@ function readPort(variable: string, text = ""): number {
   return giveUp(`${variable} must be a port number such as 6001, not ${text}`);
 }
 
-/** Before anything was started. */
+/** Exits with an error. Use this only before any node has started. */
 function giveUp(complaint: string): never {
   console.error(colors.red(`make run: ${complaint}`));
   process.exit(1);
@@ -64,7 +64,7 @@ function print(name: string, line: string): void {
   console.log(`${color(`${name} |`)} ${line}`);
 }
 
-/** Ends all nodes, then this. With a complaint, the exit code is 1. */
+/** Stops all nodes and exits, with code 1 if an error message is given. */
 async function end(complaint?: string): Promise<void> {
   if (isEnding) return;
   isEnding = true;
@@ -81,7 +81,7 @@ async function ready(): Promise<void> {
   }
   isReady = true;
   const [first, second] = cluster.nodes;
-  // The other targets look there, too, unless they are told.
+  // The other make targets default to the same folder.
   const where = folder === ".quorate" ? "" : ` DIR=${folder}`;
   const files = `--cacert ${certs}/ca.crt --cert ${certs}/root.crt --key ${certs}/root.key`;
   const curl = certs === undefined ? "curl" : `curl ${files}`;
@@ -102,7 +102,7 @@ Press Ctrl-C to stop the cluster.
   );
 }
 
-/** What `make kill-leader` and the others say. */
+/** Handles a command from `make kill-leader` or another control target. */
 async function answer(line: string): Promise<string> {
   const [command = "", name = ""] = line.split(" ");
   switch (command) {

@@ -1,4 +1,4 @@
-/** Tells the `make run` of a folder what to do: `kill-leader`, `start n1`, `add-node`. */
+/** Sends a command to a running `make run`: `kill-leader`, `start n1` or `add-node`. */
 import { tell } from "./control.ts";
 
 const [folder = "", ...words] = process.argv.slice(2);

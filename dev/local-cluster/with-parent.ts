@@ -1,6 +1,6 @@
 /**
- * Loaded into a process (`node --import`) that must not outlive the one that started it: the
- * channel between them closes however the parent ends, even by kill -9.
+ * Preload this with `node --import` to kill a process when its parent exits. The IPC channel closes
+ * however the parent exits, even on kill -9.
  */
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 process.channel?.unref();

@@ -1,6 +1,6 @@
 /**
- * The OpenAPI document of the API: made of the schemas that check requests, of those that a test
- * holds answers against, and of the table that gives every error its status.
+ * Builds the OpenAPI document from the request schemas, the response schemas that tests check, and
+ * the table of error statuses.
  */
 import {
   createDocument,
@@ -26,7 +26,7 @@ const { serviceRoutes, nodeRoutes } = routesOf(new Gate(), {
   loopDelay: new Histogram(1),
   overview: () => null,
 });
-/** All operations, in the order in which the document tells them. */
+/** All operations, in document order. */
 export const OPERATIONS: readonly Operation[] = [...serviceRoutes, ...nodeRoutes];
 
 const DESCRIPTION =

@@ -1,4 +1,4 @@
-/** What query parameters mean, wherever nothing else is said. */
+/** Default descriptions of the query parameters. A route can override them. */
 
 export const PARAMETERS: Readonly<Record<string, string>> = {
   all: "delete all keys",

@@ -1,4 +1,4 @@
-/** How the document describes requests: their parameters, headers and bodies, and an example. */
+/** Describes requests for the OpenAPI document: parameters, headers, bodies and examples. */
 import { z } from "zod";
 import { REQUEST_HEADERS, type RequestHeader } from "../../src/http/headers.ts";
 import type { RouteDescription, Example } from "../../src/http/route.ts";
@@ -9,11 +9,11 @@ import { PARAMETERS } from "./parameters.ts";
 export interface Operation extends RouteDescription {
   readonly query: z.ZodObject;
   readonly body?: z.ZodType | undefined;
-  /** The same path for clients that accept events. */
+  /** The variant of this route for `Accept: text/event-stream`. */
   readonly watch?: { readonly query: z.ZodObject } | undefined;
 }
 
-/** Where the examples are asked. */
+/** The server URL in examples. */
 const EXAMPLE_SERVER = "http://127.0.0.1:4001";
 const JSON_TYPE = "application/json";
 
@@ -26,8 +26,8 @@ const PATH_TEXTS: Readonly<Record<string, string>> = {
 };
 
 /**
- * The headers that requests may have, as parameters that operations refer to. The examples are part
- * of the text: the page at `/docs` would send the values of `example`, such as `If-Match: *`.
+ * The request headers, as shared parameters. Examples go in the description, because the `/docs`
+ * page would send the values of `example`, such as `If-Match: *`.
  */
 export function headerParameters() {
   const described = Object.entries(REQUEST_HEADERS).map(([name, { text, example }]) => {
@@ -38,7 +38,7 @@ export function headerParameters() {
   return Object.fromEntries(described.filter(([name]) => isParameter(name)));
 }
 
-/** What the path, the query and the headers of an operation may hold. */
+/** The path, query and header parameters of an operation. */
 export function parametersOf({ headers, ...operation }: Operation) {
   return {
     requestParams: { path: pathParameters(operation), query: queryParameters(operation) },
@@ -48,7 +48,7 @@ export function parametersOf({ headers, ...operation }: Operation) {
   };
 }
 
-/** What the body must be: JSON by a schema, with the example, or bytes. */
+/** The request body: a JSON schema with an example, and any raw media types. */
 export function bodyOf(body: z.ZodType, { bytes = {}, isBodyOptional, example }: Operation) {
   const json = { schema: body, ...(example.body !== undefined && { example: example.body }) };
   const others = Object.entries(bytes).map(([type, schema]) => [type, { schema }] as const);
@@ -56,7 +56,7 @@ export function bodyOf(body: z.ZodType, { bytes = {}, isBodyOptional, example }:
   return { required: isBodyOptional !== true, content };
 }
 
-/** The example as a line of a shell. */
+/** Formats the example as a curl command. */
 export function curlOf({ url, body }: Example, method: string): string {
   const parts = ["curl"];
   if (method !== "get") parts.push("-X", method.toUpperCase());
@@ -64,7 +64,7 @@ export function curlOf({ url, body }: Example, method: string): string {
   return [...parts, `'${EXAMPLE_SERVER}${url}'`].join(" ");
 }
 
-/** OpenAPI knows Accept from the media types of the answers, and wants no parameter for it. */
+/** OpenAPI derives Accept from the response media types, so it must not be a parameter. */
 function isParameter(header: string): boolean {
   return header !== "Accept";
 }
@@ -78,7 +78,7 @@ function pathParameters({ path }: Pick<Operation, "path">) {
   return z.object(Object.fromEntries(shape));
 }
 
-/** Each parameter as it is checked, with what it means. Those for events say so. */
+/** Adds a description to each query parameter's schema, and marks the watch-only ones. */
 function queryParameters({ query, watch, paramDescriptions = {} }: Omit<Operation, "headers">) {
   const shape: Record<string, z.ZodType> = {};
   for (const [name, schema] of Object.entries({ ...watch?.query.shape, ...query.shape })) {
@@ -95,7 +95,7 @@ function queryParameters({ query, watch, paramDescriptions = {} }: Omit<Operatio
   return z.object(shape);
 }
 
-/** What the schema itself says of its form. */
+/** The schema's own description of its format. */
 function formOf(schema: z.ZodType): string | undefined {
   const inner = schema instanceof z.ZodOptional ? (schema.unwrap() as z.ZodType) : schema;
   return inner.meta()?.description;

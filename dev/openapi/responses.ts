@@ -1,4 +1,4 @@
-/** How the document describes answers: every status, with its headers and its body. */
+/** Describes responses for the OpenAPI document: each status with its headers and body. */
 import type { z } from "zod";
 import type { ZodOpenApiResponseObject, ZodOpenApiResponsesObject } from "zod-openapi";
 import { type Code, STATUS_CODES } from "../../src/http/errors.ts";
@@ -10,7 +10,7 @@ import type { Operation } from "./requests.ts";
 
 const JSON_TYPE = "application/json";
 
-/** The errors of refusals that are remembered: a retry of the same write gets them again. */
+/** The errors that are stored under an idempotency key, and replayed on a retry. */
 const REMEMBERED: ReadonlySet<Code> = new Set(
   REFUSALS.map((code) =>
     refusalError({ ok: false, code, revision: 0, current: null, isReplay: true }),
@@ -19,18 +19,18 @@ const REMEMBERED: ReadonlySet<Code> = new Set(
     .map(({ code }) => code),
 );
 
-/** An answer that an operation may have. */
+/** One possible response of an operation. */
 export interface DescribedAnswer {
   readonly status: number;
   readonly description: string;
   readonly headers: readonly ResponseHeader[];
-  /** By media type; none: there is no body. */
+  /** The body's schema by media type. Empty if there is no body. */
   readonly content: Readonly<Record<string, z.ZodType>>;
-  /** Of an error; none: it is a success. */
+  /** The error codes. Empty for a success. */
   readonly codes: readonly Code[];
 }
 
-/** Every answer that the operation may have, by its status. */
+/** All possible responses of the operation, sorted by status. */
 export function answersOf(operation: Operation): readonly DescribedAnswer[] {
   const successes = Object.entries(operation.successes).map(([status, success]) => {
     const headers = [...NODE_HEADERS, ...success.headers];
@@ -43,7 +43,7 @@ export function answersOf(operation: Operation): readonly DescribedAnswer[] {
   return [...successes, ...failures].sort((a, b) => a.status - b.status);
 }
 
-/** The headers of answers, as operations refer to them. */
+/** The response headers, as shared components. */
 export function answerHeaders() {
   const described = Object.entries(RESPONSE_HEADERS).map(([name, description]) => {
     return [name, { description, schema: { type: "string" as const } }] as const;
@@ -51,7 +51,7 @@ export function answerHeaders() {
   return Object.fromEntries(described);
 }
 
-/** All answers of an operation. */
+/** The OpenAPI `responses` object of an operation. */
 export function responsesOf(operation: Operation): ZodOpenApiResponsesObject {
   const responses: Record<string, ZodOpenApiResponseObject> = {};
   for (const answer of answersOf(operation)) {
@@ -67,14 +67,14 @@ export function responsesOf(operation: Operation): ZodOpenApiResponsesObject {
   return responses as ZodOpenApiResponsesObject;
 }
 
-/** The statuses of errors, each with the codes that come with it. */
+/** The operation's error codes, grouped by status. */
 function errorsOf({ errors }: Operation): ReadonlyMap<number, readonly Code[]> {
   const byStatus = new Map<number, Code[]>();
   for (const code of new Set(errors)) {
     const status = STATUS_CODES[code];
     byStatus.set(status, [...(byStatus.get(status) ?? []), code]);
   }
-  // What needs a leader can be told not to go on to it.
+  // A request that needs the leader can ask for a redirect instead of being forwarded.
   if (errors.includes("NOT_LEADER")) byStatus.set(307, ["NOT_LEADER"]);
   return byStatus;
 }
@@ -95,7 +95,7 @@ function failure(
   return { status, description: codes.join(", "), headers, content, codes };
 }
 
-/** Errors are described by reference: hundreds of schemas of their own would take long to make. */
+/** Errors refer to one shared schema, because generating hundreds of separate ones is slow. */
 function contentOf({ content, codes }: DescribedAnswer) {
   if (codes.length === 0) {
     const described = Object.entries(content).map(([type, schema]) => [type, { schema }]);

@@ -1,9 +1,9 @@
-/** Writes docs/openapi.json anew, from the routes as they are: `npm run openapi`. */
+/** `npm run openapi`: regenerates docs/openapi.json from the routes. */
 import { writeFileSync } from "node:fs";
 import packageJson from "../../package.json" with { type: "json" };
 import { openApiDocument } from "./document.ts";
 
-/** What is deeper stands on one line: an answer of a route, or a field of a schema. */
+/** Values at this depth, such as a response or a schema field, are written on one line. */
 const LINES_DEPTH = 5;
 
 function linesOf(value: unknown, depth = 0): string {
@@ -22,6 +22,6 @@ function linesOf(value: unknown, depth = 0): string {
   return fields.length === 0 ? "{}" : `{\n${fields.join(",\n")}\n${space}}`;
 }
 
-// Without what JSON leaves out.
+// The round trip drops values that JSON omits, such as undefined.
 const document: unknown = JSON.parse(JSON.stringify(openApiDocument(packageJson.version)));
 writeFileSync(new URL("../../docs/openapi.json", import.meta.url), `${linesOf(document)}\n`);

@@ -1,4 +1,4 @@
-/** Makes a package for Debian and Ubuntu, by `dpkg-deb`. It needs no rights of root. */
+/** Builds the Debian and Ubuntu packages with `dpkg-deb`, without root privileges. */
 import { execFileSync } from "node:child_process";
 import { chmodSync, copyFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -11,7 +11,7 @@ const { version } = about;
 const ROOT = join(import.meta.dirname, "..", "..");
 const MAINTAINER = "Quorate maintainers <maintainers@quorate.invalid>";
 const DEBIAN_NAMES = { x64: "amd64", arm64: "arm64" } as const;
-/** What Node.js is linked with. */
+/** The shared libraries that Node.js needs. */
 const LIBRARIES = "libatomic1, libc6 (>= 2.28), libgcc-s1, libstdc++6 (>= 5.2)";
 const SCRIPTS = ["postinst", "prerm", "postrm"] as const;
 
@@ -20,7 +20,7 @@ export interface DebianOptions {
   readonly arch: Architecture;
   /** The texts of all licenses. */
   readonly licenses: string;
-  /** Seconds since 1970. The same source then gives the same bytes. */
+  /** A Unix timestamp in seconds, which makes the build reproducible. */
   readonly time: number;
 }
 
@@ -32,7 +32,7 @@ export function buildDebian(
   const file = join(folder, `quorate_${version}_${DEBIAN_NAMES[arch]}.deb`);
   const { place, pack } = packageTree(file, time);
   for (const [path, content] of textsOf(time)) writeFileSync(place(path), content);
-  // It may hold a token.
+  // The configuration file may contain a token.
   chmodSync(place("etc/quorate/quorate.conf"), 0o640);
   copyFileSync(executable, place("usr/bin/quorate"));
   copyFileSync(
@@ -82,7 +82,7 @@ Description: run Quorate in place of etcd
 
 /** `place` returns where to write a file of the package, and `pack` builds it. */
 function packageTree(file: string, time: number) {
-  process.umask(0o022); // The files of the package have these rights, too.
+  process.umask(0o022); // The packaged files keep the resulting permissions.
   const tree = `${file}.tree`;
   return {
     place(this: void, path: string): string {
@@ -113,7 +113,7 @@ Description: linearizable, replicated key-value server
 `;
 }
 
-/** The files that are made of the program itself, by their paths. */
+/** The generated files of the package, by path. */
 function textsOf(time: number): readonly (readonly [string, string | Buffer])[] {
   const print = (...args: readonly string[]) => {
     return execFileSync(process.execPath, [join(ROOT, "src", "main.ts"), ...args]);
@@ -149,7 +149,7 @@ License: Apache-2.0
  The program contains Node.js and packages of npm: LICENSES.gz has their licenses.
 `;
 
-/** All settings but the data directory, which the service has a place for. */
+/** A template with all settings except the data directory, which the systemd unit sets. */
 function configuration(): string {
   const settings = [...settingsByFlag].filter(([flag]) => flag !== "data-dir");
   const lines = settings.map(([flag, { help, value, byDefault }]) => {

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import about from "../../package.json" with { type: "json" };
 
-/** Writes the package into `folder`, and returns that. */
+/** Writes the package into `folder`, and returns `folder`. */
 export function writeEtcdPackage(folder: string): string {
   const { name, version, license, type, engines } = about;
   const manifest = {

@@ -1,4 +1,4 @@
-/** Makes the program one file that needs no Node.js: it contains the one that it runs on. */
+/** Builds the program as a single executable that contains Node.js. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ export type Architecture = "x64" | "arm64";
 
 export interface ExecutableOptions {
   readonly arch: Architecture;
-  /** The Node.js to put into it, for `arch`, and of the version that runs this. */
+  /** The Node.js binary to embed. It must be for `arch`, and match the running version. */
   readonly node: string;
 }
 
@@ -27,12 +27,12 @@ export async function buildExecutable(
     executable: node,
     output,
     disableExperimentalSEAWarning: true,
-    // Compiled code starts twice as fast, but only where it was compiled for.
+    // The code cache halves the startup time, but works only on the architecture that built it.
     useCodeCache: arch === process.arch,
   };
   const file = join(parts, "sea.json");
   writeFileSync(file, JSON.stringify(config));
-  // With the same seed, the same source gives the same bytes.
+  // A fixed seed makes the build reproducible.
   execFileSync(process.execPath, ["--random-seed=1", "--build-sea", file], { stdio: "pipe" });
   rmSync(parts, { recursive: true });
   return output;
@@ -43,7 +43,7 @@ export interface NodeFiles {
   readonly license: string;
 }
 
-/** Gets this version of Node.js for `arch` from the registry of npm. */
+/** Downloads the running version of Node.js for `arch` from the npm registry. */
 export function fetchNode(folder: string, arch: Architecture): NodeFiles {
   mkdirSync(folder, { recursive: true });
   const name = `node-linux-${arch}@${process.versions.node}`;

@@ -1,6 +1,6 @@
 /**
- * `make release`: writes all that is published into `release`, with checksums. The same commit
- * gives the same bytes.
+ * `make release`: writes all release artifacts and their checksums into `release`. The build is
+ * reproducible.
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";

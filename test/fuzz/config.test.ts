@@ -1,4 +1,6 @@
-/** Configuration from every source, whatever it says: it is used, or refused in one clear line. */
+/**
+ * Fuzzes flags, variables and files. A configuration is accepted or rejected with a clear error.
+ */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
@@ -35,7 +37,7 @@ const file = fc.oneof(
 
 const RUNS = sized(400, 1_600);
 
-test("any configuration is used or refused", () => {
+test("any configuration is accepted or rejected with an InputError", () => {
   let used = 0;
   let refused = 0;
   fc.assert(

@@ -1,6 +1,6 @@
 /**
- * Every decoder of bytes from outside, fed with damaged inputs (D2, L18, W1): they refuse what
- * makes no sense in the one way they may, and what they accept means what it meant.
+ * Fuzzes every decoder of untrusted bytes (D2, L18, W1). A decoder must reject invalid input with
+ * its documented error, and accepted input must survive a round trip.
  */
 import { describe, expect, test } from "vitest";
 import { bytesOf, MalformedError } from "../../src/lib/bytes.ts";
@@ -21,20 +21,20 @@ import { assertPrototypesAreClean, Fuzz, fuzzAll, reduce } from "./runner.ts";
 import { storageTargets } from "./storage-targets.ts";
 import type { Target } from "./target.ts";
 
-test("batches of damaged inputs for each decoder", () => {
+test("every decoder accepts some mutated inputs and rejects the rest cleanly", () => {
   const targets = [...peerTargets, ...storageTargets, ...http2Targets, ...etcdTargets];
   const seed = process.env["FUZZ_SEED"] ?? "ci";
   for (const { name, accepted, inputs } of fuzzAll(targets, { seed, turns: sized(2, 50) })) {
-    // Some damage is harmless, and some is not: else the fuzzer tests nothing.
+    // A target that accepts all inputs or none is not being tested properly.
     expect(accepted, name).toBeGreaterThan(0);
     expect(accepted, name).toBeLessThan(inputs);
   }
 });
 
-describe("what was found once", () => {
+describe("regressions", () => {
   const at = { index: 4 as Index, term: 7 as Term, time: 0 as ClusterTime };
 
-  test("an entry that is no configuration, though it says so", () => {
+  test("rejects a config entry whose data is not a configuration", () => {
     const entry = makeEntry({ ...at, kind: "config", data: Uint8Array.of(0x7f) });
     expect(() => decodeEntry(entry.bytes)).toThrow(MalformedError);
     const append = { ...appendOf(3, []), entries: [entry] };
@@ -47,14 +47,14 @@ describe("what was found once", () => {
     return new SnapshotEncoder({ ...at, configuration }).header();
   };
 
-  test("a snapshot of a cluster in which nobody decides", () => {
+  test("rejects a snapshot with no voters", () => {
     expect(() => new SnapshotScanner().push(headerOf([]))).toThrow(MalformedError);
   });
 
-  test("a snapshot of a cluster in which a node counts twice", () => {
+  test("rejects a snapshot with a duplicate voter", () => {
     const header = headerOf(["n1", "n2", "n3"]);
     new SnapshotScanner().push(header);
-    // No code of ours would write that, so the name of the last one is replaced by hand.
+    // The encoder never writes duplicates, so patch the last name by hand.
     const name = Buffer.from(header).lastIndexOf("n3");
     header.set(bytesOf("n2"), name);
     const meta = header.subarray(16);
@@ -69,7 +69,7 @@ describe("the fuzzer itself", () => {
     return { name: "broken", next: (mutator) => mutator.bytes(bytes, bytes), run };
   };
 
-  test("one seed is one sequence of inputs", () => {
+  test("generates the same inputs from the same seed", () => {
     const inputs = [1, 2].map(() => {
       const mutator = new Mutator(new Prng("same"));
       return Array.from({ length: 500 }, () => Buffer.from(mutator.bytes(bytes, bytes)));
@@ -77,7 +77,7 @@ describe("the fuzzer itself", () => {
     expect(inputs[0]).toEqual(inputs[1]);
   });
 
-  test("finds an error that is not the documented one, and reduces its input", () => {
+  test("reports an undocumented error with a minimized input", () => {
     const target = broken((input) => {
       if (input.includes(0x7f)) throw new RangeError("out of range");
       return true;
@@ -89,7 +89,7 @@ describe("the fuzzer itself", () => {
     expect(hunt).toThrow("broken, seed 1: RangeError: out of range; 1 bytes: 7f");
   });
 
-  test("finds a changed prototype", () => {
+  test("detects prototype pollution", () => {
     assertPrototypesAreClean();
     Object.assign(Object.prototype, { x: 1 });
     try {
@@ -99,7 +99,7 @@ describe("the fuzzer itself", () => {
     }
   });
 
-  test("reduces to what matters", () => {
+  test("reduces an input to the bytes that cause the failure", () => {
     const reduced = reduce(bytes, (smaller) => smaller.includes(3) && smaller.includes(17));
     expect([...reduced]).toEqual([3, 17]);
   });

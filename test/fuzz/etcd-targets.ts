@@ -1,4 +1,4 @@
-/** etcd's files: its database, and its log. */
+/** Fuzz targets for etcd's database and WAL files. */
 import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
 import { UnsupportedError } from "../../src/etcd-data/obstacles.ts";
 import { Fields } from "../../src/etcd-data/protobuf.ts";
@@ -16,13 +16,13 @@ import type { Mutator } from "./mutator.ts";
 import { decoded, type Target } from "./target.ts";
 
 const { snapshot, wal } = fixtureOf("3.7");
-/** Without their checksums, which would refuse all damage. */
+/** The checksums are stripped, because they would reject every mutation. */
 const databases = [snapshot, snapshotFrom(storeFrom(snapshot))].map((each) =>
   each.subarray(0, -32),
 );
 const PAGE_BYTES = 4096;
 
-/** The length stays, as another one is refused at once. Most of the structure begins a page. */
+/** Keeps the length, which is checked first. Favors page starts, where most structure is. */
 function damagedDatabase(mutator: Mutator): Uint8Array {
   const { random } = mutator;
   const file = new Uint8Array(random.pick(databases));
@@ -52,7 +52,7 @@ const bolt: Target = {
   },
 };
 
-/** A node can start on everything that is accepted. */
+/** Every accepted database must restore into a store. */
 const database: Target = {
   name: "etcd database",
   next: damagedDatabase,

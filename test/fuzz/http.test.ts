@@ -1,6 +1,6 @@
 /**
- * The listener for clients in front of a real node, under damaged requests: every answer is one
- * that the API knows, what was refused has changed nothing, and the node goes on (X3).
+ * Fuzzes the HTTP API of a real node (X3). Every response must be a documented one, rejected
+ * requests must change nothing, and the node must keep serving.
  */
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -18,12 +18,12 @@ import { assertPrototypesAreClean, HeapWatch } from "./runner.ts";
 const SEED = process.env["FUZZ_SEED"] ?? "ci";
 const REFUSALS: ReadonlySet<number> = new Set(Object.values(STATUS_CODES));
 const ANSWERS: ReadonlySet<number> = new Set([200, 201, 204, 304]);
-/** Only bugs say it. A disk that is slow for a moment may cost even a lone node its leader. */
+/** Only 500 indicates a bug. A 503 is possible, as a slow disk can depose even a single node. */
 const BUG = 500;
 const SOCKETS = 16;
-/** What is a bug happens every time. */
+/** A real bug reproduces on every retry. */
 const TRIES = 4;
-/** Longer than anything that is asked for waits. */
+/** Longer than any wait that a generated request asks for. */
 const EXCHANGE_MS = 10_000;
 const ERROR_FIELDS = [
   ["code", "error", "retryable", "outcome", "leader", "term", "request_id", "details"],
@@ -48,7 +48,7 @@ function assertStatus(status: number, what: string): void {
   assert(isKnown, () => `status ${status}: ${what}`);
 }
 
-/** What section 7 of the HTTP API says of every error. */
+/** Checks the fields that every error response must have. */
 function assertError(payload: string, what: string): { code: string; outcome: string } {
   const error = JSON.parse(payload) as { code: string; outcome: string };
   const fields = Object.keys(error).join();
@@ -57,13 +57,13 @@ function assertError(payload: string, what: string): { code: string; outcome: st
   return error;
 }
 
-/** An answer's status, and what is wrong unless something else came between; null: nothing. */
+/** A response's status, and a suspected bug (or null) that a concurrent change might explain. */
 interface Asked {
   readonly status: number;
   readonly suspicion: string | null;
 }
 
-/** Asks, and again where something looks wrong: a lease may have expired meanwhile. */
+/** Retries a request whose result looks wrong, because a lease may have expired meanwhile. */
 async function askAgain(request: RandomRequest): Promise<number> {
   for (let left = TRIES; ; left--) {
     const { status, suspicion } = await ask(request);
@@ -72,7 +72,7 @@ async function askAgain(request: RandomRequest): Promise<number> {
   }
 }
 
-/** Asks without a network, and checks answer and store. */
+/** Injects a request without a socket, and checks the response and the store. */
 async function ask(request: RandomRequest): Promise<Asked> {
   const { method, path: url, body: payload } = request;
   const headers = Object.fromEntries(request.headers);
@@ -83,14 +83,14 @@ async function ask(request: RandomRequest): Promise<Asked> {
   assertStatus(status, what);
   if (status < 400) return { status, suspicion: null };
   assert(reply.payload !== "" || method === "HEAD", () => `a refusal without a word: ${what}`);
-  // That it is not ready is told in words, to whoever watches over it.
+  // These responses have no JSON error body: /readyz responds in plain text.
   const isTold = reply.payload === "" || (status === 503 && url.startsWith("/readyz"));
   if (isTold) return { status, suspicion: null };
   const { code, outcome } = assertError(reply.payload, what);
-  // Who wants a lock stands in the row for it, and leaves again.
+  // A failed lock request changes the store, because it joins the queue and leaves it again.
   if (outcome !== "not_applied" || code === "LOCK_HELD") return { status, suspicion: null };
   if (node.store.revision !== revision) return { status, suspicion: "refused, and yet applied" };
-  // A condition that does not hold goes through the log; what is malformed must not.
+  // A failed condition goes through the log, but a malformed request must not.
   const isJudged = [404, 409, 412].includes(status);
   const isInLog = !isJudged && node.store.digest !== digest;
   return { status, suspicion: isInLog ? "refused, yet in the log" : null };
@@ -118,20 +118,20 @@ async function sendRequests(total: number): Promise<void> {
   expect(site.fatal).not.toHaveBeenCalled();
 }
 
-/** What the injector itself refuses to send was never a request. */
+/** Whether the injector refused to send the request, so that the server never saw it. */
 function isOfTheClient(error: unknown): boolean {
   const { code, name } = error as { code?: unknown; name?: unknown };
   return name === "TypeError" && typeof code === "string" && /^ERR_(HTTP|INVALID)/.test(code);
 }
 
-/** Sends bytes on a connection of its own, and returns all that comes back until it is closed. */
+/** Sends bytes on a new connection, and returns everything received until it closes. */
 async function exchange(port: number, bytes: Uint8Array, isEnded: boolean): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   let received = "";
   socket.setEncoding("latin1");
   socket.on("data", (text: string) => {
     received += text;
-    // A stream that has begun has no end.
+    // An event stream never ends by itself.
     if (/text\/event-stream[^]*event: progress/.test(received)) socket.destroy();
   });
   const timer = setTimeout(() => socket.destroy(), EXCHANGE_MS);
@@ -143,7 +143,7 @@ async function exchange(port: number, bytes: Uint8Array, isEnded: boolean): Prom
   return received;
 }
 
-/** Every answer on a connection: each begins with a status line that the API knows. */
+/** Checks that every response on a connection has a documented status, and counts them. */
 function assertAnswers(text: string, request: string): number {
   if (text === "") return 0;
   assert(/^HTTP\/1\.1 \d{3} /.test(text), () => `not an answer: ${text.slice(0, 200)}`);
@@ -184,5 +184,7 @@ async function sendBytes(total: number): Promise<void> {
   await expect.poll(() => node.service.watches.count).toBe(0);
 }
 
-test("damaged requests, one after another", () => sendRequests(sized(600, 8_000)));
-test("damaged bytes on many connections", () => sendBytes(sized(120, 1_500)));
+test("mutated requests get documented responses, and rejected ones change nothing", () =>
+  sendRequests(sized(600, 8_000)));
+test("the node survives malformed HTTP on concurrent connections", () =>
+  sendBytes(sized(120, 1_500)));

@@ -1,16 +1,16 @@
-/** Puts in order what a damaged log file is checked by, so that only its meaning is wrong. */
+/** Repairs the checksums of a mutated log segment, so that mutations reach the decoder. */
 import { ByteWriter } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { asTag, SECTOR_BYTES, SectorReader, sectorsFor } from "../../src/storage/sector.ts";
 
-/** The segment that the inputs are. */
+/** The segment number of all inputs. */
 export const SEGMENT = 1;
 
 const TAG_BYTES = 4;
 const HEADER_BYTES = 40;
 const MAGIC = 0x51574c01;
 
-/** The same batches as far as their lengths say so, each with its tags and checksums in order. */
+/** Recomputes the tags and checksums of each batch, as far as the length fields allow. */
 export function resealedBatches(file: Uint8Array): Uint8Array {
   const bytes = file.slice();
   const view = new DataView(bytes.buffer);

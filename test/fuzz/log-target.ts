@@ -1,4 +1,4 @@
-/** What must hold of every log that recovery accepts: a node can start from it. */
+/** Checks that a node can start from every log that recovery accepts. */
 import { assert } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -12,7 +12,7 @@ import { assertSafeNumbers } from "./target.ts";
 const n1 = "n1" as NodeId;
 const MIB = 1024 * 1024;
 
-/** Recovers the log in one segment file. True: it was accepted, and makes sense. */
+/** Recovers a single segment. Returns whether it was accepted, and throws if it is inconsistent. */
 export function assertRecovers(input: Uint8Array): boolean {
   const found = recoverLog([{ sequence: SEGMENT, read: () => input }]);
   if (found.kind === "problem") {
@@ -31,7 +31,7 @@ export function assertRecovers(input: Uint8Array): boolean {
   return true;
 }
 
-/** A log that begins at its beginning needs no snapshot to start from. */
+/** Starts a Raft core from a log that begins at index 1, and so needs no snapshot. */
 function start({ hardState, base, entries }: RecoveredLog): void {
   const raft = new Raft(
     {

@@ -1,7 +1,6 @@
 /**
- * The fuzzer of all decoders from the command line: `make fuzz SECONDS=60`, or only the targets
- * whose names begin with a text:
- * `node test/fuzz/main.ts --seed 7 --target messages`.
+ * The command line of the decoder fuzzer: `make fuzz SECONDS=60`. To select targets by name prefix,
+ * run `node test/fuzz/main.ts --seed 7 --target messages`.
  */
 import { parseArgs } from "node:util";
 import { etcdTargets } from "./etcd-targets.ts";

@@ -1,15 +1,15 @@
 /**
- * Damage of every kind that networks, disks and hostile peers do to bytes, from a seed: one seed
- * is one sequence of inputs.
+ * Mutates bytes to simulate corruption by networks, disks and hostile peers. The same seed always
+ * produces the same mutations.
  */
 import type { Prng } from "../support/prng.ts";
 
-/** What lengths, counts and numbers are replaced by, as 32 bits. */
+/** 32-bit replacement values for lengths, counts and numbers. */
 const WORDS = [0, 1, 2, 0x7f, 0x80, 0xff, 0x100, 0xffff, 0x1_0000, 0x7fff_ffff, 0x8000_0000];
 const LARGEST_WORDS = [0xffff_ffff, 0xffff_fffe, 0x0020_0000, 0x001f_ffff, 0x4000_0000];
 const BYTES = [0, 1, 0x7f, 0x80, 0x81, 0x90, 0x91, 0xa1, 0xc0, 0xc1, 0xc4, 0xca, 0xcb, 0xcf, 0xff];
 
-/** Numbers at which something changes: lengths of encodings, what is exact, what is a number. */
+/** Boundary values: encoding size limits, the limits of safe integers, and non-finite numbers. */
 export const NUMBERS: readonly (number | bigint)[] = [
   [0, 1, 2, 3, 7, 8, 127, 128, 255, 256, 65_535, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 32],
   [2 ** 53 - 2, 2 ** 53 - 1, 2 ** 53, 2 ** 63, 1e300, -1, -2, -(2 ** 31), -(2 ** 53), 0.5, -0],
@@ -17,25 +17,25 @@ export const NUMBERS: readonly (number | bigint)[] = [
   [2n ** 53n, 2n ** 63n, 2n ** 64n - 1n, -(2n ** 63n), 5n],
 ].flat();
 
-/** Pieces of msgpack that no node ever sends. */
+/** msgpack fragments that no node ever sends. */
 const HOSTILE: readonly Uint8Array[] = [
   [0xd4, 0x72, 0x40, 0x91, 0xa1, 0x61, 1], // A record definition of msgpackr.
   [0xd6, 0x62, 0, 0, 0, 1, 0xa0, 0xa0], // Bundled strings.
-  [0xd6, 0x70, 0, 0, 0, 1], // A reference to itself.
-  [0xd6, 0xff, 0, 0, 0, 0], // A time.
+  [0xd6, 0x70, 0, 0, 0, 1], // A self-reference.
+  [0xd6, 0xff, 0, 0, 0, 0], // A timestamp.
   [0xc7, 0xff, 0x01, 1], // Extensions of every length.
   [0xc8, 0xff, 0xff, 0x01, 1],
   [0xc9, 0xff, 0xff, 0xff, 0xff, 0x01, 1],
   [0xd8, 0x74, ...Array.from({ length: 16 }, () => 1)],
-  [0xdd, 0xff, 0xff, 0xff, 0xff], // Arrays, maps, bytes and texts of four thousand million.
+  [0xdd, 0xff, 0xff, 0xff, 0xff], // Arrays, maps, bytes and strings of length 2^32 - 1.
   [0xdf, 0xff, 0xff, 0xff, 0xff],
   [0xc6, 0xff, 0xff, 0xff, 0xff],
   [0xdb, 0xff, 0xff, 0xff, 0xff],
-  [0xcf, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff], // Whole numbers beyond all bounds.
+  [0xcf, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff], // Integers at and beyond the safe range.
   [0xcf, 0, 0x20, 0, 0, 0, 0, 0, 0],
   [0xcf, 0, 0x1f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff],
   [0xd3, 0x80, 0, 0, 0, 0, 0, 0, 0],
-  [0xcb, 0x7f, 0xf8, 0, 0, 0, 0, 0, 0], // Not a number, infinity, less than one.
+  [0xcb, 0x7f, 0xf8, 0, 0, 0, 0, 0, 0], // NaN, infinity and 0.5.
   [0xcb, 0x7f, 0xf0, 0, 0, 0, 0, 0, 0],
   [0xcb, 0x3f, 0xe0, 0, 0, 0, 0, 0, 0],
   [0x81, 0xa9, ...new TextEncoder().encode("__proto__"), 0x81, 0xa1, 0x78, 1],
@@ -53,7 +53,7 @@ export class Mutator {
     this.random = random;
   }
 
-  /** `input` with one to four changes; parts of `other`, a valid input too, may get into it. */
+  /** Applies one to four mutations to `input`. They may splice in parts of `other`. */
   bytes(input: Uint8Array, other: Uint8Array): Uint8Array {
     let bytes = input;
     for (let left = this.random.between(1, CHANGES_MAX); left > 0; left--) {
@@ -96,7 +96,7 @@ export class Mutator {
     }
   }
 
-  /** A word that a length, a count or half a number may be replaced by. */
+  /** A 32-bit replacement for a length, a count or half of a 64-bit number. */
   word(): number {
     return this.random.chance(70)
       ? this.random.pick([...WORDS, ...LARGEST_WORDS])
@@ -129,8 +129,8 @@ export class Mutator {
   }
 
   /**
-   * A tree of arrays, numbers, bytes and texts with a few of its parts changed: as a peer with a
-   * bug, or with bad intent, would build it, every encoding in order.
+   * Changes a few nodes of a decoded value. The result is well-formed but has invalid content, as a
+   * buggy or hostile peer would send it.
    */
   tree(value: unknown, changed: (bytes: Uint8Array) => Uint8Array): unknown {
     const { random } = this;
@@ -147,7 +147,7 @@ export class Mutator {
     return value;
   }
 
-  /** Something that hardly ever belongs where it is put. */
+  /** A value that is unlikely to be valid in any field. */
   private leaf(): unknown {
     const { random } = this;
     switch (random.below(8)) {

@@ -1,6 +1,6 @@
 /**
- * Requests for every route of the OpenAPI document, with values at the edges of what it allows: the
- * node goes on (B8). `STRANGE_ROUNDS` and `STRANGE_SEED` make a longer or another run.
+ * Sends boundary values to every route of the OpenAPI document, and checks that the node survives
+ * (B8). `STRANGE_ROUNDS` sets the length of the run, and `STRANGE_SEED` its seed.
  */
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
@@ -46,7 +46,7 @@ const ODD = ["", "\0", "/", "__proto__", "\ud800", "\u{10ffff}", "0", "184467440
 const LONG = [128, 256, 257, 1_024, 1_025, 4_096, 4_097].flatMap((length) => {
   return ["k".repeat(length), "é".repeat(length)];
 });
-/** By the name of a parameter or a property. */
+/** Plausible values, by parameter or property name. */
 const FITTING: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^(timeout|wait|max_stale|ttl)$/, TIMES],
   [/^(id|lease|version|Last-Event-ID|Quorate-Timeout-Ms)$/, DIGITS],
@@ -55,7 +55,7 @@ const FITTING: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^events$/, ["put", "delete,expire"]],
   [/^Quorate-Forward$/, ["true", "false"]],
 ];
-/** These would end the cluster of one, as they should, or close it; or they only send files. */
+/** Skipped routes: they would break the single-node cluster, enable auth, or only serve files. */
 const LEFT_OUT = /^(post|patch) \/v1\/cluster\/members$|^put \/v1\/auth|\/docs|openapi/;
 
 function resolved(part: Part): Part {
@@ -99,7 +99,7 @@ function requestOf(random: Prng, route: string, { parameters = [], requestBody }
     else if (place === "query") query.push(`${name}=${escaped}`);
     else headers[name] = /^[ -~]*$/.test(text) ? text : escaped;
   }
-  // Most of the keys must be new, or all requests would be conflicts.
+  // Use mostly unique idempotency keys, or every request would conflict.
   if ("Idempotency-Key" in headers && random.chance(80)) {
     headers["Idempotency-Key"] = String(random.below(2 ** 30));
   }
@@ -110,7 +110,7 @@ function requestOf(random: Prng, route: string, { parameters = [], requestBody }
   return { url, headers: { ...headers, "content-type": type }, body };
 }
 
-test("no value of any parameter or property ends the node", async () => {
+test("no parameter or property value crashes the node", async () => {
   const site = await startEtcdSite();
   onTestFinished(() => site.close());
   const random = new Prng(SEED);

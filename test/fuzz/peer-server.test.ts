@@ -1,6 +1,6 @@
 /**
- * The listener for peers under damaged requests from somebody who knows all names: nothing but what
- * decodes reaches the node, and everything else is refused (D2, E15).
+ * Fuzzes the peer listener as a sender that knows all node names (D2, E15). Only messages that
+ * decode may reach the node, and all other requests must be rejected.
  */
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -41,7 +41,7 @@ beforeAll(async () => {
 
 afterAll(() => lab.close());
 
-/** Mostly with all headers in order, so that the body is looked at. */
+/** The headers are usually valid, so that the server decodes the body. */
 function headersOf(mutator: Mutator): Record<string, string> {
   const { random } = mutator;
   const headers: Record<string, string> = {
@@ -55,7 +55,7 @@ function headersOf(mutator: Mutator): Record<string, string> {
   return headers;
 }
 
-/** A path, and a body that mostly belongs there. */
+/** A path, and a body that is usually of the type for that path. */
 function questionOf(mutator: Mutator): { readonly path: string; readonly body: Uint8Array } {
   const { random } = mutator;
   const path = random.pick(random.chance(90) ? sound : paths);
@@ -147,5 +147,7 @@ async function sendBytes(total: number): Promise<void> {
   expect((await transport.calls.hello(n2, null, 60_000)).name).toBe(n2);
 }
 
-test("damaged requests, one after another", () => sendRequests(sized(800, 12_000)));
-test("damaged bytes on many connections", () => sendBytes(sized(150, 4_000)));
+test("mutated peer requests get known statuses, and only valid messages arrive", () =>
+  sendRequests(sized(800, 12_000)));
+test("the peer listener survives malformed HTTP on concurrent connections", () =>
+  sendBytes(sized(150, 4_000)));

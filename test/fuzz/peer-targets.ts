@@ -1,4 +1,4 @@
-/** What peers send: sealed msgpack bodies, of messages, calls and answers, and what is in them. */
+/** Fuzz targets for the peer protocol: messages, calls, entries and configurations. */
 import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { assert } from "../../src/lib/assert.ts";
@@ -24,12 +24,12 @@ import type { Mutator } from "./mutator.ts";
 import { assertSafeNumbers, assertSame, decoded, type Target } from "./target.ts";
 
 const SEAL_BYTES = 6;
-/** Of its own, and used on copies: what it is given here is not what it is made for. */
+/** A separate instance that only gets copies, because it receives invalid input. */
 const packr = new Packr({ useRecords: false });
 const CORPUS_SEED = 1;
 const term = 7 as Term;
 
-/** One kind of body: some that are valid, how it is read, and how it is written again. */
+/** One type of body: valid examples, its decoder and its encoder. */
 interface Kind<T> {
   readonly name: string;
   readonly corpus: readonly Uint8Array[];
@@ -55,7 +55,7 @@ function target<T>({ name, corpus: shared, decode, encode }: Kind<T>): Target {
   };
 }
 
-/** A body damaged on its way, or, with its seal in order, by whoever made it. */
+/** Mutates a body, either with a wrong checksum (transit damage) or a valid one (a bad sender). */
 function damagedBody(mutator: Mutator, body: Uint8Array, other: Uint8Array): Uint8Array {
   const { random } = mutator;
   const kind = random.below(10);
@@ -66,7 +66,7 @@ function damagedBody(mutator: Mutator, body: Uint8Array, other: Uint8Array): Uin
   return resealed(new Uint8Array(packr.pack(tree)));
 }
 
-/** An entry that is damaged, mostly with the right checksum and length after that. */
+/** Mutates an entry, and usually repairs its checksum and length. */
 export function damagedEntry(mutator: Mutator, bytes: Uint8Array): Uint8Array {
   const { random } = mutator;
   const kept = random.chance(50) ? Math.min(ENTRY_HEADER_BYTES, bytes.length) : 0;
@@ -122,7 +122,7 @@ const messages = target({
   encode: encodeMessages,
 });
 
-/** A report has fractions, which are judged like the numbers of other bodies. */
+/** Truncates a report's fractions, so that the safe integer check also applies to reports. */
 function wholeNumbersOf(report: unknown): unknown {
   return JSON.parse(JSON.stringify(report), (_key, value: unknown) => {
     return typeof value === "number" ? Math.min(Math.trunc(value), Number.MAX_SAFE_INTEGER) : value;
@@ -132,7 +132,7 @@ function wholeNumbersOf(report: unknown): unknown {
 const calls = ALL_CALLS.filter(([name]) => name !== "messages").flatMap(([name, call]) => {
   return (["request", "reply"] as const).map((part) => {
     const { encode, decode } = call[part];
-    // In a list, as null stands for a body that was refused.
+    // Wrap the value in an array, because null means a rejected body.
     return target({
       name: `${name} ${part}`,
       corpus: CALL_EXAMPLES[name][part].map(encode),

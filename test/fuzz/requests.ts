@@ -1,4 +1,4 @@
-/** HTTP requests: valid ones, put together at random from what matters to this server, damaged. */
+/** Generates random HTTP requests for the API's routes, and mutates them. */
 import type { Prng } from "../support/prng.ts";
 import type { Mutator } from "./mutator.ts";
 
@@ -9,10 +9,10 @@ export interface RandomRequest {
   readonly body: string;
 }
 
-/** Where a request goes, what it may say there, and whether that begins a stream of events. */
+/** A route with its methods, query parameters and example bodies. */
 interface Route {
   readonly methods: readonly string[];
-  /** A key, an id or a name follows where it ends with a slash. */
+  /** If the path ends with a slash, a key, id or name is appended. */
   readonly path: string;
   readonly params: readonly string[];
   readonly bodies: readonly string[];
@@ -105,7 +105,7 @@ const ROUTES: readonly Route[] = [
   { methods: ANY_METHOD, path: "/", params: ["x"], bodies: [""] },
   { methods: ["OPTIONS", "GET"], path: "*", params: [], bodies: [""] },
 ];
-/** Their answers have no end: only for who goes away. */
+/** Routes with endless responses, for clients that disconnect by themselves. */
 const STREAMS: readonly Route[] = [
   { methods: ["GET"], path: "/v1/watch", params: [...READ, ...WATCH], bodies: [""] },
 ];
@@ -118,7 +118,7 @@ const VALUES = [
   ["true", "false", "stale", "linearizable", "20ms", "1ms", "0s", "1h", "", "%ff", "+1", "NaN"],
   ["k", "a", "%2F", "put,delete", "expire", "keep", "0.1", "409", "AQAAAAAA", "%ED%A0%80"],
 ].flat();
-/** What is right for a parameter, so that not everything is refused by its parameters. */
+/** Valid values per parameter, so that some requests pass validation. */
 const FITTING: Readonly<Record<string, readonly string[]>> = {
   consistency: ["stale", "linearizable"],
   max_stale: ["20ms", "1h"],
@@ -154,7 +154,7 @@ const BODIES = [
   [`{"success":[${"1,".repeat(5_000)}1]}`, `{"keys":[${'"k",'.repeat(2_000)}"k"]}`],
 ].flat();
 
-/** A request; one that begins a stream of events only where `streams` says so. */
+/** Generates a request, which can be a watch only if `streams` is "some". */
 export function randomRequest(mutator: Mutator, streams: "none" | "some" = "none"): RandomRequest {
   const { random } = mutator;
   const route = random.pick(streams === "some" && random.chance(10) ? STREAMS : ROUTES);
@@ -191,7 +191,7 @@ function randomHeaders(random: Prng, path: string): (readonly [string, string])[
     { length: count },
     () => [random.pick(HEADERS), random.pick(HEADER_VALUES)] as const,
   );
-  // What waits for the future must not be waited for.
+  // Give requests that can block a short timeout.
   const isTimed = path.includes("timeout=") || !/min_revision|cursor|wait/.test(path);
   const timed = isTimed ? [] : [["quorate-timeout-ms", "50"] as const];
   const typed = random.chance(80) ? [["content-type", "application/json"] as const] : [];
@@ -203,7 +203,7 @@ function mutated(mutator: Mutator, text: string): string {
   return Buffer.from(mutator.bytes(Buffer.from(text, "latin1"), other)).toString("latin1");
 }
 
-/** The request as bytes, its body whole or in chunks, and then perhaps damaged. */
+/** Serializes the request, sometimes with chunked encoding, and sometimes mutates the bytes. */
 export function rawRequest(mutator: Mutator, request: RandomRequest): Uint8Array {
   const { random } = mutator;
   const { method, path, body } = request;

@@ -1,6 +1,6 @@
 /**
- * Feeds targets with damaged inputs, watches what must hold for all of them, and reduces an input
- * that breaks something to the part that matters.
+ * Runs fuzz targets on mutated inputs, checks the invariants common to all targets, and minimizes
+ * failing inputs.
  */
 import { assert } from "../../src/lib/assert.ts";
 import { processorMs } from "../../src/process/event-loop-monitor.ts";
@@ -18,7 +18,7 @@ export interface Tally {
   readonly name: string;
   readonly inputs: number;
   readonly accepted: number;
-  /** Processor time, for reports. */
+  /** The CPU time of the slowest input, for reports only. */
   readonly slowestMs: number;
 }
 
@@ -26,11 +26,11 @@ export interface FuzzOptions {
   readonly seed: string;
   /** Each turn gives every target one batch of inputs. */
   readonly turns?: number;
-  /** For the command line. Tests give `turns`. */
+  /** A time limit for the command line. Tests use `turns` instead. */
   readonly seconds?: number;
 }
 
-/** An input that broke something, reduced. */
+/** A failure, with its minimized input. */
 export class Finding extends Error {
   override readonly name = "Finding";
 
@@ -40,7 +40,7 @@ export class Finding extends Error {
   }
 }
 
-/** One target, under one seed. */
+/** Fuzzes one target with one seed. */
 export class Fuzz {
   readonly target: Target;
   readonly seed: string;
@@ -60,7 +60,7 @@ export class Fuzz {
     return { name: this.target.name, inputs, accepted, slowestMs };
   }
 
-  /** Runs a batch of inputs. Throws a Finding at the first that breaks something. */
+  /** Runs a batch of inputs, and throws a Finding for the first one that fails. */
   batch(): void {
     for (let left = BATCH; left > 0; left--) {
       const input = this.target.next(this.mutator);
@@ -73,7 +73,7 @@ export class Fuzz {
     assertPrototypesAreClean();
   }
 
-  /** What is wrong with how the target takes the input, in words; null: nothing. */
+  /** Runs one input. Returns the error text, or null if the input passes. */
   private failureOf(input: Uint8Array): string | null {
     this.inputs += 1;
     try {
@@ -88,8 +88,8 @@ export class Fuzz {
 }
 
 /**
- * Runs all targets in turns, until one of the limits is reached. `onTurn` is called after each turn
- * of all of them. Throws a Finding, or an AssertionError where memory grows.
+ * Runs one batch per target in each turn until a limit is reached, and calls `onTurn` after each
+ * turn. Throws a Finding on a failure, or an AssertionError on a memory leak.
  */
 export function fuzzAll(
   targets: readonly Target[],
@@ -109,7 +109,7 @@ export function fuzzAll(
   return tallies();
 }
 
-/** Cuts pieces out of an input for as long as it still fails, with a bounded number of tries. */
+/** Removes parts of an input while it still fails, with a bounded number of attempts. */
 export function reduce(input: Uint8Array, fails: (smaller: Uint8Array) => boolean): Uint8Array {
   let left = REDUCTION_TRIES;
   let smallest = input;
@@ -126,7 +126,7 @@ export function reduce(input: Uint8Array, fails: (smaller: Uint8Array) => boolea
   return smallest;
 }
 
-/** Nothing that came from outside may become a part of every object. */
+/** Checks that no input has caused prototype pollution. */
 export function assertPrototypesAreClean(): void {
   for (const prototype of [Object.prototype, Array.prototype, Uint8Array.prototype]) {
     assert(Object.keys(prototype).length === 0, "a prototype was changed");
@@ -134,7 +134,7 @@ export function assertPrototypesAreClean(): void {
   assert(!("x" in {}) && !("a" in {}), "every object has a new property");
 }
 
-/** Memory in use after a collection, from when everything has run once. */
+/** Detects leaks by comparing memory use after garbage collection with a warmed-up baseline. */
 export class HeapWatch {
   private static readonly growthMaxBytes = 24 * MIB;
   private static readonly warmUpTurns = 5;
@@ -146,7 +146,7 @@ export class HeapWatch {
     if (this.turns === HeapWatch.warmUpTurns) this.baseline = heapInUse();
   }
 
-  /** Throws AssertionError where more is in use than after the first turns. */
+  /** Throws AssertionError if memory use has grown too far above the baseline. */
   end(): void {
     if (this.turns <= HeapWatch.warmUpTurns) return;
     const growth = heapInUse() - this.baseline;
@@ -157,7 +157,7 @@ export class HeapWatch {
 
 function heapInUse(): number {
   collect();
-  // What byte arrays had is given back by the collection after the one that has found them.
+  // Unreachable array buffers are freed only by the second collection.
   collect();
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external;

@@ -1,10 +1,10 @@
-/** Puts in order the checksums of a damaged snapshot, so that only its meaning is wrong. */
+/** Repairs the checksums of a mutated snapshot, so that mutations reach the decoder. */
 import { crc32c } from "../../src/lib/crc32c.ts";
 
 const PREFIX_BYTES = 16;
 const CHUNK_HEAD_BYTES = 8;
 
-/** The same snapshot as far as its lengths say so, with every checksum in order. */
+/** Recomputes all checksums, as far as the length fields allow. */
 export function resealedSnapshot(file: Uint8Array): Uint8Array {
   const bytes = file.slice();
   if (bytes.length < PREFIX_BYTES) return bytes;

@@ -1,4 +1,4 @@
-/** What is read from disk, and from snapshots on their way: the log, snapshots, commands. */
+/** Fuzz targets for the stored formats: commands, the log and snapshots. */
 import { assert } from "../../src/lib/assert.ts";
 import {
   checkForwarded,
@@ -70,7 +70,7 @@ const allCommands: readonly Command[] = [
 ];
 const encodedCommands = allCommands.map(encodeCommand);
 
-/** The same without signs: the numbers of increments, and no others, may be negative. */
+/** Removes the signs from increment fields, the only numbers that may be negative. */
 function unsigned(value: unknown): unknown {
   if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value;
   if (Array.isArray(value)) return value.map(unsigned);
@@ -82,7 +82,7 @@ function unsigned(value: unknown): unknown {
   return Object.fromEntries(entries);
 }
 
-/** A command that can be decoded can be applied, on top of some others, and to the same effect. */
+/** Every decodable command must apply deterministically to a non-empty store. */
 function applyTwice(bytes: Uint8Array): void {
   const results = [0, 1].map(() => {
     const store = new KvStore();
@@ -131,7 +131,7 @@ const batches: readonly Batch[] = [
   { ...none, hardState: hardState(4, "n2"), reset: position(20, 3), entries: entries(21, 22, 4) },
 ];
 
-/** A segment of the batches, each in its place. */
+/** Encodes the batches as one valid segment. */
 function segmentOf(list: readonly Batch[]): Uint8Array {
   const file: number[] = [];
   let chain = 0;
@@ -147,7 +147,7 @@ function segmentOf(list: readonly Batch[]): Uint8Array {
   return Uint8Array.from(file);
 }
 
-/** Batches that say things which do not go together, in good order as bytes. */
+/** A segment of well-formed batches with inconsistent content. */
 function senselessSegment(mutator: Mutator): Uint8Array {
   const { random } = mutator;
   const small = () => random.pick([0, 1, 2, 3, 4, 5, 7, 20, 21, 2 ** 53 - 1]);
@@ -177,7 +177,7 @@ const log: Target = {
     if (random.chance(40)) return senselessSegment(mutator);
     const damaged = mutator.bytes(segment, otherSegment);
     if (random.chance(30)) return damaged;
-    // A file that is no whole number of sectors is refused before anything is read.
+    // Recovery rejects a file with a partial sector before it decodes anything.
     const whole = damaged.slice(0, damaged.length - (damaged.length % 512));
     return random.chance(20) ? whole : resealedBatches(whole);
   },
@@ -248,7 +248,7 @@ const snapshot = snapshotOf(meta(7, 3), stored);
 const smallSnapshot = snapshotOf(meta(9, 4), [text("one"), text("two")]);
 
 function damagedSnapshot(mutator: Mutator, whole: Uint8Array): Uint8Array {
-  // Most damage at the front, where the lengths are: the middle is one large value.
+  // Mostly mutate the start, which has the length fields. The middle is one large value.
   const { random } = mutator;
   const front = random.chance(70) ? 400 : whole.length;
   const damaged = mutator.bytes(whole.subarray(0, front), smallSnapshot);
@@ -265,7 +265,7 @@ function assertMeta(found: SnapshotMeta): void {
   }
 }
 
-/** Reads a snapshot in one piece, or in pieces of a size. */
+/** Scans a snapshot in pieces of `size` bytes. */
 function scan(input: Uint8Array, size: number): SnapshotMeta | null {
   return decoded(() => {
     const scanner = new SnapshotScanner();
@@ -286,7 +286,7 @@ const scanner: Target = {
   },
 };
 
-/** A snapshot that arrives in chunks, is stored and read into a state beside the present one. */
+/** A snapshot that arrives in chunks and is restored into a new state. */
 const incoming: Target = {
   name: "incoming snapshot",
   next: (mutator) => damagedSnapshot(mutator, snapshot),
@@ -320,7 +320,7 @@ const incoming: Target = {
   },
 };
 
-/** The chunks of a state, which are checked by checksums only outside. */
+/** Mutates the state's chunks, which have no checksums of their own, inside a valid snapshot. */
 const restorer: Target = {
   name: "state",
   next(mutator) {
@@ -339,7 +339,7 @@ const restorer: Target = {
   run: (input) => incoming.run(input),
 };
 
-/** A state that was restored can be saved, restored again, and written to. */
+/** A restored state must survive another save and restore, and accept a write. */
 function assertSameStore(store: KvStore): void {
   const copy = new KvStore();
   const reader = copy.restorer();

@@ -1,4 +1,4 @@
-/** What the tests share that send well-formed requests with strange values. */
+/** Shared helpers for tests that send well-formed requests with unusual values. */
 import type { Writable } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import type { EtcdSite } from "../etcd/etcd-site.ts";
@@ -9,8 +9,8 @@ export const ROUNDS = Number(process.env["STRANGE_ROUNDS"] ?? 4);
 export const SEED = process.env["STRANGE_SEED"] ?? "1";
 
 /**
- * Ends the calls when some writes have gone by without an answer, as many would never end. A
- * few are cancelled earlier, while they are at work.
+ * Waits until five writes in a row pass without any call ending, then cancels the remaining calls,
+ * since many would block forever. A few random calls are cancelled earlier.
  */
 export async function answerOrWait(calls: readonly Writable[], { service }: EtcdSite) {
   let open = calls.length;
@@ -18,7 +18,7 @@ export async function answerOrWait(calls: readonly Writable[], { service }: Etcd
     call.once("close", () => open--);
     call.once("response", (response: { resume?: () => void }) => response.resume?.());
   }
-  // Its own, as the number of draws depends on time, and must not change the next requests.
+  // Use a separate PRNG: the number of draws depends on timing, and must not affect later requests.
   const random = new Prng(`${service.revision}`);
   for (let quiet = 0; quiet < 5; ) {
     const before = open;

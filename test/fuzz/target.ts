@@ -1,4 +1,4 @@
-/** Something that takes bytes from outside, and what must hold whatever they are. */
+/** The interface of a fuzz target, and assertions that targets share. */
 import { isDeepStrictEqual } from "node:util";
 import { assert } from "../../src/lib/assert.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
@@ -6,16 +6,16 @@ import type { Mutator } from "./mutator.ts";
 
 export interface Target {
   readonly name: string;
-  /** The next input: a valid one, damaged. */
+  /** Generates the next input by mutating a valid one. */
   next(mutator: Mutator): Uint8Array;
   /**
-   * Takes the input. True: it was accepted, and makes sense; false: it was refused as it should
-   * be. Throws where neither is so.
+   * Returns true if the input is accepted, and false if it is rejected cleanly. Throws if an
+   * invariant is violated.
    */
   run(input: Uint8Array): boolean;
 }
 
-/** What `decode` makes of an input; null where it refuses it, in the one way that it may. */
+/** Returns the result of `decode`, or null on a MalformedError. Other errors propagate. */
 export function decoded<T>(decode: () => T): T | null {
   try {
     return decode();
@@ -25,7 +25,7 @@ export function decoded<T>(decode: () => T): T | null {
   }
 }
 
-/** Every number in a decoded value must be one that can be counted with. */
+/** Every number in a decoded value must be a non-negative safe integer. */
 export function assertSafeNumbers(value: unknown): void {
   if (typeof value === "number") {
     assert(Number.isSafeInteger(value) && value >= 0, () => `accepted the number ${value}`);

@@ -1,20 +1,20 @@
-/** What a golden cluster holds, as any node of it tells: the same in every later version. */
+/** Reads the contents of a golden cluster, which every later version must report identically. */
 import { z } from "zod";
 import { call } from "../support/client.ts";
 
-/** A request with an `Idempotency-Key`, which is answered again as it was the first time. */
+/** A request with an `Idempotency-Key`, whose stored response must be replayed. */
 export const REPEATED = { key: "golden-visit", path: "/v1/kv/visits/increment", by: 5 } as const;
 
 const contents = z.strictObject({
-  /** Which version of the program has made the directories. */
+  /** The program version that wrote the directories. */
   version: z.string(),
   revision: z.number(),
   compact_revision: z.number(),
-  /** Of `/v1/admin/hash` at that revision. */
+  /** The result of `/v1/admin/hash` at that revision. */
   hash: z.string(),
-  /** What is known of each key; `ends`: by itself, though not how soon. */
+  /** The metadata of each key. `ends` marks a key with a TTL, whose remaining time varies. */
   keys: z.array(z.record(z.string(), z.unknown())),
-  /** What a key was at a revision of the past. */
+  /** A key's value at an earlier revision. */
   past: z.strictObject({ key: z.string(), revision: z.number(), value: z.string() }),
   leases: z.array(
     z.strictObject({ id: z.number(), ttl_ms: z.number(), keys: z.array(z.string()) }),
@@ -34,31 +34,31 @@ export type Contents = z.output<typeof contents>;
 
 const expected = contents.extend({
   /**
-   * Over so many commands and what came of each: nodes of all versions must have the same, as they
-   * compare it with each other.
+   * The digest of the first `commands` commands and their results. All versions must compute the
+   * same digest, because nodes compare their digests.
    */
   digest: z.object({ commands: z.number(), chain: z.string() }),
 });
 
-/** What `expected.json` says. */
+/** The content of `expected.json`. */
 export type Expected = z.output<typeof expected>;
 
-/** Throws where `text` is no such file. */
+/** Parses `expected.json`, and throws if it is invalid. */
 export function readExpected(text: string): Expected {
   return expected.parse(JSON.parse(text));
 }
 
-/** The same of a node at `url` that is not about to change. */
+/** Reads the contents and the digest of an idle node. */
 export async function expectedOf(url: string, past: Contents["past"]): Promise<Expected> {
   const { digest } = await ask(url, "/v1/status");
   return expected.parse({ ...(await contentsOf(url, past)), digest });
 }
 
-/** Reads what the node at `url` has, which must not change meanwhile. */
+/** Reads the contents of the node at `url`, which must be idle. */
 export async function contentsOf(url: string, past: Contents["past"]): Promise<Contents> {
   const status = await ask(url, "/v1/status");
   const { hash, revision } = await ask(url, "/v1/admin/hash?consistency=stale");
-  // The values are in the hash.
+  // The hash covers the values.
   const list = await ask(url, "/v1/kv?prefix=&consistency=stale&keys_only");
   const keys = (list["items"] as Contents["keys"]).map(({ ttl_ms: ttlMs, ...known }) => {
     return ttlMs === undefined ? known : { ...known, ends: true };

@@ -1,4 +1,4 @@
-/** What every version has written is read by this one (U3): docs/STORAGE.md. */
+/** This version reads the data directories of every release (U3). See docs/STORAGE.md. */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -31,7 +31,7 @@ function expectedOf(version: string): Expected {
   return readExpected(readFileSync(join(import.meta.dirname, version, "expected.json"), "utf8"));
 }
 
-/** A copy of a version's directories, to be used and changed; removed with the test. */
+/** Makes a writable copy of a version's directories, which is removed after the test. */
 function copyOf(version: string): string {
   const folder = mkdtempSync(join(tmpdir(), "quorate-golden-"));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -39,7 +39,7 @@ function copyOf(version: string): string {
   return folder;
 }
 
-/** Nobody is there: what is looked at is the data only. */
+/** A transport that drops all messages, because only the stored data is under test. */
 const silent: Transport = { send: () => {}, sendSnapshot: () => {} };
 
 function open(disk: Disk, store: KvStore): Promise<OpenNode<KvResult>> {
@@ -74,14 +74,14 @@ function hashOf(store: KvStore): string {
   return hash.finish();
 }
 
-test("there is a version to read", () => {
+test("golden directories exist for v0.1 and v0.2", () => {
   expect(versions).toEqual(expect.arrayContaining(["v0.1", "v0.2"]));
 });
 
 describe.each(versions)("U3: the data directories of %s", (version) => {
   const { digest, ...expected } = expectedOf(version);
 
-  test.each(KEPT)("are small, and that of %s says all that it says in every version", (name) => {
+  test.each(KEPT)("%s is small, has a snapshot, and holds only data files", (name) => {
     const folder = join(import.meta.dirname, version, name);
     const files = readdirSync(folder);
     expect(files.some((file) => file.endsWith(".snap"))).toBe(true);
@@ -92,16 +92,16 @@ describe.each(versions)("U3: the data directories of %s", (version) => {
     expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(DIRECTORY_BYTES_MAX);
   });
 
-  test.each(KEPT)("are opened by a node that is alone: %s", async (name) => {
+  test.each(KEPT)("%s opens without peers and replays to the recorded state", async (name) => {
     await withDisk(join(copyOf(version), name), async (disk) => {
       const store = new KvStore();
       const { raft, notes } = await open(disk, store);
-      // Nobody leads, so nothing of the log is committed: it is read once more, and applied here.
+      // Without a leader the log is never committed, so read it again and apply it here.
       const { saved, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
       await durable((done) => wal.write(null, done));
       const snapshot = must(saved.snapshot, "a snapshot");
       const behind = saved.entries.filter(({ index }) => index > snapshot.index);
-      // Without these, the log would not be read at all.
+      // Entries after the snapshot ensure that the log format is tested too.
       expect(behind.length).toBeGreaterThan(3);
       expect(store.revision).toBeLessThan(expected.revision);
       for (const { kind, data, time } of behind) if (kind === "command") store.apply(data, time);
@@ -126,7 +126,7 @@ describe.each(versions)("U3: the data directories of %s", (version) => {
     });
   });
 
-  test("are those of a cluster that runs, answers as it did, and goes on", async () => {
+  test("start a cluster that serves the recorded data and accepts writes", async () => {
     const nodes = new GoldenNodes(copyOf(version));
     onTestFinished(() => nodes.kill());
     for (const name of KEPT) nodes.start(name);

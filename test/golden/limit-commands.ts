@@ -1,6 +1,6 @@
 /**
- * Logs that reach the limits which no small data directory can, or which a node checks before a
- * command reaches its log. They are generated, and each release has recorded how it applies them.
+ * Generated logs for limits that a small data directory cannot reach, or that a node checks before
+ * it proposes a command. The results of each release on these logs are recorded.
  */
 import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
 import { EXISTS } from "../../src/kv/commands/compare.ts";
@@ -111,12 +111,12 @@ export const FORMAT_2_LOGS: Readonly<Record<string, Log>> = {
   },
 };
 
-/** What a log leads to. The digest covers every command and its result. */
+/** The result of applying a log. The digest covers every command and its result. */
 export interface Outcome {
   readonly digest: string;
   readonly revision: number;
   readonly compactRevision: number;
-  /** How many commands were refused, by code. */
+  /** The number of rejected commands, by error code. */
   readonly refused: Readonly<Record<string, number>>;
 }
 

@@ -3,7 +3,7 @@ import { call } from "../support/client.ts";
 import { until } from "../support/until.ts";
 
 const MIB = 1024 * 1024;
-/** What a key counts besides its name and value, when it is read and when it is stored. */
+/** The overhead that each key adds to its name and value, for read limits and the quota. */
 const KEY_BYTES = 128;
 const TTL = 24 * 3_600;
 
@@ -15,7 +15,7 @@ export class Requests {
     this.#url = url;
   }
 
-  /** `line`: method and path. Resolves to the error code, or to "ok". */
+  /** `line` is the method and the path. Resolves to the error code, or to "ok". */
   async send(line: string, body?: unknown, headers: Record<string, string> = {}): Promise<unknown> {
     const [method = "", path] = line.split(" ");
     const reply = await call(`${this.#url}${path}`, { method, body, headers, timeoutMs: 60_000 });
@@ -32,7 +32,7 @@ export class Requests {
     return this.expect(code, `PUT /v1/kv/${key}`, { value: "x".repeat(bytes) });
   }
 
-  /** Also increments a counter, so that the transaction is in the log and leaves a trace. */
+  /** Also increments a counter, so that the transaction goes through the log and changes state. */
   txn(code: string, ...operations: readonly unknown[]): Promise<void> {
     const success = [...operations, { increment: { key: "applied" } }];
     return this.expect(code, "POST /v1/txn", { success });

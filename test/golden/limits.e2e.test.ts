@@ -36,7 +36,7 @@ test.each(RELEASES)("the log of $commit replays to its state", async ({ commit }
   const straight = new KvStore();
   let viaSnapshots = new KvStore();
   for (const { data, time } of commands) {
-    // A node that starts from a snapshot just before a refusal must refuse too.
+    // A node restored from a snapshot just before a rejected command must reject it too.
     if (!straight.apply(data, time).ok) viaSnapshots = restored(chunksOf(viaSnapshots));
     viaSnapshots.apply(data, time);
   }

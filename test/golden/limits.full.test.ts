@@ -4,8 +4,11 @@ import { KvStore } from "../../src/kv/store.ts";
 import { logsOf, outcomeOf } from "./limit-commands.ts";
 import { recordedBy, RELEASES } from "./releases.ts";
 
-describe.each(RELEASES)("as in $commit", ({ commit, format }) => {
-  test.each(Object.entries(logsOf(format)))("%s", (name, log) => {
-    expect(outcomeOf(new KvStore(), log, format)).toEqual(recordedBy(commit).generated[name]);
-  });
-});
+describe.each(RELEASES)(
+  "generated logs produce the state recorded by release $commit",
+  ({ commit, format }) => {
+    test.each(Object.entries(logsOf(format)))("%s", (name, log) => {
+      expect(outcomeOf(new KvStore(), log, format)).toEqual(recordedBy(commit).generated[name]);
+    });
+  },
+);

@@ -1,8 +1,8 @@
 /**
- * Makes the golden data directories of this version: `node test/golden/make.ts v0.1`.
+ * Creates the golden data directories of this version: `node test/golden/make.ts v0.1`.
  *
- * Once for each version that is released, and never again: what is kept is what that version has
- * written, and every later one must read it (docs/STORAGE.md).
+ * Run it once per release and never regenerate the output: every later version must read exactly
+ * what that release wrote (docs/STORAGE.md).
  */
 import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,9 +12,9 @@ import { until } from "../support/until.ts";
 import { expectedOf, REPEATED } from "./contents.ts";
 import { clientUrl, FOUNDERS, GoldenNodes, type GoldenName, KEPT, peerUrl } from "./nodes.ts";
 
-/** No lease ends while somebody makes or reads this: time stands still while no node runs. */
+/** Long enough that no lease expires in a test. Cluster time stops while no node runs. */
 const TTL_S = 24 * 3_600;
-/** More than what is kept within a chunk of a snapshot. */
+/** Too large to be stored inline in a snapshot chunk. */
 const LARGE = "x".repeat(33 * 1024);
 /** The first change has revision 2, so the third value of this key has 4. */
 const PAST = { key: "color", revision: 4, value: "blue" } as const;
@@ -30,7 +30,7 @@ function put(key: string, value: string, more: Readonly<Record<string, unknown>>
   return { method: "PUT", path: `/v1/kv/${key}`, body: { value, ...more } };
 }
 
-/** Is in the snapshots. */
+/** Writes that end up in the snapshots. */
 const EARLIER: readonly Step[] = [
   ...["red", "green", "blue"].map((value) => put("color", value)),
   ...Array.from({ length: 10 }, (_, at) => put(`many/${at}`, `value ${at}`)),
@@ -46,7 +46,7 @@ const EARLIER: readonly Step[] = [
   increment({ "idempotency-key": REPEATED.key }),
 ];
 
-/** Is in the log behind them: all kinds of commands. */
+/** Writes that stay in the log after the snapshots. They cover all command types. */
 const LATER: readonly Step[] = [
   put("color", "violet"),
   {
@@ -75,7 +75,7 @@ function increment(headers: Record<string, string>): Step {
   return { method: "POST", path: REPEATED.path, body: { by: REPEATED.by }, headers };
 }
 
-/** In this order, each when the one before is acknowledged. */
+/** Sends the requests one at a time, in order. */
 async function carryOut(steps: readonly Step[]): Promise<void> {
   for (const { path, ...request } of steps) await write("n1", path, request);
 }
@@ -102,7 +102,7 @@ async function replaceMember(nodes: GoldenNodes): Promise<void> {
   await nodes.stop("n2");
 }
 
-/** Every node that stays has applied the same. */
+/** Waits until all remaining nodes have applied the same entries. */
 async function settled(): Promise<void> {
   await until("all have the same", async () => {
     const statuses = await Promise.all(KEPT.map((name) => call(`${clientUrl(name)}/v1/status`)));

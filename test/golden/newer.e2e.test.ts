@@ -1,6 +1,6 @@
 /**
- * U4: what a newer version has written is refused with one clear line, wherever it is met. It is
- * never skipped, and never taken for damage: that would be set aside, and asked of the others.
+ * U4: data from a newer version is always rejected with a clear one-line error. It is never
+ * skipped. It is also never treated as corruption, which a node would discard and fetch again.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -63,7 +63,7 @@ function entryOf(kind: EntryKind, data: Uint8Array, index = 1): Entry {
   return makeEntry({ index: asIndex(index), term: asTerm(1), time, kind, data });
 }
 
-/** An entry as a version with one kind more would make it. */
+/** An entry with a kind that only a newer version knows. */
 function entryOfKind4(): Entry {
   const entry = entryOf("noop", new Uint8Array());
   entry.bytes[8] = 4;
@@ -72,7 +72,7 @@ function entryOfKind4(): Entry {
   return entry;
 }
 
-/** A configuration as a version with another format would write it. */
+/** A configuration in a newer format. */
 function configurationOfFormat4(): Uint8Array {
   const bytes = encodeConfiguration(configuration);
   bytes[0] = 4;
@@ -82,28 +82,28 @@ function configurationOfFormat4(): Uint8Array {
 /** The header of a state in the next format. */
 const STATE_OF_FORMAT_7 = Uint8Array.of(1, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0);
 
-describe("U4: bytes of the future", () => {
+describe("U4: data from a newer version", () => {
   test.each<[string, () => unknown]>([
-    ["a command of another format", () => decodeCommand(Uint8Array.of(5, 3, 1))],
-    ["a command of another op", () => decodeCommand(Uint8Array.of(2, 99))],
-    ["a command with other flags", () => decodeCommand(Uint8Array.of(1, 2, 2, 0, 1, 0x6b))],
-    ["another condition", () => decodeCommand(Uint8Array.of(1, 2, 0, 1, 6, 1, 0x6b))],
-    ["another operation in a transaction", () => decodeCommand(Uint8Array.of(1, 4, 0, 1, 6, 0))],
-    ["a configuration of another format", () => decodeConfiguration(configurationOfFormat4())],
-    ["a state of another format", () => new KvStore().restorer().feed(STATE_OF_FORMAT_7)],
+    ["a command in a newer format", () => decodeCommand(Uint8Array.of(5, 3, 1))],
+    ["a command with an unknown op", () => decodeCommand(Uint8Array.of(2, 99))],
+    ["a command with unknown flags", () => decodeCommand(Uint8Array.of(1, 2, 2, 0, 1, 0x6b))],
+    ["an unknown condition", () => decodeCommand(Uint8Array.of(1, 2, 0, 1, 6, 1, 0x6b))],
+    ["an unknown operation in a transaction", () => decodeCommand(Uint8Array.of(1, 4, 0, 1, 6, 0))],
+    ["a configuration in a newer format", () => decodeConfiguration(configurationOfFormat4())],
+    ["a state in a newer format", () => new KvStore().restorer().feed(STATE_OF_FORMAT_7)],
     [
-      "an entry of another kind, from a peer",
+      "an entry of an unknown kind, from a peer",
       () => {
         const body = encodeMessages([{ ...appendOf(1, []), entries: [entryOfKind4()] } as never]);
         return decodeMessages(body, { from: n1, to: n2 });
       },
     ],
-  ])("%s is refused, and not as damage", (_what, read) => {
+  ])("rejects %s with an upgrade error", (_what, read) => {
     expect(read).toThrow(NewerFormatError);
     expect(read).toThrow(UPGRADE);
   });
 
-  test("a batch of the log with more in it is newer, and not damaged", () => {
+  test("a log batch with an unknown entry kind is reported as newer, not corrupt", () => {
     const place = { segment: 1, offset: 0, chain: 0 };
     const nothing = { hardState: null, position: null, reset: null };
     const { bytes } = encodeBatch({ ...nothing, entries: [entryOfKind4()] }, place);
@@ -111,7 +111,7 @@ describe("U4: bytes of the future", () => {
     expect(read).toMatchObject({ kind: "newer", what: expect.stringMatching(UPGRADE) });
   });
 
-  test("another version of the peer protocol", () => {
+  test("rejects a newer peer protocol version", () => {
     const self = { ...identity, start: 0, epoch: 0, peerUrl: "http://n1.test" };
     const speaker = { ...self, id: n2, incarnation: "second", peerUrl: "http://n2.test" };
     const headers = identityHeaders(speaker, n1, null);
@@ -122,7 +122,7 @@ describe("U4: bytes of the future", () => {
     });
   });
 
-  test("another version of snapshots and backups, which no checksum covers", async () => {
+  test("rejects a snapshot or backup with an unknown version number", async () => {
     const header = new ByteWriter();
     for (const word of [0x51534e50, 2, 0, 0]) header.u32(word);
     const line = /version 2 of snapshots, not 1: damaged, or from another version of Quorate/;
@@ -139,13 +139,13 @@ function temporaryFolder(): string {
   return folder;
 }
 
-/** What there is, byte for byte. */
+/** The names and exact contents of the folder's files. */
 function filesIn(folder: string): readonly (readonly [string, string])[] {
   const names = readdirSync(folder).filter((name) => !name.startsWith("lock-"));
   return names.sort().map((name) => [name, readFileSync(join(folder, name)).toString("hex")]);
 }
 
-/** Writes a file of the directory again, with a field more and its checksum right. */
+/** Rewrites a JSON file with changed fields and a valid checksum. */
 function addField(folder: string, file: string, change: (value: never) => unknown): void {
   const path = join(folder, file);
   const { checksum: _, ...value } = JSON.parse(readFileSync(path, "utf8")) as Record<string, never>;
@@ -154,7 +154,7 @@ function addField(folder: string, file: string, change: (value: never) => unknow
   writeFileSync(path, JSON.stringify({ ...changed, checksum }));
 }
 
-/** A directory of a member of three: others could make good what it lost. */
+/** Creates the directory of one of three members, so that repair from peers would be possible. */
 async function memberIn(folder: string, write: (disk: Disk) => Promise<void>): Promise<void> {
   await withDisk(folder, async (disk) => {
     await write(disk);
@@ -174,7 +174,7 @@ function append(entry: Entry) {
   };
 }
 
-/** A snapshot of such a state, and a log behind it. */
+/** Writes a snapshot with a newer state format, and a log that starts after it. */
 async function stateOfFormat7(disk: Disk): Promise<void> {
   const { snapshots, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
   const place = { index: asIndex(1), term: asTerm(1) };
@@ -188,7 +188,7 @@ async function stateOfFormat7(disk: Disk): Promise<void> {
   });
 }
 
-/** Opens the directory as the program does, and says why it must not. */
+/** Opens the directory as the server does, and returns the resulting error. */
 function whyNot(folder: string): Promise<Error> {
   return withDisk(folder, async (disk) => {
     const config = configWith({ name: n1 });
@@ -216,35 +216,35 @@ function whyNot(folder: string): Promise<Error> {
   }).catch((error: unknown) => error as Error);
 }
 
-describe("U4: a data directory of the future is not opened, and nothing in it is changed", () => {
+describe("U4: a data directory from a newer version is rejected and left unchanged", () => {
   const noop = append(entryOf("noop", new Uint8Array()));
   const nothing = (): void => {};
   test.each<[string, (disk: Disk) => Promise<void>, (folder: string) => void]>([
     [
-      "the identity says more",
+      "an identity file with an unknown field",
       noop,
       (folder) => addField(folder, "identity.json", (value: object) => ({ ...value, format: 2 })),
     ],
     [
-      "more is written down of a peer",
+      "a peer record with an unknown field",
       noop,
       (folder) => addField(folder, "peers.json", () => ({ n2: { ...peer, zone: "z" } })),
     ],
     [
-      "the founders are written down in another format",
+      "initial members in a newer format",
       noop,
       (folder) =>
         addField(folder, "identity.json", (value: object) => {
           return { ...value, members: Buffer.from(configurationOfFormat4()).toString("hex") };
         }),
     ],
-    ["an entry of another kind", append(entryOfKind4()), nothing],
+    ["an entry of an unknown kind", append(entryOfKind4()), nothing],
     [
-      "a configuration of another format in the log",
+      "a configuration in a newer format in the log",
       append(entryOf("config", configurationOfFormat4())),
       nothing,
     ],
-    ["a snapshot whose state has another format", stateOfFormat7, nothing],
+    ["a snapshot whose state has a newer format", stateOfFormat7, nothing],
   ])("%s", async (_what, write, change) => {
     const folder = temporaryFolder();
     await memberIn(folder, write);
@@ -260,8 +260,8 @@ describe("U4: a data directory of the future is not opened, and nothing in it is
   const peer = { incarnation: "x", since: 0 };
 });
 
-describe("U4: a committed command of the future", () => {
-  test("is never skipped: nothing goes on", () => {
+describe("U4: a committed command from a newer version", () => {
+  test("throws instead of being skipped", () => {
     const store = new KvStore();
     const apply = () => store.apply(COMMAND_OF_THE_FUTURE, 1);
     expect(apply).toThrow(AssertionError);
@@ -271,10 +271,10 @@ describe("U4: a committed command of the future", () => {
     expect(store.commands).toBe(0);
   });
 
-  test("ends the node with one line that says so", async () => {
+  test("stops the node with a one-line upgrade error", async () => {
     const folder = temporaryFolder();
     await memberIn(folder, append(entryOf("command", COMMAND_OF_THE_FUTURE)));
-    // Alone it knows at once that the command is committed.
+    // As the only member, the node commits the command immediately.
     await recover({ name: n1, dataDir: folder });
     const [clients, peers] = await freePorts(2);
     const node = serve({

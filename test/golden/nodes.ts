@@ -1,4 +1,4 @@
-/** The nodes that the golden data directories belong to: where they are, and running them. */
+/** The addresses and processes of the nodes that own the golden data directories. */
 import { join } from "node:path";
 import { type Settings, serve } from "../support/cluster.ts";
 import { call } from "../support/client.ts";
@@ -6,16 +6,16 @@ import type { NodeProcess } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 
 /**
- * A configuration in the log says where its members are, so their ports are fixed: below those
- * that other tests take, and above those of services.
+ * The ports are fixed, because the stored configurations contain the peer URLs. They are below the
+ * range that other tests use, and above those of common services.
  */
 const PORTS = { n1: 11_901, n2: 11_903, n3: 11_905, n4: 11_907 } as const;
 
 export type GoldenName = keyof typeof PORTS;
 
-/** Who made the cluster. n4 took the place of n2 later on. */
+/** The initial members. n4 later replaced n2. */
 export const FOUNDERS = ["n1", "n2", "n3"] as const satisfies readonly GoldenName[];
-/** Whose directories are kept. */
+/** The nodes whose directories are stored. */
 export const KEPT = ["n1", "n3", "n4"] as const satisfies readonly GoldenName[];
 
 export function clientUrl(name: GoldenName): string {
@@ -26,7 +26,7 @@ export function peerUrl(name: GoldenName): string {
   return `http://127.0.0.1:${PORTS[name] + 1}`;
 }
 
-/** Nodes whose data directories are in one folder, each named as its node. */
+/** Runs nodes whose data directories are in one folder, each named after its node. */
 export class GoldenNodes {
   readonly #folder: string;
   readonly #processes = new Map<GoldenName, NodeProcess>();
@@ -35,7 +35,7 @@ export class GoldenNodes {
     this.#folder = folder;
   }
 
-  /** Starts a node of the program, with more flags than it needs to find its data again. */
+  /** Starts a server process. `settings` are added to its name, directory and addresses. */
   start(name: GoldenName, settings: Settings = {}): void {
     const own: Settings = {
       name,
@@ -46,7 +46,7 @@ export class GoldenNodes {
     this.#processes.set(name, serve({ ...own, ...settings }));
   }
 
-  /** Every node that runs answers. Rejects with the log of one that has ended instead. */
+  /** Waits until all nodes are ready. Rejects with a node's last log line if it exits. */
   async ready(): Promise<void> {
     for (const [name, node] of this.#processes) {
       await until(`${name} is ready`, async () => {
@@ -60,19 +60,19 @@ export class GoldenNodes {
     }
   }
 
-  /** Lines of the logs that say that something is wrong. */
+  /** All error and fatal log messages. */
   complaints(): readonly string[] {
     return [...this.#processes.values()].flatMap((node) => {
       return [...node.messages("error"), ...node.messages("fatal")];
     });
   }
 
-  /** In good order, and all at once: one that is left alone could not hand leadership over. */
+  /** Stops the nodes gracefully and together, since a last node could not transfer leadership. */
   async stop(...names: readonly GoldenName[]): Promise<void> {
     await Promise.all(names.map((name) => this.#stop(name)));
   }
 
-  /** Ends whatever runs. */
+  /** Kills all running nodes. */
   async kill(): Promise<void> {
     await Promise.all([...this.#processes.values()].map((node) => node.kill()));
   }

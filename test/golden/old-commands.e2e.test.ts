@@ -1,6 +1,6 @@
 /**
- * While a node of version 0.1 is in the cluster, it can read all that is written, and has the same
- * state as the others: with another digest it would end in quarantine (docs/STORAGE.md).
+ * In a mixed cluster, a version 0.1 node must read every command and reach the same state as the
+ * others. A different digest would quarantine it (docs/STORAGE.md).
  */
 import { join } from "node:path";
 import fc from "fast-check";
@@ -62,7 +62,7 @@ const steps = fc.array(fc.tuple(command, fc.nat({ max: 9 })), {
   size: "max",
 });
 
-test("version 0.1 agrees about commands of format 1, and refuses the others", () => {
+test("version 0.1 applies format 1 commands identically, and rejects newer formats", () => {
   let [same, refused] = [0, 0];
   fc.assert(
     fc.property(steps, (given) => {
@@ -88,7 +88,7 @@ test("version 0.1 agrees about commands of format 1, and refuses the others", ()
   expect(Math.min(same, refused)).toBeGreaterThan(1_000);
 });
 
-test("a state in which all members understand more is refused", () => {
+test("version 0.1 rejects a snapshot taken after the format was raised", () => {
   const store = new KvStore();
   const raise: Command = { type: "format", format: 2 };
   store.apply(encodeCommand(raise), 1);

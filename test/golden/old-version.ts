@@ -1,7 +1,6 @@
 /**
- * The program of version 0.1, as `npm pack` has made it of its last commit (361b13f), without the
- * comments: what nodes of this version have to get on with. It runs with the packages that are
- * installed here.
+ * Version 0.1 of the program, for compatibility tests. The archive is the `npm pack` output of
+ * commit 361b13f without comments. It runs with the packages installed in this checkout.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
@@ -11,7 +10,7 @@ import { join } from "node:path";
 const ARCHIVE = join(import.meta.dirname, "quorate-0.1.0.tar.gz");
 const PACKAGES = join(import.meta.dirname, "..", "..", "node_modules");
 
-/** Unpacks it. Returns the folder of its modules, and how to remove them. */
+/** Unpacks version 0.1. Returns the folder of its modules, and a cleanup function. */
 export function unpackOldVersion(): { readonly folder: string; remove(): void } {
   const root = mkdtempSync(join(tmpdir(), "quorate-0.1-"));
   execFileSync("tar", ["-xzf", ARCHIVE, "-C", root]);

@@ -18,7 +18,7 @@ export interface Recorded {
     readonly digest: string;
     readonly revision: number;
     readonly compactRevision: number;
-    /** Of all keys and values. */
+    /** The hash of all keys and values. */
     readonly hash: string;
   };
   readonly generated: Readonly<Record<string, Outcome>>;

@@ -24,7 +24,7 @@ import { watch } from "./catalogue/watch.ts";
 import { webPages } from "./catalogue/web-pages.ts";
 import type { Mutation } from "./mutation.ts";
 
-/** In the order of test/mutants/HAZARDS.md, more or less. */
+/** Roughly in the order of test/mutants/HAZARDS.md. */
 export const catalogue: readonly Mutation[] = [
   ...elections,
   ...replication,

@@ -1,4 +1,4 @@
-/** Runs a program with a bound on its time. */
+/** Runs a child process with a timeout. */
 import { spawn } from "node:child_process";
 
 export interface CommandOptions {
@@ -7,30 +7,30 @@ export interface CommandOptions {
 }
 
 export interface CommandResult {
-  /** Null: it was killed, as it took too long. */
+  /** The exit code, or null if the process was killed, as on a timeout. */
   readonly code: number | null;
   readonly output: string;
   readonly seconds: number;
 }
 
-/** What is printed beyond this is not kept: only the end tells what went wrong. */
+/** Only this many characters at the end of the output are kept, since errors come last. */
 const OUTPUT_MAX = 4 * 1024 * 1024;
 
 const running = new Set<() => void>();
 
-/** Ends what is still running, at once. */
+/** Kills all running commands. */
 export function killAll(): void {
   for (const kill of running) kill();
 }
 
-/** Resolves when the program, and all that it has started, has ended. */
+/** Resolves when the process and its children have exited. */
 export function run(
   command: string,
   args: readonly string[],
   { cwd, timeoutMs }: CommandOptions,
 ): Promise<CommandResult> {
   const startedAt = performance.now();
-  // In a group of its own, so that the processes it starts end with it.
+  // A separate process group lets one signal also kill the children.
   const child = spawn(command, args, { cwd, detached: true, stdio: ["ignore", "pipe", "pipe"] });
   const kill = () => {
     if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");

@@ -6,11 +6,11 @@ import { type CommandResult, run } from "./command.ts";
 import { filesOf, type Mutation } from "./mutation.ts";
 import { reachOf } from "../support/reach.ts";
 
-/** In the order of what they cost. */
+/** Ordered from cheapest to most expensive. */
 export const LAYERS = ["script", "unit", "storage", "simulator", "integration"] as const;
 export type Layer = (typeof LAYERS)[number];
 
-/** What a layer found out about a bug. */
+/** The result of running one layer against a mutant. */
 export type Verdict =
   | {
       readonly kind: "killed";
@@ -19,21 +19,21 @@ export type Verdict =
       readonly seconds: number;
     }
   | { readonly kind: "survived"; readonly seconds: number }
-  /** Nothing was tested: the copy does not load, or it fails without a test. */
+  /** Nothing was tested: the mutant does not load, or the run failed outside any test. */
   | { readonly kind: "broken"; readonly why: string; readonly seconds: number };
 
 export interface LayerRun {
   /** The scratch copy. */
   readonly cwd: string;
-  /** Test files or folders; for the simulator, nothing. */
+  /** Test files or folders. The simulator ignores them. */
   readonly files: readonly string[];
-  /** Runs only the tests with these full names, or the simulator with the seed of the first. */
+  /** Runs only the tests with these full names. The simulator runs the seed in the first one. */
   readonly titles?: readonly string[];
-  /** How long the simulator looks for a seed. */
+  /** How long the simulator searches for a failing seed. */
   readonly simulatorSeconds: number;
 }
 
-/** In place of the name of a test, if vitest had to be killed. */
+/** Recorded instead of a test name if vitest had to be killed. */
 export const NEVER_ENDS = "a test never ends";
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -42,17 +42,17 @@ const SIMULATOR = "test/sim/main.ts";
 const TIMEOUT_MS = 120_000;
 /** Many bugs make a test wait for something that never happens. */
 const TEST_TIMEOUT_MS = 45_000;
-/** Errors of a program that makes no sense, which any test would find. */
+/** Errors that indicate an invalid mutant, which any test would detect. */
 const SENSELESS = /^(SyntaxError|ReferenceError|TypeError)\b/;
 
-/** The test files or folders of each layer that every bug meets whose code they run. */
+/** These tests run against every mutant in the source files that they import. */
 const EVERYWHERE: Partial<Record<Layer, string>> = {
   script: "test/raft",
   storage: "test/storage",
   simulator: SIMULATOR,
 };
 
-/** Where a layer would look for the bug; null: it does not run the code that the bug is in. */
+/** The layer's test files for a mutant, or null if the layer does not cover the mutated code. */
 export function filesFor(layer: Layer, mutation: Mutation): readonly string[] | null {
   const test = EVERYWHERE[layer];
   if (test !== undefined) {
@@ -81,12 +81,12 @@ async function runSimulator({ cwd, titles, simulatorSeconds }: LayerRun): Promis
   const error = /^(?:\[?(\w*Error)\b[^:\n]*): (.*)$/m.exec(output);
   const what = error === null ? "no error" : `${error[1]}: ${error[2]}`;
   if (code === null || error === null || SENSELESS.test(what)) return broken(result, what);
-  // An error of a client of the simulation ends the whole run, and names no seed.
+  // An error in a simulated client aborts the whole run without naming a seed.
   const by = `seed ${seed ?? "unknown"}: ${error[2]}`;
   return { kind: "killed", by, file: SIMULATOR, seconds };
 }
 
-/** The part of vitest's report that tells what failed. */
+/** The fields of vitest's JSON report that identify failures. */
 const report = z.object({
   testResults: z.array(
     z.object({
@@ -128,7 +128,7 @@ async function runVitest({ cwd, files, titles }: LayerRun): Promise<Verdict> {
   return broken(result, why ?? "no test failed");
 }
 
-/** The report joins the names of suite and test by a space, the filter by " > ". */
+/** The report joins suite and test names with a space, but the filter uses " > ". */
 function patternOf(title: string): string {
   const escaped = title.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
   return `^\\s*${escaped.replaceAll(" ", " (?:> )?")}$`;
@@ -139,7 +139,7 @@ function broken({ code, seconds }: CommandResult, what: string): Verdict {
   return { kind: "broken", why: code === null ? "it hangs" : (line ?? ""), seconds };
 }
 
-/** The pinned Node, so that the sources run as they are. */
+/** The pinned Node.js, which runs the TypeScript sources directly. */
 function nodeIn(cwd: string): string {
   return join(cwd, "node_modules/.bin/node");
 }

@@ -20,13 +20,13 @@ import { writeTable } from "./table.ts";
 
 const { values } = parseArgs({
   options: {
-    /** Only bugs whose id begins so; several with commas. */
+    /** Comma-separated prefixes of the mutant ids to run. */
     only: { type: "string", default: "" },
     /** Only this layer. */
     layer: { type: "string" },
     record: { type: "boolean", default: false },
     jobs: { type: "string", default: "1" },
-    /** How long the simulator looks for a seed. */
+    /** How long the simulator searches for a failing seed. */
     seconds: { type: "string", default: "60" },
   },
 });
@@ -47,7 +47,7 @@ if (chosen.length === 0) {
   process.exit(2);
 }
 
-/** What was found out about one bug. */
+/** The results for one mutant. */
 interface Result {
   readonly id: string;
   readonly isFound: boolean;
@@ -71,7 +71,7 @@ async function examine(mutation: Mutation, cwd: string): Promise<Result> {
   return { id, isFound: isFound && !isLost, verdicts };
 }
 
-/** Null: the layer does not run the code of this bug. */
+/** Runs one layer, starting with its recorded test. Null if it does not cover the mutated code. */
 async function ask(layer: Layer, mutation: Mutation, cwd: string): Promise<Verdict | null> {
   const { by, file = "" } = known[mutation.id]?.[layer] ?? {};
   if (typeof by === "string" && by !== NEVER_ENDS) {
@@ -82,7 +82,7 @@ async function ask(layer: Layer, mutation: Mutation, cwd: string): Promise<Verdi
   return files === null ? null : runLayer(layer, { cwd, files, simulatorSeconds });
 }
 
-/** A test that also fails without a bug has found nothing. */
+/** Checks that the tests that killed mutants pass on the unmodified source. */
 async function checkSound({ path: cwd }: Scratch): Promise<void> {
   for (const layer of layers) {
     const kills = results
@@ -111,7 +111,7 @@ async function work(scratch: Scratch, queue: Mutation[]): Promise<void> {
   }
 }
 
-/** A run that failed without testing anything is not recorded. */
+/** Records the verdicts, except for runs that failed without testing anything. */
 function keep({ id, verdicts }: Result): void {
   const found = { ...known[id] };
   for (const { layer, verdict } of verdicts) {

@@ -1,4 +1,4 @@
-/** The planted bugs still fit the sources. */
+/** Checks that every mutant still applies to the source. */
 import { readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { filesOf, mutate, hazardOf } from "./mutation.ts";
 const root = join(import.meta.dirname, "../..");
 const ids = catalogue.map(({ id }) => id);
 
-test("every bug has a name of its own, after a hazard", () => {
+test("every mutant has a unique id that starts with its hazard", () => {
   expect(new Set(ids).size).toBe(ids.length);
   for (const mutation of catalogue) {
     expect(mutation.id).toMatch(/^[A-Z]\d{1,2}(-[a-z]+)+$/);
@@ -17,7 +17,7 @@ test("every bug has a name of its own, after a hazard", () => {
   }
 });
 
-describe("fits the sources, which then still parse", () => {
+describe("the mutant applies and the result parses", () => {
   test.each(catalogue.map((mutation) => [mutation.id, mutation] as const))(
     "%s",
     (_id, mutation) => {

@@ -1,22 +1,22 @@
 /** A planted bug: a small change of the source that some test must notice. */
 import { assert } from "../../src/lib/assert.ts";
 
-/** One replacement. The text must stand in the file exactly once. */
+/** One text replacement. `from` must occur exactly once in the file. */
 export interface Edit {
   readonly file: string;
   readonly from: string;
   readonly to: string;
 }
 
-/** A bug as data. It is in force only in the scratch copy that the runner makes. */
+/** A mutant's definition. The runner applies it only to a scratch copy of the source. */
 export interface Mutation {
-  /** The hazard that it brings back and a name, as in `E1-vote-before-disk`. */
+  /** The hazard and a name, as in `E1-vote-before-disk`. */
   readonly id: string;
   /** What it breaks, in one sentence. */
   readonly breaks: string;
-  /** Most are one. A rule that is guarded twice takes two, or nothing can be seen. */
+  /** Usually one edit. A rule with two guards needs two edits to have a visible effect. */
   readonly edits: readonly Edit[];
-  /** Tests that should notice, beside those of Raft, of the storage and the simulator. */
+  /** Tests that should detect the mutant, besides the Raft, storage and simulator tests. */
   readonly tests?: readonly string[];
 }
 
@@ -30,7 +30,7 @@ export function filesOf({ edits }: Mutation): readonly string[] {
   return [...new Set(edits.map(({ file }) => file))];
 }
 
-/** The text of `file` with the bug in it. Throws where the source has moved on. */
+/** Applies the mutant's edits for `file`. Throws if an edit no longer matches the source. */
 export function mutate({ id, edits }: Mutation, file: string, source: string): string {
   let text = source;
   for (const edit of edits.filter((each) => each.file === file)) {

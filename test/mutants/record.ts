@@ -1,4 +1,4 @@
-/** Which layer killed which planted bug, as it was found out once. */
+/** The stored record of which test in each layer killed each mutant. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -6,14 +6,14 @@ import { LAYERS, type Layer, type Verdict } from "./layers.ts";
 import type { Mutation } from "./mutation.ts";
 
 const finding = z.object({
-  /** The test, or the seed and what it ended in. Null: the bug survived. */
+  /** The test's name, or the simulator's seed and error. Null if the mutant survived. */
   by: z.string().nullable(),
   file: z.string(),
 });
 const record = z.record(z.string(), z.partialRecord(z.enum(LAYERS), finding));
 
 export type Finding = z.infer<typeof finding>;
-/** By the id of the mutation, what each layer said that could see it. */
+/** The results of the layers that ran, by mutant id. */
 export type MutantRecord = z.infer<typeof record>;
 
 const RECORD_FILE = "test/mutants/record.json";
@@ -32,7 +32,7 @@ export function asFinding(verdict: Exclude<Verdict, { kind: "broken" }>): Findin
   return { by: verdict.by, file: verdict.file };
 }
 
-/** The layers that killed it, the cheapest first. */
+/** The layers that killed the mutant, cheapest first. */
 export function killersOf(id: string, known: MutantRecord): readonly Layer[] {
   return LAYERS.filter((layer) => typeof known[id]?.[layer]?.by === "string");
 }

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { filesOf, type Mutation, mutate } from "./mutation.ts";
 
-/** What tests need: some look at the documents too. The packages are linked. */
+/** The files that tests need, including the docs. node_modules is linked instead. */
 const COPIED = [
   "src",
   "test",
@@ -30,10 +30,10 @@ export class Scratch {
     symlinkSync(join(root, "node_modules"), join(this.path, "node_modules"));
   }
 
-  /** Plants the bug, runs `work`, and takes the bug out again. */
+  /** Applies the mutant, runs `work`, and restores the files. */
   async with<T>(mutation: Mutation, work: () => Promise<T>): Promise<T> {
     const sound = filesOf(mutation).map((file) => {
-      // The copy's own text: the project's may have changed since it was made.
+      // Read from the copy, because the project may have changed since it was copied.
       const path = join(this.path, file);
       return { file, path, text: readFileSync(path, "utf8") };
     });

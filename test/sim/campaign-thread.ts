@@ -1,4 +1,4 @@
-/** A thread of a campaign: one seed after another, until the time is over or one fails. */
+/** A campaign's worker thread. It runs seeds until the time is up or a seed fails. */
 import { processorMs } from "../../src/process/event-loop-monitor.ts";
 import { parentPort, workerData } from "node:worker_threads";
 import { must } from "../../src/lib/assert.ts";
@@ -6,7 +6,7 @@ import { NO_TOTALS, type RareCount, type Report, type Share, sum } from "./campa
 import { type Scenario, scenarioOf } from "./cluster.ts";
 import { type Failure, runScenario, traceHash } from "./run.ts";
 
-/** One seed in so many is run twice more, and must be the same history. */
+/** Every Nth seed runs twice more, to check that it is deterministic. */
 const TWICE_EVERY = 50;
 const REPORT_MS = 1_000;
 
@@ -28,7 +28,7 @@ function tellProgress(): void {
   reportAt = performance.now() + REPORT_MS;
 }
 
-/** Null: it was. */
+/** Returns null if two runs of the scenario produce the same trace. */
 async function wasSame(scenario: Scenario): Promise<Failure | null> {
   if ((await traceHash(scenario)) === (await traceHash(scenario))) return null;
   return { kind: "failure", scenario, error: "AssertionError: one seed, two histories", lines: [] };

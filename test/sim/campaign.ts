@@ -1,4 +1,4 @@
-/** Many seeds, on several threads, for a time: what they come to, or the first that fails. */
+/** Runs many seeds on worker threads for a fixed time, and returns totals or the first failure. */
 import { Worker } from "node:worker_threads";
 import type { Failure } from "./run.ts";
 import { type Rare, Sometimes } from "./sometimes.ts";
@@ -6,7 +6,7 @@ import { type Rare, Sometimes } from "./sometimes.ts";
 export interface CampaignOptions {
   readonly jobs: number;
   readonly seconds: number;
-  /** Seeds are this text and a number, counted from `from`. */
+  /** Each seed is this prefix plus a number that starts at `from`. */
   readonly base: string;
   readonly from: number;
   /** Called about once a second. */
@@ -20,20 +20,20 @@ export interface Totals {
   readonly operations: number;
   readonly answered: number;
   readonly leaders: number;
-  /** How many seeds were run twice, to see that they are one history each. */
+  /** The number of seeds that were checked for determinism. */
   readonly twice: number;
 }
 
-/** What a thread is given. It runs every `step`-th seed. */
+/** A worker's share of the seeds: every `step`-th one. */
 export interface Share {
   readonly base: string;
   readonly from: number;
   readonly step: number;
-  /** Of processor time. */
+  /** CPU time, not wall time. */
   readonly seconds: number;
 }
 
-/** What a thread says: what the last seeds came to, or that one has failed. */
+/** A worker's message: totals since its last report, or a failure. */
 export type Report =
   | { readonly kind: "progress"; readonly totals: Totals; readonly rare: readonly RareCount[] }
   | Failure;

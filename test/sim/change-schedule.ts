@@ -1,4 +1,4 @@
-/** When somebody asks for other members, or for another leader: drawn like what goes wrong. */
+/** Generates the schedule of membership changes and leadership transfers from a seed. */
 import type { Prng } from "../support/prng.ts";
 import type { SwarmOptions } from "./options.ts";
 import {
@@ -12,7 +12,7 @@ import {
   type Scheduled,
 } from "./schedule.ts";
 
-/** Mostly nodes join and leave; the rest is what operators do by hand. */
+/** Weighted toward joins and removals. The other types are manual operator actions. */
 const WISHES: readonly MemberWish["type"][] = [
   "join",
   "join",
@@ -38,7 +38,7 @@ export function drawChanges(random: Prng, options: SwarmOptions): Scheduled[] {
   return [...changes, ...transfers, ...drawEarly(random, options)];
 }
 
-/** Leaders that are asked for a change soon after their election, before all is settled (M1). */
+/** Schedules membership changes right after an election, before the term has a commit (M1). */
 function drawEarly(random: Prng, options: SwarmOptions): Scheduled[] {
   const schedule: Scheduled[] = [];
   if (options.trouble.changeEveryMs === 0 || !random.chance(50)) return schedule;
@@ -62,7 +62,7 @@ function timesWithin(random: Prng, everyMs: number, lastsMs: number): number[] {
 function drawChange(random: Prng, options: SwarmOptions): AskedChange {
   const asked = drawAsked(random, options);
   const wishes = drawWishes(random);
-  // A step of a change takes about that long.
+  // The approximate duration of one step of a membership change.
   const soonMs = 4 * options.delayMaxMs + 2 * options.diskMaxMs;
   return { asked, wishes, after: drawAfter(random, options, soonMs) };
 }
@@ -70,7 +70,7 @@ function drawChange(random: Prng, options: SwarmOptions): AskedChange {
 function drawTransfer(random: Prng, options: SwarmOptions): AskedTransfer {
   const to = random.chance(30) ? null : random.below(namesOf(options));
   const asked = drawAsked(random, options);
-  // Before it can hear of the other's election.
+  // The fault hits the old leader before it can learn of the target's election.
   return { asked, to, after: drawAfter(random, options, options.delayMaxMs) };
 }
 

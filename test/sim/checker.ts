@@ -1,6 +1,6 @@
 /**
- * What must hold in the whole cluster after every event. The names are those of docs/TESTING.md.
- * All checks look only at what has changed since the node was looked at before.
+ * Checks the cluster-wide invariants of docs/TESTING.md after every event. Each check covers only
+ * what has changed since the node's previous check.
  */
 import { assert } from "../../src/lib/assert.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
@@ -12,7 +12,7 @@ import { Configurations, isQuorum, whoIs } from "./configurations.ts";
 import { NodeWatch } from "./node-watch.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
 
-/** What was seen of one machine, over all its lives. */
+/** The last observed state of one machine, kept across restarts. */
 interface Seen {
   generation: number;
   committed: number;
@@ -25,7 +25,7 @@ interface Seen {
   readonly durable: Map<number, Term>;
 }
 
-/** An entry that some node knows to be committed, and the term in which that was first seen. */
+/** A committed entry, and the term in which its commit was first observed. */
 interface Committed {
   readonly term: Term;
   readonly crc: number;
@@ -38,22 +38,22 @@ export class Checker {
   leaders = 0;
   readonly configurations: Configurations;
   private readonly watch = new NodeWatch();
-  /** The newest process of each node that has run. */
+  /** The latest process of each node that has started. */
   private readonly processes = new Map<NodeId, SimNode>();
   private readonly leaderOf = new Map<number, string>();
   private readonly committedEntries = new Map<number, Committed>();
   private readonly entries = new Map<string, { prevTerm: number | null; crc: number }>();
   private readonly digests = new Map<number, string>();
-  /** By `whoIs`. */
+  /** Keyed by machine id. */
   private readonly seen = new Map<string, Seen>();
 
-  /** Entries that a majority had on disk, until one of it replaced them, uncommitted. */
+  /** Uncommitted entries that were durable on a quorum until one of its nodes truncated them. */
   private readonly undecided = new Map<number, Term>();
   private readonly onFigure8: () => void;
 
   /**
-   * The founders are `n1`, `n2` and so on, as many as `founders` says. `onFigure8`: an entry that a
-   * majority had on disk was replaced, as in the paper's figure 8.
+   * `founders` is the number of initial voters, named `n1`, `n2` and so on. `onFigure8` is called
+   * when an entry that was durable on a quorum is replaced, as in figure 8 of the Raft paper.
    */
   constructor(founders: number, onFigure8: () => void = () => {}) {
     const voters = Array.from({ length: founders }, (_, i) => `n${i + 1}` as NodeId);
@@ -70,7 +70,7 @@ export class Checker {
     this.checkMonotony(node, core, seen);
     this.checkElection(node, core, seen);
     this.checkLog(node, core, seen);
-    // Where something is lost, what was promised counts and not what is found, until a doubt ends.
+    // After data loss, keep counting the entries that the node acknowledged until it has recovered.
     const isCertain = core.recovering === null && (!node.hasLost || core.recoveredIndex !== null);
     if (isCertain) this.checkDurable(core, seen);
     this.checkCommitted(node, seen, counted);
@@ -79,12 +79,14 @@ export class Checker {
     checkMemory(core);
   }
 
-  /** I2: in one life the commit index does not go back. Of term and vote see promises.ts. */
+  /**
+   * I2: the commit index never decreases within one process. Term and vote are checked separately.
+   */
   private checkMonotony(node: SimNode, core: Core, seen: Seen): void {
     assert(core.log.committed >= seen.committed, () => `${node.id}: the commit index went back`);
   }
 
-  /** I1, I4: one leader a term, and it has everything that was committed in an earlier one. */
+  /** I1, I4: each term has at most one leader, which has all entries committed in earlier terms. */
   private checkElection(node: SimNode, core: Core, seen: Seen): void {
     const leads = core.role.kind === "leader";
     if (leads && !seen.wasLeader) {
@@ -104,9 +106,9 @@ export class Checker {
     seen.wasLeader = leads;
   }
 
-  /** §5.4.1: nobody has voted for a log that is less up to date than its own. */
+  /** §5.4.1: no node votes for a candidate whose log is less up to date than its own. */
   private checkVoters(node: SimNode, { log, term }: Core): void {
-    // Only the entries that it stood for election with: the rest is of the term that it leads.
+    // Skip the entries that the leader has appended since its election.
     let last = log.lastIndex as number;
     while (last > log.base.index && log.termAt(last) === term) last -= 1;
     const lastTerm = log.termAt(last) ?? 0;
@@ -120,7 +122,7 @@ export class Checker {
     }
   }
 
-  /** I3: entries of one index and term are the same, and so is all before them. */
+  /** I3: entries with the same index and term are identical, and so are all earlier entries. */
   private checkLog(node: SimNode, core: Core, seen: Seen): void {
     const { log } = core;
     if (log.lastIndex === seen.lastIndex && log.lastTerm === seen.lastTerm) return;
@@ -140,7 +142,7 @@ export class Checker {
     seen.lastTerm = log.lastTerm;
   }
 
-  /** I10: no change begins before the one before it has ended. */
+  /** I10: a configuration is appended only after the previous one is committed. */
   private checkChange({ log }: Core, { index, data }: Entry): void {
     for (let at = Math.max(this.committed, log.committed) + 1; at < index; at++) {
       const isOpen = log.entryAt(at as Index).kind === "config";
@@ -150,14 +152,14 @@ export class Checker {
   }
 
   private checkDurable({ log, configuration }: Core, seen: Seen): void {
-    // What was truncated is held no more, even if nothing has taken its place.
+    // Truncated entries no longer count as durable, even if no entry has replaced them.
     while (seen.durableIndex > log.durable) {
       this.replaced(seen, seen.durableIndex--, configuration);
     }
     while (seen.durableIndex < log.durable) {
       seen.durableIndex += 1;
       const term = log.termAt(seen.durableIndex);
-      // Compacted before it was looked at: what was there in an earlier life says nothing.
+      // The entry was compacted before this check, so any term recorded earlier is outdated.
       if (term === null) seen.durable.delete(seen.durableIndex);
       else seen.durable.set(seen.durableIndex, term);
     }
@@ -171,12 +173,12 @@ export class Checker {
     durable.delete(index);
   }
 
-  /** I5, I6: a committed entry never changes, and a majority had it on disk by then. */
+  /** I5, I6: a committed entry never changes, and is durable on a quorum when it commits. */
   private checkCommitted(node: SimNode, seen: Seen, counted: Configuration): void {
     const core = coreOf(node);
     const { log } = core;
     if (core.role.kind === "leader" && log.committed > seen.committed) {
-      // §5.4.2, figure 8: who has an entry of an older term does not tell that it is committed.
+      // §5.4.2, figure 8: a leader must not commit an entry of an older term by counting replicas.
       const isOwn = log.termAt(log.committed) === core.term;
       assert(isOwn, () => `${node.id} commits ${log.committed}, of an older term, by counting`);
     }
@@ -209,12 +211,12 @@ export class Checker {
     if (other !== undefined && other !== term) this.onFigure8();
   }
 
-  /** Which term's entry was committed there; null: none yet, as far as anybody knows. */
+  /** The term of the entry committed at `index`, or null if no commit has been observed. */
   committedTermAt(index: Index): Term | null {
     return this.committedEntries.get(index)?.term ?? null;
   }
 
-  /** Whether a quorum has it on disk. */
+  /** Whether the entry is durable on a quorum. */
   private isHeld(index: number, term: Term, config: Configuration): boolean {
     return isQuorum(config, (who) => this.seen.get(who)?.durable.get(index) === term);
   }
@@ -225,7 +227,7 @@ export class Checker {
     this.configurations.checkSnapshot(snapshot);
   }
 
-  /** I9: the state after the same entries is the same. */
+  /** I9: all nodes have the same state at the same applied index. */
   private checkState(node: SimNode): void {
     const { applied } = coreOf(node).log;
     const digest = String(node.life?.store.digest);
@@ -251,7 +253,7 @@ export class Checker {
       this.seen.set(who, seen);
     }
     if (seen.generation !== node.generation) {
-      // Only what is on disk carries over: the commit index is learnt anew from the snapshot on.
+      // Only durable state survives a restart. The commit index restarts from the snapshot.
       if (!node.hasLost) checkRecovered(node, seen);
       const { log } = coreOf(node);
       const { committed, lastIndex, lastTerm } = log;
@@ -264,8 +266,8 @@ export class Checker {
 }
 
 /**
- * The configuration that a leader has counted by in its last turn. What it has committed in this
- * turn may have let it begin or end a change in the same turn.
+ * The configuration that the leader used to advance the commit index in its last turn. That commit
+ * may have let the leader append a newer configuration in the same turn.
  */
 function countedBy({ configurations, log }: Core, { lastIndex }: Seen): Configuration {
   return configurations.index > lastIndex
@@ -273,13 +275,13 @@ function countedBy({ configurations, log }: Core, { lastIndex }: Seen): Configur
     : configurations.current;
 }
 
-/** I12: what is taken but not applied is bounded. */
+/** I12: the in-memory log is bounded. */
 function checkMemory({ log, options }: Core): void {
   const slack = 1_000_000;
   assert(log.bytes <= options.logBytesMax + slack, "the log in memory is too large");
 }
 
-/** I11: what was durable when the process ended is found again, unless the disk was lost. */
+/** I11: durable entries survive a restart, unless the disk was lost. */
 function checkRecovered(node: SimNode, { durable, durableIndex }: Seen): void {
   const { log } = coreOf(node);
   assert(log.lastIndex >= durableIndex, () => `${node.id}: lost what was durable before`);

@@ -1,4 +1,4 @@
-/** Clients of all nodes, and the history of what they asked and were told. */
+/** Simulated clients, and the history of their requests and responses. */
 import type { Prng } from "../support/prng.ts";
 import type { AnyOperation, ExpireOperation } from "../checker/history.ts";
 import { callWithin } from "../../src/request/call.ts";
@@ -11,15 +11,15 @@ import type { SimServices } from "./sim-service.ts";
 import type { Sometimes } from "./sometimes.ts";
 import { ttlOf, type UsedKeys, type Wish, Wishes } from "./wishes.ts";
 
-/** What the service is given, and for how long a client waits for a node that may be gone. */
+/** Request timeouts for the service. The client's own timeout, below, covers a dead node. */
 const TIMEOUTS_MS = [200, 1_000, 2_000];
 const PATIENCE_MS = 2_500;
-/** The cost of checking grows with the history of keys, and with what is not known of them. */
+/** Linearizability checking gets slower with more operations and unknown outcomes per key. */
 const KEY_OPERATIONS_MAX = 150;
 const KEY_UNKNOWN_MAX = 5;
-/** How often a request under an idempotency key is sent, in all, before its client gives up. */
+/** The maximum number of attempts for a request with an idempotency key. */
 const ATTEMPTS_MAX = 4;
-/** No node's clock runs faster than that, and none tells more than whole milliseconds. */
+/** The fastest clock rate of any node. Clocks also round to whole milliseconds. */
 const RATE_MAX = 1.25;
 const CLOCK_STEP_MS = 2;
 
@@ -33,7 +33,7 @@ export interface ClientsDeps {
   readonly trace: (line: string) => void;
 }
 
-/** What a client asks, and under which idempotency key, if any. */
+/** A request with its client, target node and optional idempotency key. */
 interface Asking {
   readonly client: string;
   readonly node: SimNode;
@@ -43,16 +43,16 @@ interface Asking {
 
 export class Clients {
   private readonly ended: AnyOperation[] = [];
-  /** Under way: they may yet take effect. */
+  /** In-flight operations, which may still take effect. */
   private readonly open = new Set<AnyOperation>();
   private readonly deps: ClientsDeps;
   private readonly wishes: Wishes;
-  /** In use, and all that ever were. */
+  /** The key groups in use. `used` also includes retired groups. */
   private readonly keys: UsedKeys[];
   private readonly used: UsedKeys[] = [];
   private clients = 0;
   private requests = 0;
-  /** The newest revision that anybody was told. */
+  /** The highest revision in any response. */
   private newest = 1;
   private isStopped = false;
 
@@ -63,17 +63,17 @@ export class Clients {
     for (let i = 0; i < deps.options.clients; i++) this.later(this.newClient());
   }
 
-  /** All that was ever asked. */
+  /** All operations, completed or in flight. */
   get operations(): readonly AnyOperation[] {
     return [...this.ended, ...this.open];
   }
 
-  /** No new requests. */
+  /** Stops sending new requests. */
   stop(): void {
     this.isStopped = true;
   }
 
-  /** So many writes at once, each of a key of its own. */
+  /** Sends `count` concurrent writes, each to a different key. */
   flood(node: SimNode, count: number): void {
     for (let i = 0; i < count; i++) {
       const { names, prefix } = this.newKeys();
@@ -84,7 +84,7 @@ export class Clients {
     }
   }
 
-  /** Reads all keys that ever were, at this node, until each was answered. */
+  /** Reads every key ever used from this node, and retries each read until it succeeds. */
   readAll(node: SimNode, done: () => void): void {
     const left = this.used.map(({ names, prefix, counter }): Wish => {
       if (counter === null) return { op: "get", key: names[0] ?? prefix, in: {} };
@@ -141,7 +141,7 @@ export class Clients {
     this.ask({ client, node: random.pick(nodes), wish, idempotencyKey }, (ending) => {
       this.learn(keys, wish, ending);
       this.note(wish, ending, this.newestTerm() > termBefore);
-      // Whoever does not know what became of his request may still be in the middle of it.
+      // A request with an unknown outcome may still be in flight, so continue as a new client.
       this.later(ending.outcome === "unknown" ? this.newClient() : client);
     });
   }
@@ -190,7 +190,7 @@ export class Clients {
     return keys;
   }
 
-  /** Ends once: with an answer, or when the client has waited for long enough. */
+  /** Calls `done` exactly once, on a response or on the client's timeout. */
   private ask(asking: Asking, done: (ending: Ending) => void): void {
     const { events, trace, sometimes } = this.deps;
     const { client, node, wish } = asking;
@@ -201,7 +201,7 @@ export class Clients {
     this.attempt(asking, ATTEMPTS_MAX, (ending) => {
       this.open.delete(asked);
       const { outcome, out, code } = ending;
-      // Under an idempotency key, it may be for lack of room to remember the reply.
+      // With an idempotency key, OVERLOADED can also mean that the response cache is full.
       if (code === "OVERLOADED" && asking.idempotencyKey === null) {
         sometimes.saw("a write was refused as others were under way");
       }
@@ -213,7 +213,7 @@ export class Clients {
     });
   }
 
-  /** Under an idempotency key it is asked again, elsewhere: whatever comes is what came first. */
+  /** Retries an unknown outcome on a random node if the request has an idempotency key. */
   private attempt(asking: Asking, attempts: number, done: (ending: Ending) => void): void {
     const { events, random, nodes } = this.deps;
     this.askOnce(asking, (ending) => {
@@ -222,7 +222,7 @@ export class Clients {
       if (!isOpen || attempts <= 1) return done(ending);
       events.after(random.between(1, 200), () => {
         this.attempt({ ...asking, node: random.pick(nodes) }, attempts - 1, (later) => {
-          // That this attempt was in vain says nothing of the one before it.
+          // A failed retry does not prove that the earlier attempt failed.
           done(later.outcome === "failed" ? { outcome: "unknown" } : later);
         });
       });
@@ -249,7 +249,7 @@ export class Clients {
       const consistency = isLeased ? "lease" : "linearizable";
       const call = { ...callWithin(timeoutMs, services.clockOf(node)), idempotencyKey };
       const reading = { consistency, maxStaleMs: null, minRevision: null } as const;
-      // Every other client speaks etcd's API where that can say the same.
+      // Even-numbered clients use the etcd API when it supports the request.
       const isPlain = idempotencyKey === null && !isLeased;
       if (isPlain && Number(client) % 2 === 0 && isKnownToEtcd(wish)) {
         void requestByEtcd(service, wish, call).then(end);
@@ -257,7 +257,7 @@ export class Clients {
     });
   }
 
-  /** A key with a time to live may end, but not before its time. */
+  /** Records that a key with a TTL may expire at any time after its TTL has elapsed. */
   private expireLater(wish: Wish): void {
     const lease = wish.op === "put" ? wish.in.lease : undefined;
     if (lease === undefined) return;

@@ -1,4 +1,4 @@
-/** A whole simulated cluster: one seed, one history. First trouble, then peace and progress. */
+/** A deterministic simulated cluster. A fault phase is followed by a check for liveness. */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { assert, must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
@@ -30,18 +30,18 @@ import { type Rare, Sometimes } from "./sometimes.ts";
 import { Troubles } from "./troubles.ts";
 import { Watchers } from "./watchers.ts";
 
-/** All that a run is made of: one scenario, one history. */
+/** All inputs of a run. The same scenario always produces the same history. */
 export interface Scenario {
   readonly seed: string;
   readonly options: SwarmOptions;
   readonly schedule: readonly Scheduled[];
 }
 
-/** What a run came to. */
+/** The statistics of a run. */
 export interface SimResult {
   readonly events: number;
   readonly simulatedMs: number;
-  /** What clients asked, and what of it was answered. */
+  /** The number of client operations. `answered` counts those that returned a result. */
   readonly operations: number;
   readonly answered: number;
   readonly leaders: number;
@@ -50,15 +50,15 @@ export interface SimResult {
 }
 
 const TRACE_LINES = 50;
-/** Of all runs: a stranger speaks to the nodes in these. */
+/** The percentage of runs in which an unauthenticated peer sends forged messages. */
 const LIARS_PERCENT = 30;
 const PEACE_MS = 60_000;
 const QUIET_MS = 2_000;
 const EVENTS_MAX = 5_000_000;
-/** Of the search: far more than any history here has needed. */
+/** The step limit of the linearizability search, far above what any history has needed. */
 const STEPS_MAX = 5_000_000;
 
-/** The scenario that a seed stands for. */
+/** Derives a scenario from a seed. */
 export function scenarioOf(seed: string): Scenario {
   const options = drawOptions(new Prng(`${seed}/options`));
   const troubles = drawSchedule(new Prng(`${seed}/trouble`), options);
@@ -72,9 +72,9 @@ export class SimCluster {
   readonly scenario: Scenario;
   private readonly lines: string[];
   readonly events = new EventQueue();
-  /** One of each name, whether a machine bears it or not. */
+  /** One per node name, including names that no machine currently uses. */
   readonly nodes: readonly SimNode[];
-  /** Those that a machine bears now: clients know them. */
+  /** The nodes that currently have a machine. Clients send requests only to these. */
   private readonly present: SimNode[] = [];
   private readonly checker: Checker;
   private readonly promises: Promises;
@@ -90,7 +90,7 @@ export class SimCluster {
   private readonly restarts = new Restarts(this.sometimes);
   private readonly keepTrace: boolean;
 
-  /** What happens goes to `lines`: the last of it, or, with `trace`, all. */
+  /** `lines` receives the latest trace lines, or all of them if `trace` is set. */
   constructor(
     scenario: Scenario,
     { trace: keepTrace, lines }: { readonly trace: boolean; readonly lines: string[] },
@@ -174,7 +174,7 @@ export class SimCluster {
     return nodes;
   }
 
-  /** Something may have changed the node. */
+  /** Runs all checks after an event that may have changed the node. */
   private look(node: SimNode): void {
     this.checker.check(node);
     this.promises.afterEvent(node);
@@ -190,7 +190,7 @@ export class SimCluster {
     this.present.splice(0, this.present.length, ...present);
   }
 
-  /** Runs to the end. Rejects where anything that must hold does not. */
+  /** Runs the whole scenario. Rejects if an invariant is violated. */
   async run(): Promise<SimResult> {
     await this.runWhile(() => this.events.now < this.scenario.options.trouble.lastsMs);
     this.troubles.end();
@@ -217,7 +217,7 @@ export class SimCluster {
       assert(this.events.step(), "nothing happens any more");
       assert(this.events.count < EVENTS_MAX, "the events never end");
       if (!this.services.hasSettled) continue;
-      // Promises go on before anything else happens.
+      // Run pending promise callbacks before the next event, to keep the run deterministic.
       this.services.hasSettled = false;
       await othersHaveRun();
       this.sessions.check();
@@ -225,7 +225,7 @@ export class SimCluster {
     }
   }
 
-  /** Progress: whoever decides has writes that were made after the trouble. */
+  /** Liveness: all voters must apply new writes after the fault phase. */
   private async runUntilCalm(): Promise<void> {
     const deadline = this.events.now + PEACE_MS;
     const target = this.checker.committed + 5;
@@ -241,7 +241,7 @@ export class SimCluster {
     assert(isEqual(this.nodes), "members do not come to the same state");
   }
 
-  /** What was acknowledged is there: the history says so, if it ends with what all keys are. */
+  /** Ends the history with a read of every key, which exposes lost acknowledged writes. */
   private async readAll(): Promise<void> {
     const deadline = this.events.now + PEACE_MS;
     let hasRead = false;
@@ -254,7 +254,7 @@ export class SimCluster {
     assert(hasRead, "keys cannot be read after the trouble");
   }
 
-  /** All is quiet, so that watches can tell of everything that their nodes know. */
+  /** Waits for watchers to receive all events that their nodes have applied, then checks them. */
   private async checkWatches(): Promise<void> {
     const revisionOf = ({ life }: SimNode) => life?.store.revision ?? 0;
     const known = new Map(this.nodes.map((node) => [node, revisionOf(node)]));
@@ -263,7 +263,7 @@ export class SimCluster {
     this.watchers.check(known);
   }
 
-  /** I13: by the order that revisions tell, and by search, key by key. */
+  /** I13: checks linearizability by revision order, and then by a search per key. */
   private checkHistory(): void {
     const { operations } = this.clients;
     const contradiction = checkWitness(operations);

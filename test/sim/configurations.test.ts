@@ -1,4 +1,4 @@
-/** The simulator's view of configurations: what it must find wrong, and what it must let pass. */
+/** Tests the simulator's own checks of configuration changes. */
 import { describe, expect, test } from "vitest";
 import {
   configurationAfter,
@@ -39,25 +39,25 @@ describe("I10: committed configurations", () => {
   const target = after(three, [{ type: "remove", id: n3 }], 1);
   const joint = firstStep(three, target);
 
-  test("follow each other in two steps", () => {
+  test("accept a joint configuration followed by its final configuration", () => {
     expect(committing(joint, withoutOutgoing(joint))).not.toThrow();
   });
 
-  test("may not change voters in one step", () => {
+  test("reject a change of voters without a joint configuration", () => {
     expect(committing(target)).toThrow("voters change in one step");
   });
 
-  test("may not end a change otherwise than it began", () => {
+  test("reject a joint configuration that is not followed by its target", () => {
     expect(committing(joint, three)).toThrow("a change ends with other voters than it began");
     expect(committing(joint, joint)).toThrow("a change begins before another has ended");
   });
 
-  test("may not leave the old voters out of a change", () => {
+  test("reject a joint configuration that omits an old voter", () => {
     const other = { ...joint, outgoing: [n1, n2] };
     expect(committing(other)).toThrow("the voters before do not decide about a change");
   });
 
-  test("take machines of one name for different ones (M8)", () => {
+  test("treat a reused name as a different machine (M8)", () => {
     const members = three.members.map((member) => ({ ...member, epoch: asIndex(1) }));
     expect(committing({ ...three, members })).toThrow("could decide without each other");
   });
@@ -72,7 +72,7 @@ test("a snapshot carries the configuration of its index (M6)", () => {
   configurations.checkSnapshot({ index: asIndex(6), configuration: four });
 });
 
-test("a machine has left when its name is gone, or is another's", () => {
+test("a machine has left once its name is removed or reused", () => {
   const configurations = new Configurations(three);
   expect(configurations.hasLeft({ id: n4, epoch: asIndex(0) })).toBe(false);
   const four = after(three, [{ ...addition, isJoining: false }], 5);
@@ -82,7 +82,7 @@ test("a machine has left when its name is gone, or is another's", () => {
   expect(configurations.hasLeft({ id: n1, epoch: asIndex(0) })).toBe(false);
 });
 
-test("a quorum is of machines, and of both halves of a change", () => {
+test("a joint quorum needs both majorities, and identifies voters by machine", () => {
   const joint = configurationOf({ voters: [n1, n4], outgoing: [n1, n2, n3] });
   const has = (...who: readonly string[]) => isQuorum(joint, (each) => who.includes(each));
   expect(has("n1", "n4")).toBe(false);
@@ -91,7 +91,7 @@ test("a quorum is of machines, and of both halves of a change", () => {
   expect(has("n1", "n2", "n4@7")).toBe(false);
 });
 
-test("who still joins counts, if it may become a voter that has lost its disk", () => {
+test("a joining learner with data loss counts as a future voter", () => {
   const joining = after(configurationOf({ voters: [n1] }), [addition], 5);
   expect(couldGoOn(joining, () => false)).toBe(true);
   expect(couldGoOn(joining, (id) => id === n4)).toBe(false);

@@ -1,7 +1,6 @@
 /**
- * The configurations of a run: those that were committed, in their one order, and those that still
- * may be (I10). A name can be borne by one machine after another, so who is meant is told by the
- * name and by the entry that has made it a member.
+ * Tracks the committed and pending configurations of a run (I10). Names can be reused, so a machine
+ * is identified by its name and the index of the entry that added it.
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { hexOf } from "../../src/lib/bytes.ts";
@@ -9,18 +8,18 @@ import { encodeConfiguration, isJoint, memberOf } from "../../src/raft/membershi
 import { tally } from "../../src/raft/quorum.ts";
 import type { Configuration, VoterSets, Index, Member, NodeId } from "../../src/raft/types.ts";
 
-/** A machine, which no other one is ever taken for. */
+/** The machine's id, which is unique even if its name is reused. */
 export function whoIs({ id, epoch }: Pick<Member, "id" | "epoch">): string {
   return epoch === 0 ? id : `${id}@${epoch}`;
 }
 
-/** Whether a quorum of the configuration is of this kind. */
+/** Whether the machines that satisfy `has` form a quorum. */
 export function isQuorum(config: Configuration, has: (who: string) => boolean): boolean {
   const votes = new Map(deciders(config).map((id) => [id, has(whoIs(memberNamed(config, id)))]));
   return tally(config, votes) === "won";
 }
 
-/** Whether it can decide without those that have lost something, whoever of them still joins. */
+/** Whether the nodes without data loss form a quorum, even if joining nodes are promoted. */
 export function couldGoOn(config: Configuration, hasLost: (id: NodeId) => boolean): boolean {
   const joining = config.members.filter(({ id, isJoining }) => isJoining && hasLost(id));
   const voters = [...config.voters, ...joining.map(({ id }) => id)];
@@ -41,7 +40,7 @@ interface Placed {
 
 export class Configurations {
   private readonly committedOnes: Placed[];
-  /** In some log at some time, after the newest that is committed. */
+  /** Configurations that were appended to some log after the latest committed one. */
   private open: Placed[] = [];
 
   constructor(founding: Configuration) {
@@ -52,36 +51,36 @@ export class Configurations {
     return must(this.committedOnes[0], "the first one").configuration;
   }
 
-  /** The newest that any node knows to be committed. */
+  /** The latest configuration that any node knows to be committed. */
   get newest(): Placed {
     return must(this.committedOnes.at(-1), "the first one at least");
   }
 
-  /** All that are in force somewhere, or may be again. */
+  /** All configurations that are, or may still become, active on some node. */
   get possible(): readonly Configuration[] {
     return [this.newest, ...this.open].map(({ configuration }) => configuration);
   }
 
-  /** M6: a snapshot carries the configuration that was in force where it ends. */
+  /** M6: a snapshot carries the configuration that was active at its last index. */
   checkSnapshot({ index, configuration }: Placed): void {
     const known = this.committedOnes.findLast((each) => each.index <= index);
     const isSame = toHex(must(known, "the first one").configuration) === toHex(configuration);
     assert(isSame, () => `a snapshot at ${index} carries a configuration that was not in force`);
   }
 
-  /** Whether a machine was a member, and is none any more. */
+  /** Whether the machine has been removed from the cluster. */
   hasLeft({ id, epoch }: Pick<Member, "id" | "epoch">): boolean {
     const { configuration, index } = this.newest;
     const member = memberOf(configuration, id);
     return member === undefined ? epoch < index : epoch < member.epoch;
   }
 
-  /** An entry was seen that no log held before. */
+  /** Records a configuration entry when it first appears in any log. */
   appended(placed: Placed): void {
     if (placed.index > this.newest.index) this.open.push(placed);
   }
 
-  /** One after another, in the order of the log. */
+  /** Records a commit. Calls must be in log order. */
   committed(placed: Placed): void {
     const before = this.newest;
     assert(placed.index > before.index, "configurations are committed in order");
@@ -91,7 +90,7 @@ export class Configurations {
   }
 }
 
-/** I10: what follows a configuration cannot decide without it; a change ends as it was meant. */
+/** I10: consecutive configurations have intersecting quorums, and a change reaches its target. */
 function checkStep(before: Configuration, after: Configuration): void {
   if (isJoint(before)) {
     assert(!isJoint(after), "a change begins before another has ended");
@@ -113,7 +112,7 @@ function same(one: readonly NodeId[], other: readonly NodeId[]): boolean {
   return one.join() === other.join();
 }
 
-/** By trying all sets of machines: one decides in the first, and all others in the second. */
+/** Tries every subset of machines as a quorum of `one`, and its complement for `other`. */
 function haveDisjointQuorums(one: Configuration, other: Configuration): boolean {
   const machines = [...new Set([one, other].flatMap(whoDecides))];
   for (let set = 0; set < 2 ** machines.length; set++) {

@@ -1,9 +1,9 @@
-/** A copy of a node's disk, and who would notice if the disk was put back to it. */
+/** Keeps an older copy of a node's disk, and tracks which peers would detect a rollback to it. */
 import { must } from "../../src/lib/assert.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import type { SimDisk } from "./disk.ts";
 
-/** By what a later state of a data directory is told from an earlier one. */
+/** The counters that order the states of a data directory. */
 export interface Age {
   readonly since: number;
   readonly start: number;
@@ -15,13 +15,13 @@ interface Copy {
 }
 
 export class Copies {
-  /** Of the disk, when the node went down last; null: the node was not certain of itself. */
+  /** The disk's age when the node last stopped. Null if the node was starting or recovering. */
   age: Age | null = null;
-  /** What the disk tells of the other nodes. */
+  /** The ages that this disk has recorded for the other nodes. */
   readonly heard = new Map<NodeId, Age>();
   #copy: Copy | null = null;
 
-  /** While the node is down. A copy that is there stays. */
+  /** Copies the disk of a stopped node, unless a copy already exists. */
   make(disk: SimDisk): void {
     const { age } = this;
     if (age !== null && this.#copy === null) this.#copy = { files: disk.copy(), age };
@@ -32,7 +32,7 @@ export class Copies {
     this.#copy = null;
   }
 
-  /** Whether all of these know that there was a later state of the disk of `id` than the copy. */
+  /** Whether all `others` have seen a newer state of node `id` than the copy. */
   isOutdatedFor(others: readonly Copies[], id: NodeId): boolean {
     const copy = this.#copy;
     if (copy === null) return false;

@@ -1,4 +1,4 @@
-/** The names of the files on the simulated disk: what programs see, and what is durable. */
+/** The simulated disk's directory, which tracks visible and durable file names separately. */
 import type { Random } from "../../src/lib/random.ts";
 import type { Inode } from "./inode.ts";
 
@@ -13,7 +13,7 @@ interface PendingName {
 }
 
 export class Directory {
-  /** What programs see. */
+  /** The names visible to the process. */
   private names = new Map<string, Inode>();
   private durable = new Map<string, Inode>();
   private pending: PendingName[] = [];
@@ -26,7 +26,7 @@ export class Directory {
     return this.names.get(name);
   }
 
-  /** Each once, also if it has two names. */
+  /** Includes each inode once, even if it has two names. */
   inodes(): ReadonlySet<Inode> {
     return new Set(this.names.values());
   }
@@ -41,7 +41,7 @@ export class Directory {
     this.pending = [];
   }
 
-  /** Power is cut: each change that is not synced may be lost. */
+  /** Simulates power loss: each unsynced change may be lost. */
   cutPower(random: Random): void {
     this.names = new Map(this.durable);
     for (const { change } of this.pending) {
@@ -51,7 +51,7 @@ export class Directory {
     this.pending = [];
   }
 
-  /** The process dies: the change that it was making may be lost. */
+  /** Simulates a process crash: an in-flight change may be lost. */
   endProcess(random: Random): void {
     this.names = new Map(this.durable);
     this.pending = this.pending.filter(({ change, inFlight }) => {
@@ -62,7 +62,7 @@ export class Directory {
     for (const pending of this.pending) pending.inFlight = false;
   }
 
-  /** Replaces a file, durably. Null: it is gone. */
+  /** Durably replaces a file, or deletes it if `inode` is null. */
   put(name: string, inode: Inode | null): void {
     for (const names of [this.names, this.durable]) {
       if (inode === null) names.delete(name);

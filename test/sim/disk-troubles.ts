@@ -1,4 +1,4 @@
-/** When the operations of a simulated disk end: late, after it has hung, or by a failure. */
+/** Injects latency, hangs and failures into the operations of a simulated disk. */
 import type { Prng } from "../support/prng.ts";
 import type { Complete, Schedule } from "./disk.ts";
 import type { EventQueue } from "./events.ts";
@@ -7,12 +7,12 @@ import type { Sometimes } from "./sometimes.ts";
 
 /** The process that uses the disk. */
 interface User {
-  /** Counts starts. */
+  /** Changes whenever the process starts or stops. */
   readonly generation: number;
   readonly leads: boolean;
-  /** Does nothing if that process has ended. */
+  /** Runs `action` unless the process of that generation has exited. */
   run(generation: number, action: () => void): void;
-  /** An operation has failed. */
+  /** Called when a disk operation fails. */
   failDisk(complete: Complete): void;
 }
 
@@ -26,7 +26,7 @@ export interface DiskTroublesDeps {
 
 export class DiskTroubles {
   hangs = false;
-  /** The next operation of this kind fails; "write": also an fsync. */
+  /** The kind of operation that fails next. "write" includes fsync. */
   failing: "write" | "read" | null = null;
   private readonly held: (() => void)[] = [];
   private readonly deps: DiskTroublesDeps;
@@ -55,13 +55,13 @@ export class DiskTroubles {
     });
   };
 
-  /** The disk goes on. */
+  /** Ends a hang and completes the blocked operations. */
   release(): void {
     this.hangs = false;
     for (const complete of this.held.splice(0)) complete();
   }
 
-  /** The process has ended, and wants no answers. */
+  /** Drops the blocked operations after the process has exited. */
   reset(): void {
     this.held.length = 0;
     this.hangs = false;

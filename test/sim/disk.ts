@@ -1,11 +1,11 @@
 /**
- * A disk in memory that forgets what was not synced.
+ * An in-memory disk that can lose unsynced data.
  *
- * It keeps apart what programs can read and what would survive a power cut. A power cut may leave
- * of an unsynced write any of its sectors, with zeros where the others would be, and any length of
- * the file in between; unsynced creations, renames, removals and truncations may each be kept or
- * lost. A failed fsync leaves what it should have written in the cache, and nowhere else.
- * All these choices come from a Random: a seed makes one history, `everyPath` makes them all.
+ * It tracks readable data and durable data separately. After power loss, any sectors of an unsynced
+ * write may survive, with zeros in place of the others, and the file may have any length in
+ * between. Each unsynced create, rename, remove and truncate may be kept or lost. After a failed
+ * fsync, the data is only in the page cache. A `Random` makes all these choices: a seed picks one
+ * outcome, and `everyPath` enumerates all of them.
  */
 import { must } from "../../src/lib/assert.ts";
 import type { Random } from "../../src/lib/random.ts";
@@ -31,34 +31,34 @@ import {
   sync,
 } from "./inode.ts";
 
-/** Something that takes time. */
+/** An asynchronous disk operation. */
 export interface Operation {
   readonly kind: "read" | "append" | "replace" | "rename";
   readonly name: string;
-  /** How many bytes it moves. */
+  /** The number of bytes read or written. */
   readonly bytes: number;
 }
 
 /**
- * Told of each operation that begins; calls `complete` when it should end. Never means: hung. An
- * operation that has `failed` is never answered, and the process must end with it.
+ * Called when an operation starts. It calls `complete` to finish the operation, or never to
+ * simulate a hang. A `failed` operation never calls back, and the process must exit.
  */
 export type Schedule = (operation: Operation, complete: Complete) => void;
 export type Complete = (how?: "failed") => void;
 
-/** An operation that was begun: what its end does, and which file it changes. */
+/** A started operation: its completion step, and the file that it changes. */
 interface Begun {
   readonly end: () => void;
   readonly inode: Inode | null;
 }
 
-/** The calls for one file begin one after another. */
+/** A queue that serializes the operations on one file. */
 interface Lane {
   busy: boolean;
   readonly waiting: (() => void)[];
 }
 
-/** What a disk without a limit is taken for, so that no test writes a large reserve. */
+/** The space that an unlimited disk reports. The small total keeps the reserve file small. */
 const ROOMY = {
   free: Number.MAX_SAFE_INTEGER,
   freeOnDisk: Number.MAX_SAFE_INTEGER,
@@ -69,13 +69,13 @@ export class SimDisk implements Disk {
   private readonly schedule: Schedule;
   private directory = new Directory();
   private lanes = new Map<string, Lane>();
-  /** Files whose name this process has synced. */
+  /** Files whose directory entry this process has synced. */
   private entered = new Set<string>();
-  /** Calls of a process that has died are never answered. */
+  /** Incremented on restart, so that operations of a dead process never call back. */
   private life = 0;
-  /** How much fits on it; null: everything. */
+  /** The capacity in bytes, or null for no limit. */
   private capacity: number | null = null;
-  /** Writes for which there was no room. */
+  /** Writes that are waiting for free space. */
   private stuck: (() => void)[] = [];
 
   constructor(schedule: Schedule) {
@@ -100,7 +100,7 @@ export class SimDisk implements Disk {
 
   readAt(name: string, range: Range, done: (bytes: Uint8Array) => void): void {
     this.run({ kind: "read", name, bytes: range.length }, () => {
-      // Before a removal that waits for it.
+      // Read now, because a queued removal may run before the callback.
       const bytes = this.read(name, range);
       return { end: () => done(bytes), inode: null };
     });
@@ -157,18 +157,18 @@ export class SimDisk implements Disk {
     return { free, freeOnDisk: free, total: capacity };
   }
 
-  /** From now on so much fits on it: others have taken room, or given it back. */
+  /** Sets the capacity, to simulate other programs that use or free space. */
   resize(capacity: number | null): void {
     this.capacity = capacity;
     this.unstick();
   }
 
-  /** Others take all room but so much; null: they give it back. */
+  /** Leaves only `free` bytes available. Null removes the limit. */
   limit(free: number | null): void {
     this.resize(free === null ? null : this.usedBytes() + free);
   }
 
-  /** Whether a write waits for room. */
+  /** Whether a write is waiting for free space. */
   get isStuck(): boolean {
     return this.stuck.length > 0;
   }
@@ -197,7 +197,7 @@ export class SimDisk implements Disk {
     });
   }
 
-  /** Power is cut, and comes back: only what was synced is sure to be there. */
+  /** Simulates power loss: only synced data is guaranteed to survive. */
   powerCut(random: Random): void {
     this.directory.cutPower(random);
     this.restart();
@@ -205,8 +205,8 @@ export class SimDisk implements Disk {
   }
 
   /**
-   * The process dies, the machine goes on: what was written can be read but is no more durable than
-   * before, and what was being written may be there in part.
+   * Simulates a process crash. Completed writes stay readable but unsynced, and in-flight writes
+   * may be partial.
    */
   kill(random: Random): void {
     this.directory.endProcess(random);
@@ -214,7 +214,7 @@ export class SimDisk implements Disk {
     for (const name of this.list()) endProcess(must(this.directory.get(name), "listed"), random);
   }
 
-  /** Whatever fsync is under way fails, and the process ends. */
+  /** Fails every in-flight fsync, and kills the process. */
   failSync(random: Random): void {
     for (const inode of this.directory.inodes()) {
       if (inode.pending.some(({ inFlight }) => inFlight)) forget(inode);
@@ -222,7 +222,7 @@ export class SimDisk implements Disk {
     this.kill(random);
   }
 
-  /** The disk of a machine that is in the same state. Nothing that is under way there ends here. */
+  /** Clones the disk's state. In-flight operations never complete on the clone. */
   fork(schedule: Schedule): SimDisk {
     const copy = new SimDisk(schedule);
     copy.capacity = this.capacity;
@@ -230,24 +230,24 @@ export class SimDisk implements Disk {
     return copy;
   }
 
-  /** Another disk is in its place, with nothing on it. */
+  /** Replaces the disk with an empty one. */
   wipe(): void {
     this.directory = new Directory();
     this.restart();
   }
 
-  /** Copies of all files, as a program would make them. */
+  /** Returns the readable content of every file. */
   copy(): ReadonlyMap<string, Uint8Array> {
     return new Map(this.list().map((name) => [name, this.read(name)]));
   }
 
-  /** While nobody uses it: it holds these files, durably, and no others. */
+  /** Durably replaces the whole disk with these files. The node must be stopped. */
   putBack(files: ReadonlyMap<string, Uint8Array>): void {
     this.wipe();
     for (const [name, bytes] of files) this.corrupt(name, bytes.slice());
   }
 
-  /** Replaces a file, durably, behind everybody's back. Null: it is gone. */
+  /** Durably replaces a file without notifying the process. Null deletes the file. */
   corrupt(name: string, bytes: Uint8Array | null): void {
     this.directory.put(name, bytes && { durable: bytes, pending: [] });
   }
@@ -261,7 +261,7 @@ export class SimDisk implements Disk {
     return [...this.directory.inodes()].reduce((sum, it) => sum + lengthOf(it), 0);
   }
 
-  /** Writes at the end of the file, to be synced. */
+  /** Returns the start step of an append, which syncs when it completes. */
   private adding(name: string, bytes: Uint8Array, done: Done): () => Begun {
     return () => {
       const inode = this.directory.get(name) ?? this.create(name);
@@ -278,7 +278,7 @@ export class SimDisk implements Disk {
     };
   }
 
-  /** A write that finds too little room takes what there is. Returns how much that was. */
+  /** Writes as many whole sectors as fit, and returns the number of bytes written. */
   private writePart(name: string, bytes: Uint8Array, free: number): number {
     const length = free - (free % SECTOR_BYTES);
     if (length === 0) return 0;
@@ -313,7 +313,7 @@ export class SimDisk implements Disk {
     this.life++;
   }
 
-  /** Runs an operation when its file is free: `begin` does it, and returns what its end does. */
+  /** Queues an operation on its file. `begin` starts it and returns its completion step. */
   private run(operation: Operation, begin: () => Begun): void {
     this.enqueue(operation.name, (next) => this.start(operation, begin, next));
   }

@@ -1,10 +1,10 @@
-/** What a cluster must come to when nothing goes wrong any more. */
+/** The conditions that a cluster must reach after the fault phase. */
 import { isJoint } from "../../src/raft/membership.ts";
 import type { Configuration } from "../../src/raft/types.ts";
 import { whoIs } from "./configurations.ts";
 import { coreOf, leaderOf, type SimNode } from "./sim-node.ts";
 
-/** Somebody leads, no change is under way, and all voters have applied so much for certain. */
+/** Whether there is a leader, no change is pending, and all voters have applied `target`. */
 export function isCalm(nodes: readonly SimNode[], target: number): boolean {
   const config = settled(nodes);
   if (config === null) return false;
@@ -13,7 +13,7 @@ export function isCalm(nodes: readonly SimNode[], target: number): boolean {
   return voters.length === config.voters.length && voters.every((n) => isFar(n) && !n.hasLost);
 }
 
-/** Whoever wanted to vote does, and all members have the same state. */
+/** Whether all joining nodes have been promoted and all members have the same state. */
 export function isEqual(nodes: readonly SimNode[]): boolean {
   const config = settled(nodes);
   if (config === null) return false;
@@ -25,7 +25,7 @@ export function isEqual(nodes: readonly SimNode[]): boolean {
   return new Set(states).size === 1;
 }
 
-/** The configuration that the leader knows to be committed; null: there is none yet. */
+/** The leader's committed configuration. Null without a leader or during a change. */
 function settled(nodes: readonly SimNode[]): Configuration | null {
   const leader = leaderOf(nodes);
   if (leader === null) return null;
@@ -34,7 +34,7 @@ function settled(nodes: readonly SimNode[]): Configuration | null {
   return isOpen ? null : configuration;
 }
 
-/** The machines that are meant: a member may never have been started. */
+/** The machines of the configuration's members. A member that never started has none. */
 function membersAmong(nodes: readonly SimNode[], { members }: Configuration): readonly SimNode[] {
   const who = new Set(members.map(whoIs));
   return nodes.filter((node) => node.isPresent && who.has(whoIs(node)));

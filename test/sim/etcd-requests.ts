@@ -1,4 +1,4 @@
-/** The same requests by the API of etcd: its handlers get and give encoded messages. */
+/** Sends simulated client requests through the etcd API's handlers, with protobuf encoding. */
 import {
   create,
   type DescMessage,
@@ -48,7 +48,7 @@ import type { Ending } from "./requests.ts";
 import type { Wish } from "./wishes.ts";
 import { bytesOfEncoding } from "../etcd/encodings.ts";
 
-/** Whether etcd has a request for this. It counts nothing, and its leases are made beforehand. */
+/** Whether one etcd request can express this. etcd has no increment and no put with a TTL. */
 export function isKnownToEtcd(wish: Wish): boolean {
   switch (wish.op) {
     case "get":
@@ -65,13 +65,13 @@ export function isKnownToEtcd(wish: Wish): boolean {
   }
 }
 
-/** Resolves however it ends. */
+/** Resolves with the outcome, even if the request fails. */
 export async function requestByEtcd(service: KvService, wish: Wish, call: Call): Promise<Ending> {
   try {
     return await new EtcdClient(service, call).ask(wish);
   } catch (error) {
     const { code, message } = must(asRpcError(error), String(error));
-    // All else says that nothing was changed.
+    // Every other error means that the request was not applied.
     const isUnknown = code === Code.unknown || message.includes("timed out");
     return { outcome: isUnknown ? "unknown" : "failed" };
   }
@@ -134,7 +134,7 @@ class EtcdClient {
     return { outcome: "ok", out: { version, revision, storeRevision: revision } };
   }
 
-  /** A transaction that reads the key if its version is another one. */
+  /** A conditional write, as a transaction that reads the key on a version mismatch. */
   async #writeIf(
     op: "put" | "delete" | "increment",
     key: string,
@@ -189,7 +189,7 @@ class EtcdClient {
   }
 }
 
-/** What the other side gets. */
+/** Round-trips a message through its wire encoding. */
 function decoded<Of extends DescMessage>(schema: Of, message: MessageInitShape<Of>) {
   const bytes =
     Symbol.iterator in message

@@ -1,4 +1,4 @@
-/** The simulated world's time: a queue of what will happen, in one order for one seed. */
+/** The simulator's deterministic event queue, which also defines simulated time. */
 import type { Millis } from "../../src/lib/clock.ts";
 
 interface Event {
@@ -7,10 +7,10 @@ interface Event {
   readonly run: () => void;
 }
 
-/** A binary heap by time; what is due at the same moment happens in the order it was planned. */
+/** A binary heap ordered by time. Simultaneous events run in insertion order. */
 export class EventQueue {
   now = 0;
-  /** How many events have happened. */
+  /** The number of events that have run. */
   count = 0;
   private heap: Event[] = [];
   private order = 0;
@@ -25,7 +25,7 @@ export class EventQueue {
     this.up(this.heap.length - 1);
   }
 
-  /** Lets the next event happen. False: there is none. */
+  /** Runs the next event. Returns false if the queue is empty. */
   step(): boolean {
     const first = this.heap[0];
     if (first === undefined) return false;

@@ -1,4 +1,4 @@
-/** A source of choices that, run after run, makes every combination of them once. */
+/** A `Random` that enumerates every combination of choices over successive runs. */
 import { assert } from "../../src/lib/assert.ts";
 import type { Random } from "../../src/lib/random.ts";
 
@@ -14,7 +14,7 @@ class Exhaustive implements Random {
     return this.path[this.depth++]?.choice ?? 0;
   }
 
-  /** Goes on to the next combination; false when all were made. */
+  /** Advances to the next combination. Returns false after the last one. */
   advance(): boolean {
     this.depth = 0;
     for (let last = this.path.at(-1); last !== undefined; last = this.path.at(-1)) {
@@ -25,7 +25,7 @@ class Exhaustive implements Random {
   }
 }
 
-/** Calls `run` once for each combination of choices that it can make. Returns how many. */
+/** Calls `run` once for each combination of its choices, and returns the number of calls. */
 export function everyPath(run: (random: Random) => void): number {
   const random = new Exhaustive();
   let count = 0;

@@ -1,4 +1,4 @@
-/** Somebody asks a node for far more at once than it takes. What it refuses must not be done. */
+/** Overloads a node with bursts of writes. Rejected writes must not be applied. */
 import type { Prng } from "../support/prng.ts";
 import type { Clients } from "./clients.ts";
 import type { EventQueue } from "./events.ts";
@@ -11,11 +11,11 @@ export interface FloodsDeps {
   readonly clients: Clients;
 }
 
-/** Of all runs: there are floods in these. Each makes a run longer. */
+/** The percentage of runs with floods. Floods make a run slower. */
 const PERCENT = 30;
 const COUNT = 3;
 const PAUSE_MS_MAX = 4_000;
-/** More than a simulated node has under way at once. */
+/** Exceeds a simulated node's limit on in-flight writes. */
 const WRITES = 130;
 
 export function startFloods({ events, random, nodes, clients }: FloodsDeps): void {

@@ -6,14 +6,14 @@ export type Change =
   | { readonly kind: "write"; readonly offset: number; readonly bytes: Uint8Array }
   | { readonly kind: "truncate"; readonly length: number };
 
-/** A change of a file that is not synced. */
+/** An unsynced change to a file. */
 interface Pending {
   readonly change: Change;
-  /** The call that made it has not ended, so a process that is killed may not have finished it. */
+  /** The system call has not returned, so a process crash may leave the change partial. */
   readonly inFlight: boolean;
   /**
-   * Its fsync has failed: the system takes the pages for clean, and a later fsync, which succeeds,
-   * does not write them. Until they leave the cache they can be read.
+   * The change's fsync failed. The kernel marks the pages clean, so a later successful fsync skips
+   * them. They stay readable until they are evicted from the page cache.
    */
   readonly isForgotten: boolean;
 }
@@ -24,10 +24,10 @@ export interface Inode {
 }
 
 export const SECTOR_BYTES = 512;
-/** Writes of up to so many sectors are torn in every way, longer ones only in typical ways. */
+/** Writes of up to this many sectors can tear in any pattern. Longer ones use four patterns. */
 const SECTORS_TORN_FREELY = 5;
 
-/** What is taken for clean stays behind; for it there are zeros, as the length is synced. */
+/** Makes pending changes durable. Pages of a failed fsync are skipped, and are zeros on disk. */
 export function sync(inode: Inode): void {
   const { length } = contentOf(inode);
   let forgotten: Pending[] = [];
@@ -46,7 +46,7 @@ export function sync(inode: Inode): void {
   inode.pending = forgotten;
 }
 
-/** An fsync of the file has failed. */
+/** Simulates a failed fsync of the file. */
 export function forget(inode: Inode | null): void {
   if (inode === null) return;
   inode.pending = inode.pending.map(({ change }) => {
@@ -87,13 +87,13 @@ function apply(bytes: Uint8Array, change: Change): Uint8Array {
   return changed;
 }
 
-/** Power is cut: only what was synced is sure to be there. */
+/** Simulates power loss: only synced data is guaranteed to survive. */
 export function cutPower(inode: Inode, random: Random): void {
   for (const { change } of inode.pending) inode.durable = survive(inode.durable, change, random);
   inode.pending = [];
 }
 
-/** The process dies: what it was writing may be there in part. */
+/** Simulates a process crash: in-flight writes may be partial. */
 export function endProcess(inode: Inode, random: Random): void {
   inode.pending = inode.pending.flatMap(({ change, inFlight, isForgotten }) => {
     const left = inFlight ? interrupted(change, random) : change;
@@ -104,7 +104,7 @@ export function endProcess(inode: Inode, random: Random): void {
   }
 }
 
-/** What a power cut leaves of an unsynced change. */
+/** Applies the part of an unsynced change that survives power loss. */
 function survive(bytes: Uint8Array, change: Change, random: Random): Uint8Array {
   if (change.kind === "truncate") return random.below(2) === 0 ? apply(bytes, change) : bytes;
   const end = change.offset + change.bytes.length;
@@ -125,7 +125,7 @@ function survive(bytes: Uint8Array, change: Change, random: Random): Uint8Array 
   return torn;
 }
 
-/** Which of the sectors were written. */
+/** Chooses which sectors of a torn write reach the disk. */
 function sectorChoice(count: number, random: Random): (sector: number) => boolean {
   if (count <= SECTORS_TORN_FREELY) {
     const there = Array.from({ length: count }, () => random.below(2) === 0);
@@ -142,7 +142,7 @@ function sectorChoice(count: number, random: Random): (sector: number) => boolea
   return must(patterns[pattern], "one of four");
 }
 
-/** What a killed process leaves of a change it was making: whole sectors from the beginning. */
+/** The part of an in-flight change that survives a process crash: a prefix of whole sectors. */
 function interrupted(change: Change, random: Random): Change | null {
   if (change.kind === "truncate") return random.below(2) === 0 ? change : null;
   const { offset, bytes } = change;

@@ -1,7 +1,7 @@
 /**
- * Machines that come and go, as programs do it: a new one asks to be added, until a member tells it
- * that it is one, and starts only then. One that was removed goes on for a while, and is then shut
- * down; its name is free for another (M8).
+ * Simulates machines that join and leave. A new machine requests membership until a member confirms
+ * it, and only then starts. A removed machine runs for a while before it is shut down, and then its
+ * name can be reused (M8).
  */
 import type { Prng } from "../support/prng.ts";
 import type { MemberChange } from "../../src/raft/change.ts";
@@ -17,18 +17,18 @@ export type Addition = Extract<MemberChange, { type: "add" }>;
 export interface JoiningDeps {
   readonly events: EventQueue;
   readonly random: Prng;
-  /** One of each name. */
+  /** One per node name. */
   readonly nodes: readonly SimNode[];
   readonly configurations: Configurations;
   readonly sometimes: Sometimes;
-  /** A machine has come, or gone. */
+  /** Called when a machine joins or leaves. */
   readonly onPresent: () => void;
 }
 
 const LOOK_MS = 100;
-/** How often a machine asks to be added before its operator gives up. */
+/** The maximum number of join attempts per machine. */
 const ASKS_MAX = 20;
-/** A machine that was removed is shut down so much later, at most. */
+/** The maximum delay between a machine's removal and its shutdown. */
 const FAREWELL_MS = 4_000;
 
 export class Joining {
@@ -41,14 +41,14 @@ export class Joining {
     this.lookLater();
   }
 
-  /** What the next machine of that name asks for; at times it was only announced before. */
+  /** The change that adds the next machine of this name, sometimes without an incarnation. */
   additionOf(node: SimNode, { isJoining }: { readonly isJoining: boolean }): Addition {
     const { id } = node;
     const incarnation = this.deps.random.chance(20) ? "" : node.incarnation;
     return { type: "add", id, peerUrl: `${id}/${node.machine + 1}`, incarnation, isJoining };
   }
 
-  /** A machine is set up that wants to be added so. */
+  /** Sets up a new machine, which starts requesting this addition. */
   begin(addition: Addition): void {
     const node = this.deps.nodes.find(({ id }) => id === addition.id);
     if (node === undefined || node.isPresent || this.coming.has(node)) return;
@@ -82,7 +82,7 @@ export class Joining {
     onPresent();
   }
 
-  /** What some member that runs knows for certain, which may be old. */
+  /** The committed configuration of a random running member. It may be stale. */
   private toldBySomebody(): Configuration | null {
     const { random, nodes, configurations } = this.deps;
     const members = nodes.filter((node) => node.isUp && !configurations.hasLeft(node));

@@ -1,6 +1,6 @@
 /**
- * A stranger that reaches all nodes and speaks as any of them. It knows their names and the format
- * of messages, and makes up the rest.
+ * An unauthenticated peer that impersonates cluster members. It knows the node names and the
+ * message format, and forges all other fields.
  */
 import type { Prng } from "../support/prng.ts";
 import type { NodeId, Term } from "../../src/raft/types.ts";
@@ -25,7 +25,7 @@ export class Liar {
     this.deps = deps;
   }
 
-  /** Never ends: what it says must not matter, in peace neither. */
+  /** Keeps running after the fault phase, because forged messages must never have an effect. */
   start(): void {
     const { events, random } = this.deps;
     events.after(random.between(1, PAUSE_MS_MAX), () => {

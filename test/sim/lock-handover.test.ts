@@ -1,10 +1,10 @@
-/** X7: a lock passes on in bounded simulated time when its holder and some waiters die. */
+/** X7: a lock is handed over in bounded simulated time when its holder and some waiters die. */
 import { expect, test } from "vitest";
 import { sized } from "../support/sized.ts";
 import { LockHandover } from "./lock-handover.ts";
 
 const seeds = Array.from({ length: sized(6, 100) }, (_, at) => `handover-${at}`);
 
-test.each(seeds)("a lock passes on to the living waiters, in order: %s", async (seed) => {
+test.each(seeds)("surviving waiters acquire the lock in order: %s", async (seed) => {
   await expect(new LockHandover(seed).run()).resolves.toBeUndefined();
 });

@@ -21,12 +21,12 @@ import { SimServices } from "./sim-service.ts";
 const NAME = "job";
 const WAIT_MS = 60_000;
 const TIMEOUT_MS = 5_000;
-/** The longest lease of a waiter, whatever TTL it asks for. */
+/** The maximum lease TTL of a waiter, regardless of the TTL that it requests. */
 const WAITER_TTL_MAX_MS = 5_000;
 /** A new leader continues from the time of the last entry, and expiry takes a moment. */
 const SLACK_MS = 1_500;
 const POLL_INTERVAL_MS = 100;
-/** The faults are the crashes alone, as time is not bounded on a network that loses messages. */
+/** Crashes are the only faults, because no time bound holds on a lossy network. */
 const RELIABLE = {
   lossPercent: 0,
   linkMessagesMax: 1_000,
@@ -131,12 +131,12 @@ export class LockHandover {
       this.#locks(observer)
         .state(NAME, this.#call())
         .then(({ holder }) => {
-          // Only the history tells a holder from a dead waiter, and the simulator keeps little.
+          // Without history, a dead waiter looks like a holder. Skip results after a compaction.
           if (holder !== null && store.compactRevision <= revision) reported.add(holder.owner);
         })
         .catch(() => {});
       await this.#runFor(POLL_INTERVAL_MS);
-      // Leases stand still during an election.
+      // Lease time does not advance during an election.
       if (leaderOf(this.#nodes) !== null) passedMs += POLL_INTERVAL_MS;
     }
     // A waiter's response can come a moment after another node has applied its claim.

@@ -1,7 +1,8 @@
 /**
- * The simulator from the command line: `npm run sim -- --seconds 60 --jobs 2`; one seed again, with
- * all that happens in it: `npm run sim -- --seed 17 --trace`; a failing one made simple:
- * `npm run sim -- --seed 17 --minimize`, which leaves a file for `--scenario`.
+ * The simulator's command line.
+ *
+ * Run many seeds with `npm run sim -- --seconds 60 --jobs 2`. Replay one with `--seed 17 --trace`.
+ * Minimize a failing one with `--seed 17 --minimize`, which writes a file for `--scenario`.
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -15,7 +16,7 @@ const { values } = parseArgs({
   options: {
     seconds: { type: "string", default: "20" },
     jobs: { type: "string", default: "1" },
-    /** Seeds are this text and a number: a commit, so that each has its own. */
+    /** The prefix of all seeds. Pass a commit hash to get different seeds for each commit. */
     base: { type: "string", default: "" },
     from: { type: "string", default: "1" },
     seed: { type: "string" },
@@ -25,7 +26,7 @@ const { values } = parseArgs({
   },
 });
 
-/** So long that all the rare states must have been met. */
+/** A run of at least this duration must reach every rare state. */
 const LONG_SECONDS = 120;
 const PROGRESS_MS = 5_000;
 const MINIMIZE_RUNS_MAX = 2_000;

@@ -1,4 +1,4 @@
-/** Notices the rare states (sometimes.ts) of changing members, transfers and their leaders. */
+/** Detects the rare states of membership changes and leadership transfers. */
 import type { Core } from "../../src/raft/core.ts";
 import { isJoint, isVoter, memberOf } from "../../src/raft/membership.ts";
 import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts";
@@ -6,7 +6,7 @@ import { type Configurations, whoIs } from "./configurations.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
 import type { Sometimes } from "./sometimes.ts";
 
-/** What a node was like after its last event. */
+/** A node's state after its previous event. */
 interface Before {
   readonly generation: number;
   readonly role: string;
@@ -16,12 +16,12 @@ interface Before {
   readonly transferTo: NodeId | null;
 }
 
-/** The newest leader, as it was last seen. */
+/** The last observed state of the latest leader. */
 interface Leading {
   readonly node: SimNode;
   readonly generation: number;
   readonly term: Term;
-  /** Which entry brought the joint configuration in force; null: it was not joint. */
+  /** The index of the leader's joint configuration, or null if it was not joint. */
   readonly joint: Index | null;
 }
 
@@ -30,9 +30,9 @@ export class MemberStates {
   private readonly sometimes: Sometimes;
   private readonly before = new Map<NodeId, Before>();
   private leading: Leading | null = null;
-  /** A leader was elected with a joint configuration that a dead leader had begun. */
+  /** Set when a new leader inherits a joint configuration from a crashed leader. */
   private inherited: { readonly term: Term; readonly joint: Index } | null = null;
-  /** The last leader that handed over: to whom, and in which term. */
+  /** The target and term of the latest leadership transfer. */
   private handedOver: { readonly to: NodeId; readonly term: Term } | null = null;
 
   constructor(configurations: Configurations, sometimes: Sometimes) {

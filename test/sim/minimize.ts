@@ -1,18 +1,18 @@
-/** Makes a scenario that fails simple: what it does not need for the failure is left out. */
+/** Shrinks a failing scenario by removing everything that the failure does not need. */
 import type { Scenario } from "./cluster.ts";
 import type { SwarmOptions } from "./options.ts";
 import { runScenario } from "./run.ts";
 import type { Scheduled } from "./schedule.ts";
 
 export interface MinimizeOptions {
-  /** In which way the scenario fails; null: it does not. */
+  /** Returns the scenario's failure signature, or null if it passes. */
   readonly failureOf: (scenario: Scenario) => Promise<string | null>;
   readonly runsMax: number;
-  /** Told of each simpler scenario that still fails. */
+  /** Called with each simpler scenario that still fails. */
   readonly onSimpler: (scenario: Scenario, runs: number) => void;
 }
 
-/** Simplifications of the options, each tried by itself. */
+/** Simplifications of the options, tried one at a time. */
 const SIMPLER: readonly ((options: SwarmOptions) => SwarmOptions)[] = [
   (options) => ({ ...options, wholeApiPercent: 0 }),
   (options) => ({ ...options, lossPercent: 0 }),
@@ -32,8 +32,8 @@ const SIMPLER: readonly ((options: SwarmOptions) => SwarmOptions)[] = [
 ];
 
 /**
- * The simplest scenario found that fails in the same way: troubles are left out by halves, quarters
- * and so on (delta debugging), options made plain one by one, the time of trouble cut.
+ * Returns the simplest scenario found with the same failure. It removes faults by delta debugging,
+ * simplifies the options one at a time, and shortens the fault phase.
  */
 export async function minimize(start: Scenario, options: MinimizeOptions): Promise<Scenario> {
   const { failureOf } = options;
@@ -83,7 +83,7 @@ async function cutTime(best: () => Scenario, attempt: Attempt): Promise<void> {
   }
 }
 
-/** What the failure says, but for names and numbers; null: it does not fail. */
+/** The error message without node names and numbers, or null if the scenario passes. */
 export async function failureOf(scenario: Scenario): Promise<string | null> {
   const run = await runScenario(scenario, { trace: false });
   if (run.kind === "success") return null;

@@ -1,6 +1,6 @@
 /**
- * A network that loses, repeats, delays and reorders, and whose links can be cut, clogged and full,
- * in either direction.
+ * A simulated network that drops, duplicates, delays and reorders messages. Each direction of a
+ * link can be cut, stalled or saturated.
  */
 import type { Transport } from "../../src/node/ports.ts";
 import type { SnapshotChunk } from "../../src/node/incoming-snapshot.ts";
@@ -13,13 +13,13 @@ import type { EventQueue } from "./events.ts";
 import type { SimOptions } from "./options.ts";
 import type { Sometimes } from "./sometimes.ts";
 
-/** Where messages arrive. */
+/** A node's handlers for incoming messages. */
 export interface Receiver {
-  /** `sender`: as it presented itself. */
+  /** `sender` is the identity that the sender claims. */
   receive(message: Message, sender: Sender): void;
-  /** It asks who this is, as nodes do every second. */
+  /** Handles the hello that peers send every second. */
   hello(sender: Sender): void;
-  /** Another node has heard a later start than the one that has said this. */
+  /** A peer rejected `asSender` because it has seen a later start of this node. */
   refused(asSender: Sender): void;
   receiveSnapshot(
     chunk: SnapshotChunk,
@@ -28,13 +28,13 @@ export interface Receiver {
   ): void;
 }
 
-/** What a node needs besides the network, to send: its file to read snapshots from. */
+/** The sending node, which also provides the snapshot files to transfer. */
 export interface Source {
   readonly id: NodeId;
-  /** How it presents itself now. */
+  /** The identity that the node currently sends. */
   presents(): Sender;
   readAt(name: string, at: { offset: number; length: number }, done: ReadDone): void;
-  /** The peer did not answer. */
+  /** Called when the peer is unreachable. */
   unreachable(peer: NodeId): void;
 }
 
@@ -51,15 +51,15 @@ export class SimNetwork {
   private readonly options: SimOptions;
   private readonly sometimes: Sometimes | null;
   private readonly receivers = new Map<NodeId, Receiver>();
-  /** Counts the machines that have borne each name. */
+  /** The number of machines that have used each name. */
   private readonly machines = new Map<NodeId, number>();
   private cut = new Set<string>();
-  /** Until when each link holds back what is sent. */
+  /** The time until which each stalled link delays its messages. */
   private clogs = new Map<string, number>();
-  /** How many messages are under way on each link. */
+  /** The number of in-flight messages on each link. */
   private readonly underWay = new Map<string, number>();
   private isHealed = false;
-  /** Who has spoken, and under which incarnation: strangers make up theirs. */
+  /** The names and incarnations that real nodes have used, as opposed to forged ones. */
   private readonly presented = new Set<string>();
 
   constructor(
@@ -77,7 +77,7 @@ export class SimNetwork {
     return this.isHealed;
   }
 
-  /** From now on all links carry everything, once. What is under way may still be a repeat. */
+  /** Ends all network faults. Duplicates that are already in flight still arrive. */
   heal(): void {
     this.isHealed = true;
     this.cut = new Set();
@@ -88,12 +88,12 @@ export class SimNetwork {
     this.presented.add(`${id} ${incarnation}`);
   }
 
-  /** Whether a node has ever presented itself so. As a program finds out by asking the others. */
+  /** Whether a real node has used this identity. Production nodes verify this with their peers. */
   isGenuine({ from, incarnation }: Pick<Sender, "from" | "incarnation">): boolean {
     return this.presented.has(`${from} ${incarnation}`);
   }
 
-  /** Some links are cut. */
+  /** Whether any link is cut. */
   get isCut(): boolean {
     return this.cut.size > 0;
   }
@@ -107,7 +107,7 @@ export class SimNetwork {
     else this.receivers.set(id, receiver);
   }
 
-  /** Another machine takes the name: what is on its way to the one before arrives nowhere. */
+  /** Gives the name to a new machine, and drops messages in flight to the old one. */
   replace(id: NodeId): void {
     this.machines.set(id, this.machineOf(id) + 1);
   }
@@ -116,12 +116,12 @@ export class SimNetwork {
     return this.machines.get(id) ?? 0;
   }
 
-  /** Cuts these links, given as `from>to`, and mends all others. */
+  /** Cuts these links, given as `from>to`, and restores all others. */
   partition(links: Iterable<string>): void {
     this.cut = new Set(links);
   }
 
-  /** What is sent on the link until then arrives only afterwards. */
+  /** Delays the link's messages until the given time. */
   clog(link: string, until: number): void {
     this.clogs.set(link, until);
   }
@@ -131,7 +131,7 @@ export class SimNetwork {
     return {
       send: (to, messages) => this.send(source, to, messages),
       sendSnapshot: (to, { name, bytes, term }, done) => {
-        // As in production: one at a time to a peer, and the newer one counts.
+        // As in production, a new transfer cancels the previous one to the same peer.
         transfers.get(to)?.end(false);
         const transfer = new Transfer({ source, to, name, bytes, term: term as Term }, done);
         transfers.set(to, transfer);
@@ -148,7 +148,7 @@ export class SimNetwork {
     }
   }
 
-  /** Carries something once, not at all, or twice; `once`: not twice. */
+  /** Delivers a message zero, one or two times. `once` disables duplicates. */
   deliver(
     from: NodeId,
     to: NodeId,
@@ -169,7 +169,7 @@ export class SimNetwork {
       this.sometimes?.saw("a link was full");
       return;
     }
-    // A repeat that waits for long is in somebody's buffers, and takes no room on the link.
+    // A long-delayed duplicate sits in a buffer, so it does not use link capacity.
     const takesRoom = delayMs <= this.options.delayMaxMs;
     if (takesRoom) this.underWay.set(link, load + 1);
     const machine = this.machineOf(to);
@@ -219,14 +219,14 @@ export class SimNetwork {
   }
 }
 
-/** Something on its way. */
+/** A message in flight. */
 interface Way {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly arrive: (receiver: Receiver) => void;
 }
 
-/** Where the next chunk begins, and how often it may still be sent without an answer. */
+/** The offset of the next chunk, and its remaining attempts. */
 interface Part {
   readonly offset: number;
   readonly triesLeft: number;
@@ -240,14 +240,14 @@ interface TransferOptions {
   readonly term: Term;
 }
 
-/** A snapshot on its way. */
+/** A snapshot transfer in progress. */
 class Transfer implements TransferOptions {
   readonly source: Source;
   readonly to: NodeId;
   readonly name: string;
   readonly bytes: number;
   readonly term: Term;
-  /** How often the receiver has asked again for what it was sent. */
+  /** The number of times that the receiver has requested data again. */
   repeats = 0;
   isOver = false;
   private readonly done: (ok: boolean) => void;

@@ -1,14 +1,14 @@
-/** What must hold of each node by itself, and from one of its events to the next. */
+/** Checks the invariants of a single node, both on its state and between consecutive events. */
 import { assert } from "../../src/lib/assert.ts";
 import { captureState, checkBasic, checkDelta, type NodeState } from "../raft/invariants.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import type { SimNode } from "./sim-node.ts";
 
-/** Remembers each node's state after its last event, for as long as that process lives. */
+/** Keeps each node's previous state until its process restarts. */
 export class NodeWatch {
   private readonly states = new Map<NodeId, { generation: number; state: NodeState }>();
 
-  /** Throws AssertionError, with the node's name, where its core breaks an invariant. */
+  /** Throws an error that names the node if its Raft core violates an invariant. */
   check({ id, generation, life }: SimNode): void {
     assert(life !== null, "it runs");
     const before = this.states.get(id);

@@ -1,4 +1,4 @@
-/** Opens the data directory of a simulated machine, as a program does before it takes part. */
+/** Opens the data directory of a simulated machine, as the server does at startup. */
 import { assert } from "../../src/lib/assert.ts";
 import type { KvResult } from "../../src/kv/store.ts";
 import { join, PeerRegistry } from "../../src/node/identity.ts";
@@ -13,24 +13,24 @@ import type { NodeId } from "../../src/raft/types.ts";
 import { DamageError, StorageError } from "../../src/storage/storage-error.ts";
 import type { SimDisk } from "./disk.ts";
 
-/** A machine whose process starts. */
+/** A machine whose process is starting. */
 export interface Starting {
   readonly id: NodeId;
   readonly disk: SimDisk;
   readonly incarnation: string;
-  /** Which entry has made the machine a member; 0: it is a founder. */
+  /** The index of the entry that added the machine, or 0 for an initial member. */
   readonly epoch: number;
   readonly generation: number;
-  /** What it has promised may be lost. */
+  /** The node may have lost acknowledged entries or votes. */
   readonly hasLost: boolean;
-  /** Bits of its disk have flipped behind its back. */
+  /** A bit flip was injected into the disk. */
   readonly hasFlipped: boolean;
-  /** Its peers have heard of it. */
+  /** The node has run before, so its peers know it. */
   hasRun: boolean;
   readonly trace: (line: string) => void;
 }
 
-/** `done` gets who the node is, what it has, and what it knows of the others. */
+/** Calls `done` with the opened node, its identity and its peer registry. */
 export function openData(
   machine: Starting,
   options: Omit<RepairOptions<KvResult>, "identity" | "newIncarnation">,
@@ -42,7 +42,7 @@ export function openData(
   const voters = bootstrap.voters.length;
   const fresh = { cluster: "sim", id, incarnation, joined: false, since, voters, bootstrap };
   recoverIdentity(disk, { ...fresh, incarnation: newIncarnation() }, (found) => {
-    // Its peers would know that it had another data directory.
+    // Peers would recognize that the node had a different data directory before.
     const unknown = machine.hasRun ? recoveringIdentity(fresh, newIncarnation()) : fresh;
     openOrRepair({ ...options, identity: found ?? unknown, newIncarnation }, (repaired) => {
       if (repaired instanceof StorageError) throw repaired;

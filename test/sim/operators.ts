@@ -1,6 +1,6 @@
 /**
- * Operators of a cluster: they ask one node or another for other members and another leader, all at
- * once and at bad moments. What comes of it is looked at elsewhere; here is only who asks for what.
+ * Simulated operators, who request membership changes and leadership transfers concurrently and at
+ * bad moments. Other modules check the results.
  */
 import { configurationAfter, type MemberChange } from "../../src/raft/change.ts";
 import type { ChangeRefusal, ChangeAccepted } from "../../src/raft/reconfigure.ts";
@@ -14,7 +14,7 @@ import { leaderOf, type SimNode } from "./sim-node.ts";
 import type { Sometimes } from "./sometimes.ts";
 
 export interface OperatorsDeps {
-  /** One of each name. */
+  /** One per node name. */
   readonly nodes: readonly SimNode[];
   readonly checker: Checker;
   readonly network: SimNetwork;
@@ -23,17 +23,17 @@ export interface OperatorsDeps {
   readonly trace: (line: string) => void;
 }
 
-/** A change that a leader has begun. */
+/** A membership change that a leader has accepted. */
 interface Begun {
   readonly index: Index;
   readonly term: Term;
-  /** It began while links were cut. */
+  /** The change started during a partition. */
   readonly isCut: boolean;
 }
 
 export class Operators {
   private readonly deps: OperatorsDeps;
-  /** Who was asked for a change and has not answered. */
+  /** The nodes with a pending change request, and their generations. */
   private readonly asking = new Map<SimNode, number>();
   private begun: Begun[] = [];
 
@@ -41,18 +41,18 @@ export class Operators {
     this.deps = deps;
   }
 
-  /** A change may begin at any moment. */
+  /** Whether a change request is pending, so that a change may start at any moment. */
   get isAsking(): boolean {
     return [...this.asking].some(([node, generation]) => node.generation === generation);
   }
 
-  /** `then` is told of the node that has begun it. */
+  /** Calls `then` with the node that accepted the change. */
   change({ asked, wishes }: AskedChange, then: (node: SimNode) => void): void {
     const node = this.nodeAsked(asked);
     if (node !== null) this.changeAt(node, wishes, then);
   }
 
-  /** Asks this node, and nobody else. */
+  /** Requests the change from this node only. */
   changeAt(node: SimNode, wishes: readonly MemberWish[], then: (node: SimNode) => void): void {
     const { generation } = node;
     node.run(generation, () => {
@@ -73,7 +73,7 @@ export class Operators {
     });
   }
 
-  /** `then` is told of the node that hands over. */
+  /** Calls `then` with the leader that started the transfer. */
   transfer({ asked, to }: AskedTransfer, then: (node: SimNode) => void): void {
     const node = this.nodeAsked(asked);
     if (node === null) return;
@@ -86,7 +86,7 @@ export class Operators {
     });
   }
 
-  /** What has become of the changes that were begun. */
+  /** Records whether accepted changes were committed or lost. */
   afterEvent(): void {
     const { checker, network, sometimes } = this.deps;
     const [oldest] = this.begun;
@@ -110,8 +110,8 @@ export class Operators {
   }
 
   /**
-   * An operator can take away the only nodes that have lost nothing, and then nobody could ever
-   * help the others. That is known, and not what is tried here.
+   * Excludes changes that leave no quorum of nodes without data loss. The cluster could never
+   * recover from them, which is a known limit.
    */
   private isSensible(config: Configuration, changes: readonly MemberChange[]): boolean {
     const target = configurationAfter(config, changes, 1 as Index);
@@ -120,7 +120,7 @@ export class Operators {
     return couldGoOn(target, (id) => nodes.some((node) => node.id === id && node.hasLost));
   }
 
-  /** With whom it makes sense; where that is nobody, with anybody. */
+  /** Targets a node that suits the type of change, or any node if none does. */
   private changesFor({ type, pick }: MemberWish, config: Configuration): MemberChange[] {
     const names = this.deps.nodes.map(({ id }) => id);
     const chosen = (suitable: readonly NodeId[]) => {

@@ -1,22 +1,21 @@
-/** What one simulated run is like: every seed draws its own. Limits are tiny, so they matter. */
+/** The options of a simulated run, drawn from its seed. Limits are tiny so that runs hit them. */
 import type { Prng } from "../support/prng.ts";
 
 export const ELECTION_MS = 300;
 const HEARTBEAT_MS = 50;
 export const TICK_MS = 10;
-/** More names than this make a run slow, and show nothing new. */
+/** More node names slow a run down without finding more bugs. */
 const NAMES_MAX = 8;
 
-/** What a single node and the network need to know. */
+/** The options for nodes and the network. */
 export interface SimOptions {
   readonly nodes: number;
-  /** Network: percentages and milliseconds. */
   readonly lossPercent: number;
   readonly repeatPercent: number;
   readonly delayMaxMs: number;
-  /** Repeats may come this much later. */
+  /** The maximum delay of a duplicate message. */
   readonly repeatDelayMaxMs: number;
-  /** Messages under way in one direction between two nodes: more are dropped. */
+  /** The limit on in-flight messages per direction of a link. Further messages are dropped. */
   readonly linkMessagesMax: number;
   readonly diskMaxMs: number;
   readonly slowDiskPercent: number;
@@ -29,51 +28,51 @@ export interface SimOptions {
   readonly snapshotChunkBytes: number;
 }
 
-/** What goes wrong, and for how long. */
+/** The faults to inject. */
 export interface TroubleOptions {
-  /** After that, all is well, and must become so. */
+  /** The duration of the fault phase, after which the cluster must recover. */
   readonly lastsMs: number;
-  /** On average; 0: nothing ever does. */
+  /** The mean interval between faults. 0 disables them. */
   readonly everyMs: number;
   readonly crashes: boolean;
   readonly powerCuts: boolean;
   readonly pauses: boolean;
   readonly partitions: boolean;
-  /** Links that carry nothing for a while, and then all of it. */
+  /** Links stall for a while, and then deliver all delayed messages. */
   readonly clogs: boolean;
   readonly hungDisks: boolean;
   /** Disks on which a write, an fsync or a read fails. */
   readonly failingDisks: boolean;
-  /** Of nodes that die, in percent: their disk is lost, or damaged. */
+  /** The percentage of crashes in which the disk is lost or corrupted. */
   readonly lossesPercent: number;
-  /** How many new leaders, in percent, are killed or cut off soon after their election. */
+  /** The percentage of new leaders that are killed or partitioned soon after their election. */
   readonly deposePercent: number;
-  /** How often somebody asks for other members, on average; 0: never. */
+  /** The mean interval between membership changes. 0 disables them. */
   readonly changeEveryMs: number;
-  /** How often somebody asks for another leader, on average; 0: never. */
+  /** The mean interval between leadership transfers. 0 disables them. */
   readonly transferEveryMs: number;
 }
 
-/** What is drawn for the cluster as a whole. */
+/** The options for the whole cluster and its clients. */
 export interface SwarmOptions extends SimOptions {
-  /** How many names there are besides those of the founders: others may join under them. */
+  /** The number of extra node names that joining machines can use. */
   readonly spares: number;
-  /** For how long a leader answers reads by itself; 0: never. Within what clocks differ by. */
+  /** The duration of the leader's read lease, adjusted for clock skew. 0 disables lease reads. */
   readonly leaseMs: number;
   readonly clients: number;
   readonly keys: number;
-  /** Between two requests of a client, at most. */
+  /** The maximum pause between a client's requests. */
   readonly clientPauseMaxMs: number;
-  /** Of all requests, in percent: others than a get, a put or a delete of one key. */
+  /** The percentage of requests other than a single-key get, put or delete. */
   readonly wholeApiPercent: number;
-  /** For how long the members have as much room as before; 0: always. */
+  /** The interval at which the storage quota changes. 0 means no quota. */
   readonly roomMs: number;
   /** Each node's clock runs at one of these rates. */
   readonly clockRates: readonly number[];
   readonly trouble: TroubleOptions;
 }
 
-/** What was drawn before members could change: drawn first, so that seeds stay as they were. */
+/** These options are drawn first, so that adding others does not change existing seeds. */
 type FixedOptions = Omit<SwarmOptions, "spares" | "leaseMs" | "roomMs" | "trouble"> & {
   readonly trouble: Omit<TroubleOptions, "changeEveryMs" | "transferEveryMs">;
 };
@@ -96,10 +95,10 @@ export function drawOptions(random: Prng): SwarmOptions {
   const changeEveryMs = random.pick([200, 500, 1_000, 2_000]);
   const transferEveryMs = random.pick([0, 200, 1_000, 5_000]);
   const leases = random.chance(50);
-  // What is wrong with a lease shows only to whoever reads in the few moments that it is too long.
+  // A lease that is too long shows only in a short window, so some runs read very often.
   const isBusy = leases && random.chance(40);
   const { clockRates, nodes } = fixed;
-  // A slow leader's lease has to end before a fast follower's loyalty does (R6).
+  // A slow leader's lease must expire before a fast follower can vote again (R6).
   const skew = Math.max(...clockRates) / Math.min(...clockRates);
   const leaseMs = Math.floor(ELECTION_MS / skew) - 1;
   const roomMs = random.pick([0, 0, 700, 2_000]);
@@ -168,7 +167,7 @@ export function raftOptions(options: SimOptions) {
     logBytesMax: 2_000_000,
     unappliedEntriesMax: 50,
     unappliedBytesMax: 1_000_000,
-    // In a quarter of the runs.
+    // Hedged reads are enabled in a quarter of the runs.
     ...(options.windowMessages === 5 && { readHedgeMs: 5 }),
   };
 }

@@ -1,7 +1,6 @@
 /**
- * What nodes say, against what their disks hold at that moment (I7, I8): nobody gives a vote, or
- * acknowledges an entry, or speaks of a term, that a crash could take back; and nobody leads a term
- * without the votes of a majority.
+ * Checks outgoing messages against the sender's durable state (I7, I8). A node must not send a
+ * vote, acknowledgment or term that a crash could undo, or lead without the votes of a quorum.
  */
 import { assert } from "../../src/lib/assert.ts";
 import type { Message } from "../../src/raft/message.ts";
@@ -10,7 +9,7 @@ import type { LogWrite } from "../../src/storage/wal.ts";
 import { isQuorum, whoIs } from "./configurations.ts";
 import { coreOf, type Life, type SimNode } from "./sim-node.ts";
 
-/** What the disk of a process that runs has confirmed. */
+/** The state that a running node's disk has confirmed as durable. */
 interface OnDisk {
   term: number;
   vote: NodeId | null;
@@ -20,13 +19,13 @@ interface OnDisk {
 const NOTHING: OnDisk = { term: 0, vote: null, lastIndex: 0 };
 
 export class Promises {
-  /** By `whoIs`. */
+  /** Keyed by machine id. */
   private readonly disks = new Map<string, OnDisk>();
-  /** Who has given a vote, by term and candidate. */
+  /** The machines that granted their vote, keyed by term and candidate. */
   private readonly votes = new Map<string, Set<string>>();
   private readonly elected = new Set<number>();
 
-  /** Of a process that has read its disk. I2, I8: neither term nor vote go back. */
+  /** Called at startup. I2, I8: the term and the vote survive a restart. */
   start(node: SimNode, { raft, wal }: Life): void {
     const { id, hasLost } = node;
     const who = whoIs(node);
@@ -43,7 +42,7 @@ export class Promises {
       });
   }
 
-  /** The node is about to send this. */
+  /** Checks a message just before the node sends it. */
   sent(node: SimNode, message: Message): void {
     const { id } = node;
     const who = whoIs(node);
@@ -60,7 +59,7 @@ export class Promises {
     }
     if (type !== "appended") return;
     const { matchIndex } = message;
-    // A leader of a later term may have had it replaced since, in the same write.
+    // The same write may have replaced the entry with one from a later term's leader.
     const isKept = disk.term > term || matchIndex <= disk.lastIndex;
     assert(isKept, () => `${id} acknowledges ${matchIndex} before its disk has it`);
   }
@@ -93,7 +92,7 @@ function checkKept(id: NodeId, before: OnDisk, found: OnDisk): void {
   assert(found.vote === before.vote, () => `${id}: forgot whom it voted for in ${before.term}`);
 }
 
-/** The log and the hard state after the write. */
+/** Updates the durable state after a completed write. */
 function keep(disk: OnDisk, { hardState, reset, entries }: LogWrite): void {
   if (hardState !== null) Object.assign(disk, hardState);
   if (reset !== null) disk.lastIndex = reset.index;

@@ -1,6 +1,6 @@
 /**
- * Watches what a core is asked and answers, where its state alone does not tell: changes that were
- * refused, votes that strangers ask for, and reads that needed no round.
+ * Intercepts calls to the Raft core to observe what its state does not show: rejected membership
+ * changes, vote requests from removed nodes, and lease reads.
  */
 import { assert } from "../../src/lib/assert.ts";
 import { memberOf } from "../../src/raft/membership.ts";
@@ -9,14 +9,14 @@ import type { Raft } from "../../src/raft/raft.ts";
 import type { Configurations } from "./configurations.ts";
 import type { Sometimes } from "./sometimes.ts";
 
-/** Of a process that has read its disk, and whose core was not asked for anything yet. */
+/** Call this at startup, before the core receives any input. */
 export function watchRaft(raft: Raft, configurations: Configurations, sometimes: Sometimes): void {
   watchChanges(raft, sometimes);
   watchReads(raft, sometimes);
   watchVotes(raft, configurations, sometimes);
 }
 
-/** What is refused leaves no trace. A lease ends with the beginning of a transfer (R7). */
+/** A rejected change has no effect, and starting a transfer ends the leader's lease (R7). */
 function watchChanges(raft: Raft, sometimes: Sometimes): void {
   const { core } = raft;
   const change = raft.change.bind(raft);
@@ -49,7 +49,7 @@ function watchReads(raft: Raft, sometimes: Sometimes): void {
   };
 }
 
-/** E8: who is no member any more does not depose a leader by asking for votes. */
+/** E8: a removed node's vote requests must not depose a leader. */
 function watchVotes(raft: Raft, configurations: Configurations, sometimes: Sometimes): void {
   const { core } = raft;
   const step = raft.step.bind(raft);
@@ -65,7 +65,7 @@ function watchVotes(raft: Raft, configurations: Configurations, sometimes: Somet
   };
 }
 
-/** Who asks for a vote by itself, and is no member any more. */
+/** The sender of a vote request from a removed node, except in a transfer. Otherwise null. */
 function strangerIn(input: Input, { newest }: Configurations): string | null {
   if (input.type !== "message") return null;
   const { message } = input;

@@ -1,11 +1,11 @@
-/** Notices the rare states (sometimes.ts) that show in the logs and roles of all nodes together. */
+/** Detects the rare states that involve the logs and roles of several nodes. */
 import type { Core } from "../../src/raft/core.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { isQuorum, whoIs } from "./configurations.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
 import type { Sometimes } from "./sometimes.ts";
 
-/** What a node was like after its last event. */
+/** A node's state after its previous event. */
 interface Before {
   readonly generation: number;
   readonly role: string;

@@ -1,4 +1,4 @@
-/** Passes messages on to a simulated node, but for those of removed or replaced ones (M8, M13). */
+/** Delivers messages to a simulated node, except from removed or replaced peers (M8, M13). */
 import type { RaftNode } from "../../src/node/node.ts";
 import type { PeerRegistry } from "../../src/node/identity.ts";
 import type { KvResult } from "../../src/kv/store.ts";
@@ -14,9 +14,9 @@ export interface Hearing {
   readonly book: PeerRegistry;
   readonly network: SimNetwork;
   readonly copies: Copies;
-  /** Runs now, or after a pause, unless the process has ended by then. */
+  /** Runs `action` now or after a pause, unless the process has exited by then. */
   readonly run: (action: () => void) => void;
-  /** Who the node says it is. */
+  /** The identity that the node sends. */
   readonly presents: () => Sender;
 }
 
@@ -39,7 +39,7 @@ export function receiverOf(hearing: Hearing): Receiver {
       if (answer === "yes" && since !== null) copies.heard.set(from, { since, start });
       if (answer === "yes") receive();
       if (answer === "older") network.deliver(id, from, (receiver) => receiver.refused(sender));
-      // It would be asked again at once.
+      // A real peer would retry immediately.
       if (answer === "later" && isProven(sender))
         book.record(sender.from, sender, () => hear(sender, receive));
     });

@@ -1,4 +1,4 @@
-/** One request of a client to the service of a node, and what its answer says. */
+/** Sends one client request to a node's service, and converts the response for the history. */
 import { must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
 import type { PlainCommand } from "../../src/kv/commands/command.ts";
@@ -24,17 +24,17 @@ import type {
 } from "../checker/history.ts";
 import { ttlOf, type Wish } from "./wishes.ts";
 
-/** How a request ended, as the history tells of it. */
+/** The result of a request, as the history records it. */
 export interface Ending {
   readonly outcome: AnyOperation["outcome"];
   readonly out?: AnyOperation["out"];
-  /** Of what failed. */
+  /** The error code of a failed request. */
   readonly code?: string;
 }
 
 const BYTES_MAX = 1_000_000;
 
-/** Resolves however it ends. */
+/** Resolves with the outcome, even if the request fails. */
 export async function request(service: KvService, wish: Wish, call: ReadCall): Promise<Ending> {
   try {
     return await ask(service, wish, call);
@@ -45,7 +45,7 @@ export async function request(service: KvService, wish: Wish, call: ReadCall): P
 }
 
 function endingOf({ code, outcome, details }: ServiceError): Ending {
-  // Only a condition that does not hold tells what the key is.
+  // Only a failed condition reports the key's current state.
   const { version, mod_revision: modRevision, revision } = details;
   if (version === undefined) return { outcome: outcome === "unknown" ? outcome : "failed", code };
   const of = version === 0 ? {} : { revision: Number(modRevision) };
@@ -191,7 +191,7 @@ function stepOut(result: OperationResult): StepResult {
     case "delete":
       return { deleted: result.deleted };
     case "get":
-      // A replay does not repeat what was read.
+      // A replayed response omits the results of reads.
       return result.more ? {} : toldOf(result.items[0] ?? null);
     case "txn":
       throw new Error("no transaction was in another");

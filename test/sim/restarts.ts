@@ -1,4 +1,4 @@
-/** I16: after a clean shutdown, a node never serves less than it served before. */
+/** I16: after a clean shutdown, a node never serves an older state than it served before. */
 import { assert, must } from "../../src/lib/assert.ts";
 import { hasRestoredState } from "../../src/node/restart.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
@@ -6,9 +6,9 @@ import { whoIs } from "./configurations.ts";
 import { coreOf, type Life, type SimNode } from "./sim-node.ts";
 import type { Sometimes } from "./sometimes.ts";
 
-/** A node serves as early as the gate could let it: as if it never reached a quorum. */
+/** Assumes the worst case: a node serves as early as allowed, without reaching a quorum. */
 export class Restarts {
-  /** The applied index of each machine at its last clean shutdown, by `whoIs`. */
+  /** The applied index of each machine at its last clean shutdown, keyed by machine id. */
   private readonly served = new Map<string, number>();
   private readonly serving = new WeakSet<Life>();
   private readonly sometimes: Sometimes;
@@ -18,7 +18,7 @@ export class Restarts {
   }
 
   start(node: SimNode, life: Life, service: KvService): void {
-    // Until a peer tells it, a node cannot know that its disk is an older copy.
+    // A node cannot detect a rollback of its disk until a peer reports it.
     if (node.isRolledBack) this.served.delete(whoIs(node));
     service.whenCaughtUp(() => this.open(node, life));
   }
@@ -32,7 +32,7 @@ export class Restarts {
     this.open(node, life);
   }
 
-  /** Calls `done` when the process may exit. Never, if it crashes first. */
+  /** Calls `done` when the process may exit, unless it crashes first. */
   shutDown(node: SimNode, done: () => void): void {
     const life = must(node.life, "it runs");
     const served = this.serving.has(life) ? life.raft.core.log.applied : null;

@@ -1,12 +1,12 @@
-/** How much the members of a simulated cluster can hold: in some runs, for a while, too little. */
+/** The storage quota of a simulated cluster, which is temporarily too small in some runs. */
 import type { Quota } from "../../src/kv/commands/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import type { SwarmOptions } from "./options.ts";
 
-/** Some keys and replies fill it. */
+/** A few keys and cached responses fill this quota. */
 const LITTLE_BYTES = 20_000;
 
-/** Plenty, little memory, plenty again, and a disk that is nearly full, in turns. */
+/** Cycles through no quota, a small quota, no quota, and a nearly full disk. */
 export function roomAt(now: number, { roomMs, trouble }: SwarmOptions): Quota {
   if (roomMs === 0 || now >= trouble.lastsMs) return NO_QUOTA;
   const turn = Math.floor(now / roomMs) % 4;

@@ -1,14 +1,14 @@
-/** One scenario, run to its end or to its failure. */
+/** Runs one scenario until it completes or fails. */
 import { createHash } from "node:crypto";
 import { type Scenario, SimCluster, type SimResult } from "./cluster.ts";
 
-/** What must hold did not. */
+/** An invariant violation. */
 export interface Failure {
   readonly kind: "failure";
   readonly scenario: Scenario;
   /** The error, with its stack. */
   readonly error: string;
-  /** What happened at last. */
+  /** The last lines of the trace. */
   readonly lines: readonly string[];
 }
 
@@ -18,7 +18,7 @@ export interface Success {
   readonly lines: readonly string[];
 }
 
-/** `trace` keeps all that happens, rather than the last events. */
+/** `trace` keeps the whole trace instead of only its last lines. */
 export async function runScenario(
   scenario: Scenario,
   { trace }: { readonly trace: boolean },
@@ -33,7 +33,7 @@ export async function runScenario(
   }
 }
 
-/** Of all that happens: equal for equal histories. */
+/** Hashes the whole trace, so that two runs can be compared. */
 export async function traceHash(scenario: Scenario): Promise<string> {
   const run = await runScenario(scenario, { trace: true });
   const hash = createHash("sha256").update(run.lines.join("\n"));

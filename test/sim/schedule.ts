@@ -1,16 +1,16 @@
 /**
- * What goes wrong in a run, as data: drawn from the seed before it begins, so that a part of it can
- * be left out and the rest stays as it was.
+ * The fault schedule of a run. It is generated before the run starts, so the minimizer can remove
+ * some faults without changing the others.
  */
 import type { Prng } from "../support/prng.ts";
 import type { SwarmOptions } from "./options.ts";
 
-/** What becomes of a node that dies. */
+/** A node crash. */
 export interface Death {
-  /** `power`: with it goes everything that was not synced. */
+  /** `power` also loses unsynced data. */
   readonly how: "kill" | "power";
   readonly downMs: number;
-  /** While it is down its disk is lost, put back to an older copy, or a bit of it flips. */
+  /** Damage while the node is down: a lost disk, a rollback to an older copy, or a bit flip. */
   readonly loss: "disk" | "copy" | "bit" | null;
 }
 
@@ -22,28 +22,28 @@ export type Trouble =
   | { readonly kind: "pause"; readonly node: number; readonly ms: number }
   | { readonly kind: "hang"; readonly node: number; readonly ms: number }
   | { readonly kind: "fail"; readonly node: number; readonly of: "write" | "read" }
-  /** Somebody else takes the disk but for so many bytes. */
+  /** Another program fills the disk, leaving `free` bytes. */
   | { readonly kind: "fill"; readonly node: number; readonly free: number; readonly ms: number }
   | { readonly kind: "partition"; readonly links: readonly string[] }
-  /** What is sent meanwhile arrives afterwards. */
+  /** Stalls a link. Its messages arrive after the stall. */
   | { readonly kind: "clog"; readonly link: string; readonly ms: number }
   | ({ readonly kind: "change" } & AskedChange)
   | ({ readonly kind: "transfer" } & AskedTransfer);
 
-/** What an operator wants with the members. `pick` chooses among those with whom it makes sense. */
+/** An operator's membership action. `pick` selects one of the eligible nodes. */
 export interface MemberWish {
   readonly type: "join" | "add" | "promote" | "demote" | "remove" | "move" | "replace all";
   readonly pick: number;
 }
 
 export interface AskedChange {
-  /** The node that is asked; null: whoever leads. */
+  /** The node that receives the request. Null means the leader. */
   readonly asked: number | null;
   readonly wishes: readonly MemberWish[];
   readonly after: Aftermath | null;
 }
 
-/** What happens to a leader so long after it has begun what it was asked for. */
+/** A fault that hits the leader `afterMs` after it accepts the request. */
 export interface Aftermath {
   readonly afterMs: number;
   readonly trouble: LeaderTrouble;
@@ -51,29 +51,29 @@ export interface Aftermath {
 
 export interface AskedTransfer {
   readonly asked: number | null;
-  /** Null: to whoever is furthest. */
+  /** The target. Null means the most up-to-date voter. */
   readonly to: number | null;
   readonly after: Aftermath | null;
 }
 
-/** At a moment, or some time after a leader, the so-many-th, was elected. */
+/** An absolute time, or a delay after the election of the Nth leader. */
 export type When = { readonly at: number } | { readonly leader: number; readonly afterMs: number };
 
-/** What happens to such a leader: like a trouble, whoever it is. */
+/** A fault that targets the leader instead of a fixed node. */
 export type LeaderTrouble =
   | ({ readonly kind: "leader dies" } & Death)
   | { readonly kind: "leader changes members"; readonly wishes: readonly MemberWish[] }
-  /** It keeps the others whose place from its own is listed, and loses all the rest for a while. */
+  /** Partitions the leader from all nodes except those at the offsets in `with`. */
   | { readonly kind: "leader is cut off"; readonly with: readonly number[]; readonly ms: number };
 
 export type Scheduled =
   | { readonly when: { readonly at: number }; readonly trouble: Trouble }
   | { readonly when: Exclude<When, { at: number }>; readonly trouble: LeaderTrouble };
 
-/** So many leaders are looked at. */
+/** Faults are scheduled for at most this many leaders. */
 export const LEADERS_MAX = 200;
 
-/** How many names there are. */
+/** The number of node names, including spares. */
 export function namesOf({ nodes, spares }: SwarmOptions): number {
   return nodes + spares;
 }
@@ -98,7 +98,7 @@ function drawTroubles(random: Prng, options: SwarmOptions): Scheduled[] {
   return schedule;
 }
 
-/** Disks fill in half of the runs, and in some of them all at once. */
+/** Disks fill up in half of the runs, sometimes all at once. */
 export function drawFills(random: Prng, options: SwarmOptions): Scheduled[] {
   const { everyMs, lastsMs } = options.trouble;
   if (everyMs === 0 || random.chance(50)) return [];
@@ -136,7 +136,7 @@ interface Drawn {
   readonly trouble: Trouble;
 }
 
-/** One thing, or several that belong together, or none. */
+/** Draws one fault, a group of related faults, or none. */
 function draw(random: Prng, options: SwarmOptions): Drawn[] {
   const { crashes, powerCuts, pauses, partitions, clogs, hungDisks, failingDisks } =
     options.trouble;
@@ -148,7 +148,7 @@ function draw(random: Prng, options: SwarmOptions): Drawn[] {
     case 1:
       return powerCuts ? one({ kind: "death", node, ...drawDeath(random, "power", options) }) : [];
     case 2: {
-      // All machines lose power at once: only what is on disk counts.
+      // All machines lose power at once, so only durable data survives.
       if (!powerCuts || !random.chance(20)) return [];
       const downMs = Array.from({ length: namesOf(options) }, () => random.between(1, 3_000));
       return one({ kind: "blackout", downMs });
@@ -173,7 +173,7 @@ function drawDeath(random: Prng, how: Death["how"], options: SwarmOptions): Deat
   return { how, downMs: random.between(1, 3_000), loss };
 }
 
-/** Links clog one after the other, and clear in another order. */
+/** Links stall one after another, and resume in a different order. */
 function drawClogs(random: Prng, options: SwarmOptions): Drawn[] {
   const links = linksWhere(namesOf(options), () => random.chance(40));
   return links.map((link) => {
@@ -191,18 +191,18 @@ function drawPartition(random: Prng, options: SwarmOptions): string[] {
     (from, to) => side.has(from) !== side.has(to),
     (from, to) => side.has(from) && !side.has(to),
     () => random.chance(30),
-    // A star, and a chain: some see a quorum, others only one of those that do.
+    // Star and chain topologies: some nodes reach a quorum, and others reach only a neighbor.
     (from, to) => from !== hub && to !== hub,
     (from, to) => Math.abs(from - to) > 1,
-    // One that speaks and does not hear.
+    // One node can send but not receive.
     (_from, to) => to === hub,
   ];
   return linksWhere(nodes, random.pick(kinds));
 }
 
 /**
- * Leaders fall when it matters most: soon after their election, with entries that few have. Only a
- * row of such leaders leaves tails of different terms behind.
+ * Schedules faults soon after elections, when few nodes have the leader's entries. Only a series of
+ * such leaders leaves log tails with different terms.
  */
 function drawLeaders(random: Prng, options: SwarmOptions): Scheduled[] {
   const schedule: Scheduled[] = [];
@@ -222,7 +222,7 @@ export function drawLeaderTrouble(random: Prng, options: SwarmOptions): LeaderTr
     const how = kind === 0 ? "kill" : "power";
     return { kind: "leader dies", ...drawDeath(random, how, options) };
   }
-  // Less than half of the others, so that it goes on, and commits nothing.
+  // The leader keeps fewer than half of its peers, so it can replicate but not commit.
   const others = namesOf(options) - 1;
   const few = random.below(Math.ceil(others / 2) || 1);
   const places = Array.from({ length: few }, () => random.between(1, others));
@@ -232,7 +232,7 @@ export function drawLeaderTrouble(random: Prng, options: SwarmOptions): LeaderTr
 /** Whether the link is cut. */
 export type Cut = (from: number, to: number) => boolean;
 
-/** The links among so many nodes that are cut. */
+/** Lists the links between `nodes` nodes for which `cut` returns true. */
 export function linksWhere(nodes: number, cut: Cut): string[] {
   const all = Array.from({ length: nodes }, (_, i) => i);
   return all.flatMap((from) =>

@@ -1,6 +1,6 @@
 /**
- * Clients that hold on to something over crashes and elections: a counter that each retry must
- * count once (X1, X2), and a lease that must not end early (X8).
+ * Long-lived clients that span crashes and elections. One checks that retried increments apply
+ * exactly once (X1, X2), and the other that a lease never expires early (X8).
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";
@@ -18,11 +18,11 @@ import type { SimServices } from "./sim-service.ts";
 import type { Sometimes } from "./sometimes.ts";
 
 const TIMEOUT_MS = 700;
-/** A node that is gone does not answer at all. */
+/** The client's own timeout, because a dead node never responds. */
 const PATIENCE_MS = 1_000;
 const TTL_MS = 1_500;
 const RENEW_MS = 300;
-/** No node's clock runs faster than that. */
+/** The fastest clock rate of any node. */
 const RATE_MAX = 1.25;
 
 export interface SessionsDeps {
@@ -35,7 +35,7 @@ export interface SessionsDeps {
 
 type Request<Answer> = (service: KvService, call: Call) => Promise<Answer>;
 
-/** One of each, from the start of a run to its end. */
+/** Runs one counter client and one lease client for the whole simulation. */
 export class Sessions {
   private readonly deps: SessionsDeps;
   private requests = 0;
@@ -55,7 +55,7 @@ export class Sessions {
     this.holdLease().catch(failed);
   }
 
-  /** Throws what a client has found wrong. */
+  /** Throws the first violation that a client has found. */
   check(): void {
     if (this.failure !== null) throw this.failure;
   }
@@ -64,7 +64,9 @@ export class Sessions {
     this.isStopped = true;
   }
 
-  /** Counts one up again and again. Every answer is one more than the last, whatever failed. */
+  /**
+   * Increments a counter in a loop. Each result must be the previous one plus 1, despite retries.
+   */
   private async countOn(): Promise<void> {
     const operation = { type: "increment", key: this.counter, by: 1, initial: 0 } as const;
     const command = { type: "txn", compares: [], success: [operation], failure: [] } as const;
@@ -81,7 +83,7 @@ export class Sessions {
     }
   }
 
-  /** Renews a lease. Whoever could renew it finds its key until its time is over. */
+  /** Grants and renews leases. After a renewal, the lease's key must exist for a full TTL. */
   private async holdLease(): Promise<void> {
     while (!this.isStopped) {
       const granted = await this.write({ type: "grant", id: 0, ttlMs: TTL_MS });
@@ -91,7 +93,7 @@ export class Sessions {
     }
   }
 
-  /** Returns whether the lease was still there. */
+  /** Returns false if the lease has already expired. */
   private async putOn(id: LeaseId): Promise<boolean> {
     const put = { type: "put", key: this.leased, value: bytesOf("v") } as const;
     const hangs = { lease: { kind: "lease", id }, conditions: [] } as const;
@@ -103,7 +105,7 @@ export class Sessions {
     }
   }
 
-  /** Until it is lost. */
+  /** Renews the lease until it expires. */
   private async renewOn(id: LeaseId): Promise<void> {
     const { events, random, sometimes } = this.deps;
     let safeUntil = Number.NEGATIVE_INFINITY;
@@ -116,7 +118,7 @@ export class Sessions {
       }
       if (renewed !== "failed") safeUntil = askedAt + TTL_MS / RATE_MAX;
       await this.look(() => safeUntil);
-      // Now and then for too long, so that leases do end.
+      // Sometimes pause for longer than the TTL, so that leases do expire.
       await this.pause(random.chance(5) ? 3 * TTL_MS : random.between(RENEW_MS / 2, RENEW_MS));
     }
   }
@@ -130,7 +132,7 @@ export class Sessions {
     assert(reading.found !== null, "a key whose lease was renewed is gone");
   }
 
-  /** Until there is an answer, through one node after another; null: the run is over. */
+  /** Retries on random nodes until the write succeeds. Returns null if the run ends first. */
   private async write(command: PlainCommand): Promise<Done | null> {
     const idempotencyKey = `request-${++this.requests}`;
     while (!this.isStopped) {
@@ -147,7 +149,7 @@ export class Sessions {
     return null;
   }
 
-  /** Asks some node, once. Rejects where it makes no sense to ask again. */
+  /** Sends one request to a random node. Rejects if the error is not retryable. */
   private ask<Answer>(request: Request<Answer>): Promise<Answer | "failed"> {
     const { events, random, nodes, services } = this.deps;
     const node = must(nodes[random.below(nodes.length)], "one of them");
@@ -187,7 +189,7 @@ export class Sessions {
   }
 }
 
-/** Whether the same request may succeed later: to ask again does no harm under its name. */
+/** Whether a retry may succeed. The idempotency key makes a retry safe. */
 function mayPass(error: Error): error is ServiceError {
   if (!(error instanceof ServiceError)) return false;
   return error.retryable || error.outcome === "unknown" || error.code === "NO_SPACE";

@@ -1,21 +1,21 @@
-/** The clock of a simulated machine: fast or slow, and stopped while the machine or process is. */
+/** A simulated machine's clock, which can drift, and supports process pauses and suspend. */
 import type { Millis, Runtime } from "../../src/lib/clock.ts";
 import type { Prng } from "../support/prng.ts";
 import type { EventQueue } from "./events.ts";
 
 export class SimClock {
-  /** Milliseconds on this clock for each that passes. */
+  /** Milliseconds on this clock per simulated millisecond. */
   rate = 1;
   /** When the last pause ended. */
   wokeAt = Number.NEGATIVE_INFINITY;
   private readonly events: EventQueue;
   private readonly random: Prng;
   private pausedUntil = 0;
-  /** For how long the machine has slept: its monotonic clock does not know of that (R10). */
+  /** The total time in suspend, which the monotonic clock does not count (R10). */
   private sleptMs = 0;
-  /** Since when it sleeps; null: it does not. */
+  /** The start of the current suspend, or null. */
   private asleepFrom: number | null = null;
-  /** What was to be done during the pause. */
+  /** Callbacks that are deferred until the pause ends. */
   private held: (() => void)[] = [];
 
   constructor(events: EventQueue, random: Prng) {
@@ -27,13 +27,13 @@ export class SimClock {
     return this.events.now < this.pausedUntil;
   }
 
-  /** Stands still. What is held meanwhile is done all at once afterwards. */
+  /** Pauses the process. Deferred callbacks all run when the pause ends. */
   pause(ms: number, isAsleep: boolean): void {
     const { events, held } = this;
     if (isAsleep) this.asleepFrom = events.now;
     this.pausedUntil = events.now + ms;
     events.after(ms, () => {
-      if (held !== this.held) return; // The process has ended meanwhile.
+      if (held !== this.held) return; // The process has exited during the pause.
       this.wake();
       this.wokeAt = events.now;
       this.held = [];
@@ -45,14 +45,14 @@ export class SimClock {
     this.held.push(run);
   }
 
-  /** The process ends: nothing is held any more, and the next one does not stand still. */
+  /** Drops deferred callbacks and ends the pause when the process exits. */
   reset(): void {
     this.held = [];
     this.pausedUntil = 0;
     this.wake();
   }
 
-  /** For one process. `run` does nothing after its end. */
+  /** Creates the runtime for one process. `run` must do nothing after that process exits. */
   runtime(isAlive: () => boolean, run: (action: () => void) => void): Runtime {
     const { events } = this;
     return {

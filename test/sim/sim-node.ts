@@ -1,6 +1,6 @@
 /**
- * One name, and the machine that bears it: the production node on a simulated disk, network and
- * clock. A machine that has left for good can be followed by another one of the same name.
+ * Runs the production node on a simulated disk, network and clock. One instance represents one node
+ * name, which a new machine can reuse after the previous one has left.
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
@@ -34,69 +34,69 @@ const HELLO_MS = 1_000;
 
 export interface SimNodeDeps {
   readonly id: NodeId;
-  /** The founders. Under another name there is no machine before one joins. */
+  /** The initial members. Other names have no machine until one joins. */
   readonly ids: readonly NodeId[];
-  /** See RaftOptions; without it, 0. */
+  /** See RaftOptions. Defaults to 0. */
   readonly leaseMs?: number;
   readonly seed: string;
   readonly options: SimOptions;
   readonly events: EventQueue;
   readonly network: SimNetwork;
-  /** Called after everything that may have changed the node. */
+  /** Called after every event that may have changed the node. */
   readonly onEvent: (node: SimNode) => void;
-  /** The node is about to send this. */
+  /** Called just before the node sends a message. */
   readonly onSend?: (node: SimNode, message: Message) => void;
-  /** The process has read its disk, and runs from now on. */
+  /** Called when the process has opened its data directory. */
   readonly onStart?: (node: SimNode, life: Life) => void;
-  /** Role, term or leader have changed. */
+  /** Called when the role, term or leader changes. */
   readonly onChange?: (node: SimNode, now: RaftStatus) => void;
-  /** A write, an fsync or a read has failed, and the process has ended itself. */
+  /** Called when the process exits because a write, fsync or read failed. */
   readonly onDeath?: (node: SimNode) => void;
   readonly sometimes?: Sometimes;
   readonly trace: (line: string) => void;
 }
 
-/** A process that runs, from one start to its end. */
+/** The components of one running process. */
 export interface Life extends Restarted {
   readonly node: RaftNode<KvResult>;
   readonly store: KvStore;
   readonly wal: Wal;
   readonly scrub: Scrub;
-  /** The number of the start. */
+  /** The node's start counter. */
   readonly start: number;
 }
 
 export class SimNode {
   readonly id: NodeId;
   readonly disk: SimDisk;
-  /** Null: the process does not run, or still reads its disk. */
+  /** Null if the process is down or is still opening its data directory. */
   life: Life | null = null;
-  /** From the start of the process to its end. */
+  /** True from process start to exit. */
   isRunning = false;
-  /** Counts starts, so that what belongs to an earlier one is told apart. */
+  /** Changes on every start and stop, so that callbacks of an earlier process are ignored. */
   generation = 0;
   readonly clock: SimClock;
   readonly diskTroubles: DiskTroubles;
-  /** What it has promised may be lost, and it has not found out that all is well. */
+  /** The node may have lost acknowledged entries or votes, and has not recovered yet. */
   hasLost = false;
-  /** Bits of its disk have flipped behind its back. */
+  /** A bit flip was injected into the disk. */
   hasFlipped = false;
-  /** A machine bears the name, whether it runs or not. */
+  /** Whether a machine currently has this name, running or not. */
   isPresent: boolean;
-  /** Counts the machines that have borne the name. */
+  /** The number of machines that have used this name. */
   machine: number;
-  /** Whom the machine was told of as members when it came. */
+  /** The configuration that the machine received when it joined. */
   private bootstrap: Configuration;
   identity: NodeIdentity | null = null;
-  /** Its peers have heard of it. */
+  /** The node has run before, so its peers know it. */
   hasRun = false;
-  /** Its disk was lost as a whole. */
+  /** The whole disk was lost. */
   private isWiped = false;
-  /** Its disk was put back to an older copy. */
+  /** The disk was rolled back to an older copy. */
   isRolledBack = false;
-  /** Copies of its disk, and what it tells of the others. */
+  /** An older copy of the disk, and the disk's records of its peers. */
   copies = new Copies();
-  /** Counts how often it found out, running, that its disk was put back. */
+  /** The number of rollbacks that the node has detected while running. */
   private recoveries = 0;
   readonly trace: (line: string) => void;
   private readonly deps: SimNodeDeps;
@@ -115,27 +115,27 @@ export class SimNode {
     this.disk = new SimDisk(this.diskTroubles.schedule);
   }
 
-  /** It has read its disk, and takes part. */
+  /** Whether the process is running and has opened its data directory. */
   get isUp(): boolean {
     return this.life !== null;
   }
 
-  /** Which entry has made the machine a member; 0: it is a founder. */
+  /** The index of the entry that added the machine, or 0 for an initial member. */
   get epoch(): Index {
     return memberOf(this.bootstrap, this.id)?.epoch ?? asIndex(0);
   }
 
-  /** The data directory that a machine of this name has, or that the next one will have. */
+  /** The initial incarnation of the current machine, or of the next one if there is none. */
   get incarnation(): string {
     return `${this.id}-${this.isPresent ? this.machine : this.machine + 1}`;
   }
 
-  /** What its disk loses can be made good, as far as it knows itself. */
+  /** Whether the bootstrap configuration has enough voters to recover from data loss. */
   get canRecover(): boolean {
     return canRecover(this.bootstrap.voters.length);
   }
 
-  /** A new machine takes the name, and begins with what a member has told it. */
+  /** Starts a new machine under this name, with a configuration received from a member. */
   join(bootstrap: Configuration): void {
     assert(!this.isPresent, "the name is in use");
     this.trace(`${this.id} joins as ${this.incarnation}`);
@@ -146,7 +146,7 @@ export class SimNode {
     this.start();
   }
 
-  /** The machine is shut down for good, and nothing is left of it. */
+  /** Shuts the machine down permanently, and discards its state. */
   leave(): void {
     this.trace(`${this.id} leaves`);
     if (this.isRunning) this.stop("kill");
@@ -169,7 +169,7 @@ export class SimNode {
     const { leaseMs = 0 } = deps;
     this.generation += 1;
     const { generation } = this;
-    // How ranges are kept that were deleted differs from node to node, and nobody may notice.
+    // Nodes store deleted ranges differently, which must not affect any result.
     const store = new KvStore(this.id === "n1" ? undefined : 0);
     const transport = deps.network.transportOf({
       id: this.id,
@@ -265,7 +265,7 @@ export class SimNode {
     const since = must(now.recoveredIndex, "by an entry");
     const recovered = { ...must(identity, "it runs"), since };
     must(life, "it runs").wal.write(null, () => {
-      // Meanwhile it may have learned that it has lost more.
+      // The node may have detected further data loss during the write.
       if (coreOf(this).recovering !== null || coreOf(this).isRolledBack) return;
       writeIdentity(disk, recovered, () => {
         this.identity = recovered;
@@ -295,7 +295,7 @@ export class SimNode {
     if (events.now - this.clock.wokeAt < TICK_MS) sometimes?.saw("a paused leader woke up deposed");
   }
 
-  /** While it does not run: its disk is lost, put back to a copy, or one bit of it flips. */
+  /** Wipes the disk, rolls it back, or flips one bit. The process must be down. */
   lose(how: "disk" | "bit" | "copy"): void {
     assert(!this.isRunning, "it runs");
     this.hasLost = true;
@@ -323,7 +323,7 @@ export class SimNode {
     this.disk.corrupt(name, bytes);
   }
 
-  /** The process dies. `power`: and with it everything that was not synced. */
+  /** Kills the process. `power` also loses unsynced data. */
   stop(how: "kill" | "power"): void {
     this.trace(`${this.id} ${how}`);
     this.copies.age = this.age;
@@ -337,17 +337,14 @@ export class SimNode {
     else this.disk.kill(this.random);
   }
 
-  /** Null: it does not run, or is not certain of itself. */
+  /** Null if the node is down or recovering. */
   private get age(): Age | null {
     const since = this.identity?.since ?? null;
     if (this.life === null || since === null || this.hasLost) return null;
     return { since, start: this.life.start };
   }
 
-  /**
-   * The process stands still, or the whole machine sleeps; what arrives meanwhile is delivered all
-   * at once afterwards.
-   */
+  /** Pauses the process or suspends the machine. Messages are queued until the pause ends. */
   pause(ms: number, isAsleep: boolean): void {
     if (this.life === null || this.clock.isPaused) return;
     this.trace(`${this.id} ${isAsleep ? "sleep" : "pause"} ${ms}`);
@@ -359,7 +356,7 @@ export class SimNode {
     this.diskTroubles.hangs = true;
   }
 
-  /** Runs now, or after the pause, unless the process has ended by then. */
+  /** Runs `action` now or after a pause, unless the process has exited by then. */
   run(generation: number, action: () => void): void {
     if (generation !== this.generation) return;
     if (this.clock.isPaused) return this.clock.hold(() => this.run(generation, action));
@@ -383,7 +380,7 @@ export class SimNode {
     return { from, incarnation, since, start, epoch, peerUrl: `http://${from}.test` };
   }
 
-  /** As a program does it: it ends at once, and says nothing more to anybody. */
+  /** As in production, the process exits immediately and sends no more messages. */
   failDisk(complete: Complete): void {
     this.trace(`${this.id} a disk operation fails`);
     const log = this.life?.raft.core.log;
@@ -401,7 +398,7 @@ export class SimNode {
   }
 }
 
-/** Who leads the newest term that anybody leads; null: nobody. */
+/** The leader with the highest term, or null if there is none. */
 export function leaderOf(nodes: readonly SimNode[]): SimNode | null {
   let leader: SimNode | null = null;
   for (const node of nodes) {
@@ -411,7 +408,7 @@ export function leaderOf(nodes: readonly SimNode[]): SimNode | null {
   return leader;
 }
 
-/** The Raft core of a node that runs. */
+/** The Raft core of a running node. */
 export function coreOf(node: SimNode) {
   return must(node.life, "running").raft.core;
 }

@@ -1,8 +1,9 @@
 /**
- * The production service on a simulated node: what clients ask, and what nodes ask each other.
+ * Runs the production service on simulated nodes, for client requests and peer calls.
  *
- * It speaks in promises, which go on by themselves. So whatever may settle one says so, and the
- * simulation lets all of them run before the next event: one seed stays one history.
+ * The service uses promises, whose callbacks run outside the event queue. To keep runs
+ * deterministic, any code that may settle a promise sets `hasSettled`, and the simulator then runs
+ * all pending callbacks before the next event.
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import type { Quota } from "../../src/kv/commands/command.ts";
@@ -30,7 +31,7 @@ export interface SimServicesDeps {
   readonly events: EventQueue;
   readonly network: SimNetwork;
   readonly electionMs: number;
-  /** How much each node can hold now. */
+  /** The current storage quota of each node. */
   readonly capacity: () => Quota;
 }
 
@@ -40,14 +41,14 @@ interface Served {
   readonly leaders: LeaderWatch;
 }
 
-/** So short that they matter in a run of seconds. */
+/** Small enough to trigger compaction in a run of a few seconds. */
 const RETENTION = { ageMs: 2_000, bytesMax: 2_000 };
 
-/** The service of each node that runs. */
+/** The services of all running nodes. */
 export class SimServices {
-  /** A promise may have been settled since this was last looked at. */
+  /** Set when a promise may have settled since the simulator last cleared this flag. */
   hasSettled = false;
-  /** What nodes have found wrong with their states, which all are right (D4). */
+  /** Reports of divergence. No simulated state diverges, so each is a false positive (D4). */
   private readonly accusations: string[] = [];
   private readonly deps: SimServicesDeps;
   private readonly served = new Map<NodeId, Served>();
@@ -57,7 +58,7 @@ export class SimServices {
     this.deps = deps;
   }
 
-  /** Of a process that has begun to run. */
+  /** Starts the service of a newly started process. */
   start(node: SimNode, life: Life): void {
     this.nodes.set(node.id, node);
     const { generation } = node;
@@ -105,7 +106,7 @@ export class SimServices {
     }).start();
   }
 
-  /** Nobody was found to be wrong. */
+  /** Throws if any node has reported divergence. */
   check(): void {
     const [first] = this.accusations;
     assert(first === undefined, () => `a state that is right is called wrong: ${first}`);
@@ -116,7 +117,7 @@ export class SimServices {
     this.of(node)?.leaders.update(now);
   }
 
-  /** Null: the process does not run. */
+  /** Returns null if the process is down. */
   serviceOf(node: SimNode): KvService | null {
     return this.of(node)?.service ?? null;
   }
@@ -155,7 +156,7 @@ export class SimServices {
     };
   }
 
-  /** Of the process that runs now: its timers end with it. */
+  /** The clock of the current process. Its timers are dropped when the process exits. */
   clockOf(node: SimNode): Clock {
     const { events } = this.deps;
     const { generation } = node;
@@ -199,7 +200,7 @@ export class SimServices {
     };
   }
 
-  /** A connection repeats nothing; the request or the answer may be lost. */
+  /** A peer call is never duplicated, but its request or response may be lost. */
   private call<Reply>({ node, generation, peer, timeoutMs, ask }: Call<Reply>): Promise<Reply> {
     const { network, events } = this.deps;
     return new Promise((resolve, reject) => {

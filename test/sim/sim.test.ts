@@ -1,4 +1,4 @@
-/** The simulator with fixed seeds, and with the scenarios that failed once. */
+/** Runs the simulator on fixed seeds and on regression scenarios. */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -19,7 +19,7 @@ test.each(SEEDS)("seed %i: no acknowledged write is lost, no read is stale", asy
   expect(run.result.answered).toBeGreaterThan(0);
 });
 
-test("each seed has its own history, which is the same every time", async () => {
+test("a seed always produces the same trace, and different seeds differ", async () => {
   const hashes = new Set();
   for (const seed of sized(["1"], ["1", "2", "17", "a seed can be any text"])) {
     const hash = await traceHash(scenarioOf(seed));
@@ -29,17 +29,17 @@ test("each seed has its own history, which is the same every time", async () => 
   }
 });
 
-/** Minimized scenarios. Each failed once, and is named for its bug. */
+/** Minimized regression scenarios, each named after its bug. */
 const FOLDER = join(import.meta.dirname, "regressions");
 const REGRESSIONS = globSync(sized("*.json", "**/*.json"), { cwd: FOLDER });
 
-test.each(REGRESSIONS)("%s does not fail any more", async (name) => {
+test.each(REGRESSIONS)("regression scenario %s passes", async (name) => {
   const scenario = JSON.parse(readFileSync(join(FOLDER, name), "utf8")) as Scenario;
   const run = await runScenario(scenario, { trace: false });
   expect(run.kind === "failure" ? run.error : "").toBe("");
 });
 
-test("an overdue timer does not turn the time back", () => {
+test("an overdue timer does not move time backward", () => {
   const events = new EventQueue();
   const times = [];
   events.after(10, () => events.after(-3, () => times.push(events.now)));
@@ -47,7 +47,7 @@ test("an overdue timer does not turn the time back", () => {
   expect(times).toEqual([10]);
 });
 
-test("a failing scenario becomes simple", async () => {
+test("minimize keeps only the faults that the failure needs", async () => {
   const start = scenarioOf("1");
   const [first, last] = [start.schedule[3], start.schedule.at(-2)];
   const has = ({ schedule }: Scenario) =>

@@ -64,7 +64,7 @@ const RARE = [
 
 export type Rare = (typeof RARE)[number];
 
-/** Counts how often each was seen. */
+/** Counts how often each rare state was reached. */
 export class Sometimes {
   readonly counts = new Map<Rare, number>();
 
@@ -72,7 +72,7 @@ export class Sometimes {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1);
   }
 
-  /** Adds what another run has seen. */
+  /** Adds the counts of another run. */
   add(counts: Iterable<readonly [Rare, number]>): void {
     for (const [what, count] of counts) {
       this.counts.set(what, (this.counts.get(what) ?? 0) + count);

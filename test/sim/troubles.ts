@@ -1,4 +1,4 @@
-/** Carries out what a schedule says shall go wrong. */
+/** Injects the faults of a schedule. */
 import { type Configurations, couldGoOn } from "./configurations.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
@@ -33,10 +33,10 @@ const SLEEP_MS_MIN = 100;
 export class Troubles {
   private readonly deps: TroublesDeps;
   private readonly ofLeaders = new Map<number, { afterMs: number; trouble: LeaderTrouble }[]>();
-  /** The newest term whose leader was looked at, and how many there were. */
+  /** The term of the latest observed leader. `leaders` counts the leaders so far. */
   private newestTerm = 0;
   private leaders = 0;
-  /** Counts partitions, so that one ends only itself. */
+  /** Numbers the partitions, so that a timer does not heal a newer partition. */
   private cuts = 0;
 
   constructor(deps: TroublesDeps) {
@@ -52,7 +52,7 @@ export class Troubles {
     }
   }
 
-  /** All links and disks work again; what is down comes up when what stopped it has meant to. */
+  /** Restores all links and disks. Stopped nodes restart at their scheduled times. */
   end(): void {
     const { network, nodes, trace } = this.deps;
     trace("peace");
@@ -64,7 +64,7 @@ export class Troubles {
     }
   }
 
-  /** Looks for a new leader. */
+  /** Schedules the leader faults when a new leader is elected. */
   afterEvent(node: SimNode): void {
     const { role, term } = coreOf(node);
     if (role.kind !== "leader" || this.newestTerm >= term) return;
@@ -79,12 +79,12 @@ export class Troubles {
     this.deps.events.after(afterMs, () => this.unlessPeace(run));
   }
 
-  /** A disk that failed has ended the process: it is started again, as a supervisor would. */
+  /** Restarts a process that exited on a disk failure, as a supervisor would. */
   died(node: SimNode): void {
     this.startLater(node, RESTART_MS);
   }
 
-  /** Unless it was shut down for good by then. */
+  /** Restarts the node after a delay, unless its machine has left by then. */
   private startLater(node: SimNode, afterMs: number): void {
     const { machine } = node;
     this.deps.events.after(afterMs, () => {
@@ -110,7 +110,7 @@ export class Troubles {
         });
         return sometimes.saw("all nodes were without power at once");
       case "pause":
-        // No machine sleeps for moments only.
+        // Only longer pauses are simulated as a machine suspend.
         return node.pause(trouble.ms, trouble.ms > SLEEP_MS_MIN && trouble.ms % 3 === 0);
       case "hang":
         return this.hang(node, trouble.ms);
@@ -158,7 +158,7 @@ export class Troubles {
     });
   }
 
-  /** The machine loses power as soon as the process may exit. */
+  /** Shuts the node down cleanly, and cuts power as soon as the process may exit. */
   private shutDown(node: SimNode, downMs: number): void {
     if (!node.isUp || node.clock.isPaused) return;
     const { generation } = node;
@@ -181,8 +181,8 @@ export class Troubles {
   }
 
   /**
-   * As long as a quorum has lost nothing, of every configuration that may be in force: from it all
-   * can be made good. A start with damage looks at the first configuration only.
+   * Allows data loss only if every possible configuration keeps an intact quorum to recover from. A
+   * node that starts with a damaged disk considers only its bootstrap configuration.
    */
   private mayLose(node: SimNode): boolean {
     const { nodes, configurations, operators } = this.deps;
@@ -193,8 +193,8 @@ export class Troubles {
   }
 
   /**
-   * Whether everybody else has heard of a later start of the node than the copy of its disk has. A
-   * node that has not would take the copy for all there is (docs/DESIGN-NOTES.md#older-copies).
+   * Whether all other nodes have seen a later start of the node than its disk copy records. Any
+   * other node would accept the copy as current (docs/DESIGN-NOTES.md#older-copies).
    */
   private isCopyOutdated(node: SimNode): boolean {
     const others = this.deps.nodes.filter((one) => one.isPresent && one !== node);
@@ -202,7 +202,7 @@ export class Troubles {
     return node.copies.isOutdatedFor(known, node.id);
   }
 
-  /** The machine may be another one by the time that there is room again. */
+  /** Fills the disk temporarily. A new machine may have the name when the space is freed. */
   private fill(node: SimNode, { free, ms }: { readonly free: number; readonly ms: number }): void {
     const { events, sometimes, trace } = this.deps;
     trace(`${node.id} has ${free} bytes left on its disk`);
@@ -226,8 +226,8 @@ export class Troubles {
 const RESTART_MS = 500;
 
 /**
- * Whether nobody has told the node that its disk is an older copy. After another start from there
- * nobody could: see docs/DESIGN-NOTES.md#older-copies.
+ * Whether the node runs on a rolled-back disk and has not detected that yet. Another restart would
+ * make the rollback undetectable: see docs/DESIGN-NOTES.md#older-copies.
  */
 function isFromCopy({ isRolledBack, identity }: SimNode): boolean {
   return isRolledBack && identity?.since !== null;

@@ -1,6 +1,6 @@
 /**
- * Watchers that resume on one node after another, and the truth that their streams are held
- * against: every change, noted by whichever node has applied it first (K1 to K6).
+ * Simulated watchers that resume on random nodes. Their streams are checked against a reference
+ * history, which records each change when the first node applies it (K1 to K6).
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import type { Prng } from "../support/prng.ts";
@@ -31,18 +31,18 @@ interface Stream {
   readonly selection: Selection;
   readonly since: number;
   readonly client: FakeWatchClient;
-  /** The client has left. */
+  /** The client has closed the stream. */
   isClosed: boolean;
 }
 
 const WATCHERS = 3;
-/** A client notices that a node is gone, or goes to another one for no reason. */
+/** The maximum interval at which a client checks its connection, and may switch nodes. */
 const LOOK_MS = 200;
 
 export class Watchers {
   private readonly deps: WatchersDeps;
   private readonly history: Change[] = [];
-  /** All changes up to here are in the history. */
+  /** The history is complete up to this revision. */
   private newest = 1;
   private compacted = 0;
   private readonly streams: Stream[] = [];
@@ -53,18 +53,18 @@ export class Watchers {
     for (let at = 0; at < WATCHERS; at++) this.lookLater(at, drawSelection(deps.random));
   }
 
-  /** Of a process that has begun to run. */
+  /** Records the changes of a newly started process. */
   start({ store }: Life): void {
     this.note(store);
     store.listen(() => this.note(store));
   }
 
   /**
-   * Throws where a stream tells anything but the truth; those that are open, all of it up to what
-   * their nodes have known for a while.
+   * Throws if a stream disagrees with the history. An open stream must also be complete up to its
+   * node's revision in `known`.
    */
   check(known: ReadonlyMap<SimNode, number>): void {
-    // Nobody is told of a history that is forgotten without another change.
+    // A compaction alone does not notify store listeners.
     for (const { life } of this.deps.nodes) if (life !== null) this.note(life.store);
     for (const stream of this.streams) {
       const { client, selection, since, life, node } = stream;

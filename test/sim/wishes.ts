@@ -1,4 +1,4 @@
-/** What the clients of a simulation ask for: plain requests, and those of the whole API. */
+/** Generates the client workload: single-key requests, and requests that use the whole API. */
 import type { Prng } from "../support/prng.ts";
 import type {
   Compare,
@@ -9,20 +9,20 @@ import type {
   TxnStep,
 } from "../checker/history.ts";
 
-/** A request, as the history tells of it. */
+/** A request, as the history records it. */
 export type Wish =
   | Pick<Operation, "key" | "op" | "in">
   | Pick<TxnOperation, "op" | "in">
   | Pick<RangeOperation, "op" | "in">;
 
-/** Keys that are used together, and what their clients believe of them. */
+/** A group of keys that are used together, and their last observed state. */
 export interface UsedKeys {
   readonly names: readonly string[];
-  /** Of numbers, which is never put; null where the requests are plain. */
+  /** A numeric key that is only incremented. Null if the workload has only single-key requests. */
   readonly counter: string | null;
-  /** What all of them begin with. */
+  /** The common prefix of the keys. */
   readonly prefix: string;
-  /** What was last told of each. */
+  /** The latest observed state of each key. */
   readonly told: Map<string, StepResult>;
   operations: number;
   unknown: number;
@@ -30,7 +30,7 @@ export interface UsedKeys {
 
 const TTLS_MS = [300, 1_000, 3_000];
 
-/** Draws one request after another. Values are never used twice. */
+/** Generates random requests. Every written value is unique. */
 export class Wishes {
   private readonly random: Prng;
   private values = 0;
@@ -53,7 +53,7 @@ export class Wishes {
     return { op: "delete", key, in: random.chance(30) ? condition : {} };
   }
 
-  /** Anything else. `newest` is the newest revision that anybody was told. */
+  /** A range, increment, TTL put or transaction. `newest` is the highest observed revision. */
   other(keys: UsedKeys, newest: number): Wish {
     const { random } = this;
     const { prefix, counter } = keys;
@@ -76,7 +76,7 @@ export class Wishes {
 
   private range({ prefix, names, counter }: UsedKeys, newest: number): Wish {
     const { random } = this;
-    // Mostly what is there; now and then what was, which may be forgotten already.
+    // Usually read the current revision, and sometimes an older one that may be compacted.
     const at = random.chance(25) ? { at: Math.max(1, newest - random.below(30)) } : {};
     const dice = random.below(10);
     if (dice < 3) return { op: "range", in: { keys: [...names, counter ?? prefix], ...at } };
@@ -85,7 +85,7 @@ export class Wishes {
     return { op: "range", in: { prefix, ...at } };
   }
 
-  /** Now and then one that only reads. */
+  /** Some of the transactions are read-only. */
   private txn(keys: UsedKeys): Wish {
     const { random } = this;
     const { names, counter } = keys;
@@ -108,7 +108,7 @@ export class Wishes {
     return { op: "txn", in: { compare, success, failure } };
   }
 
-  /** Mostly one that holds, as far as anybody was told. */
+  /** A comparison that usually holds for the last observed state. */
   private compare({ names, told }: UsedKeys): Compare {
     const { random } = this;
     const key = random.pick(names);
@@ -127,7 +127,7 @@ export class Wishes {
   }
 }
 
-/** How long a lease that was drawn here lasts. */
+/** Parses the TTL from a generated lease name. */
 export function ttlOf(lease: string): number {
   return Number(lease.split("-")[1]);
 }
