@@ -1,9 +1,10 @@
 /**
- * `node bench/backup.ts`: for how long a backup holds the event loop of the node that serves it,
- * while others write at full speed, beside the same writes without a backup. `MEGABYTES` says how
- * large the state is (1000, in values of 1 KB), `SECONDS` how long to write without a backup,
- * `NODES` of how many there are (3). A last backup is restored then, and must have the hash that
- * the cluster had.
+ * `node bench/backup.ts`: measures how long a backup blocks the event loop of the node that serves
+ * it, under full write load, compared with the same load without a backup. Finally, it restores a
+ * backup and compares the state hash.
+ *
+ * `MEGABYTES` is the size of the state (default 1000, in values of 1 KB), `SECONDS` the duration of
+ * the baseline, and `NODES` the size of the cluster (default 3).
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -22,20 +23,20 @@ const MEGABYTES = Number(process.env["MEGABYTES"] ?? 1_000);
 const SECONDS = Number(process.env["SECONDS"] ?? 10);
 const NODES = Number(process.env["NODES"] ?? 3);
 const PORT = 24_101;
-/** Of the node that is restored: the cluster has the six before. */
+/** The port of the restored node. The cluster uses the six ports before it. */
 const RESTORED_PORT = PORT + 6;
-/** To load a state of gigabytes, on a busy machine. */
+/** Long enough to load gigabytes of state on a busy machine. */
 const READY_MS = 120_000;
 const POLL_MS = 50;
 const MAIN = join(import.meta.dirname, "..", "src", "main.ts");
 const VALUE = "x".repeat(1_000);
 const KEYS_PER_MEGABYTE = 1_000;
-/** As many as a transaction takes. */
+/** Just under the limit of operations in a transaction. */
 const KEYS_PER_TXN = 125;
 const FILLERS = 4;
-/** On a busy machine another node comes to lead now and then: for a minute, all told. */
+/** Retries for about a minute, because a busy machine causes occasional elections. */
 const FILL_ATTEMPTS = 600;
-/** Where the disk does not keep up, the leader takes no more for a while. */
+/** The retry delay. The leader refuses writes while its disk is behind. */
 const FILL_PAUSE_MS = 100;
 const WRITERS = 64;
 
@@ -48,7 +49,7 @@ interface Row extends LoopDelay {
   readonly memoryMiB: number;
 }
 
-/** What fails is tried again: to put the same keys twice does no harm. */
+/** Writes the initial state. Failed transactions are retried, as the puts are idempotent. */
 async function fill(url: string): Promise<void> {
   const pool = new Pool(url, { connections: FILLERS });
   const total = MEGABYTES * KEYS_PER_MEGABYTE;
@@ -80,7 +81,7 @@ interface Copy {
   readonly seconds: number;
 }
 
-/** Receives a backup into a file, and checks it. */
+/** Downloads a backup to a file, and validates it. */
 async function backUp(url: string, file: string): Promise<Copy> {
   const startedAt = performance.now();
   const response = await fetch(`${url}/v1/admin/backup`);
@@ -99,7 +100,7 @@ async function backUp(url: string, file: string): Promise<Copy> {
   return { revision, bytes, seconds: (performance.now() - startedAt) / 1_000 };
 }
 
-/** The hash of all that there was at a revision. */
+/** The state hash at a revision. */
 async function hashAt(url: string, revision: string): Promise<string> {
   const response = await fetch(`${url}/v1/admin/hash?revision=${revision}&timeout=60s`);
   const text = await response.text();
@@ -107,7 +108,7 @@ async function hashAt(url: string, revision: string): Promise<string> {
   return String((JSON.parse(text) as { hash: unknown }).hash);
 }
 
-/** Makes a cluster of one out of the file, and returns its hash at the revision. */
+/** Restores a single node from the file, and returns its hash at the revision. */
 async function hashRestored(file: string, folder: string, revision: string): Promise<string> {
   const peerUrl = `http://127.0.0.1:${RESTORED_PORT + 1}`;
   const flags = ["--name", "n1", "--data-dir", join(folder, "restored")];
@@ -143,7 +144,7 @@ async function isReady(url: string): Promise<boolean> {
   }
 }
 
-/** Writes through the leader for as long as `during` takes, in rounds of a second. */
+/** Writes to the leader in rounds of one second, until `during` settles. */
 async function underWrites(leader: string, during: Promise<unknown>) {
   let isOver = false;
   let writers = 0;
@@ -203,7 +204,7 @@ try {
   await fill(cluster.urls[0] ?? "");
   const file = join(folder, "backup");
   await measure(cluster, file);
-  // Once more, when nobody writes: the history of those before may be gone by now.
+  // Take a new backup without load, as the revisions of the earlier ones may be compacted.
   const [leader = ""] = cluster.urls;
   const { revision } = await backUp(leader, file);
   const expected = await hashAt(leader, revision);

@@ -1,6 +1,6 @@
-/** One clock for all processes of this machine. */
+/** A clock that all processes on this machine share. */
 
-/** Milliseconds since some moment that is the same for all processes, and never goes back. */
+/** Monotonic milliseconds, comparable between processes. */
 export function monotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }

@@ -1,4 +1,4 @@
-/** Three nodes on loopback, as processes of their own, with an empty data directory each. */
+/** A benchmark cluster: one process per node on loopback, with empty data directories. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -13,12 +13,12 @@ export interface BenchCluster {
   /** Client URLs, the leader's first. */
   readonly urls: readonly string[];
   readonly pids: readonly number[];
-  /** kill -9 of the leader; resolves when it is gone. */
+  /** Kills the leader with SIGKILL, and waits for its exit. */
   killLeader(): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** Starts a cluster and waits until every node is ready. Uses `ports` to `ports + 5`. */
+/** Starts a cluster, and waits until every node is ready. Uses `2 * size` ports from `port`. */
 export async function startCluster(port: number, size = 3): Promise<BenchCluster> {
   const folder = mkdtempSync(join(ROOT, ".bench-"));
   const names = Array.from({ length: size }, (_, at) => `n${at + 1}`);
@@ -52,7 +52,7 @@ export function residentMiB(pid: number): number {
   return Math.round(Number(kib) / 1024);
 }
 
-/** Resolves when the process is gone. */
+/** Sends the signal, and waits until the process exits. */
 export async function end(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   child.kill(signal);

@@ -1,11 +1,11 @@
-/** The ceiling: the same routes on a bare Fastify that stores nothing. */
+/** The throughput ceiling: the same routes on a bare Fastify server that stores nothing. */
 import Fastify from "fastify";
 
-/** About what a transaction of four operations is answered. */
+/** A typical response to a transaction of four operations. */
 const RESULTS = Array.from({ length: 4 }, () => {
   return { put: { version: 1, create_revision: 2, mod_revision: 2 } };
 });
-/** A page of a list, ready to be sent. */
+/** A pre-serialized page of a list. */
 const PAGE = JSON.stringify({
   items: Array.from({ length: 1_000 }, (_, at) => {
     const key = `bench/list/${at + 10_000}`;
@@ -23,7 +23,7 @@ const PAGE = JSON.stringify({
   count: null,
 });
 
-/** Starts it on a free port of loopback. */
+/** Starts the server on a free loopback port. */
 export async function startEcho(): Promise<{ url: string; close: () => Promise<void> }> {
   const app = Fastify({ logger: false, bodyLimit: 2 * 1024 * 1024 });
   app.addContentTypeParser(

@@ -1,4 +1,4 @@
-/** From kill -9 of the leader to the next write that another node accepts. */
+/** Measures the time from killing the leader to the next acknowledged write. */
 import { startCluster } from "./cluster.ts";
 import { median } from "./median.ts";
 

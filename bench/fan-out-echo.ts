@@ -1,11 +1,11 @@
 /**
- * The ceiling of fan-out: a bare node:http that writes the same ready bytes to all its streams, as
- * fast as they take them, and knows nothing of keys.
+ * The fan-out ceiling: a bare node:http server that writes the same pre-encoded events to all
+ * streams, as fast as the clients read them.
  */
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 
-/** About as many events as a node under full load tells at once. */
+/** Roughly the number of events that a node sends in one batch under full load. */
 const EVENTS = 32;
 
 const event = (id: number) =>
@@ -15,7 +15,7 @@ const bytes = Buffer.from(Array.from({ length: EVENTS }, (_, at) => event(100_00
 
 const streams = new Set<ServerResponse>();
 
-/** Each stream gets the next bytes when it has taken the last, and all take turns. */
+/** Writes one batch to every stream that has no back pressure, and schedules the next round. */
 function tell(): void {
   for (const response of streams) {
     if (!response.writableNeedDrain) response.write(bytes);

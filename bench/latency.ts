@@ -1,4 +1,4 @@
-/** One client, one request at a time: what a single caller waits for. */
+/** Measures write latency for one client with one request in flight. */
 import { Client } from "undici";
 import { percentile } from "./median.ts";
 
@@ -9,7 +9,7 @@ export interface Latency {
 }
 
 const VALUE = "x".repeat(256);
-/** Until the compilers have seen it all. */
+/** The number of unmeasured writes that warm up the JIT compiler. */
 const WARM_UP = 2_000;
 
 /** Writes `count` times, one after another, and measures each. */

@@ -1,4 +1,4 @@
-/** Many leases at once: to grant, to hold, to renew, and all to end within the same second. */
+/** Measures granting, holding and renewing many leases, and their expiry within one second. */
 import { Pool } from "undici";
 import { residentMiB, startCluster } from "./cluster.ts";
 import { load } from "./load.ts";
@@ -7,11 +7,11 @@ import { type PaceResult, writeAtPace } from "./pace.ts";
 
 const LEASES = 100_000;
 const CONNECTIONS = 64;
-/** Renewals wait for others to share an entry with, so that few connections measure the wait. */
+/** Renewals are batched into log entries, so few connections would measure only that delay. */
 const RENEWING_CONNECTIONS = 256;
-/** From the first grant to the end of all leases: time to grant and to measure. */
+/** The time from the first grant until all leases expire. It must cover the measurements. */
 const LIVE_MS = 120_000;
-/** The deadlines are spread over this, as those of clients are. */
+/** The expiry times are spread over this interval. */
 const SPREAD_MS = 1_000;
 const RENEWED = 1_024;
 const RENEWED_TTL_SECONDS = 600;
@@ -28,11 +28,11 @@ export interface LeaseResult {
   /** With a key on each lease. */
   readonly withKeys: readonly number[];
   readonly renewalsPerSecond: number;
-  /** Writes at a fixed pace, while all leases are there. */
+  /** Fixed-rate writes while all leases are alive. */
   readonly calm: PaceResult;
-  /** The same while they end. */
+  /** Fixed-rate writes while the leases expire. */
   readonly ending: PaceResult;
-  /** From the first deadline until no key of a lease is there any more. */
+  /** The time from the first expiry until all leased keys are deleted. */
   readonly endedMs: number;
 }
 
@@ -43,7 +43,7 @@ export async function leases(port: number): Promise<LeaseResult> {
   const pool = new Pool(url, { connections: CONNECTIONS });
   try {
     const renewed = await grantAll(pool, RENEWED, () => RENEWED_TTL_SECONDS);
-    // What the compilers and the collector take for themselves is not the leases'.
+    // Warm up first, so that the memory of the JIT and the GC is not attributed to leases.
     await renewals(url, renewed, 2);
     const before = cluster.pids.map(residentMiB);
     const startedAt = performance.now();
@@ -75,7 +75,7 @@ export async function leases(port: number): Promise<LeaseResult> {
   }
 }
 
-/** Lines for people. */
+/** Formats the result for the terminal. */
 export function leaseLines(result: LeaseResult): readonly string[] {
   const { before, after, withKeys, calm, ending } = result;
   const middle = (list: readonly number[]) => median(list);
@@ -95,7 +95,7 @@ export function leaseLines(result: LeaseResult): readonly string[] {
   ];
 }
 
-/** Grants so many, and returns their ids. `ttl` says how long the one with that number lives. */
+/** Grants `count` leases, and returns their ids. `ttl` maps an index to a TTL in seconds. */
 async function grantAll(
   pool: Pool,
   count: number,
@@ -109,7 +109,7 @@ async function grantAll(
   return ids;
 }
 
-/** Puts a key on each. */
+/** Attaches one key to each lease. */
 async function attachAll(pool: Pool, ids: readonly number[]): Promise<void> {
   await inParallel(Math.ceil(ids.length / KEYS_PER_TXN), async (at) => {
     const some = ids.slice(at * KEYS_PER_TXN, (at + 1) * KEYS_PER_TXN);
@@ -120,7 +120,7 @@ async function attachAll(pool: Pool, ids: readonly number[]): Promise<void> {
   });
 }
 
-/** Does `each` for 0 to `count - 1`, as many at once as there are connections. */
+/** Calls `each` for 0 to `count - 1`, with one call in flight per connection. */
 async function inParallel(count: number, each: (at: number) => Promise<void>): Promise<void> {
   let next = 0;
   const worker = async () => {
@@ -142,7 +142,7 @@ async function post(pool: Pool, path: string, body: unknown): Promise<string> {
   return text;
 }
 
-/** How many a second, each connection with a lease of its own. */
+/** Measures renewals per second. Each connection renews its own lease. */
 async function renewals(url: string, ids: readonly number[], seconds: number): Promise<number> {
   let next = 0;
   const request = () => {
@@ -160,7 +160,7 @@ async function renewals(url: string, ids: readonly number[], seconds: number): P
 }
 
 async function allEnded(url: string, endsAt: number): Promise<number> {
-  // The one that is left is what the writes beside it write.
+  // One key remains: the key of the fixed-rate writes.
   while ((await keysOf(url)) > 1) {
     if (performance.now() > endsAt + 60_000) throw new Error("leases did not end within a minute");
     await until(performance.now() + POLL_MS);

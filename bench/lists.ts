@@ -1,4 +1,4 @@
-/** Lists: 10,000 keys in pages, by cursor, and counted. One client, one request at a time. */
+/** Measures paged lists and counts of 10,000 keys, with one request in flight. */
 import { Client } from "undici";
 import type { BenchCluster } from "./cluster.ts";
 import { median, percentile } from "./median.ts";
@@ -7,13 +7,13 @@ const KEYS = 10_000;
 const PAGE = 1_000;
 const VALUE = "x".repeat(64);
 const PREFIX = "bench/list/";
-/** As many as a transaction may have. */
+/** The limit of operations in a transaction. */
 const KEYS_PER_TXN = 128;
 
-/** What a list was measured to take. Times in milliseconds. */
+/** The result of one list scenario. Times are in milliseconds. */
 export interface ListResult {
   readonly itemsPerSecond: number;
-  /** Of a request. */
+  /** The latency of one request. */
   readonly p50: number;
   readonly p99: number;
 }
@@ -45,7 +45,7 @@ export async function fillLists({ urls }: BenchCluster): Promise<void> {
   await client.close();
 }
 
-/** Measures each for so many seconds, one after another. `echo` answers with pages as well. */
+/** Runs each scenario for `seconds`. `echo` is the URL of the server that sets the ceiling. */
 export async function lists(
   { urls }: BenchCluster,
   echo: string,
@@ -60,7 +60,7 @@ export async function lists(
   };
 }
 
-/** Reads something once, notes how long each request took, and returns how many items came. */
+/** Does one full read, appends each request's latency to `times`, and returns the item count. */
 type Reading = (client: Client, times: number[]) => Promise<number>;
 
 async function during(url: string, seconds: number, read: Reading): Promise<ListResult> {
@@ -78,7 +78,7 @@ async function during(url: string, seconds: number, read: Reading): Promise<List
   };
 }
 
-/** All pages, each with the cursor of the one before. */
+/** Reads all pages by following the cursor. */
 async function pages(client: Client, times: number[]): Promise<number> {
   let cursor: string | null = "";
   let items = 0;
@@ -108,7 +108,7 @@ async function timed(client: Client, path: string, times: number[]): Promise<str
   return text;
 }
 
-/** A row for each, of the medians of all runs. */
+/** One row per scenario, with the medians of all runs. */
 export function listTable(runs: readonly ListRun[]): Record<string, unknown>[] {
   const ceiling = median(runs.map((run) => run.ceiling.itemsPerSecond));
   const row = (scenario: string, list: readonly ListResult[]) => {

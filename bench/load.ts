@@ -1,4 +1,4 @@
-/** Closed-loop load: so many connections, each with one request at a time. */
+/** Closed-loop load: a fixed number of connections, each with one request in flight. */
 import autocannon from "autocannon";
 
 /** What one run measured. Times in milliseconds. */
@@ -14,13 +14,13 @@ export interface LoadOptions {
   readonly urls: readonly string[];
   readonly connections: number;
   readonly seconds: number;
-  /** What a connection sends again and again. Called once for each. */
+  /** Returns the request that a connection repeats. Called once per connection. */
   readonly request: () => autocannon.Request;
 }
 
 const VALUE = "x".repeat(256);
 
-/** Runs the load and adds up what all connections saw. */
+/** Runs the load, and combines the results of all connections. */
 export async function load(options: LoadOptions): Promise<LoadResult> {
   const { urls, connections, seconds, request } = options;
   const used = urls.slice(0, connections);
@@ -41,23 +41,23 @@ export async function load(options: LoadOptions): Promise<LoadResult> {
   return { perSecond: Math.round(perSecond), p50, p99, errors };
 }
 
-/** Reads a key of its own. */
+/** A read of the next key in the pool. */
 export function get(): autocannon.Request {
   return { method: "GET", path: `/v1/kv/bench/${nextKey()}` };
 }
 
-/** Writes a key of its own. */
+/** A write of the next key in the pool. */
 export function put(): autocannon.Request {
   return putOf(`bench/${nextKey()}`, VALUE);
 }
 
-/** Writes one key. */
+/** A write of the given key. */
 export function putOf(key: string, value: string): autocannon.Request {
   const headers = { "content-type": "application/octet-stream" };
   return { method: "PUT", path: `/v1/kv/${key}`, body: value, headers };
 }
 
-/** A transaction of a compare and four operations, with keys of its own. */
+/** A transaction with one compare and four operations, on the next keys in the pool. */
 export function txn(): autocannon.Request {
   const [one, other] = [`bench/${nextKey()}`, `bench/${nextKey()}/other`];
   const body = {

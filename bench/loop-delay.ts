@@ -1,6 +1,7 @@
 /**
- * Loaded into a process (`node --import`), to tell for how long its event loop was held: at SIGUSR2
- * it writes a file of its process id, and begins anew. What `/v1/status` says is since the start.
+ * Preloaded with `node --import` to measure event loop delay over an interval. On SIGUSR2, the
+ * process writes the statistics to a file named after its pid, and resets them. `/v1/status` only
+ * reports the delay since startup.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,26 +16,26 @@ const ANSWER_MS = 10_000;
 
 /** In milliseconds. */
 export interface LoopDelay {
-  /** Beyond the interval of measuring, by the clock. */
+  /** The wall-clock delay beyond the sampling interval. */
   readonly p50: number;
   readonly p99: number;
   readonly max: number;
   /**
-   * The most processor time of the loop's thread between two looks: on a busy machine the clock
-   * also counts when others run. It is known to about 4 ms.
+   * The most CPU time that the main thread used between two samples, accurate to about 4 ms. Unlike
+   * wall-clock time, it excludes other processes on a busy machine.
    */
   readonly cpuMax: number;
-  /** The longest pause of the collector, by the clock: it waits for threads of its own. */
+  /** The longest GC pause in wall-clock time, which includes waiting for GC threads. */
   readonly gcMax: number;
 }
 
-/** The environment of processes that shall be asked, and leave their answers in `folder`. */
+/** The environment variables that make a process write its statistics to `folder`. */
 export function withLoopDelay(folder: string): Readonly<Record<string, string>> {
   const own = pathToFileURL(import.meta.filename).href;
   return { NODE_OPTIONS: `--import ${own}`, [FOLDER]: folder };
 }
 
-/** How long the loop of such a process was held since it was asked last. */
+/** The event loop delay of an instrumented process since the previous call. */
 export async function loopDelayOf(pid: number, folder: string): Promise<LoopDelay> {
   process.kill(pid, "SIGUSR2");
   const file = fileOf(folder, pid);

@@ -1,7 +1,7 @@
 /**
- * `make bench`: what three nodes on this machine do, beside a bare Fastify in the same run. All
- * scenarios take turns, so that a busy moment of the machine hits all of them; reported are the
- * medians. Load, nodes and ceiling share the machine, so compare ratios, not absolute numbers.
+ * `make bench`: measures three nodes on this machine, and a bare Fastify server as the ceiling.
+ * Scenarios are interleaved so that noise affects all of them, and medians are reported. The load
+ * generator shares the machine with the servers, so compare ratios, not absolute numbers.
  */
 import { cpus, loadavg } from "node:os";
 import { PIECE_MS } from "../src/process/event-loop-monitor.ts";
@@ -22,7 +22,7 @@ const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const PORT = 24_001;
 const ONE_CLIENT_WRITES = 1_000;
 const FAILOVERS = 5;
-/** What transactions are compared with. */
+/** The baseline scenario for the column "of writes". */
 const WRITES = "writes, leader, 64";
 
 interface Scenario {
@@ -67,7 +67,7 @@ async function reportLoop(url: string): Promise<void> {
 async function measure(cluster: BenchCluster, echo: string): Promise<void> {
   const results = new Map<string, LoadResult[]>();
   const plan = scenarios(cluster, echo);
-  // The first seconds only warm everything up.
+  // Warm up.
   await load({ urls: cluster.urls, connections: 256, request: put, seconds: 2 });
   for (let round = 1; round <= ROUNDS; round++) {
     for (const { name, options } of plan) {
@@ -96,7 +96,7 @@ function loadTable(plan: readonly Scenario[], results: ReadonlyMap<string, reado
   }));
 }
 
-/** Lists and watches take turns as well. */
+/** Measures lists and watches in interleaved rounds. */
 async function measureMany(cluster: BenchCluster, echo: string): Promise<void> {
   const listRuns: ListRun[] = [];
   const fanOutRuns: FanOutRun[] = [];

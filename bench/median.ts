@@ -1,6 +1,6 @@
-/** The little statistics that benchmarks need. */
+/** Percentiles and medians for benchmarks. */
 
-/** The value that `percent` of all are at or below. There must be one. */
+/** Returns the given percentile of `values`, or NaN if there are none. */
 export function percentile(values: readonly number[], percent: number): number {
   const sorted = values.toSorted((a, b) => a - b);
   const at = Math.min(sorted.length - 1, Math.floor((sorted.length * percent) / 100));

@@ -1,6 +1,6 @@
 /**
- * Writes at a fixed pace, whether or not the ones before are answered: what waits behind a slow one
- * is measured, too.
+ * Open-loop load: writes at a fixed rate without waiting for earlier responses, so that latency
+ * includes the time spent queued behind a slow write.
  */
 import { Pool } from "undici";
 import { monotonicMs } from "./clock.ts";
@@ -15,20 +15,20 @@ export interface PaceOptions {
 
 /** Times in milliseconds. */
 export interface PaceResult {
-  /** Answered with 2xx. */
+  /** The rate of successful writes. */
   readonly perSecond: number;
   readonly p50: number;
   readonly p99: number;
   readonly longest: number;
   readonly errors: number;
-  /** When each was answered, by the revision that it made, on the clock of `monotonicMs`. */
+  /** Maps the revision of each write to the `monotonicMs` time of its response. */
   readonly answeredAt: ReadonlyMap<number, number>;
 }
 
-/** So many may be under way at once. */
+/** The maximum number of writes in flight. */
 const CONNECTIONS = 128;
 
-/** Writes for so many seconds, and waits for all answers. A value says when it was due. */
+/** Writes for `seconds`, and waits for all responses. Each value is its scheduled send time. */
 export async function writeAtPace(options: PaceOptions): Promise<PaceResult> {
   const { url, key, perSecond, seconds } = options;
   const pool = new Pool(url, { connections: CONNECTIONS });

@@ -1,11 +1,11 @@
-/** `node bench/regrow.ts`: how long writes take while every node of their cluster is replaced. */
+/** `node bench/regrow.ts`: measures write latency while every node of a cluster is replaced. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cluster } from "../test/support/cluster.ts";
 import { Regrowth } from "../test/integration/regrowth.ts";
 import { median } from "./median.ts";
 
 const WINDOW_MS = 1_000;
-/** Until the compilers of all processes have seen it all. */
+/** Time to warm up the JIT compiler of all processes. */
 const WARM_MS = 5_000;
 const BEFORE_MS = 10_000;
 

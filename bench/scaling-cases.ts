@@ -16,9 +16,9 @@ import { FakeWatchClient, WatchFixture } from "../test/watch/fixtures.ts";
 
 export interface ScalingCase {
   readonly name: string;
-  /** N. */
+  /** The base number of items, N. */
   readonly count: number;
-  /** Returns what it has built, whose memory is measured. */
+  /** Returns the structure that it built, so that its memory can be measured. */
   readonly run: (count: number) => unknown;
 }
 
@@ -147,7 +147,7 @@ function waiters(count: number): Waiters<number> {
   return all;
 }
 
-/** Ten for each lock. Each release reads the whole queue of its own lock, as in etcd. */
+/** Ten waiters per lock. Each release reads the whole queue of its lock, as in etcd. */
 function lockWaiters(count: number): LockQueues {
   const store = newStore();
   const reached: (() => void)[] = [];
@@ -215,7 +215,7 @@ function permissions(count: number): KvStore {
   return store;
 }
 
-/** Ten transactions of puts, deletes and reads, in nested ones of 100 with both branches. */
+/** Runs ten large transactions of puts, deletes and reads, nested in groups of 100. */
 function transactions(count: number): KvStore {
   const store = newStore();
   const operationOf = (at: number) => {

@@ -1,13 +1,13 @@
 /**
- * `make bench-scaling`: does cost follow the job? Each case builds N items and then uses each of
- * them, at N and at 10 N. Processor time and memory may grow as n log n, and a search through all
- * items shows as a factor near 100. Arguments select cases by a part of their names.
+ * `make bench-scaling`: checks how cost grows with size. Each case builds N items and then uses
+ * each of them, at N and at 10 N. CPU time and memory may grow as n log n. A linear scan per item
+ * shows as a factor near 100. Arguments select cases by a part of their names.
  */
 import { memoryInUse } from "../test/support/memory-in-use.ts";
 import { median } from "./median.ts";
 import { CASES, type ScalingCase } from "./scaling-cases.ts";
 
-/** Larger structures miss the processor's caches more often, and the collector has more to do. */
+/** Allows for the additional cache misses and GC work of larger structures. */
 const TOLERANCE = 2;
 /** Less memory than this is noise. */
 const BYTES_MIN = 256 * 1024;
@@ -43,7 +43,7 @@ printRow(["", "N", "ms at N", "at 10 N", "/ n log n", "MB at N", "at 10 N", "/ n
 for (const each of CASES) {
   const { name, count } = each;
   if (wanted.length > 0 && !wanted.some((part) => name.includes(part))) continue;
-  // This run pays for the compiler. While its result lives, V8 keeps the compiled code.
+  // Warm up the JIT compiler. V8 keeps the compiled code while the result stays reachable.
   held.push(each.run(3 * count));
   const large = costOf(each, 10 * count);
   const small = medianOf(3, () => costOf(each, count));

@@ -1,7 +1,7 @@
 /**
- * Many watchers in a process of their own: it only counts the bytes that arrive, as parsing them
- * would take the time that the nodes need. Few of the watchers do parse: how long events take, and
- * how many bytes one has, is known from them, as all streams of a node carry the same.
+ * Runs many watchers in a separate process. Most only count bytes, because parsing would take CPU
+ * time from the nodes. A few parse events, to sample their latency and size. That is enough because
+ * all streams of a node carry the same events.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -12,43 +12,43 @@ import { cpuSeconds } from "./child.ts";
 /** An event that a parsing watcher has seen, on the clock of `monotonicMs`. */
 export interface Sample {
   readonly revision: number;
-  /** When the write was due: the value of the event. */
+  /** The scheduled time of the write, taken from the event's value. */
   readonly dueAt: number;
   readonly seenAt: number;
 }
 
-/** What came between two calls of `take`. */
+/** The statistics between two calls of `take`. */
 export interface Taken {
   readonly seconds: number;
-  /** For each URL. */
+  /** The estimated number of events for each URL. */
   readonly events: readonly number[];
   readonly bytes: number;
   readonly samples: readonly Sample[];
   /** Processor time of the process of the watchers, in seconds. */
   readonly cpu: number;
-  /** How many streams have ended before their time. */
+  /** The number of streams that closed prematurely. */
   readonly lost: number;
 }
 
 export interface StreamsOptions {
   readonly urls: readonly string[];
   readonly path: string;
-  /** Spread over the URLs. */
+  /** The total number of watchers, spread over the URLs. */
   readonly count: number;
-  /** Whether parsing watchers keep what they see, and not only count it. */
+  /** Whether the parsing watchers keep samples in addition to counting events. */
   readonly keepsSamples: boolean;
 }
 
-/** Watchers that are connected. */
+/** A handle to the connected watchers. */
 export interface Streams {
   take(): Promise<Taken>;
   close(): void;
 }
 
-/** Every so many watchers parse. They are on all nodes in turn, as this is no multiple of three. */
+/** One in this many watchers parses events. Not a multiple of three, to cover all nodes. */
 const PARSE_EVERY = 100;
 
-/** Connects them all, and waits until each was told something. */
+/** Connects all watchers, and waits until each has received data. */
 export async function openStreams(options: StreamsOptions): Promise<Streams> {
   const child = fork(import.meta.filename, [JSON.stringify(options)]);
   await told(child);
@@ -71,14 +71,14 @@ async function told(child: ChildProcess): Promise<unknown> {
   return message;
 }
 
-/** What the streams of one URL have brought since the last `take`. */
+/** The counters for one URL since the last `take`. */
 interface Tally {
   bytes: number;
   parsedBytes: number;
   parsedEvents: number;
 }
 
-/** The watchers themselves. */
+/** The watchers, inside the child process. */
 class Watchers {
   readonly #tallies: readonly Tally[];
   readonly #keepsSamples: boolean;
@@ -92,7 +92,7 @@ class Watchers {
     this.#keepsSamples = keepsSamples;
   }
 
-  /** Connects one, and resolves when the first bytes have come. */
+  /** Connects one watcher, and resolves when it receives its first bytes. */
   async open(url: string, path: string, at: number): Promise<void> {
     const { hostname, port } = new URL(url);
     const tally = this.#tallies[at % this.#tallies.length] as Tally;
@@ -152,10 +152,10 @@ class Watchers {
   }
 }
 
-/** All that do not parse read into this: nobody looks at what is in it. */
+/** The read buffer of all watchers that do not parse. Its content is ignored. */
 const SHARED = Buffer.alloc(256 * 1024);
 const EVENT = /id: (\d+)\nevent: put\ndata: \{"key":"[^"]*","value":"([^"]*)"/g;
-/** More than the part of an event that is looked for. */
+/** An upper bound on the length of a match of `EVENT`. */
 const EVENT_CHARS_MAX = 512;
 
 function eventsOf({ bytes, parsedBytes, parsedEvents }: Tally): number {
@@ -169,7 +169,7 @@ async function run(options: StreamsOptions): Promise<void> {
     await watchers.open(urls[at % urls.length] as string, path, at);
   }
   process.on("message", () => process.send?.(watchers.take()));
-  // Whoever asked for them is gone.
+  // The parent process has exited.
   process.on("disconnect", () => process.exit(0));
   process.send?.("connected");
 }

@@ -1,4 +1,4 @@
-/** Fan-out: one key, and many watchers of it on all nodes. */
+/** Measures fan-out: one key with many watchers, spread over all nodes. */
 import { startServer, cpuSeconds } from "./child.ts";
 import type { BenchCluster } from "./cluster.ts";
 import { load, putOf } from "./load.ts";
@@ -8,24 +8,24 @@ import { openStreams, type Sample, type Streams, type Taken } from "./streams.ts
 
 const WATCHERS = 1_000;
 const WRITES_PER_SECOND = 1_000;
-/** As many as the writes have that are measured without watchers. */
+/** The same as in the write benchmark without watchers. */
 const FLAT_OUT_CONNECTIONS = 64;
 const KEY = "bench/watched";
 const PATH = `/v1/watch?key=${encodeURIComponent(KEY)}`;
-/** For the last events to come. */
+/** Time for the last events to arrive. */
 const SETTLE_MS = 200;
 
-/** Events are those that watchers were told, all of them counted. Times in milliseconds. */
+/** Event rates are summed over all watchers. Times are in milliseconds. */
 export interface FanOut {
   readonly writes: number;
   readonly perSecond: number;
   readonly ofNodes: readonly number[];
   readonly mibPerSecond: number;
-  /** From the answer of the write to its event; negative: the event came first. */
+  /** The time from a write's response to its event. Negative if the event arrived first. */
   readonly fromAnswer: readonly number[];
-  /** From when the write was due to its event. */
+  /** The time from a write's scheduled start to its event. */
   readonly fromStart: readonly number[];
-  /** Of each node, of the watchers and of the writers: processor time a second. */
+  /** CPU seconds per second of each node, of the watchers and of the writers. */
   readonly cores: { readonly nodes: number[]; readonly watchers: number; readonly writers: number };
 }
 
@@ -35,13 +35,13 @@ export interface FanOutRun {
   readonly flatOut: FanOut;
 }
 
-/** Measures each for so many seconds, one after another. */
+/** Runs each scenario for `seconds`. */
 export async function fanOut(cluster: BenchCluster, seconds: number): Promise<FanOutRun> {
   const leader = cluster.urls[0] as string;
   const request = () => putOf(KEY, "x".repeat(12));
   const ceiling = await ceilingOf(seconds);
   const pace = { url: leader, key: KEY, perSecond: WRITES_PER_SECOND };
-  // The first second only warms everything up.
+  // Warm up.
   await during(cluster, false, () => writeAtPace({ ...pace, seconds: 1 }));
   const paced = await during(cluster, true, () => writeAtPace({ ...pace, seconds }));
   const flatOut = await during(cluster, false, async () => {
@@ -51,7 +51,7 @@ export async function fanOut(cluster: BenchCluster, seconds: number): Promise<Fa
   return { ceiling, paced, flatOut };
 }
 
-/** A bare server with as many streams, which are given more whenever they take it. */
+/** Measures a bare server with the same number of streams. */
 async function ceilingOf(seconds: number): Promise<FanOut> {
   const { url, child } = await startServer("fan-out-echo.ts");
   const wait = async () => {
@@ -124,13 +124,13 @@ function summary(taken: Taken, { perSecond, answeredAt }: Writes): Omit<FanOut, 
   };
 }
 
-/** Nothing for the writes of others. */
+/** The time from response to event, or an empty list if the write is not in `answers`. */
 function sinceAnswer({ revision, seenAt }: Sample, answers: ReadonlyMap<number, number>): number[] {
   const answeredAt = answers.get(revision);
   return answeredAt === undefined ? [] : [seenAt - answeredAt];
 }
 
-/** A row for each, of the medians of all runs. */
+/** One row per scenario, with the medians of all runs. */
 export function fanOutTable(runs: readonly FanOutRun[]): Record<string, unknown>[] {
   const ceiling = median(runs.map((run) => run.ceiling.perSecond));
   const row = (scenario: string, list: readonly FanOut[]) => {

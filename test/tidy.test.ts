@@ -66,7 +66,7 @@ function load(path: string): Source {
   return { path, text, code: blankOut(text) };
 }
 
-/** Blanks comments and quoted strings. Templates stay: code may hide in them. */
+/** Blanks comments and quoted strings. Template literals stay, as they can contain code. */
 function blankOut(text: string): string {
   const tokens =
     /(`(?:\\[^]|[^`\\])*`)|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|\/\/[^\n]*|\/\*[^]*?\*\//g;
@@ -93,22 +93,22 @@ function lineCount(text: string): number {
 }
 
 describe("every file", () => {
-  test("keeps to 100 columns", () => {
+  test("has at most 100 columns", () => {
     expect(matches(sources, "text", { word: /^.{101,}$/u, why: "too long" })).toEqual([]);
   });
 
-  test("keeps to 500 lines, tests to 600", () => {
+  test("has at most 500 lines, or 600 outside src", () => {
     const limit = (path: string) => (path.startsWith("src/") ? 500 : 600);
     const tooLong = sources.filter(({ path, text }) => lineCount(text) > limit(path));
     expect(tooLong.map(({ path }) => path)).toEqual([]);
   });
 
-  test("starts with a doc comment that says what it is for", () => {
+  test("starts with a doc comment", () => {
     const bare = sources.filter(({ text }) => !/^(#![^\n]*\n)?\/\*\*/.test(text));
     expect(bare.map(({ path }) => path)).toEqual([]);
   });
 
-  test("leaves nothing half done", () => {
+  test("has no reminder comments, suppressed type errors or focused tests", () => {
     const reminder = { word: /\b(TO{1}DO|FIX{1}ME)\b/, why: "finish it or leave it out" };
     const ignored = { word: /@ts-(ignore|nocheck)/, why: "mend the type" };
     const focused = { word: /\.only\(/, why: "the other tests would not run" };
@@ -130,7 +130,7 @@ test("the core is synchronous and deterministic", () => {
   expect(violations(inKv, bannedInKv)).toEqual([]);
 });
 
-test("no protocol can stop the process", () => {
+test("protocol code never exits the process", () => {
   const protocols = inSrc.filter(({ path }) =>
     /^src\/(etcd|grpc|http2?|net|request|transport)\//.test(path),
   );
@@ -138,7 +138,7 @@ test("no protocol can stop the process", () => {
   expect(violations(protocols, [ban])).toEqual([]);
 });
 
-test("tests bear a busy machine", () => {
+test("tests wait with `eventually`, whose timeout suits a busy machine", () => {
   const others = inTests.filter(({ path }) => path !== "test/support/eventually.ts");
   expect(violations(others, bannedInTests)).toEqual([]);
 });

@@ -14,7 +14,7 @@ import { openStorage } from "../../src/storage/open.ts";
 import { keyOf, VALUE } from "./load.ts";
 import type { Node } from "./node.ts";
 
-/** Beyond all that a new cluster has in its log. */
+/** A position past the end of a new cluster's log. */
 const POSITION = { index: 1_000, term: 100, time: 600_000 };
 
 /** Starts the nodes as a new cluster, stops them, and replaces their state. */

@@ -49,7 +49,7 @@ class Writer {
   }
 }
 
-/** Writes the objects from `first` on and before `end`, as fast as possible. Returns a summary. */
+/** Writes the objects in `[first, end)` as fast as possible. Returns a summary. */
 export async function fill(url: string, first: number, end: number): Promise<string> {
   const writer = new Writer(url);
   let next = first;

@@ -17,7 +17,7 @@ import { Node, until } from "./node.ts";
 
 const MIB = 1024 * 1024;
 const MEMORY_RATIO_MAX = 1.5;
-/** With less data, the memory of the program itself decides the ratio. */
+/** With less data, the program's base memory dominates the ratio. */
 const JUDGED_BYTES_MIN = 2048 * MIB;
 const PORT = Number(process.env["PORT"] || 7600);
 const only = process.env["ONLY"] || null;
@@ -37,7 +37,7 @@ function check(holds: boolean, what: string): void {
   process.exitCode = 1;
 }
 
-/** The data are the values of the live keys. Their history is a part of the memory. */
+/** Compares peak memory with the size of the live values. History counts only as memory. */
 async function reportMemory(nodes: readonly Node[], objects: number): Promise<void> {
   for (const node of nodes) {
     await until(async () => (await node.status()).keys === objects);
@@ -69,7 +69,7 @@ async function cluster(program: string, objects: number): Promise<void> {
     });
   });
   running.push(...nodes);
-  // The rest is enough to make the nodes take a snapshot while it is written.
+  // Writing the last quarter is enough to trigger a snapshot.
   const generated = (objects * 3) / 4;
   await timed("generate three quarters of the data", () => generateState(nodes, generated));
   await timed("start", () => Promise.all(nodes.map((node) => node.start())));

@@ -12,7 +12,7 @@ interface NodeOptions {
   readonly program: string;
   readonly folder: string;
   readonly name: string;
-  /** For clients. The port for peers is 5 higher. */
+  /** The client port. The peer port is 5 higher. */
   readonly port: number;
   readonly flags: readonly string[];
 }
@@ -62,14 +62,14 @@ export class Node {
     return response.json();
   }
 
-  /** A request waits for a minute at most, and a slow disk may need longer. */
+  /** Polls for the snapshot, because the request times out after a minute on a slow disk. */
   async saveSnapshot(): Promise<void> {
     const { applied } = (await this.status()).log;
     await (await fetch(`${this.url}/v1/admin/snapshot`, { method: "POST" })).text();
     await until(async () => (await this.status()).log.snapshot >= applied);
   }
 
-  /** The most resident memory since the start of the process. */
+  /** The peak resident memory of the process. */
   peakBytes(): number {
     const status = readFileSync(`/proc/${this.#child?.pid}/status`, "utf8");
     return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024;

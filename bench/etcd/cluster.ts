@@ -13,7 +13,7 @@ const ROOT = join(import.meta.dirname, "../..");
 const NODES = [0, 1, 2] as const;
 const READY_MS = 120_000;
 const POLL_MS = 10;
-/** A write to a leader that is gone would wait much longer. */
+/** A short timeout, because a write that is forwarded to a dead leader waits much longer. */
 const REQUEST_MS = 200;
 
 /** The key that `write` sets to 256 bytes. */
@@ -22,7 +22,7 @@ export const KEY = "bench";
 /** What differs between the two servers. */
 export interface Kind {
   readonly name: "quorate" | "etcd";
-  /** The program and its arguments for a node, which has the ports `port + at` and 5 more. */
+  /** The command line of node `at`, which uses the ports `port + at` and `port + at + 5`. */
   command(node: { readonly at: number; readonly port: number; readonly folder: string }): string[];
 }
 
@@ -68,14 +68,14 @@ export const ETCD: Kind = {
   },
 };
 
-/** Where a node says why it ends. */
+/** The nodes' output goes to standard error, so that the reason for a crash is visible. */
 const STDERR = 2;
 
 /** Uses the ports from `port` to `port + 7`. */
 export class ServerCluster {
   readonly kind: Kind;
   readonly urls: readonly string[];
-  /** The `Authorization` header of the loads by HTTP; empty: they send none. */
+  /** The `Authorization` header for HTTP loads, or empty for none. */
   authorization = "";
   readonly #port: number;
   readonly #tls: Certificates | null;
@@ -115,7 +115,7 @@ export class ServerCluster {
     }
   }
 
-  /** What each node says of its readiness, or why it does not respond. */
+  /** Each node's readiness report, or its connection error. */
   async #readiness(): Promise<string> {
     const texts = this.urls.map(async (url) => {
       const options = { dispatcher: this.#agent, signal: AbortSignal.timeout(10_000) };
@@ -134,7 +134,7 @@ export class ServerCluster {
     return (await this.request(at, "/v3/kv/put", { body })) !== null;
   }
 
-  /** The response, to a POST if there is a body. Null: an error, or no response in time. */
+  /** Sends a GET, or a POST if there is a body. Returns null on an error or a timeout. */
   async request(
     at: number,
     path: string,
@@ -152,7 +152,7 @@ export class ServerCluster {
     }
   }
 
-  /** The number of another node. */
+  /** The index of the next node. */
   after(at: number): number {
     return (at + 1) % NODES.length;
   }
@@ -161,11 +161,11 @@ export class ServerCluster {
     return this.urls[await this.leader()] as string;
   }
 
-  /** The number of the node that leads. */
+  /** The index of the leader. */
   async leader(): Promise<number> {
     for (const end = performance.now() + READY_MS; performance.now() < end; ) {
       for (const at of NODES) {
-        // Metrics need no user, and both servers have this one.
+        // Metrics need no authentication, and both servers export this one.
         const metrics = await this.request(at, "/metrics");
         if (/^etcd_server_is_leader 1$/m.test(metrics ?? "")) return at;
       }
@@ -178,7 +178,7 @@ export class ServerCluster {
     await end(this.#children[at] as ChildProcess, "SIGKILL");
   }
 
-  /** Lets the nodes stand still, so that they cost another cluster nothing, or go on. */
+  /** Pauses or resumes the nodes. Paused nodes take no CPU time from the other cluster. */
   signal(signal: "SIGSTOP" | "SIGCONT"): void {
     for (const child of this.#children) child.kill(signal);
   }

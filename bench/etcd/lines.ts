@@ -13,13 +13,13 @@ export type Figures = Partial<Record<Figure, number>>;
 export interface Line {
   readonly name: string;
   readonly measure: (cluster: ServerCluster) => Promise<Figures>;
-  /** The figures to print, with the goal as a multiple of etcd's; null: there is none. */
+  /** The figures to print, each with its goal as a multiple of etcd's figure, or null. */
   readonly goals: Partial<Record<Figure, number | null>>;
-  /** Runs once before the first round, also if several lines have it. */
+  /** Runs once before the first round, even if several scenarios share it. */
   readonly prepare?: (cluster: ServerCluster) => Promise<unknown>;
 }
 
-/** Lines that share a pair of clusters. */
+/** Scenarios that share a pair of clusters. */
 export interface Stage {
   readonly hasTls: boolean;
   readonly lines: readonly Line[];
@@ -27,7 +27,7 @@ export interface Stage {
 
 const NO_GOALS = { rate: null, cpu: null };
 
-/** `perSecond`: about etcd's rate on two cores, so that the line takes as long as the others. */
+/** `perSecond` is roughly etcd's rate on two cores. It scales the count to about `SECONDS`. */
 function benchmark(work: Benchmark["work"], clients: number, perSecond: number) {
   const count = Math.ceil(perSecond * SECONDS);
   return {

@@ -20,7 +20,7 @@ interface Counted extends Omit<Measured, "cpu"> {
 }
 
 export interface Load {
-  /** See load/main.go. The first three go to the leader by HTTP, the others to all by gRPC. */
+  /** See load/main.go. The first three use HTTP to the leader, the others gRPC to all nodes. */
   readonly work: "write" | "read" | "guess" | "create" | "update" | "list" | "mixed" | "fan-out";
   readonly clients: number;
   readonly seconds: number;

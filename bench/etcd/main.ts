@@ -1,11 +1,11 @@
 /**
- * `make bench-etcd`: Quorate beside etcd on this machine, three nodes each, in turns. It prints the
- * medians of `ROUNDS` rounds, and their ratios: only these mean something on another machine. One
- * more round comes first and does not count, as V8 compiles what runs often.
+ * `make bench-etcd`: compares three nodes of Quorate with three of etcd, running alternately. It
+ * prints the medians of `ROUNDS` rounds and their ratios. Only the ratios carry over to other
+ * machines. An extra first round warms up V8, and is not counted.
  *
- * `ONLY` is a regular expression for the names of lines, `SECONDS` the length of a load, and
- * `OBJECTS` the number of Kubernetes objects of 4 KiB. Lines by HTTP compare Quorate's own API with
- * etcd's JSON gateway. All others use gRPC for both.
+ * `ONLY` is a regular expression that selects scenarios, `SECONDS` the duration of a load, and
+ * `OBJECTS` the number of Kubernetes objects of 4 KiB. The HTTP scenarios compare Quorate's own API
+ * with etcd's JSON gateway. All others use gRPC for both servers.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../median.ts";
@@ -20,7 +20,7 @@ const PORT = Number(process.env["PORT"] ?? 23_000);
 /** After a pause, nodes may elect another leader. */
 const SETTLE_MS = 1_000;
 
-/** Each cluster works while the other one is stopped. */
+/** Runs `work` on each cluster while the other cluster is paused. */
 async function inTurns(
   clusters: readonly ServerCluster[],
   work: (cluster: ServerCluster) => Promise<void>,

@@ -15,13 +15,13 @@ import {
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 
-/** The version that is compared with, where this machine has none. */
+/** The etcd version to build if none is installed. */
 const VERSION = "v3.7.4";
 const ROOT = join(import.meta.dirname, "../..");
 const CACHE = join(ROOT, "node_modules/.cache/etcd", VERSION);
 const LOAD_SOURCE = join(import.meta.dirname, "load");
 
-/** As users get it: from its source, a node takes longer to start. */
+/** The built program, which starts faster than the source. */
 export const QUORATE_PROGRAM = join(ROOT, "dist/quorate.js");
 
 interface GoProgram {
@@ -31,7 +31,7 @@ interface GoProgram {
 
 const GO_PROGRAMS = {
   etcd: { package: "go.etcd.io/etcd/server/v3", module: `go.etcd.io/etcd/server/v3@${VERSION}` },
-  // It is released less often than the server.
+  // The benchmark tool is released less often than the server.
   benchmark: {
     package: "go.etcd.io/etcd/v3/tools/benchmark",
     module: "go.etcd.io/etcd/v3@v3.7.3",

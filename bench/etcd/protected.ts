@@ -1,7 +1,8 @@
 /**
- * `make bench-protected`: what TLS and users cost on kept connections, in Quorate and in etcd, and
- * what a login storm does to other clients. An open and a protected cluster get the load in turns.
- * Reported are the medians of `ROUNDS` rounds, after one that does not count.
+ * `make bench-protected`: measures the cost of TLS and authentication on persistent connections, in
+ * Quorate and in etcd, and the effect of a login storm on other clients. An open and a protected
+ * cluster get the load alternately. It reports the medians of `ROUNDS` rounds, after one warm-up
+ * round.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../median.ts";
@@ -19,7 +20,7 @@ const WRITES: Load = { work: "write", clients: 64, seconds: SECONDS };
 const READS: Load = { ...WRITES, work: "read" };
 const STORM: Load = { work: "guess", clients: 400, seconds: STORM_LEAD_SECONDS + SECONDS };
 
-/** Returns the token of a user who has a right to the keys of the loads, and no other. */
+/** Enables authentication. Returns the token of a user who can access only the load's keys. */
 async function enableUsers(cluster: ServerCluster): Promise<string> {
   const post = async (path: string, body: object) => {
     const response = await cluster.request(0, `/v3/auth/${path}`, { body, timeoutMs: 10_000 });

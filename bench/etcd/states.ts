@@ -1,4 +1,4 @@
-/** What is measured besides requests: idle nodes, a new leader, and a restart. */
+/** Measures idle CPU use, failover time and restart time. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ServerCluster, until } from "./cluster.ts";
 

@@ -6,7 +6,7 @@ import { DevCluster } from "../../dev/local-cluster/cluster.ts";
 import { freePorts } from "../support/ports.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
-/** Three nodes without processes. Whichever is asked sends the next of these responses. */
+/** Three fake nodes that share one server, which sends these responses in order. */
 async function clusterWith(responses: readonly (readonly [number, object])[]) {
   const left = [...responses];
   const [port = 0] = await freePorts(1);
@@ -33,7 +33,7 @@ test("kill-leader waits for an election", async () => {
   expect(await cluster.killLeader()).toMatch(/^n\d was the leader/);
 });
 
-test("remove-node waits for another change, and asks again after an unknown outcome", async () => {
+test("remove-node retries during another change and after an unknown outcome", async () => {
   const busy = [409, { code: "CONFIG_CHANGE_IN_PROGRESS", retryable: true }] as const;
   const unknown = [504, { code: "FORWARD_FAILED", retryable: false, outcome: "unknown" }] as const;
   const cluster = await clusterWith([busy, busy, unknown, [404, {}]]);

@@ -1,4 +1,4 @@
-/** `make run` and what goes with it: three nodes that come, die, come back, and go together. */
+/** `make run` and its related targets, which start, kill, restart and stop a local cluster. */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, renameSync, rmSync } from "node:fs";
@@ -9,7 +9,7 @@ import { beforeAll, describe, expect, test, vi } from "vitest";
 import { until } from "../support/until.ts";
 import { make, MakeRun, ROOT, toolMissing } from "./make-run.ts";
 
-// Whole clusters of processes, while other tests run beside.
+// These tests start whole clusters while other test files run.
 vi.setConfig({ testTimeout: 240_000, hookTimeout: 240_000 });
 
 const run = promisify(execFile);
@@ -17,14 +17,14 @@ const run = promisify(execFile);
 describe.skipIf(toolMissing !== null)(
   toolMissing ? `${toolMissing} is missing` : "make run",
   () => {
-    /** Each test goes on with what the one before has left. */
+    /** The tests share this cluster, and depend on their order. */
     let running: MakeRun;
     beforeAll(async () => {
       running = await MakeRun.start();
       await running.ready();
     });
 
-    test("the leader is killed and brought back", async () => {
+    test("kill-leader kills the leader, and start restarts it", async () => {
       expect(running.nodes()).toHaveLength(3);
       for (const name of ["n1", "n2", "n3"]) expect(running.output).toContain(`\n${name} | `);
 
@@ -36,7 +36,7 @@ describe.skipIf(toolMissing !== null)(
       vi.stubEnv("NODE", "n9");
       expect(await make(running, "start")).toMatch(/^error: NODE must be/);
       vi.stubEnv("NODE", process.execPath);
-      // It is a word for this program, and nothing to the shell.
+      // NODE is passed as one argument, and is not interpreted by the shell.
       expect(await make(running, "start", "NODE=n1;kill $$$$ 'x'")).toMatch(/^error: NODE must be/);
       expect(await make(running, "start")).toBe(`${killed} is restarting with its data`);
       expect(await make(running, "start")).toBe("error: every node is running");
@@ -45,7 +45,7 @@ describe.skipIf(toolMissing !== null)(
       await until("it is ready", async () => (await fetch(url).catch(() => null))?.ok === true);
     });
 
-    test("a taken port is one clear line, and nothing stays behind", async () => {
+    test("a port in use gives a one-line error, and leaves no node running", async () => {
       const second = await MakeRun.start({ clientPort: running.clientPort });
       expect(await second.exited).toBe(2);
       const port = `port ${running.clientPort} is in use: stop its process`;
@@ -53,7 +53,7 @@ describe.skipIf(toolMissing !== null)(
       expect(second.nodes()).toEqual([]);
     });
 
-    test("it runs once for each folder", async () => {
+    test("a second run in the same directory is refused", async () => {
       const { stderr } = await run("make", ["run", ...running.variables], { cwd: ROOT }).catch(
         (error: { stderr: string }) => error,
       );
@@ -61,7 +61,7 @@ describe.skipIf(toolMissing !== null)(
       expect(running.nodes()).toHaveLength(3);
     });
 
-    test("Ctrl-C ends all", async () => {
+    test("Ctrl-C stops all nodes", async () => {
       running.signal("SIGINT");
       await running.exited;
       expect(running.nodes()).toEqual([]);
@@ -73,12 +73,12 @@ describe.skipIf(toolMissing !== null)(
       );
     });
 
-    test("other ports do no harm", async () => {
+    test("the cluster restarts on different ports", async () => {
       running = await MakeRun.start({ folder: running.folder });
       await running.ready();
     });
 
-    test("remove-node asks another node where one does not answer", async () => {
+    test("remove-node tries another node if one does not respond", async () => {
       expect(await make(running, "add-node")).toMatch(/^n4 is joining at /);
       const members = `http://127.0.0.1:${running.clientPort + 1}/v1/cluster/members/n4`;
       await until(
@@ -99,7 +99,7 @@ describe.skipIf(toolMissing !== null)(
       await running.exited;
     });
 
-    test("another node's data directory is one clear line", async () => {
+    test("another node's data directory gives a one-line error", async () => {
       rmSync(join(running.folder, "n1"), { recursive: true });
       renameSync(join(running.folder, "n2"), join(running.folder, "n1"));
       const other = await MakeRun.start({ folder: running.folder });
@@ -111,7 +111,7 @@ describe.skipIf(toolMissing !== null)(
   },
 );
 
-test.skipIf(toolMissing !== null)("containers take other ports, too", async () => {
+test.skipIf(toolMissing !== null)("make up passes CLIENT_PORT to the containers", async () => {
   const { stdout } = await run("make", ["--dry-run", "up", "CLIENT_PORT=6001"], { cwd: ROOT });
   const compose = readFileSync(join(ROOT, "docker-compose.yml"), "utf8");
   for (const [variable, port] of [
@@ -124,14 +124,14 @@ test.skipIf(toolMissing !== null)("containers take other ports, too", async () =
   }
 });
 
-test.skipIf(toolMissing !== null)("what is no port is one clear line", async () => {
+test.skipIf(toolMissing !== null)("an invalid port gives a one-line error", async () => {
   const { stderr } = await run("make", ["run", "CLIENT_PORT=abc"], { cwd: ROOT }).catch(
     (error: { stderr: string }) => error,
   );
   expect(stderr).toContain("make run: CLIENT_PORT must be a port number such as 6001");
 });
 
-test.skipIf(toolMissing !== null)("a port taken by something else", async () => {
+test.skipIf(toolMissing !== null)("a port used by another program is reported", async () => {
   const taken = createServer().listen(0, "127.0.0.1");
   await once(taken, "listening");
   const address = taken.address();

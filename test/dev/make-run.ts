@@ -1,4 +1,4 @@
-/** `make run` as a real process, with data and ports of its own. */
+/** Runs `make run` as a real process, with its own data directory and ports. */
 import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -11,7 +11,7 @@ import { until } from "../support/until.ts";
 
 export const ROOT = join(import.meta.dirname, "..", "..");
 
-/** What is missing on this machine to run these tests; null: nothing. */
+/** The first required tool that is not installed, or null. */
 export const toolMissing =
   ["make", "curl", "bash"].find((tool) => {
     try {
@@ -31,7 +31,7 @@ export class MakeRun {
   readonly folder: string;
   readonly clientPort: number;
   readonly peerPort: number;
-  /** All that it printed. */
+  /** Standard output and standard error, combined. */
   output = "";
   readonly exited: Promise<number | null>;
   readonly #child: ChildProcess;
@@ -48,7 +48,7 @@ export class MakeRun {
     this.folder = about.folder;
     this.clientPort = about.clientPort;
     this.peerPort = about.peerPort;
-    // A group of its own, as a terminal gives it, so that all of it can get a signal.
+    // Use a separate process group, as a terminal does, so that a signal reaches every process.
     const child = spawn("make", ["run", ...this.variables], { cwd: ROOT, detached: true });
     this.#child = child;
     for (const stream of [child.stdout, child.stderr]) {
@@ -60,8 +60,8 @@ export class MakeRun {
   }
 
   /**
-   * Starts it, to end with the test file at the latest. Three ports in a row from each of these
-   * must be free.
+   * Starts `make run`, which is stopped after the test file at the latest. Three consecutive ports
+   * from `clientPort` must be free.
    */
   static async start(
     given: { clientPort?: number; folder?: string; certs?: string } = {},
@@ -74,10 +74,10 @@ export class MakeRun {
     return running;
   }
 
-  /** What makes another `make` mean this one. */
+  /** The arguments that point another `make` command at this cluster. */
   get variables(): readonly string[] {
     const { folder, clientPort, peerPort } = this;
-    // What is installed is what the tests run with, whatever the time of the lock file.
+    // Never reinstall packages during a test, even if the lock file is newer.
     const asInstalled = "--assume-old=package-lock.json";
     const ports = [`CLIENT_PORT=${clientPort}`, `PEER_PORT=${peerPort}`];
     const certs = this.#certs === undefined ? [] : [`CERTS=${this.#certs}`];
@@ -88,18 +88,18 @@ export class MakeRun {
     await until("the cluster is ready", () => this.output.includes("is ready"));
   }
 
-  /** As a terminal does it: to every process of the group. */
+  /** Signals the whole process group, as a terminal does. */
   signal(name: NodeJS.Signals): void {
     if (this.#child.pid !== undefined) process.kill(-this.#child.pid, name);
   }
 
-  /** The nodes that run, as the system sees them. */
+  /** The `ps` lines of the running nodes. */
   nodes(): readonly string[] {
     const all = execFileSync("ps", ["-eo", "pid,args"], { encoding: "utf8" }).split("\n");
     return all.filter((line) => line.includes("serve") && line.includes(`${this.folder}/n`));
   }
 
-  /** Ends all, whatever has happened, and removes the data. */
+  /** Stops the cluster if it still runs, and removes its data. */
   async end(): Promise<void> {
     if (this.#child.exitCode === null && this.#child.signalCode === null) this.signal("SIGINT");
     await this.exited;
@@ -107,7 +107,7 @@ export class MakeRun {
   }
 }
 
-/** The first of three ports in a row that are free. */
+/** Returns the first of three consecutive free ports. */
 async function threeFreePorts(): Promise<number> {
   for (;;) {
     // Two more, for nodes that join.
@@ -116,7 +116,7 @@ async function threeFreePorts(): Promise<number> {
   }
 }
 
-/** The last line that `make` printed, whether it failed or not. */
+/** Runs `make` against this cluster, and returns its standard output even if it fails. */
 export async function make(running: MakeRun, ...args: readonly string[]): Promise<string> {
   const result = await promisify(execFile)("make", ["--silent", ...args, ...running.variables], {
     cwd: ROOT,

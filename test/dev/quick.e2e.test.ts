@@ -1,4 +1,4 @@
-/** What `make quick` looks at. */
+/** How `make quick` selects tests. */
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -6,14 +6,14 @@ import { expect, test } from "vitest";
 import { placesOfTests } from "../../dev/quick.ts";
 import { ROOT, toolMissing } from "./make-run.ts";
 
-test("the tests that have changed, and those of the folders that have", () => {
+test("selects changed tests, and the tests of changed source folders", () => {
   const changed = ["README.md", "src/kv/mvcc/key.ts", "src/kv/store.ts", "test/http/keys.test.ts"];
   const places = placesOfTests([...changed, "test/http/site.ts", "src/main.ts"]);
   expect(places).toEqual(["test/tidy.test.ts", "test/kv/", "test/http/keys.test.ts"]);
   expect(places.filter((place) => !existsSync(join(ROOT, place)))).toEqual([]);
 });
 
-test.skipIf(toolMissing !== null)("make quick compares with the commit that it is told", () => {
+test.skipIf(toolMissing !== null)("make quick passes SINCE as the base commit", () => {
   const options = { cwd: ROOT, encoding: "utf8" } as const;
   const planned = execFileSync("make", ["--dry-run", "quick", "SINCE=main"], options);
   expect(planned).toContain("dev/quick.ts main");

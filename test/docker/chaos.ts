@@ -1,4 +1,4 @@
-/** Containers killed, paused and unplugged under load, judged as any other history. */
+/** Kills, pauses and disconnects containers under load, and checks the recorded history. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { Prng } from "../support/prng.ts";
@@ -13,10 +13,10 @@ import type { DockerCluster, DockerNode } from "./docker-cluster.ts";
 const SECONDS = 40;
 const CLIENTS = 16;
 const RATE = 800;
-/** With a processor all the time. Engines are slow, but there must be load all the same. */
+/** The minimum number of successful operations with a full CPU. It is scaled by the CPU share. */
 const OPERATIONS_MIN = 2_000;
 
-/** Whether to ask again: throws what is wrong otherwise. */
+/** Returns false for a failed freeze, which can be retried. Rethrows any other error. */
 function isNotFrozen(error: unknown): false {
   if (String(error).includes("unable to freeze")) return false;
   throw error;
@@ -24,7 +24,7 @@ function isNotFrozen(error: unknown): false {
 
 type Fault = (cluster: DockerCluster, node: DockerNode) => Promise<void>;
 
-/** What can happen to one container; each ends what it began. */
+/** The faults of a container. Each restores the container before it returns. */
 const faults: Readonly<Record<string, Fault>> = {
   kill: async (_cluster, node) => {
     await node.kill();
@@ -32,7 +32,7 @@ const faults: Readonly<Record<string, Fault>> = {
     await node.start();
   },
   pause: async (_cluster, { container }) => {
-    // With control groups of version 1, the system fails to freeze busy processes now and then.
+    // With cgroup v1, freezing a busy process sometimes fails.
     const isPaused = () => container.pause().then(() => true, isNotFrozen);
     await until("it is paused", isPaused);
     await sleep(1_500);
@@ -45,7 +45,7 @@ const faults: Readonly<Record<string, Fault>> = {
   },
 };
 
-/** Fails where clients are told anything that is not so. */
+/** Injects faults under load, and fails if any checker rejects the history. */
 export async function endureChaos(cluster: DockerCluster): Promise<void> {
   const random = new Prng("containers");
   const urls = cluster.nodes.map(({ url }) => url);
@@ -55,7 +55,7 @@ export async function endureChaos(cluster: DockerCluster): Promise<void> {
   const end = performance.now() + SECONDS * 1_000;
   for (let round = 0; performance.now() < end; round++) {
     const [, strike] = Object.entries(faults)[round % 3] ?? [];
-    // The leader every other time: the others hardly notice the loss of a follower.
+    // Target the leader in every other round, because losing a follower has little effect.
     const node = round % 2 === 0 ? await cluster.leader() : random.pick(cluster.nodes);
     await strike?.(cluster, node);
     await sleep(1_000);

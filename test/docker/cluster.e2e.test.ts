@@ -1,4 +1,4 @@
-/** The image, as three containers: killed, cut off, replaced. */
+/** Three containers of the image, which are killed, partitioned and replaced. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { stallsOf } from "../support/steady.ts";
@@ -14,8 +14,8 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
   afterAll(() => cluster[Symbol.asyncDispose]());
 
   /**
-   * A node that is back follows `next`. Only a stall of the others, beyond the `stalls` that they
-   * had before `next` was found, is a reason for another election.
+   * Checks that a returning node follows `next`. Another leader is accepted only if the other nodes
+   * have stalled more than `stalls` times, their count before `next` was elected.
    */
   async function expectToFollow(node: DockerNode, next: DockerNode, stalls: number) {
     const status = await until("it knows a leader", async () => {
@@ -26,7 +26,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     expect(status).toMatchObject({ role: "follower", leader: next.name });
   }
 
-  test("become healthy, and what one writes the others read", async () => {
+  test("become healthy, and replicate writes", async () => {
     await cluster.healthy();
     for (const node of cluster.nodes) {
       await node.put("written by", node.name);
@@ -35,7 +35,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     }
   });
 
-  test("one that does not lead sends clients to the leader, not to itself", async () => {
+  test("followers redirect clients to the leader's client URL", async () => {
     // Leadership may move while the nodes are asked.
     await eventually(async () => {
       const leader = await cluster.leader();
@@ -50,7 +50,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     });
   });
 
-  test("the leader's container is killed: another one leads, and it comes back", async () => {
+  test("a killed leader is replaced, and rejoins as a follower", async () => {
     const old = await cluster.leader();
     await old.put("k", "before");
     await old.kill();
@@ -65,7 +65,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     await expectToFollow(old, next, stalls);
   });
 
-  test("the leader is cut off: the others go on, and it follows when it is back", async () => {
+  test("a partitioned leader is replaced, and rejoins as a follower", async () => {
     const old = await cluster.leader();
     await cluster.unplug(old);
     const stalls = await stallsOf(cluster.others(old));

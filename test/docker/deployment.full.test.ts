@@ -14,7 +14,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 
-  test("tell no client anything that is not so, whatever happens to them", async () => {
+  test("stay linearizable while they are killed, paused and partitioned", async () => {
     await endureChaos(cluster);
   });
 
@@ -51,7 +51,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     expect(nodes.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
   });
 
-  test("from three to five and back, with the leader among those who go (M4, M9)", async () => {
+  test("grow to five members and shrink to three, removing the leader", async () => {
     const founders = cluster.nodes;
     const five = ["n1", "n2", "n3", "n4", "n5"];
     const votersAre = (node: DockerNode, names: readonly string[]) => {

@@ -1,4 +1,4 @@
-/** Containers of the image of this repository, on a network and with volumes of their own. */
+/** A cluster of containers of this repository's image, with its own network and volumes. */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import {
@@ -23,13 +23,13 @@ const ROOT = join(import.meta.dirname, "..", "..");
 const NAMES = ["n1", "n2", "n3"];
 const CLUSTER = NAMES.map((name) => `${name}=http://${name}:5001`).join(",");
 
-/** Who a node is, whatever container it has, and its port on this machine. */
+/** A node's name and host port, which persist when its container is replaced. */
 interface Seat {
   readonly name: string;
   readonly port: number;
 }
 
-/** Whether a container founds the cluster with the others, or comes later. */
+/** The environments of a founding member and of a member that joins later. */
 const FOUNDER = { QUORATE_INITIAL_CLUSTER: CLUSTER };
 const JOINER = { QUORATE_JOIN: NAMES.map((name) => `http://${name}:4001`).join(",") };
 
@@ -43,7 +43,7 @@ export interface Status {
 /** One node: its container, which may be running or not, and its volume. */
 export class DockerNode {
   readonly name: string;
-  /** Where this machine reaches it, while it is plugged in. */
+  /** The client URL on the host, reachable while the container is on the network. */
   readonly url: string;
   readonly container: Container;
   readonly #started: StartedTestContainer;
@@ -66,13 +66,13 @@ export class DockerNode {
     if (code !== 0) throw new Error(`put through ${this.name}: exit code ${code} ${stdout}`);
   }
 
-  /** By a linearizable read. Null: it failed. */
+  /** A linearizable read. Returns null if it fails. */
   async get(key: string, timeout = "30s"): Promise<string | null> {
     const { code, stdout } = await this.quorate("get", key, "--timeout", timeout);
     return code === 0 ? (JSON.parse(stdout) as { value: string }).value : null;
   }
 
-  /** Who may vote, as this node knows it. */
+  /** The names of the voters, according to this node. */
   async voters(): Promise<readonly string[]> {
     const { stdout } = await this.quorate("member", "list");
     const lines = stdout.split("\n").filter((line) => line !== "");
@@ -85,7 +85,7 @@ export class DockerNode {
     return JSON.parse(stdout.split("\n")[0] ?? "") as Status;
   }
 
-  /** By HTTP, as polling with the client would start many processes. False: no response. */
+  /** Uses HTTP, as polling with the CLI would start many processes. False if the node is down. */
   async isLeader(): Promise<boolean> {
     const reply = await call(`${this.url}/v1/status`, { timeoutMs: 2_000 }).catch(() => null);
     return reply?.body["role"] === "leader";
@@ -100,7 +100,7 @@ export class DockerNode {
     await this.container.wait();
   }
 
-  /** In good order; returns the exit code. */
+  /** Stops the container gracefully, and returns the exit code. */
   async stop(): Promise<number> {
     await this.container.stop();
     return (await this.container.inspect()).State.ExitCode;
@@ -115,7 +115,7 @@ export class DockerCluster {
   nodes: readonly DockerNode[] = [];
   readonly #client: ContainerRuntimeClient;
   readonly #network: StartedNetwork;
-  /** Of the names of all that it makes. */
+  /** The name prefix of all containers and volumes. */
   readonly #prefix: string;
   readonly #seats: readonly Seat[];
 
@@ -146,7 +146,7 @@ export class DockerCluster {
     return cluster;
   }
 
-  /** A build that fails is not told of: without its name, an older image is not taken for it. */
+  /** Removes the old image. A failed build is silent, so the tests would otherwise use it. */
   async #forgetImage(): Promise<void> {
     const { dockerode } = this.#client.container;
     const found = await dockerode.listImages({ filters: { reference: [IMAGE] } });
@@ -157,13 +157,13 @@ export class DockerCluster {
     return this.nodes.filter((other) => other !== node);
   }
 
-  /** New containers, with the volumes that are there. */
+  /** Starts new containers on the existing volumes. */
   async startContainers(): Promise<void> {
     const starting = this.#seats.map((seat) => this.#startContainer(seat, FOUNDER));
     this.nodes = await Promise.all(starting);
   }
 
-  /** One container more, on an empty volume, which joins by itself. */
+  /** Starts another container with an empty volume, which joins the cluster. */
   async join(name: string): Promise<DockerNode> {
     const [port = 0] = await freePorts(1);
     const own = { ...JOINER, QUORATE_PEER_URL: `http://${name}:5001` };
@@ -172,13 +172,13 @@ export class DockerCluster {
     return node;
   }
 
-  /** Removes the container; its volume stays until the end. */
+  /** Removes the container. Its volume stays until the cluster is disposed of. */
   async remove(node: DockerNode): Promise<void> {
     await node.container.remove({ force: true });
     this.nodes = this.nodes.filter((other) => other !== node);
   }
 
-  /** A container of the image that has nothing to do with the others. It ends with them. */
+  /** Starts a standalone container, which is removed with the cluster. */
   async alone(options: Omit<ContainerCreateOptions, "Image">): Promise<Container> {
     const { dockerode } = this.#client.container;
     const name = `${this.#prefix}-alone-${randomBytes(4).toString("hex")}`;
@@ -208,7 +208,7 @@ export class DockerCluster {
     await this.#network.stop();
   }
 
-  /** Every container is healthy, in the eyes of the engine. */
+  /** Waits until Docker reports every container as healthy. */
   async healthy(): Promise<void> {
     for (const node of this.nodes) {
       const isHealthy = async () => (await node.health()) === "healthy";
@@ -216,7 +216,7 @@ export class DockerCluster {
     }
   }
 
-  /** The node among these that leads. */
+  /** Waits until one of these nodes is the leader, and returns it. */
   async leader(among: readonly DockerNode[] = this.nodes): Promise<DockerNode> {
     const find = async () => {
       const leading = await Promise.all(among.map((node) => node.isLeader()));
@@ -225,7 +225,7 @@ export class DockerCluster {
     return until("there is a leader", find);
   }
 
-  /** Pulls the node's network cable. */
+  /** Disconnects the container from the network. */
   async unplug({ container }: DockerNode): Promise<void> {
     const { dockerode } = this.#client.container;
     await dockerode.getNetwork(this.#network.getId()).disconnect({ Container: container.id });

@@ -1,7 +1,7 @@
 /** Whether there is a Docker engine to test with. */
 import { getContainerRuntimeClient } from "testcontainers";
 
-/** Null: one answers. Otherwise, why the tests must be skipped. */
+/** The reason to skip the Docker tests, or null if an engine responds. */
 export const engineMissing: string | null = await getContainerRuntimeClient().then(
   () => null,
   (error: unknown) => {

@@ -1,4 +1,4 @@
-/** `deploy/compose` on three hosts, each of which is another address of this machine. */
+/** Runs `deploy/compose` on three simulated hosts, each with its own loopback address. */
 import { execFileSync, spawnSync } from "node:child_process";
 import {
   copyFileSync,

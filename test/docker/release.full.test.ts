@@ -1,4 +1,4 @@
-/** What `make release` publishes: the program as one file, and its package for Debian. */
+/** The artifacts of `make release`: the single executable and the Debian package. */
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -36,7 +36,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test("the program is one file, which needs nothing else", async () => {
+test("the single executable runs without any other file", async () => {
   const [client = 0, peer = 0] = await freePorts(2);
   const url = `http://127.0.0.1:${client}`;
   const options = { cwd: folder, env: { PATH: "", QUORATE_ENDPOINTS: url } };
@@ -74,7 +74,7 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
   });
   afterAll(() => machine?.stop());
 
-  /** Runs a script there. Returns what it prints, and fails if it fails. */
+  /** Runs a script in the container, and returns its output. Fails if the script fails. */
   async function there(script: string): Promise<string> {
     const { exitCode, output } = await machine.exec(["bash", "-ec", script]);
     expect(exitCode, `${script}: ${output}`).toBe(0);
@@ -86,7 +86,7 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
   };
 
   test("installs a service, which is upgraded, and removed without a trace", async ({ skip }) => {
-    // It ends at once where it may not manage control groups.
+    // systemd exits immediately if it is not permitted to manage cgroups.
     const state = () => {
       const asked = machine.exec(["systemctl", "is-system-running"]);
       return asked.then(({ output }) => /running|degraded/.exec(output)?.[0] ?? null, String);
@@ -114,7 +114,7 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
     await there("echo QUORATE_VALUE_BYTES=2048 >> /etc/quorate/quorate.conf");
     expect(await there(processId)).toBe(first);
 
-    // As an upgrade does: settings and data stay, and the new program runs.
+    // Reinstalling acts as an upgrade: settings and data stay, and the service restarts.
     await there("dpkg -i /quorate.deb");
     expect(await there(processId)).not.toBe(first);
     await until("the data is there after the upgrade", () => reads("hello"));

@@ -13,13 +13,13 @@ const commands = [...guide.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block
 });
 
 test.skipIf(toolMissing !== null).each(commands)("%s", async (command) => {
-  // Without the variables by which this test run would configure another one.
+  // Drop Vitest's environment variables, which would affect a nested test run.
   const { PATH, HOME } = process.env;
   const options = { cwd: ROOT, env: { PATH, HOME }, detached: true } as const;
   const child = spawn("bash", ["-c", command], options);
   const closed = once(child, "close");
   onTestFinished(async () => {
-    // The whole group: npx and make start other programs.
+    // Kill the whole process group, because npx and make start other programs.
     if (child.exitCode === null) process.kill(-(child.pid ?? 0), "SIGKILL");
     await closed;
   });

@@ -1,4 +1,4 @@
-/** The documents as a site: their links lead somewhere, none is left out, and it builds. */
+/** The documentation site: its links resolve, it lists every page, and it builds. */
 import { execFile } from "node:child_process";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,7 +26,7 @@ function anchorsOf(path: string): string[] {
   });
 }
 
-test("links between documents lead to a file, and to a heading that it has", () => {
+test("links between documents point to existing files and headings", () => {
   const links = documents.flatMap((from) => {
     const found = withoutCode(textOf(from)).matchAll(/\]\(([^)\s]+)\)/g);
     return [...found].map(([, href = ""]) => ({ from, href, to: pageLink(ROOT, from, href) }));

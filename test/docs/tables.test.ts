@@ -25,7 +25,7 @@ test("a wrong marker is an error, so that no text is overwritten", async () => {
   await expect(regenerate(`${START} text ${START}${END}`)).rejects.toThrow("has no");
 });
 
-test("help texts stay text in a table", () => {
+test("help texts are escaped in table cells", () => {
   expect(table(["A"], [[prose("<name> or *|--data-dir.")]])).toBe(
     "|A|\n|---|\n|\\<name> or \\*\\|`--data-dir`.|",
   );

@@ -1,4 +1,4 @@
-/** Three processes as their clients see them: any node will do, and all say the same. */
+/** The HTTP API of three real nodes: every node accepts requests and returns the same data. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { sized } from "../support/sized.ts";
@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 
-test("one node leads, and all agree on that", async () => {
+test("all nodes agree on one leader", async () => {
   const leader = await cluster.leader();
   const everyoneAgrees = async () => {
     const statuses = await Promise.all(cluster.members.map((member) => member.status()));
@@ -28,7 +28,7 @@ test("one node leads, and all agree on that", async () => {
 });
 
 describe.each(["n1", "n2", "n3"])("through %s", (name) => {
-  test("a key is empty, is set, is read, is deleted", async () => {
+  test("a key can be set, read and deleted", async () => {
     const url = keyUrl(cluster.member(name), `steps/${name}`);
     const missing = await call(url);
     expect(missing).toMatchObject({ status: 200, body: { value: "" } });
@@ -48,14 +48,14 @@ describe.each(["n1", "n2", "n3"])("through %s", (name) => {
     expect(await call(url)).toMatchObject({ status: 200, body: { value: "" } });
   });
 
-  test("every answer names the leader's client URL", async () => {
+  test("every response includes the leader's client URL", async () => {
     const leader = await cluster.leader();
     const find = async () => (await call(`${cluster.member(name).url}/v1/status`)).headers;
     const known = async () => (await find())["quorate-leader"] === leader.url;
     await until(`${name} knows where clients find the leader`, known);
   });
 
-  test("who does not want to be forwarded is told where the leader is", async () => {
+  test("a client that disables forwarding is redirected to the leader", async () => {
     const leader = await cluster.leader();
     const url = keyUrl(cluster.member(name), "redirected");
     const headers = { "quorate-forward": "never" };
@@ -66,7 +66,7 @@ describe.each(["n1", "n2", "n3"])("through %s", (name) => {
   });
 });
 
-test("a follower that is stopped for a second does not even stand for election (E13)", async () => {
+test("a follower that is paused for a second does not start an election", async () => {
   const leader = await cluster.leader();
   const before = await leader.status();
   const follower = cluster.member("n1");
@@ -81,7 +81,7 @@ test("a follower that is stopped for a second does not even stand for election (
     await sleep(ELECTION_MAX_MS);
     follower.process.signal("SIGCONT");
     await put(follower, "after the pause", follower.name);
-    // The last election timeout that began before the pause is over then.
+    // Wait for any election timeout that began before the pause.
     await sleep(ELECTION_MAX_MS);
     const found = candidacies().slice(earlier);
     return (found.length === 0 || (await stallsOf([leader])) === stalls) && found;
@@ -113,7 +113,7 @@ test("a write through any node is seen by a read through any other, under load",
   expect([...writers.failures]).toEqual([]);
 });
 
-test("a second node of the same name is refused, and the first goes on", async () => {
+test("a second node with the same name is refused, and the first keeps serving", async () => {
   const [clientPort, peerPort] = await freePorts(2);
   const second = serve({
     name: "n2",

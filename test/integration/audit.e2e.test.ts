@@ -1,4 +1,4 @@
-/** A real node that records what its clients do, and limits how often they may ask. */
+/** The audit log and the per-client rate limit of a real node. */
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
@@ -20,12 +20,12 @@ async function nodeWith(settings: Settings) {
   return cluster.member("n1");
 }
 
-/** Without a line that is still being written. */
+/** Omits a last line that is still being written. */
 function wholeLines(path: string): string[] {
   return readFileSync(path, "utf8").split("\n").slice(0, -1);
 }
 
-test("the audit log has who did what, with result and revision, and no secret", async () => {
+test("the audit log records user, action, result and revision, and no secrets", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "audit.jsonl");
@@ -89,7 +89,7 @@ test("the audit log has who did what, with result and revision, and no secret", 
   expect(readFileSync(path, "utf8")).not.toContain("canary");
 });
 
-test("strangers cannot fill the disk with lines, and what is left out is counted", async () => {
+test("lines for unauthenticated requests are rate limited, and omissions counted", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "audit.jsonl");
@@ -109,7 +109,7 @@ test("strangers cannot fill the disk with lines, and what is left out is counted
   expect(lines.length).toBeLessThan(200);
 });
 
-test("long keys neither fill the audit log, nor stop a node that must record", async () => {
+test("long keys are truncated in the audit log, and do not block requests", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "audit.jsonl");
@@ -120,7 +120,7 @@ test("long keys neither fill the audit log, nor stop a node that must record", a
   await read();
   const client = new RpcClient(node.url);
   onTestFinished(() => client.close());
-  // Each of these bytes takes six in JSON.
+  // Each of these bytes takes six bytes in JSON.
   const key = Buffer.alloc(1_000_000, 1);
   const watch = client.open(Watch.method.watch);
   await watch.send({ requestUnion: { case: "createRequest", value: { key } } }).response(0);
@@ -136,25 +136,25 @@ test("long keys neither fill the audit log, nor stop a node that must record", a
   expect(lines.find((line) => line.includes('"key":"b"'))?.length).toBeLessThan(30_000);
 });
 
-test("a node that must record loses no write among megabytes of other lines", async () => {
+test("with --audit-failure refuse, every write is logged among megabytes of lines", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "audit.jsonl");
   const node = await nodeWith({ "audit-log": path, "audit-failure": "refuse" });
-  // Each of these bytes takes six in JSON.
+  // Each of these bytes takes six bytes in JSON.
   const long = "\x01".repeat(4_000);
   const range = { key: btoa(`a${long}`), range_end: btoa(`b${long}`) };
   const compare = Array.from({ length: 120 }, () => range);
   const success = [1, 2, 3].map((at) => ({ request_put: { key: btoa(`hidden${at}${long}`) } }));
   const txn = () => call(`${node.url}/v3/kv/txn`, { method: "POST", body: { compare, success } });
-  // More often than there is room for at once.
+  // These transactions log more than the buffer holds.
   for (let at = 0; at < 6; at++) await until("it is done", async () => (await txn()).status < 300);
   await until("all is written", async () => (await call(`${node.url}/keys/end/`)).status === 200);
   await until("the last line", () => readFileSync(path, "utf8").includes('"key":"end"'));
   expect(readFileSync(path, "utf8").match(/hidden/g)).toHaveLength(18);
 });
 
-test("no line is lost when the file is moved away, or when the node stops", async () => {
+test("no line is lost when the file is rotated, or when the node stops", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "audit.jsonl");
@@ -170,7 +170,7 @@ test("no line is lost when the file is moved away, or when the node stops", asyn
     written.push(key);
   });
   await Promise.race(writing);
-  // The second signal ends it at once.
+  // The second signal forces an immediate exit.
   for (const signal of ["SIGTERM", "SIGTERM"] as const) node.process.signal(signal);
   await node.process.exited;
   await Promise.allSettled(writing);
@@ -178,9 +178,9 @@ test("no line is lost when the file is moved away, or when the node stops", asyn
   expect(written.filter((key) => !text.includes(key))).toEqual([]);
 });
 
-test("a node that must record everything does nothing while it cannot", async () => {
+test("with --audit-failure refuse, requests fail while the log cannot be written", async () => {
   const node = await nodeWith({ "audit-log": "/dev/full", "audit-failure": "refuse" });
-  // The first request finds out that the log is full.
+  // The first request triggers the write error.
   await call(`${node.url}/keys/a/`);
   const refused = await until("a refusal", async () => {
     const reply = await call(`${node.url}/keys/a/`, { method: "PUT", body: { value: "1" } });
@@ -190,7 +190,7 @@ test("a node that must record everything does nothing while it cannot", async ()
   expect(refused.body["error"]).toContain("audit log");
 });
 
-test("a client that asks too often is told when to come back, and others are served", async () => {
+test("a rate-limited client gets 429 with Retry-After, and health checks pass", async () => {
   const node = await nodeWith({ "client-requests": 2 });
   const ask = () => call(`${node.url}/keys/a/`);
   const replies = await Promise.all(Array.from({ length: 100 }, ask));
@@ -198,7 +198,7 @@ test("a client that asks too often is told when to come back, and others are ser
   expect(refused.length).toBeGreaterThan(50);
   expect(refused[0]?.headers["retry-after"]).toBe("1");
   expect(refused[0]?.body).toMatchObject({ code: "TOO_MANY_REQUESTS", retryable: true });
-  // The balancer's own checks are not counted.
+  // Health checks are exempt from the rate limit.
   expect((await fetch(`${node.url}/livez`)).status).toBe(200);
   await until("its turn again", async () => (await ask()).status === 200);
 });

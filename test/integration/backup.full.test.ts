@@ -1,4 +1,4 @@
-/** Real clusters that are copied, made anew from the copy, and rescued by a single survivor. */
+/** Backup and restore of real clusters, and recovery from a single surviving node. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
@@ -29,7 +29,7 @@ async function json(member: Member, path: string): Promise<Readonly<Record<strin
   return reply.body;
 }
 
-/** The hash of every member at a revision, or now. */
+/** The state hash of each running member, at `revision` or at the current revision. */
 function hashes(cluster: Cluster, revision?: number) {
   const query = revision === undefined ? "" : `?revision=${revision}`;
   return Promise.all(
@@ -39,7 +39,7 @@ function hashes(cluster: Cluster, revision?: number) {
   );
 }
 
-/** Copies the cluster into a file, through this member. */
+/** Saves a backup to a file through this member. */
 async function backUp(member: Member, file: string) {
   return printed(await quorate(["backup", file, "--endpoints", member.url]));
 }
@@ -50,7 +50,7 @@ function flagsOf(cluster: Cluster, member: Member): string[] {
   return Object.entries(all).flatMap(([flag, value]) => [`--${flag}`, value]);
 }
 
-/** Makes every data directory of a cluster that was never started, and starts it. */
+/** Restores the data directories of a cluster that has never run, and starts the cluster. */
 async function restoreAll(cluster: Cluster, file: string) {
   for (const member of cluster.members) {
     printed(await quorate(["restore", file, ...flagsOf(cluster, member)]));
@@ -61,7 +61,7 @@ async function restoreAll(cluster: Cluster, file: string) {
 
 const urlOf = ({ url }: Member) => url;
 
-/** The next event of a type, after others that do not matter. */
+/** Skips to the next event of this type. */
 async function nextOf(events: AsyncIterator<WatchEvent>, type: WatchEvent["type"]) {
   for (;;) {
     const { value, done } = await events.next();
@@ -70,7 +70,7 @@ async function nextOf(events: AsyncIterator<WatchEvent>, type: WatchEvent["type"
   }
 }
 
-test("a backup under writes becomes a new cluster, and nobody waits for the old one", async () => {
+test("a backup taken under load restores to a new cluster, and old watches reset", async () => {
   const old = await start({ settings: { "snapshot-entries": 200 } });
   const [first, second, third] = old.members;
   if (first === undefined || second === undefined || third === undefined) throw new Error("none");
@@ -99,7 +99,7 @@ test("a backup under writes becomes a new cluster, and nobody waits for the old 
   const [oldHash, ...same] = await hashes(old, Number(revision));
   expect(same).toEqual([oldHash, oldHash]);
 
-  // A client has seen what the backup does not have.
+  // A client sees a revision that is newer than the backup.
   const { headers: last } = await put(first, "w/lost", "1");
   const seen = Number(last["quorate-revision"]);
   for (const member of old.members) await member.stop();
@@ -113,7 +113,7 @@ test("a backup under writes becomes a new cluster, and nobody waits for the old 
   const again = await call(`${one.url}/v1/kv/counter/increment`, increment);
   expect(again.headers["idempotency-replayed"]).toBe("true");
   expect(again.body).toEqual(counted.body);
-  // Whatever a client knows from before is refused by every member, in whichever way it asks.
+  // Every member refuses revisions of the old cluster, in watches and in long polls.
   for (const member of fresh.members) {
     for (const path of [`watch?prefix=w/&since=${seen}`, `kv?prefix=w/&since=${seen}&wait=30s`]) {
       const reply = await call(`${member.url}/v1/${path}`);
@@ -122,7 +122,7 @@ test("a backup under writes becomes a new cluster, and nobody waits for the old 
   }
   const { headers } = await put(one, "w/new", "1");
   expect(Number(headers["quorate-revision"])).toBeGreaterThan(seen + 1e12);
-  // The watch of the client has got over, and says so; then it goes on.
+  // The client's watch moves to the new cluster, reports a reset, and continues.
   const reset = await nextOf(watch, "reset");
   expect(reset.revision).toBeGreaterThan(seen + 1e12);
   const { items } = await client.list({ prefix: "w/", limit: 1 });
@@ -131,7 +131,7 @@ test("a backup under writes becomes a new cluster, and nobody waits for the old 
   await call(`${one.url}/v1/kv/w/new`, { method: "DELETE" });
   expect(await nextOf(watch, "delete")).toMatchObject({ key: "w/new" });
 
-  // And as any cluster it survives a member, and a start of all.
+  // The restored cluster survives the loss of a member, and a full restart.
   await one.kill();
   await fresh.leader();
   await put(fresh.member("n2"), "with two", "of three");
@@ -141,7 +141,7 @@ test("a backup under writes becomes a new cluster, and nobody waits for the old 
   for (const member of fresh.members) expect(await get(member, "with two")).toBe("of three");
 });
 
-test("a damaged backup is refused, and makes nothing", async () => {
+test("restore refuses a damaged backup, and creates no data directory", async () => {
   const cluster = await start({ size: 1 });
   const member = cluster.member("n1");
   await put(member, "a", "1");
@@ -157,7 +157,7 @@ test("a damaged backup is refused, and makes nothing", async () => {
   expect(existsSync(dataDir)).toBe(false);
 });
 
-test("one survivor of three becomes a cluster of one, that the others cannot disturb", async () => {
+test("a recovered survivor forms a cluster of one, isolated from its former peers", async () => {
   const cluster = await start();
   const [survivor, ...others] = cluster.members;
   if (survivor === undefined) throw new Error("none");
@@ -169,7 +169,7 @@ test("one survivor of three becomes a cluster of one, that the others cannot dis
   expect(recovered.stderr).toContain("LOST: all writes acknowledged after entry");
   expect(recovered.code).toBe(0);
 
-  // With the old list it does not start; without one it knows by itself who decides.
+  // The node refuses the old --initial-cluster. Without the flag, it uses its stored members.
   const mistaken = survivor.start();
   expect((await mistaken.exited).code).toBe(1);
   expect(mistaken.messages("fatal").join()).toMatch(/omit --initial-cluster/);
@@ -185,13 +185,13 @@ test("one survivor of three becomes a cluster of one, that the others cannot dis
   await until("it is ready", () => survivor.isReady());
   const after = await json(survivor, "/v1/admin/hash");
   expect(after["hash"]).toBe(before["hash"]);
-  // Clients may have seen what the survivor did not get: nothing from before fits any more.
+  // Clients may have seen revisions that the survivor lacks, so all old revisions are refused.
   const since = Number(before["revision"]) + 1;
   const late = await call(`${survivor.url}/v1/watch?prefix=&since=${since}`);
   expect(late).toMatchObject({ status: 410, body: { code: "REVISION_COMPACTED" } });
   await put(survivor, "after", "alone");
 
-  // Those that were given up are a cluster of their own, and the survivor is none of them.
+  // The abandoned members form their own cluster, without the survivor.
   for (const other of others) other.start();
   await until("they have a leader", async () => {
     const statuses = await Promise.all(others.map((other) => other.status()));
@@ -205,14 +205,14 @@ test("one survivor of three becomes a cluster of one, that the others cannot dis
   expect((await survivor.status())?.role).toBe("leader");
 });
 
-test("M8: others join a member that came later and was rescued alone", async () => {
+test("new nodes can join a recovered member that was not a founder", async () => {
   const cluster = await start({ size: 1 });
   const [founder] = cluster.members;
   if (founder === undefined) throw new Error("none");
   const survivor = await cluster.newcomer("n2");
   survivor.start();
   await until("it is ready", () => survivor.isReady());
-  // More than one append has, so that who joins comes by the old members first.
+  // More than one append holds, so the joining node sees the old configuration first.
   for (let at = 0; at < 8; at++) await put(survivor, `large/${at}`, "x".repeat(700_000));
   await Promise.all(cluster.members.map((member) => member.kill()));
   const flags = ["--name", survivor.name, "--data-dir", survivor.dataDir];

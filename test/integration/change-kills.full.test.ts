@@ -1,7 +1,7 @@
 /**
- * The leader is killed in the middle of changes of the members, again and again (M3): each change
- * is there wholly or not at all, its asker was told the truth, and writes go on. `KILLS` says how
- * often, `SEED` which changes and when.
+ * Kills the leader repeatedly during membership changes. Each change must be atomic, its reported
+ * outcome must be true, and writes must continue. `KILLS` sets the number of kills, and `SEED`
+ * selects the changes and their timing.
  */
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,21 +14,21 @@ import { WanderingWriters } from "./wandering-writers.ts";
 
 const KILLS = Number(process.env["KILLS"] ?? 5);
 const SEED = process.env["SEED"] ?? randomUUID();
-/** Some die while they are asked, some in the joint configuration, and some after the change. */
+/** Kills land before the change, during the joint configuration, or after the change. */
 const KILL_MS_MAX = 150;
-/** For a leader, and the end of what was begun: on a busy machine, with a process to start. */
+/** Time to restart a process, elect a leader and finish the change on a busy machine. */
 const SETTLED_MS = 20_000;
 const MEMBERS_MAX = 5;
 const VOTERS_MIN = 3;
 const WRITERS = 4;
-/** Writes to see after each kill. */
+/** The number of writes to wait for after each kill. */
 const MORE = 50;
 const TEST_MS = 30_000 + KILLS * 2 * SETTLED_MS;
 const MEMBERS = "/v1/cluster/members";
 
 type Seats = Readonly<Record<string, string>>;
 
-/** A change to ask for, and who is a member when it is through. */
+/** A membership change request, and the members that result from it. */
 interface Wish {
   readonly method: "POST" | "PATCH" | "DELETE";
   readonly path: string;
@@ -36,7 +36,7 @@ interface Wish {
   readonly after: Seats;
 }
 
-/** What the asker was told, in the words of the API. */
+/** The outcome that the API reported to the client. */
 type Told = "done" | "not_applied" | "unknown";
 
 interface ClusterBody {
@@ -81,7 +81,7 @@ function without(seats: Seats, name: string): Seats {
   return Object.fromEntries(Object.entries(seats).filter(([other]) => other !== name));
 }
 
-/** A change that can be made; of those that there are, each kind is as likely. */
+/** Picks a valid change. All currently possible kinds are equally likely. */
 async function draw(before: Seats): Promise<Wish> {
   const all = Object.keys(before);
   const voters = all.filter((name) => before[name] === "voter");
@@ -110,7 +110,7 @@ async function draw(before: Seats): Promise<Wish> {
   return random.pick(wishes)();
 }
 
-/** A name that was never there, as a learner, or to become a voter as soon as it has caught up. */
+/** Adds a member with a new name, as a learner or as a voter once it has caught up. */
 async function addition(before: Seats): Promise<Wish> {
   const name = `n${++names}`;
   const { peerUrl } = await cluster.newcomer(name);
@@ -120,7 +120,7 @@ async function addition(before: Seats): Promise<Wish> {
   return { method: "POST", path: MEMBERS, body, after };
 }
 
-/** Asks through a node. Rejects where there is no answer. */
+/** Sends the change to a node. Rejects if there is no response. */
 async function ask(node: Member, { method, path, body }: Wish): Promise<Told> {
   const { status, body: answer } = await call(`${node.url}${path}`, { method, body });
   if (status < 300) return "done";
@@ -129,7 +129,7 @@ async function ask(node: Member, { method, path, body }: Wish): Promise<Told> {
   throw new Error(`${method} ${path}: ${status} ${JSON.stringify(answer)}`);
 }
 
-/** Asks through the node that is killed meanwhile. */
+/** Sends the change to the node that is about to be killed. */
 async function askTheDying(node: Member, wish: Wish): Promise<Told> {
   try {
     return await ask(node, wish);
@@ -139,7 +139,7 @@ async function askTheDying(node: Member, wish: Wish): Promise<Told> {
   }
 }
 
-/** The members, when all of them agree, and nothing is under way. */
+/** Waits until all nodes agree on the members and no change is in progress. */
 async function settledSeats(what: string): Promise<Seats> {
   const agreed = async () => {
     const leader = await cluster.leader();
@@ -150,7 +150,7 @@ async function settledSeats(what: string): Promise<Seats> {
     const all = await Promise.all(running.map(async (one) => seatsIn(await clusterAt(one))));
     return all.every((one) => textOf(one) === textOf(seats)) ? seats : null;
   };
-  // Who has just been started may not answer yet.
+  // A node that has just started may not respond yet.
   return until(`${what}: all agree on the members`, () => agreed().catch(() => null), SETTLED_MS);
 }
 
@@ -161,11 +161,11 @@ function textOf(seats: Seats): string {
     .join(" ");
 }
 
-/** Starts whoever is new, ends whoever is gone, and waits until all of them keep up. */
+/** Starts added members, stops removed ones, and waits until all have caught up. */
 async function follow(before: Seats, now: Seats): Promise<void> {
   for (const name of Object.keys(before).filter((one) => now[one] === undefined)) {
     const gone = cluster.member(name);
-    // It may have been killed, and not listen yet.
+    // The node may have just been restarted, and may not be listening yet.
     const isTold = async () => (await call(keyUrl(gone, "any")).catch(() => null))?.status === 410;
     await until(`${name} is told that it was removed`, isTold, SETTLED_MS);
     await gone.kill();
@@ -213,7 +213,7 @@ function count(what: string): void {
   counts.set(what, (counts.get(what) ?? 0) + 1);
 }
 
-test(`M3: the leader dies in each of ${KILLS} changes: all or nothing, and nobody is deceived`, {
+test(`${KILLS} leader kills during membership changes: each is atomic and correctly reported`, {
   timeout: TEST_MS,
 }, async () => {
   for (let number = 1; number <= KILLS; number++) await round(number);

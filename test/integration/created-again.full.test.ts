@@ -4,7 +4,7 @@ import { QuorateClient } from "../../src/client/index.ts";
 import { call, get, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 
-test("it has another id on all members, a late watch resets, and a node can join", async () => {
+test("a recreated cluster has a new id, resets old watches, and accepts a new node", async () => {
   const cluster = await Cluster.start({ size: 2 });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const n1 = cluster.member("n1");
@@ -28,7 +28,7 @@ test("it has another id on all members, a late watch resets, and a node can join
   expect((await listed.next()).value).toMatchObject({ type: "put", key: "old" });
   expect((await listed.next()).value).toMatchObject({ type: "synced" });
 
-  // A watch does not connect, for the first time or again, until it is asked for its next event.
+  // A watch connects or reconnects only when its next event is requested.
   await Promise.all(cluster.members.map((member) => member.kill()));
   for (const member of cluster.members) member.wipe();
   for (const member of cluster.members) member.start();

@@ -1,4 +1,4 @@
-/** Data directories: lost, far behind, somebody else's. */
+/** Nodes whose data directory is lost, damaged or outdated, or belongs to another node. */
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -17,13 +17,13 @@ async function aFollower(): Promise<Member> {
   return follower;
 }
 
-/** The paths of its files of this name, oldest first. */
+/** The paths of the member's files that match `name`, oldest first. */
 function filesOf(member: Member, name: RegExp): string[] {
   const names = readdirSync(member.dataDir).filter((each) => name.test(each));
   return names.sort().map((each) => join(member.dataDir, each));
 }
 
-/** Flips one bit, at this part of the file. */
+/** Flips one bit. `place` is its position as a fraction of the file size. */
 function flip(path: string, place: number): void {
   const bytes = readFileSync(path);
   const at = Math.floor(place * bytes.length);
@@ -37,20 +37,20 @@ describe("three nodes", () => {
   });
   afterEach(() => cluster[Symbol.asyncDispose]());
 
-  /** Waits until it votes and counts: then it can make a majority with one of the others. */
+  /** Waits for recovery, and checks that the member forms a quorum with one other node. */
   async function isWhole(member: Member): Promise<void> {
     await member.process.said(/^recovery is complete, up to entry \d+: this node votes and counts/);
     await until("it is ready", () => member.isReady());
     const [gone] = cluster.members.filter((other) => other !== member);
     await gone?.kill();
-    // The first write may still go to the leader that is gone, and have an unknown outcome.
+    // The first write may still go to the killed leader, and have an unknown outcome.
     const isWritten = () => put(member, "with two", "of three").then(Boolean, () => null);
     await until("two are enough", isWritten);
     gone?.start();
     await cluster.ready();
   }
 
-  test("a node that lost its data gets it back from the others (M13)", async () => {
+  test("a node that lost its data recovers it from its peers", async () => {
     const writers = new Writers(cluster.members, 8);
     await writers.more(300);
     const wiped = await aFollower();
@@ -62,14 +62,14 @@ describe("three nodes", () => {
     await writers.stop();
     for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
 
-    // It is known by its new directory from now on; and a restart is nothing special any more.
+    // The peers have recorded the new incarnation, so the next restart is a normal one.
     await wiped.kill();
     const again = wiped.start();
     await until("it is ready again", () => wiped.isReady());
     expect(again.warnings()).toEqual([]);
   });
 
-  test("an older copy of a node's data is noticed, not forgotten, and heals (M13)", async () => {
+  test("a data directory rollback is detected, survives a restart, and is repaired", async () => {
     const follower = await aFollower();
     const copy = `${follower.dataDir}.old`;
     await follower.stop();
@@ -80,7 +80,7 @@ describe("three nodes", () => {
     await Promise.all(cluster.members.map((member) => member.kill()));
     follower.wipe();
     renameSync(copy, follower.dataDir);
-    // To this one, the node with the newer data may have spoken just before it could hear anybody.
+    // Just before the kill, the follower may have contacted this peer without hearing from it.
     const [witness] = cluster.members.filter((member) => member !== follower);
     witness?.start({ "election-ms": 20_000 });
     await follower.start().said(/^the data directory was replaced by an older copy/);
@@ -90,7 +90,7 @@ describe("three nodes", () => {
     expect(await get(follower, "k9")).toBe("after the copy");
   });
 
-  test("one lost and one stopped: nothing is acknowledged, and nothing is lost", async () => {
+  test("a wiped node does not count toward the quorum, and no write is lost", async () => {
     await put(cluster.members[0] as Member, "k", "v");
     const [wiped, stopped] = await cluster.followers();
     if (wiped === undefined || stopped === undefined) throw new Error("no followers");
@@ -108,7 +108,7 @@ describe("three nodes", () => {
     expect(await get(wiped, "k")).toBe("v");
   });
 
-  test("a flipped bit in the log heals, from the first to the last batch (W2)", async () => {
+  test("a node recovers from a flipped bit at the start, middle or end of its WAL", async () => {
     for (let i = 1; i <= 40; i++) await put(cluster.members[0] as Member, `k${i}`, String(i));
     for (const place of [0.02, 0.5, 0.999]) {
       const damaged = await aFollower();
@@ -124,12 +124,12 @@ describe("three nodes", () => {
     }
   });
 
-  test("lost and damaged snapshots heal (S8)", async () => {
+  test("a node recovers from lost and damaged snapshots", async () => {
     const leader = await cluster.leader();
     const value = (i: number) => String(i).padStart(20_000, "0");
     for (let i = 1; i <= 250; i++) await put(leader, `key/${i % 20}`, value(i));
     const damaged = await aFollower();
-    // The log begins behind the older snapshot, so it cannot stand in for both.
+    // Once the first segment is deleted, the log cannot replace the lost snapshots.
     const hasOldLog = () => filesOf(damaged, /^wal-0+1\.log$/).length > 0;
     await until("there are snapshots", () => filesOf(damaged, /\.snap$/).length > 1);
     await until("the beginning of the log is gone", () => !hasOldLog());
@@ -142,18 +142,18 @@ describe("three nodes", () => {
     for (let i = 231; i <= 250; i++) expect(await get(damaged, `key/${i % 20}`)).toBe(value(i));
   });
 
-  test("damage that no start would notice is found, and written anew (W13)", async () => {
+  test("the scrub finds and replaces a damaged snapshot that startup does not read", async () => {
     const leader = await cluster.leader();
     for (let i = 1; i <= 300; i++) await put(leader, `key/${i % 20}`, String(i));
     const node = await aFollower();
     const snapshots = () => filesOf(node, /\.snap$/);
     await until("there are snapshots", () => snapshots().length > 1);
     await node.kill();
-    // The newest is restored, and nobody looks into the one before it. A third one, older still,
-    // may not be removed yet, and would be at the start.
+    // Startup reads only the newest snapshot, so damage the second newest. A third, older one may
+    // still exist, but startup would delete it.
     const older = snapshots().at(-2);
     flip(older as string, 0.5);
-    // A snapshot taken at the start would remove it before anybody looks.
+    // A new snapshot at startup would delete the damaged one before the scrub reads it.
     const process = node.start({ "snapshot-entries": 100_000 });
     await process.said(
       /^snapshot-\S+ is damaged on disk \(.*\): it is being rewritten from memory/,
@@ -166,7 +166,7 @@ describe("three nodes", () => {
     expect(await node.status()).toMatchObject({ in_doubt: false, scrub: { damages: 1 } });
   });
 
-  test("a node that was away for long catches up by a snapshot", async () => {
+  test("a node that is far behind catches up from a snapshot", async () => {
     const late = await aFollower();
     await late.kill();
     const leader = await cluster.leader();
@@ -176,7 +176,7 @@ describe("three nodes", () => {
     await until("it is ready", () => late.isReady());
     for (let i = 281; i <= 300; i++) expect(await get(late, `key/${i % 20}`)).toBe(String(i));
 
-    // What it was sent is on its disk.
+    // The received snapshot is durable.
     await late.kill();
     late.start();
     await until("it is ready again", () => late.isReady());

@@ -1,11 +1,11 @@
-/** The disk of one node fails or hangs under load, at the system call (E14, W3). */
+/** Injects failing and hanging fsync calls into one node under load. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { Cluster, ELECTION_MS, type Member } from "../support/cluster.ts";
 import { canInject, FaultInjector } from "./fault-injector.ts";
 import { until } from "../support/until.ts";
 import { Writers } from "../support/writers.ts";
 
-/** Longer than any condition is waited for, so it cannot become true by the end of the hang. */
+/** At least as long as any wait, so no condition is met because the hang ended. */
 const HANG_MS = 120_000;
 
 describe.skipIf(!canInject())("with strace", () => {
@@ -40,17 +40,17 @@ describe.skipIf(!canInject())("with strace", () => {
     await nothingIsMissing();
   }
 
-  test("a failed fsync at the leader ends it; the others go on, nothing is lost", async () => {
+  test("a leader exits on a failed fsync, and no acknowledged write is lost", async () => {
     await failsAndComesBack(await cluster.leader());
   });
 
-  test("a failed fsync at a follower ends only that one", async () => {
+  test("a follower exits on a failed fsync, and the others keep serving", async () => {
     const [follower] = await cluster.followers();
     if (follower === undefined) throw new Error("no follower");
     await failsAndComesBack(follower);
   });
 
-  test("a hung fsync costs the leader its place while it hangs", async () => {
+  test("a leader steps down and stays a follower while its fsync hangs", async () => {
     const leader = await cluster.leader();
     const injector = await FaultInjector.attach(leader.process.pid, `delay_enter=${HANG_MS}000`);
     try {
@@ -62,7 +62,7 @@ describe.skipIf(!canInject())("with strace", () => {
       expect((await leader.status())?.role).toBe("follower");
       await until("it is not ready", async () => !(await leader.isReady()));
       await writers.more(300);
-      // However long it hangs, it neither leads again nor keeps the others from it.
+      // During the hang, the node neither becomes leader again nor causes elections.
       const { term } = await now(others);
       await until("time passes", () => performance.now() - hungAt > 8 * ELECTION_MS);
       expect((await now(others)).term).toBe(term);

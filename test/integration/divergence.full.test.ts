@@ -1,4 +1,4 @@
-/** The memory of one node is changed: it is found out, and the others go on (D4, I15). */
+/** Corrupts the memory of one node. That node is quarantined, and the others keep serving. */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -16,7 +16,7 @@ beforeEach(async () => {
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
 
-/** How the node answers a read that needs nobody else. */
+/** The result of a stale read, which does not involve other nodes. */
 async function staleRead(member: Member): Promise<{ status: number; code: unknown }> {
   const { status, body } = await call(`${keyUrl(member, "any")}?consistency=stale`);
   return { status, code: body["code"] };
@@ -24,7 +24,7 @@ async function staleRead(member: Member): Promise<{ status: number; code: unknow
 
 /** Waits until the node refuses to serve. */
 async function foundOut(member: Member): Promise<void> {
-  // While it starts, nobody listens.
+  // The port is closed while the node starts.
   const isCorrupt = async () => {
     const answer = await staleRead(member).catch(() => null);
     return answer?.code === "CORRUPT";
@@ -44,7 +44,7 @@ async function expectQuarantined(member: Member): Promise<void> {
   expect(await member.isReady()).toBe(false);
   const ready = await fetch(`${member.url}/readyz?verbose`);
   expect(await ready.text()).toMatch(/^\[-\] same-state: this node's state differs/m);
-  // One that has just been started tells nothing of itself before it has caught up.
+  // A node that has just started reports no role until it has caught up.
   await until("it follows", async () => (await member.status())?.role === "follower");
   const errors = () => member.process.messages("error");
   await until("it says so in its log", () => errors().some((line) => LINE.test(line)));
@@ -59,7 +59,7 @@ async function expectServing(members: readonly Member[]): Promise<void> {
   }
 }
 
-test("a follower, in a value nobody writes: it serves nothing any more (D4, I15)", async () => {
+test("a follower with a corrupted value is quarantined without any further write", async () => {
   const [victim, other] = await cluster.followers();
   if (victim === undefined || other === undefined) throw new Error("no followers");
   await put(other, VALUE, "a");
@@ -72,7 +72,7 @@ test("a follower, in a value nobody writes: it serves nothing any more (D4, I15)
   expect(await get(other, VALUE)).toBe("a");
 });
 
-test("the leader: it leads and serves no more, and the others do (D4)", async () => {
+test("a corrupted leader steps down and is quarantined, and the others serve", async () => {
   const victim = await cluster.leader();
   await put(victim, VALUE, "a");
 
@@ -85,7 +85,7 @@ test("the leader: it leads and serves no more, and the others do (D4)", async ()
   for (const member of others) expect(await get(member, VALUE)).toBe("a");
 });
 
-test("by what a write has come to, under load (D4)", async () => {
+test("a divergent write result is detected under load", async () => {
   const [victim, other] = await cluster.followers();
   if (victim === undefined || other === undefined) throw new Error("no followers");
   await put(other, VERSION, "a");
@@ -104,7 +104,7 @@ test("by what a write has come to, under load (D4)", async () => {
   await expectServing(othersThan(victim));
 });
 
-test("a restart does not forget it; an empty data directory is the cure (D4, M13)", async () => {
+test("quarantine survives a restart, and ends when the data directory is wiped", async () => {
   const [victim, other] = await cluster.followers();
   if (victim === undefined || other === undefined) throw new Error("no followers");
   await put(other, VALUE, "a");
@@ -119,7 +119,7 @@ test("a restart does not forget it; an empty data directory is the cure (D4, M13
   await expectQuarantined(victim);
   await victim.stop();
 
-  // Not even where what is written there is damaged.
+  // The quarantine holds even if its file is damaged.
   appendFileSync(join(victim.dataDir, "quarantine.txt"), new Uint8Array([0, 255, 10]));
   victim.start();
   await foundOut(victim);
@@ -132,7 +132,7 @@ test("a restart does not forget it; an empty data directory is the cure (D4, M13
   expect((await staleRead(victim)).status).toBe(200);
 });
 
-test("without a majority nobody is condemned, and it is said (D4)", async () => {
+test("without a majority digest, divergence is logged but no node is quarantined", async () => {
   const leader = await cluster.leader();
   const [victim, third] = await cluster.followers();
   if (victim === undefined || third === undefined) throw new Error("no followers");

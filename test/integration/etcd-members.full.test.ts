@@ -84,7 +84,7 @@ test("a cluster grows from one member to three, heals, moves a member and shrink
   await until("it is promoted", async () => (await member("promote", { ID })).ok);
   await b.ready();
 
-  // It has the name of another member, and becomes a voter by itself.
+  // This member has the name of another member, and is promoted automatically.
   const idOfC = (await member("add", { peerURLs: [c.peerUrl] })).member.ID;
   const forC = existing(`x=${a.peerUrl},y=${b.peerUrl},a=${c.peerUrl}`);
   let third = c.start("a", forC);

@@ -1,4 +1,4 @@
-/** Every way to make a backup, through every way to restore it. */
+/** Tests the combinations of backup methods and restore sources. */
 import { execFile } from "node:child_process";
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -55,7 +55,7 @@ async function store(place: string, name: string, bytes: Buffer): Promise<void> 
   await (await openTarget(place)).write(name, Readable.from([bytes]), signal);
 }
 
-/** Restarts the source with a schedule, until that has also pruned an older backup. */
+/** Restarts the source with scheduled backups. Returns a backup once an older one is pruned. */
 async function scheduled(place: string): Promise<Buffer> {
   await source.stop();
   const process = source.start({ "backup-to": place, "backup-every": "1s", "backup-keep": 1 });
@@ -110,7 +110,7 @@ const MAKERS: Readonly<Record<string, () => Promise<Buffer>>> = {
   "release 1bccba5, saved by etcdctl": released("1bccba5-etcdctl.backup"),
 };
 
-/** Each puts the bytes somewhere, and returns the argument of `quorate restore`. */
+/** Each stores the backup in one kind of source, and returns the `quorate restore` argument. */
 const READERS: Readonly<Record<string, (bytes: Buffer) => Promise<string>>> = {
   async "a file"(bytes) {
     const file = join(newFolder(), "backup");
@@ -118,7 +118,7 @@ const READERS: Readonly<Record<string, (bytes: Buffer) => Promise<string>>> = {
     return file;
   },
   async "standard input"(bytes) {
-    // Single bytes, so that a piece ends at every boundary of the format.
+    // One byte per chunk, so that the input is split at every boundary of the format.
     const input = Readable.from([...bytes].map((byte) => Buffer.of(byte)));
     const stdin = vi.spyOn(process, "stdin", "get").mockReturnValue(input as typeof process.stdin);
     onTestFinished(() => stdin.mockRestore());
@@ -202,7 +202,7 @@ test("a node starts from the first release's backup, with its revisions and hist
   expect(Number(headers["quorate-revision"])).toBe(revision + 1);
 });
 
-test.skipIf(s3Missing)("a backup of several parts needs no more rights in S3", async () => {
+test.skipIf(s3Missing)("a multipart backup needs no additional S3 permissions", async () => {
   const uploads = s3?.clientOf("quorate").send(new ListMultipartUploadsCommand({ Bucket: BUCKET }));
   await expect(uploads).rejects.toMatchObject({ name: "AccessDenied" });
   const bytes = Buffer.alloc(9_000_000, "0123456");

@@ -1,4 +1,4 @@
-/** Requests that are sent again after nobody knew what became of them (X1, X2, X4). */
+/** Requests with an idempotency key are applied once when retried after an unknown outcome. */
 import { readdirSync } from "node:fs";
 import { afterEach, expect, test } from "vitest";
 import { call } from "../support/client.ts";
@@ -23,10 +23,10 @@ function increment(nodes: readonly Member[], key: string, by = 1) {
   return settled(nodes, `${COUNTER}/increment`, { method: "POST", body: { by }, headers });
 }
 
-/** What each key was answered at first. */
+/** The first response for each idempotency key. */
 type Answers = Map<string, unknown>;
 
-/** Every increment until it is answered; each through another node than the one before. */
+/** Retries each increment until it succeeds. Each increment starts at a different node. */
 async function count(task: number, answers: Answers): Promise<void> {
   for (let i = 0; i < INCREMENTS; i++) {
     const key = `task-${task}-${i}`;
@@ -34,13 +34,13 @@ async function count(task: number, answers: Answers): Promise<void> {
     const nodes = [...cluster.members.slice(from), ...cluster.members.slice(0, from)];
     const { status, body, headers, attempts } = await increment(nodes, key);
     expect(status).toBe(200);
-    // Nothing is a replay that was asked for once.
+    // A first attempt is never a replay.
     if (attempts === 1) expect(headers["idempotency-replayed"]).toBeUndefined();
     answers.set(key, body["value"]);
   }
 }
 
-/** Asks again, through one node: each is answered as it was, and nothing is counted. */
+/** Repeats the requests on one node. Each gets its first response, and the counter stays. */
 async function expectReplays(node: Member, answers: Answers): Promise<void> {
   for (const [key, value] of answers) {
     const { status, headers, body } = await increment([node], key);
@@ -50,7 +50,7 @@ async function expectReplays(node: Member, answers: Answers): Promise<void> {
   expect((await settled([node], COUNTER)).body).toMatchObject({ value: String(TOTAL) });
 }
 
-/** The same key for something else is refused, through every node. */
+/** Every node refuses a different request with the same idempotency key. */
 async function expectConflicts(key: string): Promise<void> {
   for (const member of cluster.running) {
     const other = await increment([member], key, 2);
@@ -62,12 +62,12 @@ function hasSnapshots(member: Member): boolean {
   return readdirSync(member.dataDir).filter((name) => name.endsWith(".snap")).length > 1;
 }
 
-/** The first of every `step` of them. */
+/** Every `step`-th response. */
 function someOf(answers: Answers, step: number): Answers {
   return new Map([...answers].filter((_, at) => at % step === 0));
 }
 
-test("600 increments over three leader kills count 600, and stay so (X1, X2)", async () => {
+test("600 increments apply exactly once across three leader kills and a restart", async () => {
   await start();
   const answers: Answers = new Map();
   const tasks = Array.from({ length: TASKS }, (_, task) => count(task, answers));
@@ -79,7 +79,7 @@ test("600 increments over three leader kills count 600, and stay so (X1, X2)", a
     await cluster.ready();
   }
   await Promise.all(tasks);
-  // Each was told a number of its own, so none was counted twice, and none was told another's.
+  // The results are exactly 1 to TOTAL, so no increment ran twice or got another's response.
   const told = [...answers.values()].map(Number).sort((a, b) => a - b);
   expect(told).toEqual(Array.from({ length: TOTAL }, (_, at) => at + 1));
   const [first] = cluster.members as [Member];
@@ -94,7 +94,7 @@ test("600 increments over three leader kills count 600, and stay so (X1, X2)", a
   await expectConflicts("task-0-0");
 });
 
-test("who catches up by a snapshot knows what was answered meanwhile (X2)", async () => {
+test("a node that catches up from a snapshot replays the responses that it missed", async () => {
   await start();
   const [late] = (await cluster.followers()) as [Member];
   await late.kill();
@@ -110,14 +110,14 @@ test("who catches up by a snapshot knows what was answered meanwhile (X2)", asyn
   await expectReplays(late, someOf(answers, 20));
   await expectConflicts("missed-1");
 
-  // And so it does alone with one that was there, after whoever led then is gone.
+  // The node still replays them after the leader is killed.
   const leader = await cluster.leader();
   await leader.kill();
   await expectReplays(late, someOf(answers, 50));
   await expectConflicts("missed-1");
 });
 
-test("an answer that was lost between the nodes comes with the retry (X1, X4)", async () => {
+test("a retry returns the response that was lost between the nodes", async () => {
   await start({ partitionable: true });
   const leader = await cluster.leader();
   const [asked, other] = (await cluster.followers()) as [Member, Member];

@@ -11,7 +11,7 @@ beforeEach(async () => {
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
 
-test("kill -9 of the leader under load: writes go on, and none is lost", async () => {
+test("writes continue and none is lost when the leader is killed under load", async () => {
   const leader = await cluster.leader();
   const { term } = await until("it responds", () => leader.status());
   const writers = new Writers(cluster.members, sized(16, 64));

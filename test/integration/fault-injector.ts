@@ -5,15 +5,15 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { until } from "../support/until.ts";
 
-/** Whether this machine has strace, and lets it look into another process. */
+/** Whether strace is installed and permitted to trace processes. */
 export function canInject(): boolean {
   const probe = spawnSync("strace", ["-qq", "-e", "trace=none", "true"]);
   return probe.status === 0;
 }
 
 /**
- * While it is attached, every fdatasync of the process ends as it says. It looks only at the
- * threads that do such calls, so the event loop is as fast as ever.
+ * Injects a fault into every fdatasync of a process while attached. Only the libuv worker threads
+ * are traced, so the event loop is not slowed down.
  */
 export class FaultInjector {
   readonly #strace: ChildProcess;
@@ -22,7 +22,7 @@ export class FaultInjector {
     this.#strace = strace;
   }
 
-  /** `effect` as strace writes it: `error=EIO`, `delay_enter=5000000` (microseconds). */
+  /** `effect` uses strace syntax: `error=EIO`, or `delay_enter=5000000` in microseconds. */
   static async attach(pid: number, effect: string): Promise<FaultInjector> {
     const inject = ["-e", "trace=fdatasync", "-e", `inject=fdatasync:${effect}`];
     const threads = workersOf(pid).flatMap((thread) => ["-p", thread]);
@@ -37,7 +37,7 @@ export class FaultInjector {
     return new FaultInjector(strace);
   }
 
-  /** From now on system calls are what they were; those that hang are let go. */
+  /** Stops injecting faults, and releases hanging system calls. */
   async detach(): Promise<void> {
     if (this.#strace.exitCode !== null || this.#strace.signalCode !== null) return;
     this.#strace.kill("SIGTERM");
@@ -45,7 +45,7 @@ export class FaultInjector {
   }
 }
 
-/** Node does its file operations in threads of this name. */
+/** The ids of the libuv worker threads, in which Node.js runs file operations. */
 function workersOf(pid: number): readonly string[] {
   const tasks = `/proc/${pid}/task`;
   const isWorker = (thread: string) =>

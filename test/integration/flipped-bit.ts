@@ -1,15 +1,15 @@
 /**
- * Loaded into a node before the program: on SIGUSR2 it changes what the memory of that node holds
- * of the keys `flipped-…`, as flipped bits or a bug would. No command has told it to.
+ * Preloaded into a node. On SIGUSR2, it corrupts the `flipped-…` keys in memory without going
+ * through the log, as a bit flip or a bug would.
  */
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { keyOf } from "../../src/kv/mvcc/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { patch } from "../kv/patch.ts";
 
-/** Of the value, which nothing but a look at it can tell. */
+/** The key whose value is corrupted. Only hashing the stored data detects this. */
 export const VALUE = "flipped-value";
-/** Of the count of versions, which the next write of the key tells. */
+/** The key whose version is corrupted. The next write of the key exposes this. */
 export const VERSION = "flipped-version";
 
 const stores = new Set<KvStore>();

@@ -1,4 +1,4 @@
-/** The disks of all nodes fill: nothing is lost, and a delete makes room. */
+/** Full disks and quotas: no data is lost, and deletes free space. */
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { call, keyUrl, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
@@ -10,7 +10,7 @@ const DISK_MIB = 60;
 const WRITERS = 8;
 const LARGE = "x".repeat(MIB);
 
-test("a node with more data than its new quota has room again after deletes", async () => {
+test("a node over its lowered quota accepts writes again after deletes", async () => {
   const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const [node] = cluster.members as [Member];
@@ -23,7 +23,7 @@ test("a node with more data than its new quota has room again after deletes", as
   for (let i = 0; i < 20; i++) await call(keyUrl(node, `key${i}`), { method: "DELETE" });
   const { body } = await call(`${node.url}/v1/status`);
   const { revision } = body;
-  // What was deleted stays on disk for some minutes otherwise.
+  // Without a compaction, deleted values would stay on disk for some minutes.
   await call(`${node.url}/v1/admin/compact`, { method: "POST", body: { revision } });
   await until("there is room again", async () => (await add()).status < 300);
 });
@@ -45,7 +45,7 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
 
   const anyMember = (at: number) => cluster.members[at % cluster.members.length] as Member;
 
-  /** Writers with keys of their own, until each was told that there is no room. */
+  /** Writes distinct keys until every writer gets 507. Returns the acknowledged keys. */
   async function fillWithKeys(): Promise<string[]> {
     const acknowledged: string[] = [];
     const write = async (writer: number) => {
@@ -76,10 +76,10 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
     });
   }
 
-  test("full of keys, they refuse what adds, start again, and have room by deletes", async () => {
+  test("nodes filled with keys refuse puts, can restart, and recover after deletes", async () => {
     const keys = await fillWithKeys();
     expect(keys.length).toBeGreaterThan(DISK_MIB / 6);
-    // However fast they were written: with more, there may be no space for the next snapshot.
+    // This limit holds at any write rate. More keys could leave no space for the next snapshot.
     expect(keys.length).toBeLessThanOrEqual(DISK_MIB / 4);
     await Promise.all(cluster.members.map((member) => member.kill()));
     for (const member of cluster.members) member.start();
@@ -88,12 +88,12 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
       const { status, body } = await call(keyUrl(anyMember(at), key));
       expect([status, String(body["value"]).length]).toEqual([200, MIB]);
     }
-    // By one request: of several, each frees what the one before has deleted.
+    // Use one request. With several, each would free the space of the previous delete.
     await remove(`${anyMember(0).url}/v1/kv?prefix=large/`);
     await canWrite();
   });
 
-  test("full of something else, they start, delete, and go on when it is gone", async () => {
+  test("nodes restart, delete and recover after other files fill the disk", async () => {
     for (let i = 0; i < 5; i++) await put(anyMember(i), `key${i}`, LARGE);
     await until("all have a reserve", () => disks.every((disk) => disk.freeBytes < 55 * MIB));
     for (const disk of disks) disk.fill();
@@ -114,7 +114,7 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
     expect((await call(keyUrl(anyMember(2), "key4"))).status).toBe(200);
   });
 
-  test("where one disk is full, its node goes on, and all refuse what adds (W4)", async () => {
+  test("when one disk is full, its node keeps running and all nodes refuse puts", async () => {
     for (let i = 0; i < 5; i++) await put(anyMember(i), `key${i}`, LARGE);
     const [disk] = disks;
     disk?.fill();

@@ -1,4 +1,4 @@
-/** Requests about users that no good client sends: each is refused, and the node goes on. */
+/** Malformed and abusive requests to a node with authentication are handled without a crash. */
 import { once } from "node:events";
 import { constants } from "node:http2";
 import { connect } from "node:net";
@@ -15,7 +15,7 @@ import { until } from "../support/until.ts";
 
 const ROOT = basic("root", "of root");
 const NOBODY = basic("nobody", "of nobody");
-/** Takes a second to be brought into its normal form, and four where it is twice as long. */
+/** Unicode normalization of this password is quadratic, and takes about a second. */
 const SLOW = `a${"\u0301".repeat(20_000)}${"\u0327".repeat(20_000)}`;
 
 let cluster: Cluster;
@@ -27,7 +27,7 @@ const post = (path: string, body: unknown, headers = ROOT) => {
 };
 
 beforeAll(async () => {
-  // Requests that nobody may make are counted, too.
+  // Enables the rate limit, which also counts unauthorized requests.
   cluster = await Cluster.start({ size: 1, settings: { "client-requests": 1_000_000 } });
   await ask("/v1/auth", { method: "PUT", body: { enabled: true, password: "of root" } });
   const body = { password: "of nobody" };
@@ -39,7 +39,7 @@ afterAll(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
-test("changes of users with an idempotency key are made, or refused", async () => {
+test("user changes with an idempotency key are authorized as usual", async () => {
   const about = { method: "PUT", body: { password: "p" } } as const;
   const named = (headers: Record<string, string>) => ({ ...headers, "idempotency-key": "a" });
   const refused = await ask("/v1/users/root", { ...about, headers: named(NOBODY) });
@@ -61,7 +61,7 @@ test.each([
   ["/v3/auth/role/grant", { name: "app", perm: { ...perm, range_end: longKey } }],
   ["/v3/auth/role/revoke", { role: "app", key: "" }],
   ["/v3/auth/role/revoke", { role: "app", key: longKey }],
-])("%s refuses %o, whoever asks", async (path, body) => {
+])("%s refuses %o for every user", async (path, body) => {
   for (const who of [NOBODY, ROOT]) {
     const { status } = await post(path, body, who);
     expect([400, 403]).toContain(status);
@@ -69,7 +69,7 @@ test.each([
   expect((await ask("/v1/auth", { headers: ROOT })).body).toMatchObject({ user: "root" });
 });
 
-test("a transaction that compares too long a key is refused, also within another", async () => {
+test("a compare with an oversized key is refused, also in a nested transaction", async () => {
   const txn = { compare: [{ key: longKey }], success: [{ request_put: { key: "YQ==" } }] };
   for (const body of [txn, { failure: [{ request_txn: txn }] }]) {
     const refused = { code: Code.invalidArgument, message: "etcdserver: request is too large" };
@@ -77,7 +77,7 @@ test("a transaction that compares too long a key is refused, also within another
   }
 });
 
-test("a stream of the gateway ends once, however many of its requests are refused", async () => {
+test("a gateway stream ends once even if several of its requests are refused", async () => {
   await post("/v3/lease/grant", { ID: 77, TTL: 600 });
   await post("/v3/kv/put", { key: btoa("leased"), lease: 77 });
   const url = `${cluster.members[0]?.url}/v3/lease/keepalive`;
@@ -86,7 +86,7 @@ test("a stream of the gateway ends once, however many of its requests are refuse
   expect((await ask("/v1/auth", { headers: NOBODY })).status).toBe(200);
 });
 
-test("who has lost the right to an election is told so, and nothing else", async () => {
+test("an election observer that loses permission gets an error and no more values", async () => {
   const body = { permissions: [{ right: "read", prefix: "e/" }] };
   await ask("/v1/roles/watching", { method: "PUT", body, headers: ROOT });
   const eve = { password: "of eve", roles: ["watching"] };
@@ -105,7 +105,7 @@ test("who has lost the right to an election is told so, and nothing else", async
   client.close();
 });
 
-test("who observes an election and reads nothing has no values piled up", async () => {
+test("values are not queued for an election observer that stops reading", async () => {
   const client = new RpcClient(cluster.members[0]?.url ?? "");
   onTestFinished(() => client.close());
   const observed = client.open(Election.method.observe, ROOT).send({ name: Buffer.from("slow") });
@@ -120,13 +120,13 @@ test("who observes an election and reads nothing has no values piled up", async 
   expect(observed.received.length).toBeLessThan(10);
 });
 
-test("root is told that its own new password holds, although it has to sign in again", async () => {
+test("root's own password change succeeds although it invalidates the sign-in", async () => {
   const body = { password: "of root" };
   const changed = await ask("/v1/users/root", { method: "PUT", body, headers: ROOT });
   expect(changed).toMatchObject({ status: 200, body: { name: "root", roles: ["root"] } });
 });
 
-test("a password that is slow to compare is refused", async () => {
+test("a password that is expensive to normalize is refused", async () => {
   const wrong = post("/v3/auth/authenticate", { name: "root", password: SLOW }, {} as typeof ROOT);
   expect((await wrong).status).toBe(400);
 });
@@ -134,13 +134,13 @@ test("a password that is slow to compare is refused", async () => {
 test.each([
   ["/v3/auth/status", "{}".repeat(1_000_000)],
   ["/v3/watch", `{"create_request":{"filters":[${"0,".repeat(1_000_000)}0]}}`],
-])("a stranger cannot hold up the node by a body full of messages for %s", async (path, body) => {
+])("%s refuses an unauthenticated body with a million items", async (path, body) => {
   const url = `${cluster.members[0]?.url}${path}`;
   const reply = await fetch(url, { method: "POST", body });
   expect([reply.status, await reply.json()]).toMatchObject([400, { code: 3 }]);
 });
 
-test("each of a stranger's watches in one body is refused", async () => {
+test("every unauthenticated watch request in one body is refused", async () => {
   const body = '{"create_request":{"key":"YQ=="}}'.repeat(1_000);
   const reply = await fetch(`${cluster.members[0]?.url}/v3/watch`, { method: "POST", body });
   let text = "";
@@ -151,7 +151,7 @@ test("each of a stranger's watches in one body is refused", async () => {
   expect(text.match(/"canceled":true/g)).toHaveLength(1_000);
 });
 
-test("a token that lives for minutes makes none that lives for years", async () => {
+test("a short-lived token cannot create a long-lived token", async () => {
   const about = { name: "nobody", password: "of nobody" };
   const { body } = await post("/v3/auth/authenticate", about, {} as typeof ROOT);
   const headers = { authorization: String(body["token"]) };
@@ -160,14 +160,14 @@ test("a token that lives for minutes makes none that lives for years", async () 
   expect((await post("/v1/tokens", {}, NOBODY)).status).toBe(201);
 });
 
-test("a client gets a new token although it sends one that has ended", async () => {
+test("a client can authenticate while it still sends an expired token", async () => {
   const about = { name: "nobody", password: "of nobody" };
   const ended = { authorization: "ended" };
   expect((await post("/v3/auth/authenticate", about, ended)).status).toBe(200);
   expect((await post("/v3/auth/status", {}, ended)).status).toBe(401);
 });
 
-test("a token that has ended refuses a watch, and not the others of its stream", async () => {
+test("an expired token cancels each new watch, but leaves the stream open", async () => {
   const client = new RpcClient(cluster.members[0]?.url ?? "");
   const value = { key: Buffer.from("a") };
   const watch = client.open(Watch.method.watch, { token: "ended" });
@@ -182,7 +182,7 @@ test("a token that has ended refuses a watch, and not the others of its stream",
   client.close();
 });
 
-test("a watch of the gateway ends if its client has gone during the sign-in", async () => {
+test("a gateway watch ends if its client disconnects during authentication", async () => {
   const url = new URL(cluster.members[0]?.url ?? "");
   const user = { password: "of joe", roles: ["root"] };
   await ask("/v1/users/joe", { method: "PUT", body: user, headers: ROOT });
@@ -192,13 +192,13 @@ test("a watch of the gateway ends if its client has gone during the sign-in", as
   const socket = connect(Number(url.port), url.hostname).resume();
   socket.end(`POST /v3/watch HTTP/1.1\r\n${head}\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
   await once(socket, "close");
-  // This request waits for the same check.
+  // This request waits for the same password check.
   expect((await ask("/v1/auth", { headers })).status).toBe(200);
   const metrics = async () => (await fetch(new URL("/metrics", url))).text();
   await expect.poll(metrics).toMatch(/^etcd_debugging_mvcc_watcher_total 0$/m);
 });
 
-test("watches do not keep megabytes of their requests", async () => {
+test("watches do not retain their large requests in memory", async () => {
   const node = cluster.member("n1");
   const memoryMiB = () => residentMiB(node.process.pid);
   const client = new RpcClient(node.url);
@@ -215,7 +215,7 @@ test("watches do not keep megabytes of their requests", async () => {
   await expect.poll(() => memoryMiB() - before).toBeLessThan(244);
 });
 
-test("calls that wait without end cannot fill the memory with their requests", async () => {
+test("long-running calls cannot exhaust memory with large requests", async () => {
   const client = new RpcClient(cluster.members[0]?.url ?? "");
   onTestFinished(() => client.close());
   await post("/v3/kv/put", { key: btoa("p/a") });
@@ -233,7 +233,7 @@ test("calls that wait without end cannot fill the memory with their requests", a
   await until("there is room again", async () => (await observe()).code === Code.ok);
 });
 
-test("nobody logs in with an empty password after a change to that", async () => {
+test("an empty password never authenticates, even after it is set", async () => {
   await post("/v3/auth/user/add", { name: "may", password: "of may" });
   const login = (password: string) =>
     post("/v3/auth/authenticate", { name: "may", password }, {} as typeof ROOT);
@@ -242,7 +242,7 @@ test("nobody logs in with an empty password after a change to that", async () =>
   expect((await login("")).status).toBe(400);
 });
 
-test("only operators learn by what a member proves who it is", async () => {
+test("only operators can see a member's incarnation", async () => {
   const body = { name: "n9", peer_url: "http://127.0.0.1:1", role: "learner", incarnation: "i9" };
   const members = "/v1/cluster/members";
   expect((await post(members, body)).status).toBe(201);
@@ -258,7 +258,7 @@ test("only operators learn by what a member proves who it is", async () => {
   await ask(`${members}/n9`, { method: "DELETE", headers: ROOT });
 });
 
-test("a node that starts lets nobody in before it knows its users", async () => {
+test("a starting node serves no data before it has loaded its users", async () => {
   await ask("/keys/a/", { method: "PUT", body: { value: "secret" }, headers: ROOT });
   const [member] = cluster.members;
   await member?.kill();

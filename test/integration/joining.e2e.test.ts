@@ -1,4 +1,4 @@
-/** A node that joins, or cannot: whoever looks at it is told why. */
+/** Joining a cluster, and the diagnostics when joining fails. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
@@ -21,7 +21,7 @@ async function namesAt({ url }: Member): Promise<readonly string[]> {
   return (body["members"] as readonly { name: string }[]).map(({ name }) => name);
 }
 
-test("a taken --peer-listen is found before the node is a member", async () => {
+test("a --peer-listen port in use is detected before the node becomes a member", async () => {
   const { cluster, n1 } = await alone();
   const taken = createServer().listen(0, "127.0.0.1");
   onTestFinished(() => void taken.close());
@@ -37,7 +37,7 @@ test("a taken --peer-listen is found before the node is a member", async () => {
   expect(await namesAt(n1)).toEqual(["n1"]);
 });
 
-test("who is let in nowhere says so again and again, and to its clients", async () => {
+test("a node that no member accepts explains why in its log and responses", async () => {
   const { cluster, n1 } = await alone();
   const [free = 0] = await freePorts(1);
   const nobody = `http://127.0.0.1:${free}`;
@@ -61,7 +61,7 @@ test("who is let in nowhere says so again and again, and to its clients", async 
   expect(process.warnings()).toEqual([warning]);
 });
 
-test("a member that the others cannot reach: the leader says so, and so does it", async () => {
+test("both the leader and an unreachable new member log a warning", async () => {
   const { cluster, n1 } = await alone();
   const [free = 0] = await freePorts(1);
   const peerUrl = `http://127.0.0.1:${free}`;
@@ -79,7 +79,7 @@ test("a member that the others cannot reach: the leader says so, and so does it"
   ]);
 });
 
-test("a cluster with users lets a node join that has the token of an operator", async () => {
+test("joining a cluster with authentication requires an operator's token", async () => {
   const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const { url } = cluster.member("n1");
@@ -101,7 +101,7 @@ test("a cluster with users lets a node join that has the token of an operator", 
   expect(JSON.stringify(node.lines)).not.toContain(token);
 });
 
-test("a node that joins lets no stranger in while it does not know the users yet", async () => {
+test("a joining node serves no data before it has received the users", async () => {
   const { cluster, n1 } = await alone();
   await call(keyUrl(n1, "k"), { method: "PUT", body: { value: "secret" } });
   const users = { enabled: true, password: "of root" };

@@ -1,6 +1,6 @@
 /**
- * Loaded into a node before the program: the date jumps back and forth by a month each time that
- * it is read. The monotonic clock goes on as ever.
+ * Preloaded into a node. The wall clock alternates between a month ahead and a month behind on
+ * every read. The monotonic clock is unaffected.
  */
 const JUMP_MS = 30 * 24 * 3_600_000;
 

@@ -1,4 +1,4 @@
-/** A client that keeps a lease alive, and knows when it did so last. */
+/** A client that keeps a lease alive, and records the time of its last renewal. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { settled } from "../support/retry.ts";
 
@@ -7,23 +7,23 @@ interface Node {
 }
 
 export interface KeeperOptions {
-  /** Who is asked, the first one first. */
+  /** The nodes to try, in order. */
   readonly nodes: readonly Node[];
-  /** Of a key that hangs on the lease. */
+  /** The key to attach to the lease. */
   readonly key: string;
   readonly ttlMs: number;
 }
 
-/** Between two renewals: many in any ttl of the tests. */
+/** The renewal interval, which is much shorter than any TTL in the tests. */
 const PAUSE_MS = 150;
 
 /** Renews through nodes that may die, until it is stopped or the lease is gone. */
 export class Keeper {
   /** How many renewals were confirmed. */
   renewals = 0;
-  /** When a node said that there is no such lease, or null. */
+  /** The time at which a node reported that the lease does not exist, or null. */
   lostAt: number | null = null;
-  /** Of the last renewal that was confirmed: it took place between these two. */
+  /** The last confirmed renewal took effect between these two times. */
   sentAt = 0;
   confirmedAt = 0;
   readonly #options: KeeperOptions;
@@ -37,7 +37,7 @@ export class Keeper {
     this.#running = this.#run();
   }
 
-  /** Has a lease granted, puts the key, and begins to renew. */
+  /** Grants a lease, attaches the key, and starts renewing. */
   static async start(options: KeeperOptions): Promise<Keeper> {
     const { nodes, key, ttlMs } = options;
     const body = { ttl: ttlMs / 1_000 };
@@ -51,7 +51,7 @@ export class Keeper {
     return new Keeper(options, `/v1/leases/${id}`);
   }
 
-  /** Lets go of it: when this resolves, no renewal is under way. */
+  /** Stops renewing. No renewal is in flight when this resolves. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#running;
@@ -59,13 +59,13 @@ export class Keeper {
 
   async #run(): Promise<void> {
     const { nodes, ttlMs } = this.#options;
-    // A node that keeps one waiting must not cost the lease: another one is asked in time.
+    // A short timeout, so that another node is tried before the lease expires.
     const options = { method: "PUT", timeoutMs: ttlMs / 4 } as const;
     while (!this.#isStopping && this.lostAt === null) {
       const sentAt = performance.now();
       const reply = await settled(nodes, this.#path, options);
       if (reply.status === 200) {
-        // Only of one that was sent once is it known when it was sent.
+        // The send time is known only if the request was not retried.
         this.sentAt = reply.attempts === 1 ? sentAt : this.sentAt;
         this.confirmedAt = performance.now();
         this.renewals += 1;

@@ -1,4 +1,4 @@
-/** Clients that write without pause, and know every change that they made, at which revision. */
+/** Clients that write continuously, and record every change with its revision. */
 import type { Change, EventKeyValue } from "../watch/validate.ts";
 import { settled } from "../support/retry.ts";
 import { until } from "../support/until.ts";
@@ -7,34 +7,34 @@ interface Node {
   readonly url: string;
 }
 
-/** What one transaction does, in this order. */
+/** The operations of one transaction, in order. */
 type Step = readonly { readonly key: string; readonly kind: "put" | "delete" }[];
 
-/** Each has keys of its own, and one transaction under way: so what it changed is certain. */
+/** Each writer has its own keys and one transaction in flight, so the history is exact. */
 export class KnownWriters {
   readonly #nodes: readonly Node[];
   readonly #changes: Change[] = [];
   readonly #running: readonly Promise<void>[];
   #isStopping = false;
 
-  /** So many, all of whose keys begin with `w/`. Requests go to all of the nodes. */
+  /** Starts `count` writers, spread over the nodes. All keys begin with `w/`. */
   constructor(nodes: readonly Node[], count: number) {
     this.#nodes = nodes;
     this.#running = Array.from({ length: count }, (_, writer) => this.#run(writer));
   }
 
-  /** What happened, in the order of revisions. */
+  /** All changes, in revision order. */
   get history(): readonly Change[] {
     return [...this.#changes].sort((a, b) => a.revision - b.revision);
   }
 
-  /** Waits for so many more changes. */
+  /** Waits for `count` more changes. */
   async more(count: number): Promise<void> {
     const target = this.#changes.length + count;
     await until(`${count} more changes`, () => this.#changes.length >= target);
   }
 
-  /** When this resolves, the history is whole. */
+  /** Stops the writers. The history is complete when this resolves. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all(this.#running);
@@ -69,7 +69,7 @@ export class KnownWriters {
   }
 }
 
-/** Once, whatever happens to the nodes. Returns its revision. */
+/** Applies the transaction exactly once, even if nodes fail. Returns its revision. */
 async function carryOut(
   step: Step,
   { nodes, value }: { readonly nodes: readonly Node[]; readonly value: string },
@@ -83,7 +83,7 @@ async function carryOut(
   return Number(reply.body["revision"]);
 }
 
-/** What a key is after a put. */
+/** The expected state of a key after a put. */
 function next(
   { key, value, revision }: { key: string; value: string; revision: number },
   before: EventKeyValue | null,

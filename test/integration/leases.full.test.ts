@@ -1,4 +1,4 @@
-/** Keys that end by themselves, over leaders that die and sleep, and dates that jump. */
+/** Lease expiry across leader failures, leader pauses and wall clock jumps. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { call } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
@@ -20,7 +20,7 @@ interface Put {
   readonly ttlMs: number;
 }
 
-/** When the put was sent and when it was confirmed: its time began between these two. */
+/** Returns when the put was sent and confirmed. The TTL started between these times. */
 async function putWithTtl(nodes: readonly Member[], { key, ttlMs }: Put) {
   const sentAt = performance.now();
   const body = { value: "v", ttl: ttlMs / 1_000 };
@@ -29,14 +29,14 @@ async function putWithTtl(nodes: readonly Member[], { key, ttlMs }: Put) {
   return { sentAt, confirmedAt: performance.now() };
 }
 
-/** When a linearizable read found that it is gone. */
+/** Returns the time at which a linearizable read first found the key missing. */
 async function goneAt(nodes: () => readonly Member[], key: string): Promise<number> {
   const isGone = async () => (await settled(nodes(), `/v1/kv/${key}`)).status === 404;
   await until(`${key} is gone`, isGone);
   return performance.now();
 }
 
-/** Kills the leader, waits for the next one, and has the killed one back. */
+/** Kills the leader, waits for a new one, and restarts the killed node. */
 async function changeLeader(): Promise<void> {
   const leader = await cluster.leader();
   await leader.kill();
@@ -46,8 +46,8 @@ async function changeLeader(): Promise<void> {
 }
 
 /**
- * After its last renewal, the key of a keeper ends like any other. So it may have ended already if
- * the machine was too busy to renew it.
+ * Stops renewing, and checks that the key lived a full TTL after its last renewal. The key may have
+ * expired already if the machine was too busy to renew it.
  */
 async function endsInTime(keeper: Keeper, { key, ttlMs }: Put): Promise<void> {
   await keeper.stop();
@@ -55,7 +55,7 @@ async function endsInTime(keeper: Keeper, { key, ttlMs }: Put): Promise<void> {
   expect(ended - keeper.sentAt).toBeGreaterThan(ttlMs);
 }
 
-test("over leader changes no key goes early, and none begins anew (section 6, X8)", async () => {
+test("leader changes neither expire a key early nor restart its TTL", async () => {
   const put = { key: "ends", ttlMs: 24_000 };
   const kept = { key: "kept", ttlMs: 4_000 };
   const keeper = await Keeper.start({ nodes: cluster.members, ...kept });
@@ -66,7 +66,7 @@ test("over leader changes no key goes early, and none begins anew (section 6, X8
     return Number(body["ttl_ms"] ?? 0);
   };
   await until("some of its time has passed", async () => (await leftMs()) < put.ttlMs - 4_000);
-  // As many as end well before the key does.
+  // Stop changing leaders well before the key expires.
   for (let change = 0; change < CHANGES_MAX; change++) {
     const before = await leftMs();
     await changeLeader();
@@ -77,7 +77,7 @@ test("over leader changes no key goes early, and none begins anew (section 6, X8
   expect((await ending) - sentAt).toBeGreaterThan(put.ttlMs);
 });
 
-test("a leader that slept for longer than a ttl revokes nothing (X8, etcd #15247)", async () => {
+test("a leader paused for longer than a TTL revokes no live lease (etcd #15247)", async () => {
   const sleeper = await cluster.leader();
   const others = await cluster.followers();
   const kept = { key: "kept", ttlMs: 4_000 };
@@ -91,7 +91,7 @@ test("a leader that slept for longer than a ttl revokes nothing (X8, etcd #15247
   const ended = await goneAt(() => others, put.key);
   expect(ended - sentAt).toBeGreaterThan(put.ttlMs);
 
-  // By all that it knows when it wakes, the kept key ended long ago.
+  // According to the paused leader's stale state, the renewed key expired long ago.
   expect(performance.now() - confirmedAt).toBeGreaterThan(2 * kept.ttlMs);
   sleeper.process.signal("SIGCONT");
   const follows = async () => (await sleeper.status())?.role === "follower";

@@ -1,4 +1,4 @@
-/** Locks whose holders pause, and whose nodes die (http-api.md, section 2, X7). */
+/** Locks with paused holders and failing nodes. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { call, type Reply } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
@@ -9,7 +9,7 @@ const URL = "/v1/locks/job";
 const GUARDED = "/v1/kv/guarded";
 /** Longer than any test waits. */
 const LONG_S = 60;
-/** Longer than a busy machine takes for a write, and soon over. */
+/** Longer than a write takes on a busy machine, but short enough to wait for. */
 const SHORT_S = 3;
 
 let cluster: Cluster;
@@ -29,7 +29,7 @@ interface Wish {
   readonly wait?: number;
 }
 
-/** Takes the lock, through one node after another: whoever asks again keeps its place. */
+/** Acquires the lock, retrying across nodes. A retry keeps its place in the queue. */
 async function take(nodes: readonly Member[], wish: Wish): Promise<Held> {
   const timeoutMs = LONG_S * 1_000;
   const reply = await settled(nodes, URL, { method: "POST", body: wish, timeoutMs });
@@ -45,7 +45,7 @@ async function lockState(): Promise<Reply["body"]> {
   return (await settled(cluster.running, URL)).body;
 }
 
-/** A write that is only done while the lock is held, as the documentation shows it. */
+/** A write that is fenced by the lock's token, as in the documentation. */
 function guardedWrite(member: Member, { key, token }: Held, value: string): Promise<Reply> {
   const body = {
     compare: [{ key, create_revision: token }],
@@ -54,13 +54,13 @@ function guardedWrite(member: Member, { key, token }: Held, value: string): Prom
   return call(`${member.url}/v1/txn`, { method: "POST", body });
 }
 
-test("the guarded write of a holder that paused past its ttl is refused (X7)", async () => {
+test("the fenced write of a holder that paused past its TTL is refused", async () => {
   const [first, second] = cluster.members as [Member, Member];
   const paused = await take([first], { owner: "a", ttl: SHORT_S });
   const done = { status: 200, body: { succeeded: true } };
   expect(await guardedWrite(first, paused, "a")).toMatchObject(done);
 
-  // It does not renew. Another has waited, and takes the lock as soon as the ttl is over.
+  // The holder does not renew, so the waiter acquires the lock when the TTL expires.
   const held = await take([second], { owner: "b", ttl: LONG_S, wait: 20 });
   expect(held.token).toBeGreaterThan(paused.token);
   expect(await guardedWrite(second, held, "b")).toMatchObject(done);
@@ -76,7 +76,7 @@ test("the guarded write of a holder that paused past its ttl is refused (X7)", a
   }
 });
 
-test("only the holder's own token gives the lock back, through any node (section 2)", async () => {
+test("only the holder's token releases the lock, through any node", async () => {
   const lost = await take(cluster.members, { owner: "a", ttl: LONG_S });
   expect(await release(cluster.members, lost.token)).toMatchObject({ body: { released: true } });
   const held = await take(cluster.members, { owner: "b", ttl: LONG_S });
@@ -92,7 +92,7 @@ test("only the holder's own token gives the lock back, through any node (section
   expect(await lockState()).toMatchObject({ holder: null });
 });
 
-test("who waits is served in the order of arrival, over a leader's death (X7)", async () => {
+test("waiters acquire the lock in arrival order across a leader failure", async () => {
   const leader = await cluster.leader();
   const survivors = await cluster.followers();
   const owners = ["delta", "alpha", "echo", "bravo", "charlie"];
@@ -102,9 +102,9 @@ test("who waits is served in the order of arrival, over a leader's death (X7)", 
   const waits = owners.map(async (owner, at) => {
     const isNext = async () => (await lockState())["waiting"] === at;
     await until(`it is the turn of ${owner} to come`, isNext);
-    // Every third waits at the leader. Its connection breaks, and it comes again elsewhere.
+    // Every third client waits at the leader, loses its connection, and retries elsewhere.
     const nodes = at % 3 === 0 ? [leader, ...survivors] : survivors;
-    // The fourth dies with the lock: nobody renews it, and nobody gives it back.
+    // The fourth client crashes while it holds the lock, and neither renews nor releases it.
     const dies = owner === "bravo";
     const held = await take(nodes, { owner, ttl: dies ? SHORT_S : LONG_S, wait: 30 });
     served.push(owner);
@@ -125,7 +125,7 @@ test("who waits is served in the order of arrival, over a leader's death (X7)", 
   expect(guarded.body).toMatchObject({ value: "charlie", version: 5 });
 });
 
-test("who waits at a node that stops holds up nobody, and is told to ask another", async () => {
+test("waiters at a stopping node get 503 and leave the queue", async () => {
   const name = Buffer.from("etcd").toString("base64");
   const [follower] = (await cluster.followers()) as [Member];
   const lock = `${follower.url}/v3/lock/lock`;

@@ -10,7 +10,7 @@ beforeEach(async () => {
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
 
-test("kill -9 of two: the third acknowledges nothing; back again, nothing is lost", async () => {
+test("no write is acknowledged while two of three nodes are down, and none is lost", async () => {
   const leader = await cluster.leader();
   const [follower, survivor] = cluster.members.filter((member) => member !== leader);
   if (follower === undefined || survivor === undefined) throw new Error("no followers");
@@ -34,7 +34,7 @@ test("kill -9 of two: the third acknowledges nothing; back again, nothing is los
   for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
 });
 
-test("kill -9 of all at once: nothing is lost", async () => {
+test("no write is lost when all nodes are killed at once", async () => {
   const writers = new Writers(cluster.members, 16);
   onTestFinished(() => writers.stop());
   for (let round = 0; round < 2; round++) {

@@ -1,4 +1,4 @@
-/** Members come and go while clients write: nothing is lost, and nobody has to wait for it. */
+/** Membership changes under write load lose no data and fail no requests. */
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -32,7 +32,7 @@ async function membersAt(node: { url: string }): Promise<readonly MemberBody[]> 
   return (reply.body["members"] ?? []) as readonly MemberBody[];
 }
 
-/** `n1 n2 +n4`: voters, and learners with a plus. */
+/** Formats the members as `n1 n2 +n4`, where a plus marks a learner. */
 async function seats(node: { url: string }): Promise<string> {
   const members = await membersAt(node);
   return members.map(({ name, role }) => (role === "learner" ? `+${name}` : name)).join(" ");
@@ -42,12 +42,12 @@ async function seated(node: { url: string }, expected: string): Promise<void> {
   await until(`the members are ${expected}`, async () => (await seats(node)) === expected);
 }
 
-/** It has been told, and says so to its clients. */
+/** Whether the node responds with 410 because it knows that it was removed. */
 async function isGone(node: { url: string }): Promise<boolean> {
   return (await call(keyUrl(node, "k"))).status === 410;
 }
 
-/** The term, where all say the same. */
+/** The term of the nodes, or -1 if they disagree. */
 async function termOf(nodes: readonly Member[]): Promise<number> {
   const statuses = await Promise.all(nodes.map((node) => node.status()));
   const terms = new Set(statuses.map((status) => status?.term));
@@ -61,7 +61,7 @@ function first(members: readonly Member[]): Member {
   return found;
 }
 
-test("a fourth node joins under writers, and becomes a voter by itself", async () => {
+test("a fourth node joins under load, and is promoted automatically", async () => {
   const cluster = await start();
   const writers = new Writers([...cluster.members], 8);
   await writers.more(200);
@@ -76,7 +76,7 @@ test("a fourth node joins under writers, and becomes a voter by itself", async (
   expect(await writers.missing(n4)).toEqual([]);
 });
 
-test("two nodes that join at once become voters, and two of five may die", async () => {
+test("two nodes join at once, and the cluster then survives two failures", async () => {
   const cluster = await start();
   const young = [await cluster.newcomer("n4"), await cluster.newcomer("n5")];
   for (const member of young) member.start();
@@ -90,10 +90,10 @@ test("two nodes that join at once become voters, and two of five may die", async
   await put(first(cluster.running), "k", "w");
 });
 
-test("a node that is killed half-way of its first start goes on, and becomes a voter", async () => {
+test("a node killed during its first start resumes joining, and becomes a voter", async () => {
   const cluster = await start();
   const n4 = await cluster.newcomer("n4");
-  // Its name for itself is written down; it is a member; it has begun to be a part of the cluster.
+  // Kill it after each stage: it stored its incarnation, became a member, and met its peers.
   for (const file of ["joining.txt", "identity.json", "peers.json"]) {
     n4.start();
     await until(`there is ${file}`, () => existsSync(join(n4.dataDir, file)));
@@ -106,7 +106,7 @@ test("a node that is killed half-way of its first start goes on, and becomes a v
   expect(own).toMatchObject([{ role: "voter", outgoing: false, joining: false }]);
 });
 
-test("a member is replaced in one step, under writers", async () => {
+test("a member is replaced in one step under load", async () => {
   const cluster = await start();
   const leader = await cluster.leader();
   const [old, other] = await cluster.followers();
@@ -136,12 +136,12 @@ test("a member is replaced in one step, under writers", async () => {
   await writers.stop();
   expect([...writers.failures]).toEqual([]);
   expect(await writers.missing(n4)).toEqual([]);
-  // The new one counts: without one of the others, it makes a majority.
+  // The new member counts toward the quorum.
   await other.kill();
   await put(leader, "after", "all");
 });
 
-test("removal of the leader: no request fails elsewhere, and it stays quiet", async () => {
+test("removing the leader fails no request elsewhere, and causes no later election", async () => {
   const cluster = await start();
   const leader = await cluster.leader();
   const others = await cluster.followers();
@@ -168,12 +168,12 @@ test("removal of the leader: no request fails elsewhere, and it stays quiet", as
   expect(await writers.missing(first(others))).toEqual([]);
 });
 
-test("a name is used again with a new data directory only", async () => {
+test("a removed member's name can be reused only with a new data directory", async () => {
   const cluster = await start();
   const [gone] = await cluster.followers();
   if (gone === undefined) throw new Error("no follower");
   const rest = cluster.members.filter((member) => member !== gone);
-  // It is never told the end of that by the log, and answers all the same.
+  // The node responds although it never receives the final entry of its own removal.
   const path = `${gone.url}/v1/cluster/members/${gone.name}`;
   const removed = await call(path, { method: "DELETE" });
   expect(removed.status).toBe(200);
@@ -195,7 +195,7 @@ test("a name is used again with a new data directory only", async () => {
   await put(again, "k", "v");
 });
 
-test("UNSAFE_CHANGE: those who would be left could decide nothing", async () => {
+test("a removal that would lose the quorum fails with UNSAFE_CHANGE", async () => {
   const cluster = await start();
   const leader = await cluster.leader();
   const [dead, other] = await cluster.followers();
@@ -210,13 +210,13 @@ test("UNSAFE_CHANGE: those who would be left could decide nothing", async () => 
   expect(refused.status).toBe(409);
   expect(refused.body).toMatchObject({ code: "UNSAFE_CHANGE", outcome: "not_applied" });
   expect(refused.body["error"]).toContain(dead.name);
-  // The dead one can go.
+  // Removing the dead member is safe.
   expect(
     (await call(`${other.url}/v1/cluster/members/${dead.name}`, { method: "DELETE" })).status,
   ).toBe(200);
 });
 
-test("SIGTERM of the leader: it hands over, and no request fails elsewhere", async () => {
+test("on SIGTERM the leader transfers leadership, and no request fails elsewhere", async () => {
   const cluster = await start();
   const leader = await cluster.leader();
   const others = await cluster.followers();
@@ -230,11 +230,11 @@ test("SIGTERM of the leader: it hands over, and no request fails elsewhere", asy
   expect(said).toMatch(/n\d is the new leader/);
 });
 
-test("a member that is told by etcd's API to remove itself says that it is done", async () => {
+test("a member that removes itself through the etcd API responds with success", async () => {
   const cluster = await start();
   const member = first(await cluster.followers());
   const { name, url } = member;
-  // Learners may go at any time.
+  // A learner can be removed at any time.
   await call(`${url}/v1/cluster/members/${name}/demote`, { method: "POST" });
   const client = new RpcClient(url);
   onTestFinished(() => client.close());
@@ -245,7 +245,7 @@ test("a member that is told by etcd's API to remove itself says that it is done"
   expect(await client.call(ClusterApi.method.memberList, {})).toHaveProperty("code", 14);
 });
 
-test("M13: a member that has lost its directory comes back by --join, and counts", async () => {
+test("a member that lost its data rejoins with --join, and counts toward the quorum", async () => {
   const cluster = await start();
   const n4 = await cluster.newcomer("n4");
   n4.start();
@@ -259,7 +259,7 @@ test("M13: a member that has lost its directory comes back by --join, and counts
   await n4.process.said(/recovery is complete/);
   expect(await get(n4, "k")).toBe("v");
   await seated(n4, "n1 n2 n3 n4");
-  // Three of four are a majority, and it is one of them.
+  // The quorum is three of four, so it needs the recovered member.
   await (await cluster.leader()).kill();
   await cluster.leader();
   await put(n4, "k", "w");
@@ -268,7 +268,7 @@ test("M13: a member that has lost its directory comes back by --join, and counts
   await until("n4 is ready", () => n4.isReady());
 });
 
-test("M12: who founded alone and lost all founds another cluster, and can come back", async () => {
+test("a wiped sole founder starts a separate cluster, and can rejoin with --join", async () => {
   const cluster = await start({ size: 1 });
   const founder = first(cluster.members);
   const [n2, n3] = [await cluster.newcomer("n2"), await cluster.newcomer("n3")];
@@ -299,7 +299,7 @@ test("M12: who founded alone and lost all founds another cluster, and can come b
   expect(await seats(founder)).toBe("n1 n2 n3");
 });
 
-test("the founder's first directory, put back, leads no second cluster", async () => {
+test("a founder rolled back to its one-member state accepts no writes", async () => {
   const cluster = await start({ size: 1 });
   const founder = first(cluster.members);
   const copy = `${founder.dataDir}.first`;
@@ -321,7 +321,7 @@ test("the founder's first directory, put back, leads no second cluster", async (
   expect(await get(n3, "k")).toBe("v");
 });
 
-test("--join on a data directory of another cluster is told to be of no use", async () => {
+test("--join with the data directory of another cluster is ignored and logged", async () => {
   const cluster = await start({ size: 1 });
   const other = await start({ size: 1 });
   const used = first(other.members);
@@ -333,7 +333,7 @@ test("--join on a data directory of another cluster is told to be of no use", as
   await until("it is what it was", () => used.isReady());
 });
 
-test("a change is answered at its deadline, though its leader hangs", async () => {
+test("a membership change times out at its deadline while the leader hangs", async () => {
   const cluster = await start();
   const leader = await cluster.leader();
   const [asker] = await cluster.followers();

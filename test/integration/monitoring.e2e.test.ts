@@ -1,4 +1,4 @@
-/** What people and Prometheus see of a cluster, while one of its nodes is killed. */
+/** Metrics, alerts and the overview of a cluster, including while a node is killed. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
@@ -35,7 +35,7 @@ async function look(at: { readonly url: string }): Promise<Overview> {
   return (await call(`${at.url}/v1/overview`)).body as unknown as Overview;
 }
 
-test("every node has all metrics that the alerts and the dashboard ask for", async () => {
+test("a node exports every metric that the alerts and the dashboard use", async () => {
   const [node] = cluster.members;
   const text = await (await fetch(`${node?.url}/metrics`)).text();
   const had = new Set([...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name));
@@ -64,7 +64,7 @@ test("a new node has the series that etcd's alerts and dashboard use", async () 
   );
 });
 
-test("calls of gRPC and requests of HTTP are counted, with how they ended", async () => {
+test("gRPC calls and HTTP requests are counted by status", async () => {
   const [node] = cluster.members;
   const url = node?.url ?? "";
   const client = new RpcClient(url);
@@ -80,14 +80,14 @@ test("calls of gRPC and requests of HTTP are counted, with how they ended", asyn
     `grpc_server_handling_seconds_count{${put}} 2`,
     'quorate_http_requests_total{method="GET",route="/v1/kv/*",code="404"} 1',
   ];
-  // They are counted when the connection has told that they ended.
+  // A call is counted only when its connection reports that it has ended.
   await until("all are counted", async () => {
     const text = await (await fetch(`${url}/metrics`)).text();
     return lines.every((line) => text.includes(`\n${line}\n`));
   });
 });
 
-test("the overview shows writes, and who leads after the leader was killed", async () => {
+test("the overview shows the write rate, and the new leader after a failover", async () => {
   // Rates cover only the last seconds, so a stall could hide a single write.
   await until("writes are seen", async () => {
     await put(cluster.member("n1"), "k", "v");
@@ -119,7 +119,7 @@ test("the overview shows writes, and who leads after the leader was killed", asy
   leader.start();
   await cluster.ready();
   await until("all is well", async () => (await look(witness)).health.state === "healthy");
-  // A leader also tells that a member is back, but not one that was elected in the meantime.
+  // A leader also reports that a member is back, unless it was elected in the meantime.
   const isTold = ({ text }: { readonly text: string }) => text === `${leader.name} has started`;
   await until("its start is told", async () => (await look(witness)).events.some(isTold));
 });
@@ -129,7 +129,7 @@ const toolMissing = ["prometheus", "promtool"].find((tool) => {
 });
 
 describe.skipIf(toolMissing)(toolMissing ? `${toolMissing} is missing` : "Prometheus", () => {
-  test("finds the alerts to be as their tests say", () => {
+  test("accepts the configuration, and the alert rules pass their tests", () => {
     const cwd = join(DEPLOY, "prometheus");
     const config = spawnSync("promtool", ["check", "config", "prometheus.yml"], { cwd });
     expect(config.status, String(config.stdout)).toBe(0);
@@ -165,9 +165,9 @@ describe.skipIf(toolMissing)(toolMissing ? `${toolMissing} is missing` : "Promet
       return ((await answer.json()) as { data: { result: [] } }).data.result;
     };
     await until("all are scraped", async () => (await ask("up == 1")).length === 3);
-    // These two judge the machine, and stay for minutes after it has stalled.
+    // These two alerts depend on the machine's speed, and stay active for minutes after a stall.
     const alerts = 'ALERTS{alertname!~"QuorateSlowDisk|QuorateManyElections"}';
-    // Before the first answers, there is no leader.
+    // Alerts may fire until the first scrapes report a leader.
     await until("no alert is left", async () => (await ask(alerts)).length === 0);
     const [, , victim] = cluster.members;
     await victim?.kill();

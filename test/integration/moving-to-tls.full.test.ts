@@ -1,4 +1,4 @@
-/** A cluster moves to TLS and users, and back, node by node, while clients write. */
+/** Enables and then disables TLS and authentication by rolling restarts, under write load. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -18,15 +18,15 @@ beforeAll(async () => {
 
 afterAll(() => cluster[Symbol.asyncDispose]());
 
-/** The certificates are for names. */
+/** Uses `localhost`, because the certificates contain no IP addresses. */
 function secured(url: string): string {
   return url.replace("http://127.0.0.1", "https://localhost");
 }
 
-/** Between two writes, so that the load leaves the nodes some time to start. */
+/** The delay between writes, which leaves CPU time for starting nodes. */
 const PACE_MS = 10;
 
-/** Writes all the time, and counts. Any failure ends it. */
+/** Writes continuously, and counts the writes. Any failure fails the test. */
 class Load {
   written = 0;
   readonly #client: QuorateClient;
@@ -41,7 +41,7 @@ class Load {
     this.#client = new QuorateClient({ endpoints, timeoutMs: 60_000, ...files });
     this.#key = scheme;
     this.#ended = this.#run();
-    this.#ended.catch(() => {}); // `stop` tells.
+    this.#ended.catch(() => {}); // `stop` rethrows the error.
   }
 
   async stop(): Promise<void> {
@@ -69,7 +69,7 @@ const withFiles: Step = ({ name }) => {
   return { ...certificates.forClients(name), ...certificates.forPeers(name) };
 };
 
-/** Where the nodes are, by plain HTTP or by TLS. */
+/** The `--initial-cluster` flag with this URL scheme. */
 function places(scheme: "http" | "https"): Settings {
   return { "initial-cluster": cluster.initialCluster.replaceAll("http:", `${scheme}:`) };
 }
@@ -99,7 +99,7 @@ async function isKnown(node: Member, list: string): Promise<void> {
   await client.close();
 }
 
-/** As root, whose password comes before the certificate. */
+/** Runs `work` as root. The password takes precedence over the client certificate. */
 async function asRoot(work: (client: QuorateClient) => Promise<unknown>): Promise<void> {
   const endpoints = cluster.members.map(({ url }) => secured(url));
   const root = { user: "root", password: "a long one", ...certificates.identity("alice") };
@@ -108,19 +108,19 @@ async function asRoot(work: (client: QuorateClient) => Promise<unknown>): Promis
   await client.close();
 }
 
-test("no request fails on the way to TLS and users, nor on the way back", async () => {
+test("no request fails while TLS and authentication are enabled and disabled", async () => {
   const plain = new Load("http");
   await roll((node) => ({ ...withFiles(node), ...ALLOW_PLAIN }));
   const secure = new Load("https");
   await roll((node) => ({ ...withFiles(node), ...ALLOW_PLAIN, ...places("https") }));
   await plain.stop();
-  // Alice, who writes, shows her certificate all the time, and needs it from now on.
+  // The writer always presents Alice's certificate, which authenticates it from now on.
   await asRoot(async ({ users }) => {
     await users.putRole({ name: "writer", permissions: [{ right: "readwrite", key: "https" }] });
     await users.put("alice", { roles: ["writer"] });
     await users.enable("a long one");
   });
-  // One node shows the last step as well as three would.
+  // Restarting one node is enough to test the last step.
   const first = cluster.member("n1");
   await roll((node) => ({ ...withFiles(node), ...places("https") }), [first]);
   const refused = await fetch(`${first.url}/version`);

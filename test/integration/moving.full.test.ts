@@ -1,4 +1,4 @@
-/** Members come back at other addresses: one, some or all, and nothing is lost. */
+/** Members restart at new addresses, singly or all at once, without losing data. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { call, get, put } from "../support/client.ts";
 import { Cluster, ELECTION_MS, Member, type Settings } from "../support/cluster.ts";
@@ -6,10 +6,10 @@ import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 import { Writers } from "../support/writers.ts";
 
-/** One cluster for all tests, which move it on and on. */
+/** All tests share one cluster, and each continues from the previous addresses. */
 let cluster: Cluster;
 let written = 0;
-/** Where all have moved to first. */
+/** The `--initial-cluster` value after the first move. */
 let firstList = "";
 
 beforeAll(async () => {
@@ -19,13 +19,13 @@ beforeAll(async () => {
 
 afterAll(() => cluster[Symbol.asyncDispose]());
 
-/** A place for the member at new ports of its own, not started yet. */
+/** Returns the member with new ports, without starting it. */
 async function elsewhere(name: string, host = "127.0.0.1"): Promise<Member> {
   const [clientPort, peerPort] = await freePorts(2);
   return placeAt(name, `127.0.0.1:${clientPort}`, { "peer-url": `http://${host}:${peerPort}` });
 }
 
-/** The member at this address for clients, and where `settings` say. */
+/** Returns the member with this client address and the peer URL in `settings`. */
 function placeAt(name: string, clientListen: string, settings: Settings): Member {
   const { port } = new URL(String(settings["peer-url"]));
   const all: Settings = {
@@ -55,7 +55,7 @@ function three(): readonly Member[] {
   return ["n1", "n2", "n3"].map((name) => cluster.member(name));
 }
 
-/** All are ready, agree on where they are, and have what was written; then something more is. */
+/** Checks that all nodes are ready and agree on addresses and data, and writes a new value. */
 async function isWhole(): Promise<void> {
   await cluster.ready();
   const places = three();
@@ -79,7 +79,7 @@ async function isWhole(): Promise<void> {
   expect(new Set(hashes.map((body) => body["hash"])).size).toBe(1);
 }
 
-test("all members move at once, and --initial-cluster says where to", async () => {
+test("all members move at once, with the new addresses in --initial-cluster", async () => {
   await stopAll();
   const places = await Promise.all(["n1", "n2", "n3"].map((name) => elsewhere(name)));
   const [n1] = places;
@@ -93,7 +93,7 @@ test("all members move at once, and --initial-cluster says where to", async () =
   await isWhole();
 });
 
-/** Makes this one lead. */
+/** Transfers leadership to this member. */
 async function lead(place: Member): Promise<void> {
   await until(`${place.name} leads`, async () => {
     const { status } = await call(`${place.url}/v1/cluster/leader`, {
@@ -104,13 +104,13 @@ async function lead(place: Member): Promise<void> {
   });
 }
 
-/** Moves n1, which leads then, and does `work` before n2 starts at another address, too. */
+/** Moves n1, makes it the leader, and runs `work`. Then starts n2 at a new address too. */
 async function moveTwo(work: (leader: Member) => Promise<unknown>): Promise<Member> {
   await Promise.all(["n1", "n2"].map((name) => cluster.member(name).stop()));
   const n1 = await elsewhere("n1");
   n1.start();
   await until("n1 is ready", () => n1.isReady());
-  // A node that does not find it has no leader.
+  // With n1 as the leader, n2 can become ready only by finding n1's new address.
   await lead(n1);
   await work(n1);
   const n2 = await elsewhere("n2");
@@ -118,12 +118,12 @@ async function moveTwo(work: (leader: Member) => Promise<unknown>): Promise<Memb
   return n2;
 }
 
-test("one moves while another does: they find each other by the third one", async () => {
+test("two members move at once, and find each other through the third", async () => {
   await moveTwo(async () => {});
   await isWhole();
 });
 
-test("a list that is old by now hides nothing from those who start with it", async () => {
+test("an outdated --initial-cluster does not override newer addresses", async () => {
   await stopAll();
   for (const place of three()) {
     const own = `${place.name}=${place.peerUrl}`;
@@ -141,7 +141,7 @@ test("two members swap their addresses", async () => {
   const second = placeAt("n2", new URL(n1.url).host, { "peer-url": n1.peerUrl });
   first.start();
   n3.start();
-  // The two have a leader without having found each other.
+  // n1 and n3 elect a leader before both know each other's current address.
   await until("n3 is ready", () => n3.isReady());
   await lead(n3);
   second.start();
@@ -157,7 +157,7 @@ test("all members move at once, and --join names one of them", async () => {
   await isWhole();
 });
 
-test("members move one by one, from numbers to names, while clients write", async () => {
+test("members move one by one from IP addresses to host names, under load", async () => {
   const writers = new Writers(three(), 4);
   for (const name of ["n1", "n2", "n3"]) {
     await cluster.member(name).stop();
@@ -171,7 +171,7 @@ test("members move one by one, from numbers to names, while clients write", asyn
   await isWhole();
 });
 
-test("so they do where clients need a token, and the members have none", async () => {
+test("members without tokens find each other when authentication is enabled", async () => {
   const body = { enabled: true, password: "pw" };
   const n2 = await moveTwo((n1) => call(`${n1.url}/v1/auth`, { method: "PUT", body }));
   await until("n2 is ready", () => n2.isReady());

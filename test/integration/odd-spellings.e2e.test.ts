@@ -1,4 +1,4 @@
-/** Paths and credentials that are spelled oddly: none of them opens what is closed. */
+/** Unusual spellings of paths and credentials do not bypass authentication. */
 import { request as httpRequest } from "node:http";
 import { text as readAll } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -32,7 +32,7 @@ afterAll(async () => {
 
 type Headers = Readonly<Record<string, string | string[]>>;
 
-/** Sends the path as it is. */
+/** Sends the path without normalizing it. */
 async function ask(path: string, headers: Headers = {}, method = "GET") {
   const { hostname, port } = new URL(url);
   const options = { hostname, port, path, method, headers, agent: false };
@@ -53,7 +53,7 @@ const PATHS = String.raw`
   .trim()
   .split(/\s+/);
 
-test.each(PATHS)("%s tells a stranger nothing", async (path) => {
+test.each(PATHS)("%s reveals nothing to an unauthenticated client", async (path) => {
   for (const method of ["GET", "HEAD", "POST", "OPTIONS", "DELETE"]) {
     const { status, text } = await ask(path, {}, method);
     expect(text).not.toContain(SECRET);
@@ -64,7 +64,7 @@ test.each(PATHS)("%s tells a stranger nothing", async (path) => {
   expect(text).toContain(SECRET);
 });
 
-test("only whole credentials count, and of two headers the first", async () => {
+test("malformed credentials are refused, and the first of two headers is used", async () => {
   const wrong = `Bearer ${token}x`;
   const all: readonly (readonly [string | string[], number])[] = [
     ...["", "Basic", "Bearer", "Bearer ", wrong, `Token ${token}`, token.toUpperCase()].map(
@@ -86,7 +86,7 @@ test("only whole credentials count, and of two headers the first", async () => {
   expect((await ask("/keys/a/", { token })).status).toBe(401);
 });
 
-test("gRPC takes a token from either header, and that of etcd's clients first", async () => {
+test("gRPC accepts a token in either header, and prefers the `token` header", async () => {
   const client = new RpcClient(url);
   const endOf = async (headers: Headers) => {
     const listed = client.open(Auth.method.roleList, headers);

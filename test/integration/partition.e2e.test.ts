@@ -1,4 +1,4 @@
-/** Nodes that cannot hear each other: who may go on, and what happens when they meet again. */
+/** Network partitions between real nodes, and recovery after they heal. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { call, get, keyUrl, put } from "../support/client.ts";
@@ -13,8 +13,8 @@ beforeEach(async () => {
 afterEach(() => cluster[Symbol.asyncDispose]());
 
 /**
- * Cuts the leader off, sends it a write, and waits until it steps down. Null: after a stall, it had
- * stepped down before the write arrived.
+ * Isolates the leader, sends it a write, and waits until it steps down. Returns null if a stall
+ * made it step down before the write arrived.
  */
 async function cutOffWithWrite() {
   const old = await cluster.leader();
@@ -31,7 +31,7 @@ async function cutOffWithWrite() {
   return null;
 }
 
-test("a leader that is cut off steps down, and neither writes nor reads (E7, R1)", async () => {
+test("an isolated leader steps down, and serves neither writes nor reads", async () => {
   for (const member of cluster.members) member.start();
   await cluster.ready();
   await eventually(async () => put(await cluster.leader(), "k", "before"));
@@ -53,7 +53,7 @@ test("a leader that is cut off steps down, and neither writes nor reads (E7, R1)
   expect(await eventually(() => get(old, "k"))).toBe("after");
 });
 
-test("a follower that was cut off comes back without an election (E5)", async () => {
+test("an isolated follower rejoins without an election", async () => {
   const leader = await startSteady(cluster);
   const follower = cluster.member("n1");
   const term = (await leader.status())?.term;

@@ -1,6 +1,6 @@
-/** Who may do what, and how it is asked for: a row for each operation, on every front end. */
+/** The permission matrix: for each operation of each API, a request and the allowed users. */
 
-/** Each has the password that is its name. `none` has no role. */
+/** Each user's password is the user's name. `none` has no role. */
 export const USERS = ["none", "reader", "writer", "operator", "root"] as const;
 export type User = (typeof USERS)[number];
 
@@ -8,28 +8,28 @@ const ALL: readonly User[] = USERS;
 const READERS: readonly User[] = ["reader", "root"];
 const WRITERS: readonly User[] = ["writer", "root"];
 const OPERATORS: readonly User[] = ["operator", "root"];
-/** For most of it, a user who may read and write would do, too. */
+/** For most of these rows, a user with both read and write permission would be allowed too. */
 const ROOT: readonly User[] = ["root"];
-/** Also clients without a user. Nothing else is open to them. */
+/** Marks the only operations that unauthenticated clients may use. */
 export const OPEN = "open";
 
 type Json = Readonly<Record<string, unknown>>;
-/** Who may, and the request. It fails for another reason where it would do harm. */
+/** The allowed users and the request. Harmful requests are built to fail for another reason. */
 export type HttpRow = readonly [typeof OPEN | readonly User[], string, Json?];
 export type RpcRow = readonly [typeof OPEN | readonly User[], Json];
 
-/** The role `reading` may read these keys, and `writing` write them. All locks are there, too. */
+/** The prefixes that the roles `reading` and `writing` cover. They include all locks. */
 export const PREFIXES = ["s/", "locks/"];
-/** In all names and values that only readers may see. */
+/** Appears in every name and value that only readers may see. */
 export const SECRET = "canary-7f3a";
-/** This lease has a secret key, and 902 to 904 have one that may go. */
+/** This lease holds a secret key. Leases 902 to 904 are similar, but may be revoked. */
 export const LEASE = 901;
 
 const KEY = `s/${SECRET}`;
 const MEMBER = "/v1/cluster/members/nobody";
 const put = { put: { key: "s/new", value: "v" } };
 
-/** By the id of the operation. $TOKEN is that of a lock, and $ID of a token of `reader`. */
+/** By operation id. $TOKEN stands for a lock's token, and $ID for a token id of `reader`. */
 export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
   getValue: [[READERS, `/keys/${KEY}/`]],
   putValue: [[WRITERS, "/keys/s/new/", { value: "v" }]],
@@ -105,7 +105,7 @@ export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
   getLeader: [[ALL, "/v1/cluster/leader"]],
   transferLeadership: [[OPERATORS, "/v1/cluster/leader", { target: "n1" }]],
   compact: [[OPERATORS, "/v1/admin/compact", { revision: 1 }]],
-  // An operator without the right to read is no reader.
+  // A backup requires read permission as well as operator rights.
   backup: [[ROOT, "/v1/admin/backup"]],
   hash: [[OPERATORS, "/v1/admin/hash"]],
   snapshot: [[OPERATORS, "/v1/admin/snapshot"]],
@@ -142,7 +142,7 @@ export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
   getUiFile: [[OPEN, "/ui/main.js"]],
 };
 
-/** What is served besides, for clients of etcd. */
+/** The health and metrics routes that exist for compatibility with etcd. */
 export const plainRows: Readonly<Record<string, typeof OPEN | readonly User[]>> = {
   "/health": OPEN,
   "/metrics": OPEN,
@@ -159,7 +159,7 @@ const fresh = { key: bytes("s/new"), value: bytes("v") };
 const gone = { key: bytes("s/gone") };
 const leader = { name: bytes("s/e"), key: bytes("s/e/none"), rev: "1" };
 
-/** Operations of transactions, which may be in each other. */
+/** Transaction operations, which are also tested in nested transactions. */
 const OPERATIONS: readonly (readonly [readonly User[], Json])[] = [
   [READERS, { requestRange: secret }],
   [READERS, { requestRange: { ...secret, countOnly: true } }],
@@ -230,7 +230,7 @@ export const rpcRows: Readonly<Record<string, readonly RpcRow[]>> = {
   "etcdserverpb.Maintenance/MoveLeader": [[OPERATORS, { targetID: "1" }]],
   "etcdserverpb.Maintenance/Downgrade": [[OPERATORS, { action: "CANCEL" }]],
   "etcdserverpb.Auth/AuthEnable": [[ROOT, {}]],
-  // Root may, but then there would be nothing to test any more.
+  // Root is allowed but skipped, because it would disable authentication for the other tests.
   "etcdserverpb.Auth/AuthDisable": [[[], {}]],
   "etcdserverpb.Auth/AuthStatus": [[OPEN, {}]],
   "etcdserverpb.Auth/Authenticate": [[OPEN, { name: "reader", password: "reader" }]],

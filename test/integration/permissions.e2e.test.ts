@@ -1,4 +1,4 @@
-/** Everybody asks for every operation of every front end: `permission-rows.ts` has who may. */
+/** Runs every operation of every API as every user, against `permission-rows.ts`. */
 import { request as httpRequest } from "node:http";
 import { type DescMessage, fromJson, type JsonValue, toJsonString } from "@bufbuild/protobuf";
 import type { FastifyInstance } from "fastify";
@@ -34,21 +34,21 @@ const ASKERS: readonly Asker[] = ["anonymous", ...USERS];
 interface Answer {
   readonly status: number;
   readonly headers: Readonly<Record<string, unknown>>;
-  /** The beginning, if there is more. */
+  /** The body, or the first chunk of a stream. */
   readonly text: string;
 }
 
 let cluster: Cluster;
 let client: RpcClient;
 let url: string;
-/** What the rows name. */
+/** The values of the placeholders in the rows. */
 const made: Record<string, string> = {};
 
 function headersOf(asker: Asker): Record<string, string> {
   return asker === "anonymous" ? {} : basic(asker, asker);
 }
 
-/** The path is sent as it is. Of a stream, only the beginning is read. */
+/** Sends the path without normalizing it. Reads only the first chunk of a stream. */
 function ask(
   [method, path]: readonly [string, string],
   body: unknown,
@@ -125,7 +125,7 @@ function keepsSecrets(asker: Asker, text: string, what: string): void {
   expect(text, what).not.toContain(Buffer.from(SECRET).toString("base64").slice(0, -4));
 }
 
-/** With the texts in place that `beforeAll` has made. */
+/** Replaces the placeholders with the values from `beforeAll`. */
 function filled<Value>(value: Value): Value {
   const text = JSON.stringify(value ?? null)
     .replace('"$TOKEN"', made["$TOKEN"] ?? "")
@@ -134,9 +134,9 @@ function filled<Value>(value: Value): Value {
   return (value === undefined ? undefined : JSON.parse(text)) as Value;
 }
 
-/** What a client without the right gets, and nothing more. */
+/** The error codes for unauthorized clients. */
 const REFUSALS = { 401: "AUTH_REQUIRED", 403: "PERMISSION_DENIED" } as const;
-/** Of every answer, also to clients without a user. */
+/** The headers that any response may have, even for an unauthenticated client. */
 const PLAIN_HEADERS = `
   connection content-type content-length date keep-alive cache-control www-authenticate
   request-id quorate-node quorate-leader quorate-term
@@ -154,7 +154,7 @@ function checkHttp(asker: Asker, isAllowed: boolean, answer: Answer, what: strin
   expect(JSON.parse(text), what).toMatchObject({ code: REFUSALS[refused], details: {} });
 }
 
-/** First those who may not, as the others may delete what it is about. */
+/** Denied users go first, because allowed users may delete the target of the request. */
 function inTurn(who: typeof OPEN | readonly User[]): readonly Asker[] {
   return ASKERS.toSorted((a, b) => Number(mayBe(who, a)) - Number(mayBe(who, b)));
 }
@@ -163,7 +163,7 @@ function mayBe(who: typeof OPEN | readonly User[], asker: Asker): boolean {
   return who === OPEN || (asker !== "anonymous" && who.includes(asker));
 }
 
-test("every operation has a row, and nothing is open that is not said to be", () => {
+test("every operation and gateway route has a row in the permission matrix", () => {
   expect(Object.keys(httpRows)).toEqual(OPERATIONS.map(({ id }) => id));
   expect(Object.keys(rpcRows).map((name) => `/${name}`)).toEqual([...methods.keys()]);
   const paths: string[] = [];
@@ -195,7 +195,7 @@ test.each(Object.entries(plainRows))("%s", async (path, who) => {
   }
 });
 
-/** The errors of etcd for clients without the right. */
+/** etcd's error messages for unauthorized clients. */
 const DENIED = {
   anonymous: "etcdserver: user name is empty",
   user: "etcdserver: permission denied",
@@ -208,7 +208,7 @@ function checkRpc(asker: Asker, isAllowed: boolean, text: string, what: string):
   else expect(text, what).toContain(denied);
 }
 
-/** The first answer of a call, or how it ended, as text. */
+/** The first response of a call and its status, as text. */
 async function firstOf(name: string, request: unknown, asker: Asker): Promise<string> {
   const { method } = must(methods.get(`/${name}`), `no ${name}`);
   const call = client.open<DescMessage, DescMessage>(method as never, headersOf(asker));

@@ -1,4 +1,4 @@
-/** An entry that no node can apply: the log names it, and `quorate recover` goes back before it. */
+/** An entry that no node can apply is logged, and `quorate recover` truncates the log there. */
 import { expect, onTestFinished, test } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { must } from "../../src/lib/assert.ts";
@@ -11,7 +11,7 @@ import { put } from "../kv/fixtures.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 
-/** A put that ends too early, and a valid one after it. */
+/** A truncated put, followed by a valid one. */
 const COMMANDS = [Uint8Array.of(1, 1), encodeCommand(put("later", "v"))];
 
 /** Returns the position of the first command. */
@@ -32,7 +32,7 @@ async function statusOf({ url }: Member, key: string, method = "GET"): Promise<n
   return (await fetch(`${url}/v1/kv/${key}`, { method, body })).status;
 }
 
-test("a cluster that fails on a committed entry comes back with all that was before", async () => {
+test("a cluster that crashes on a committed entry recovers all earlier writes", async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const leader = await cluster.leader();

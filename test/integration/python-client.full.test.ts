@@ -1,4 +1,4 @@
-/** A Python client that a common generator makes of `/openapi.json` reads, writes and lists. */
+/** Tests a Python client that is generated from `/openapi.json`. */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -33,7 +33,7 @@ const folder = mkdtempSync(join(tmpdir(), "quorate-python-"));
 const run = promisify(execFile);
 const python = programIn(folder, "python");
 
-/** Null: the generator is installed. Otherwise, why there is none. */
+/** The reason to skip the test, or null if the generator is installed. */
 const generatorMissing = await installPython(folder, GENERATOR);
 if (generatorMissing !== null) rmSync(folder, { recursive: true, force: true });
 
@@ -50,7 +50,7 @@ test.skipIf(generatorMissing !== null)(
     const generator = programIn(folder, "openapi-python-client");
     const output = join(folder, "quorate_client");
     const config = join(folder, "config.yaml");
-    writeFileSync(config, "post_hooks: []"); // Nobody reads it, so it needs no formatting.
+    writeFileSync(config, "post_hooks: []"); // The generated code needs no formatting.
     const generate = [
       "generate",
       "--url",

@@ -1,4 +1,4 @@
-/** Under load every node of a cluster is replaced by another, and no client notices (M9). */
+/** Every node of a cluster is replaced under load, without a failed request. */
 import { expect, onTestFinished, test } from "vitest";
 import { call } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
@@ -10,7 +10,7 @@ async function hashesOf(members: readonly Member[], revision: unknown): Promise<
   return replies.map(({ status, body }) => (status === 200 ? body["hash"] : body));
 }
 
-test("3 → 5 → 3 under 64 writers, with every node replaced: nothing fails or is lost", {
+test("replacing every node under 64 writers fails no request and loses no write", {
   timeout: 300_000,
 }, async () => {
   const cluster = await Cluster.start();

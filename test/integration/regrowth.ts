@@ -12,13 +12,13 @@ interface ClusterBody {
   readonly members: readonly { readonly name: string; readonly role: string }[];
 }
 
-/** Null: the node has just started, and does not know yet. */
+/** Returns null if the node has just started and does not know the members yet. */
 async function clusterAt(node: Member): Promise<ClusterBody | null> {
   const { status, body } = await call(`${node.url}/v1/cluster`);
   return status === 200 ? (body as unknown as ClusterBody) : null;
 }
 
-/** Waits until the node knows exactly these voters, and of no change. */
+/** Waits until the node reports exactly these voters and no change in progress. */
 async function settled(node: Member, voters: readonly Member[]): Promise<void> {
   const expected = names(voters);
   const isSo = async () => {
@@ -42,7 +42,7 @@ export function names(members: readonly { readonly name: string }[]): string {
 export class Regrowth {
   readonly cluster: Cluster;
   readonly writers: WanderingWriters;
-  /** When each process was told to end. */
+  /** The time at which each removed node was sent SIGTERM. */
   readonly endedAt = new Map<string, number>();
   members: readonly Member[];
 
@@ -52,7 +52,7 @@ export class Regrowth {
     this.writers = new WanderingWriters(this.members, WRITERS);
   }
 
-  /** New nodes, at the same time, until they are voters. Clients get to know them then. */
+  /** Adds nodes concurrently, waits until they are voters, and adds them to the writers. */
   async grow(...added: readonly string[]): Promise<void> {
     const young = await Promise.all(added.map((name) => this.cluster.newcomer(name)));
     for (const member of young) member.start();
@@ -62,7 +62,7 @@ export class Regrowth {
     this.writers.know(this.members);
   }
 
-  /** Has another node remove it, and ends it. */
+  /** Removes the member through another node, and stops its process. */
   async shrink(member: Member): Promise<void> {
     this.members = this.members.filter((other) => other !== member);
     const [asked] = this.members;
@@ -79,7 +79,7 @@ export class Regrowth {
     for (const other of this.members) await settled(other, this.members);
   }
 
-  /** From three to five and back, until none of the first three is left; the leader goes last. */
+  /** Replaces all three original nodes, growing to five on the way. Removes the leader last. */
   async replaceAll(): Promise<void> {
     await this.grow("n4", "n5");
     await this.shrink(await this.#oldFollower());
@@ -88,7 +88,7 @@ export class Regrowth {
     await this.shrink(await this.cluster.leader());
   }
 
-  /** One that was there from the beginning, and does not lead. */
+  /** A follower that is one of the original nodes. */
   async #oldFollower(): Promise<Member> {
     const followers = await this.cluster.followers();
     const found = followers.find(({ name }) => ["n1", "n2", "n3"].includes(name));

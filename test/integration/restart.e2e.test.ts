@@ -15,7 +15,7 @@ function firstStaleRead(node: Member) {
   });
 }
 
-/** Where a watch from the present starts. */
+/** The cluster id and the revision at which a new watch starts. */
 async function watchStart(node: Member) {
   const { status, headers, body } = await fetch(`${node.url}/v1/watch?key=k&consistency=stale`);
   await body.cancel();
@@ -23,7 +23,7 @@ async function watchStart(node: Member) {
   return [headers.get("quorate-cluster-id"), headers.get("quorate-store-revision")];
 }
 
-test("a node serves and backs up what it served before, and is ready once caught up", async () => {
+test("a restarted node serves its old state, and is ready only once caught up", async () => {
   await using cluster = await Cluster.start({ partitionable: true });
   const [node] = await cluster.followers();
   const other = cluster.members.find((member) => member !== node);
@@ -41,7 +41,7 @@ test("a node serves and backs up what it served before, and is ready once caught
   expect(Buffer.from(await backup.arrayBuffer()).includes("served")).toBe(true);
   await restarted.said(/^a backup at revision \d+ may lack acknowledged writes/);
 
-  // It hears the leader, but none of its requests arrive.
+  // The node receives the leader's messages, but its own requests are dropped.
   node.proxy.heal();
   await until("it knows a leader", async () => (await node.status())?.leader);
   const linearizable = await call(`${keyUrl(node, "k")}?timeout=200ms`);

@@ -1,4 +1,4 @@
-/** The format of a cluster that is restored from a backup of the newest one. */
+/** The format version of a cluster that is restored from a backup in the newest format. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -11,7 +11,7 @@ import { call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 
-test("it is written in format 2, and raised at once although a member is missing", async () => {
+test("a restore writes format 2, which is raised even while a member is missing", async () => {
   await using cluster = await Cluster.start({ stopped: true });
   const file = join(cluster.folder, "backup");
   const lab = await Lab.start(["old"]);

@@ -1,4 +1,4 @@
-/** `--backup-to`: clusters that make backups by themselves, and others that are made from those. */
+/** Scheduled backups with `--backup-to`, and restores from them. */
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -18,13 +18,13 @@ async function start(settings: Settings, options: ClusterOptions = {}): Promise<
   return cluster;
 }
 
-/** The lines of all members about the backups that they have made. */
+/** The log messages of all members about their backups. */
 const made = (cluster: Cluster) => cluster.members.flatMap(linesOf);
 const linesOf = (member: Member) => {
   return member.process.messages("info").filter((line) => line.startsWith("backup to "));
 };
 
-/** Makes a cluster of one from the newest backup there, and reads a key of it. */
+/** Restores a single node from the newest backup in `from`, and reads a key. */
 async function restored(from: string, key: string): Promise<string> {
   const cluster = await start({}, { size: 1, stopped: true });
   const member = cluster.member("n1");
@@ -36,14 +36,14 @@ async function restored(from: string, key: string): Promise<string> {
   return get(member, key);
 }
 
-test("the nodes make backups by themselves, also when some die", async () => {
+test("scheduled backups continue after the node that made them is killed", async () => {
   const place = join(folder, "shared");
   const settings = { "backup-to": place, "backup-every": "2s", "backup-keep": 2 };
   const cluster = await start(settings);
   await until("there are two backups", () => made(cluster).length >= 2);
   const maker = cluster.members.find((member) => linesOf(member).length > 0);
   await maker?.kill();
-  // A backup that it had begun stays for ten minutes.
+  // A partial backup of the killed node is kept for ten minutes.
   const abandoned = readdirSync(place).filter((name) => name.endsWith(".tmp"));
   const files = () => readdirSync(place).filter((name) => !abandoned.includes(name));
   const leader = await cluster.leader();
@@ -59,7 +59,7 @@ test("the nodes make backups by themselves, also when some die", async () => {
   expect(await restored(place, "late")).toBe("is there");
 });
 
-test("a place that takes nothing is a line in the log, and the next try comes", async () => {
+test("a failed scheduled backup is logged and retried", async () => {
   const place = join(folder, "later");
   writeFileSync(place, "this is a file");
   const cluster = await start({ "backup-to": place, "backup-every": "1s" }, { size: 1 });

@@ -1,4 +1,4 @@
-/** Clients that never read, that give up, and too many of them: one real node (K8, section 7). */
+/** One real node with clients that never read, disconnect early, or exceed the limit. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
@@ -14,9 +14,9 @@ import { WatchClient } from "../support/watch-client.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
-/** Much less than what would be held for clients that never read, and more than a heap's breath. */
+/** Far below what unbounded buffering would take, and above normal heap fluctuation. */
 const GROWTH_MAX_BYTES = 256 * MIB;
-/** All that may be unread, and as much again for how it is made. */
+/** The budget for unsent responses, doubled for the garbage of building them. */
 const UNSENT_GROWTH_MAX_BYTES = 2 * memoryAllowances().requests;
 
 let cluster: Cluster;
@@ -37,11 +37,11 @@ afterAll(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
-/** A connection that sends this, and reads nothing. */
+/** Opens a connection that sends `text` and never reads. */
 async function deaf(text: string, localAddress = "127.0.0.2"): Promise<Socket> {
   const { port } = new URL(node.url);
   const socket = connect({ host: "127.0.0.1", port: Number(port), localAddress });
-  socket.on("error", () => {}); // A reset is an end, too.
+  socket.on("error", () => {}); // Resets are expected.
   sockets.push(socket);
   await once(socket, "connect");
   socket.pause();
@@ -53,24 +53,24 @@ function get(path: string, more = ""): string {
   return `GET ${path} HTTP/1.1\r\nhost: localhost\r\n${more}\r\n`;
 }
 
-/** Bytes of memory that the node has. */
+/** The node's resident memory, in bytes. */
 function memory(): number {
   const status = readFileSync(`/proc/${node.process.pid}/status`, "utf8");
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]) * KIB;
 }
 
-/** Connections that the node has with the clients of this file: others come from 127.0.0.1. */
+/** Counts the node's connections to the slow clients. Other clients use 127.0.0.1. */
 function connections(): number {
   const port = Number(new URL(node.url).port).toString(16).toUpperCase().padStart(4, "0");
   const lines = readFileSync("/proc/net/tcp", "utf8").split("\n");
-  // Local address, remote address, and whether it is established, or was closed by the other only.
+  // Matches the local address, the remote address, and the state ESTABLISHED or CLOSE_WAIT.
   const wanted = new RegExp(
     `^ *\\d+: 0100007F:${port} (?!0100007F)[0-9A-F]{8}:[0-9A-F]{4} (01|08) `,
   );
   return lines.filter((line) => wanted.test(line)).length;
 }
 
-/** What the clients of this file get when they read another key. */
+/** The status of a read from the address of the slow clients. */
 async function statusOfRead(): Promise<number | undefined> {
   const asked = request(`${node.url}/keys/other/`, { localAddress: "127.0.0.2", agent: false });
   const [response] = await once(asked.end(), "response");
@@ -78,17 +78,17 @@ async function statusOfRead(): Promise<number | undefined> {
   return response.statusCode;
 }
 
-/** Somebody else writes and reads, in the time that a request has. */
+/** Checks that another client can write and read within the request timeout. */
 async function expectServed(): Promise<void> {
   await put(node, "other", "v");
   expect((await call(`${node.url}/keys/other/`)).body).toEqual({ value: "v" });
 }
 
 describe("clients that never read", () => {
-  test("watches of a busy prefix hold little, and are closed in the end (K8)", async () => {
+  test("watches of a busy prefix use bounded memory, and are eventually closed", async () => {
     const reader = new WatchClient([node], "/v1/watch?prefix=busy/");
     await until("the reader watches", () => reader.messages.length > 0);
-    // Each has a selection of its own, so that none shares what it is told with another.
+    // Each watch has a different filter, so that none shares encoded events with another.
     for (const prefix of ["b", "bu", "bus", "busy", "busy/"]) {
       for (const events of ["put", "put,delete", "put,expire"]) {
         await deaf(get(`/v1/watch?prefix=${prefix}&events=${events}`));
@@ -100,7 +100,7 @@ describe("clients that never read", () => {
       const batch = Array.from({ length: 16 }, (_, at) => put(node, `busy/${at}`, value));
       await Promise.all(batch);
     }
-    // All of it for each of them would be 600 MiB; the history itself has 40.
+    // Buffering every event for every watch would take 600 MiB. The history takes 40 MiB.
     expect(memory() - before).toBeLessThan(GROWTH_MAX_BYTES);
     await expectServed();
     const puts = () => reader.messages.filter(({ event }) => event === "put");
@@ -111,15 +111,15 @@ describe("clients that never read", () => {
     await reader.close();
   });
 
-  test("watches that share nothing hold no more together than answers may (K8)", async () => {
+  test("watches that share no buffers stay within the response memory budget", async () => {
     const name = "w".repeat(150);
-    // One byte of these is six of JSON: for all of them, 900 MiB.
+    // Each byte takes six bytes in JSON, which makes 900 MiB for all watches.
     const value = "\u0001".repeat(MIB);
     for (let at = 1; at <= name.length; at++) {
       await deaf(get(`/v1/watch?prefix=${name.slice(0, at)}`));
     }
     const before = memory();
-    // The answer has no value, and so does not wait behind what is told.
+    // This response contains no value, so it does not wait for memory behind the events.
     await call(`${node.url}/v1/kv/${name}`, { method: "PUT", body: { value } });
     let most = 0;
     const isFull = async () => (await statusOfRead()) === 503 || connections() < name.length;
@@ -134,7 +134,7 @@ describe("clients that never read", () => {
     await expectServed();
   });
 
-  test("large answers that are asked for all at once are not made all at once", async () => {
+  test("large responses to pipelined requests are not all built at once", async () => {
     const value = "v".repeat(MIB);
     for (let at = 0; at < 4; at++) await put(node, `large/${at}`, value);
     const before = memory();
@@ -148,12 +148,12 @@ describe("clients that never read", () => {
       most = Math.max(most, memory());
     }
     expect(connections()).toBe(8);
-    // All of them would be 2 GiB.
+    // All responses together would take 2 GiB.
     expect(most - before).toBeLessThan(GROWTH_MAX_BYTES);
   });
 });
 
-test("long polls that are given up are forgotten", async () => {
+test("abandoned long polls release their connections", async () => {
   const { headers } = await put(node, "polled", "v");
   const since = String(headers["quorate-revision"]);
   expect(since).toMatch(/^\d+$/);
@@ -167,7 +167,7 @@ test("long polls that are given up are forgotten", async () => {
 
 test("connections beyond the cap are closed, the node stays responsive, and recovers", async () => {
   const { connectionsMax } = clientServerLimits;
-  // Through one connection that was there before.
+  // This opens a connection before the limit is reached.
   await expectServed();
   const perAddress = 1_000;
   const addresses = Math.ceil(connectionsMax / perAddress) + 1;
@@ -183,7 +183,7 @@ test("connections beyond the cap are closed, the node stays responsive, and reco
   await expectServed();
 });
 
-/** Opens connections that are good, and idle. Returns how many of them have ended. */
+/** Opens valid, idle connections. Returns a function that counts the closed ones. */
 async function hold(count: number, localAddress: string): Promise<() => number> {
   let ended = 0;
   for (let at = 0; at < count; at += 100) {

@@ -1,4 +1,4 @@
-/** How a single node starts where it should not, and how it stops. */
+/** Startup errors and shutdown of a single node. */
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -29,7 +29,7 @@ test("a single node works alone, and keeps its data", async () => {
   expect(await call(keyUrl(node, "k"))).toMatchObject({ body: { value: "v" } });
 });
 
-test.each(["client-listen", "peer-listen"])("a port that is taken for --%s", async (flag) => {
+test.each(["client-listen", "peer-listen"])("a --%s port in use is fatal", async (flag) => {
   const taken = createServer().listen(0, "127.0.0.1");
   await once(taken, "listening");
   const address = taken.address();
@@ -44,7 +44,7 @@ test.each(["client-listen", "peer-listen"])("a port that is taken for --%s", asy
   taken.close();
 });
 
-test("a client of etcd that comes while a node starts gets its answer", async () => {
+test("an etcd client that connects during startup gets a response", async () => {
   node.start();
   await until("it listens", async () => {
     const probe = connect(Number(new URL(node.url).port), "127.0.0.1");
@@ -61,7 +61,7 @@ test("a client of etcd that comes while a node starts gets its answer", async ()
   expect(put).toHaveProperty("header");
 });
 
-test("a data directory that cannot be made", async () => {
+test("a data directory that cannot be created is fatal", async () => {
   const file = join(cluster.folder, "file");
   writeFileSync(file, "");
   const process = node.start({ "data-dir": join(file, "data") });
@@ -71,14 +71,14 @@ test("a data directory that cannot be made", async () => {
   ]);
 });
 
-test("the configuration in force is logged, as flags", async () => {
+test("the effective configuration is logged as flags", async () => {
   const process = node.start();
   const line = await process.said(/^quorate .* starts:/);
   expect(line).toContain(`--name n1 --data-dir ${node.dataDir} --client-listen 127.0.0.1:`);
   expect(line).toContain("--heartbeat-ms 100 --election-ms 500 ");
 });
 
-test("HTTP answers before there is a leader: not ready", async () => {
+test("HTTP responds with NOT_READY before there is a leader", async () => {
   await using three = await Cluster.start({ stopped: true });
   const lonely = three.members[0] as Member;
   const process = lonely.start();
@@ -116,7 +116,7 @@ test("SIGTERM: an idle connection is closed while running requests may still fin
   expect(await stopping).toEqual({ code: 0, signal: null });
 });
 
-test("SIGTERM: no client of etcd is told that a write was refused, and it was done", async () => {
+test("on SIGTERM, no write that an etcd client saw refused is applied", async () => {
   node.start();
   await until("it is ready", () => node.isReady());
   const client = new RpcClient(node.url);

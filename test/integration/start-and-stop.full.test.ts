@@ -6,14 +6,14 @@ import { freePorts } from "../support/ports.ts";
 import { startSteady } from "../support/steady.ts";
 import { until } from "../support/until.ts";
 
-/** It ends with the test. */
+/** Starts a cluster that is disposed of when the test ends. */
 async function clusterOfThree(options: ClusterOptions = {}): Promise<Cluster> {
   const three = await Cluster.start(options);
   onTestFinished(() => three[Symbol.asyncDispose]());
   return three;
 }
 
-/** Its leader neither steps down soon without followers, nor is replaced after a stall. */
+/** A cluster whose leader survives stalls, and is slow to step down without followers. */
 async function steadyThree() {
   const three = await clusterOfThree({ stopped: true });
   const leader = await startSteady(three);
@@ -29,7 +29,7 @@ test("a new cluster takes a large lease id as soon as it is ready", async () => 
   expect(reply).toMatchObject({ status: 200, body: { ID: body.ID } });
 });
 
-test("SIGTERM of a leader that nobody can follow: it says so, and that is no error", async () => {
+test("a leader without followers exits cleanly on SIGTERM, and logs no warning", async () => {
   const { leader, followers } = await steadyThree();
   await Promise.all(followers.map((follower) => follower.kill()));
   expect(await leader.stop()).toEqual({ code: 0, signal: null });
@@ -38,7 +38,7 @@ test("SIGTERM of a leader that nobody can follow: it says so, and that is no err
   expect(leader.process.messages("warn")).toEqual([]);
 });
 
-test("a node of another cluster is refused, and disturbs nobody (E15)", async () => {
+test("a node of another cluster is refused, and causes no election", async () => {
   const { three, leader } = await steadyThree();
   const before = await leader.status();
   const [stranger] = three.members;
@@ -58,7 +58,7 @@ test("a node of another cluster is refused, and disturbs nobody (E15)", async ()
   expect(stranger?.isRunning).toBe(true);
 });
 
-/** A leader whose followers stand still, with a write that waits for them. */
+/** A leader with paused followers and an uncommitted write. */
 async function leaderWithWrite() {
   const { leader, followers } = await steadyThree();
   for (const follower of followers) follower.process.signal("SIGSTOP");
@@ -70,7 +70,7 @@ async function leaderWithWrite() {
   return { leader, followers, write };
 }
 
-test("SIGTERM: what is under way is answered, and the exit code is 0", async () => {
+test("on SIGTERM, in-flight requests complete and the exit code is 0", async () => {
   const { leader, followers, write } = await leaderWithWrite();
   const stopping = leader.stop();
   await leader.process.said(/^SIGTERM/);
@@ -80,7 +80,7 @@ test("SIGTERM: what is under way is answered, and the exit code is 0", async () 
   expect(leader.process.messages("fatal")).toEqual([]);
 });
 
-test("a second signal ends it at once", async () => {
+test("a second signal forces an immediate exit", async () => {
   const { leader, write } = await leaderWithWrite();
   const failed = write.catch(() => "cut off");
   leader.process.signal("SIGTERM");

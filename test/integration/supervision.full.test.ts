@@ -1,4 +1,4 @@
-/** A node whose supervisor does not read its log, or has taken its directory or its disk away. */
+/** A supervised node whose log output is blocked, or whose data directory or disk fails. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
@@ -17,7 +17,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** How a shell gives a program such outputs. */
+/** Shell scripts that run a program with each kind of output. */
 const OUTPUTS = {
   "a full pipe": 'mkfifo full; exec 3<>full; head -c 65536 /dev/zero >&3; exec "$@" >full 2>&1',
   "a pipe without a reader": 'mkfifo gone; exec 3<>gone 4>gone 3<&-; exec "$@" >&4 2>&4',
@@ -26,7 +26,7 @@ const OUTPUTS = {
   "the journal of systemd": 'SYSTEMD_EXEC_PID=$$ exec "$@" >journal 2>&1',
 } as const;
 
-/** A node that is a cluster of its own, once it has taken a write. */
+/** Starts a single-node cluster, and waits until it has accepted a write. */
 async function lonelyNode(
   output: keyof typeof OUTPUTS,
   name: string,
@@ -56,7 +56,7 @@ async function lonelyNode(
   return { url, dataDir, child, exited };
 }
 
-test("whatever becomes of its log, a node serves, and ends when it is told to", async () => {
+test("a node serves and stops cleanly when its log output is blocked or closed", async () => {
   const ends = [
     ["a full pipe", "SIGTERM"],
     ["a pipe without a reader", "SIGHUP"],
@@ -71,7 +71,7 @@ test("whatever becomes of its log, a node serves, and ends when it is told to", 
   await Promise.all(nodes);
 });
 
-test("systemd reloads it: it goes on, also without certificates", async () => {
+test("under systemd, SIGHUP does not stop a node without certificates", async () => {
   const { child, exited } = await lonelyNode("the journal of systemd", "service");
   child.kill("SIGHUP");
   const journal = () => readFileSync(join(folder, "journal"), "utf8");
@@ -97,7 +97,7 @@ test("the unit's reload command does not end a node that is still starting", asy
   expect(await exited).toEqual([0, null]);
 });
 
-test("its directory is removed: it acknowledges nothing, and ends", async () => {
+test("a node whose data directory is removed acknowledges no write, and exits", async () => {
   rmSync(join(folder, "full"), { force: true });
   const { url, dataDir, exited } = await lonelyNode("a full pipe", "removed");
   rmSync(dataDir, { recursive: true });
@@ -108,12 +108,12 @@ test("its directory is removed: it acknowledges nothing, and ends", async () => 
   expect(await exited).toEqual([1, null]);
 });
 
-test("its disk hangs: a second signal ends it at once", async () => {
+test("a second signal forces an exit while the disk hangs", async () => {
   const cluster = await Cluster.start({ size: 1, stopped: true });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const node = cluster.members[0] as Member;
   mkdirSync(node.dataDir);
-  // To open a pipe that nobody reads takes until somebody does.
+  // Opening a FIFO blocks until its other end is opened.
   execFileSync("mkfifo", [join(node.dataDir, "wal-0000000000000001.log")]);
   const process = node.start();
   await process.said(/^quorate .* starts: /);

@@ -1,4 +1,4 @@
-/** Nodes that only know each other by their certificates, and clients of every kind. */
+/** A cluster with mutual TLS between peers, and the TLS errors that clients see. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
@@ -50,13 +50,13 @@ async function isReady(port: number | undefined): Promise<void> {
   await until(`the node at ${port} is ready`, isOk);
 }
 
-/** The options of a client that shows this certificate. */
+/** The flags of a client that presents this certificate. */
 function shown(name: string): string[] {
   const file = (ending: string) => certificates.file(`${name}.${ending}`);
   return ["--cacert", certificates.file("ca.crt"), "--cert", file("crt"), "--key", file("key")];
 }
 
-test("a node joins over https, once its certificate is its own", async () => {
+test("a node joins over https only with a certificate for its own name", async () => {
   const settings = { join: `https://localhost:${ports[0]}` };
   const wrong = start(1, settings, "n9");
   await wrong.said(
@@ -93,7 +93,7 @@ test("nodes with the longest names find each other", async () => {
 
 const health = () => checkGrpcHealth(certificates.identity("alice"), ports[0]);
 
-test("etcd's API is there over HTTP/2", async () => {
+test("the etcd API is served over HTTP/2 with TLS", async () => {
   expect(await health()).toBe("0");
 });
 
@@ -105,12 +105,12 @@ test("HTTP/2 without ALPN is accepted, and not mistaken for the next connection"
   const [frame] = await once(socket, "data");
   expect(frame[3], "the type of a SETTINGS frame").toBe(4);
   socket.destroy();
-  // The next client is not taken for that one, too: its calls would be done and answered twice.
+  // The next connection must not inherit that one's state, or its calls would run twice.
   expect([await health(), await health()]).toEqual(["0", "0"]);
   expect(nodes[0]?.exit).toBeNull();
 });
 
-test("each mistake of a client is told in one line", async () => {
+test("each TLS mistake of a client gives a one-line error", async () => {
   const https = `https://localhost:${ports[0]}`;
   const bad = ["expired", "early"].map((name, i) => {
     const files = certificates.forClients(name);
@@ -146,7 +146,7 @@ test("each mistake of a client is told in one line", async () => {
   await Promise.all(told);
 });
 
-/** Pretends to be a node. Resolves to the first bytes that it is sent, as text. */
+/** Acts as a fake node, and resolves to the first bytes that it receives. */
 async function overheard(lure: (address: string) => unknown): Promise<string> {
   const first = Promise.withResolvers<Buffer>();
   const server = createServer((socket) => {
@@ -166,7 +166,7 @@ async function overheard(lure: (address: string) => unknown): Promise<string> {
 /** The first bytes of TLS. */
 const HANDSHAKE = "\x16\x03";
 
-test.each(["initial-cluster", "join"])("http:// in --%s gets no plain text", async (flag) => {
+test.each(["initial-cluster", "join"])("http:// in --%s still uses TLS", async (flag) => {
   const [clientPort, peerPort] = await freePorts(2);
   const heard = await overheard((address) => {
     const founders = `n1=https://127.0.0.1:${peerPort},n2=http://${address}`;

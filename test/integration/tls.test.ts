@@ -1,4 +1,4 @@
-/** TLS of a real node: who gets in, who does not and why, and files that change while it runs. */
+/** TLS on a real node: certificate checks, rejection reasons, and reloading of files. */
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
@@ -20,14 +20,14 @@ import { until } from "../support/until.ts";
 const folder = temporaryDirectory();
 let own: Certificates;
 let foreign: Certificates;
-/** Its two fellows are never started, so it waits for them, and answers what needs no data. */
+/** Its two peers are never started, so it serves only requests that need no data. */
 let node: NodeProcess;
 let clients = 0;
 let peers = 0;
 /** Symbolic links, as Kubernetes mounts certificates. */
 const mounted = join(folder, "mounted");
 
-/** Puts files in place at once, as the kubelet does. */
+/** Swaps in the files atomically, as the kubelet does. */
 function mount(version: string, files: Readonly<Record<string, string>>): void {
   const data = join(mounted, version);
   mkdirSync(data, { recursive: true });
@@ -79,12 +79,12 @@ beforeAll(async () => {
 
 afterAll(() => node.kill());
 
-/** Asks for something that needs a certificate, but no data. */
+/** Sends a request that needs a certificate, but no data. */
 async function ask(agent: Agent, url = `https://127.0.0.1:${clients}/version`): Promise<Reply> {
   return call(url, { dispatcher: agent });
 }
 
-/** What a node says first to another one. */
+/** Sends the peer handshake request. */
 async function hello(agent: Agent, from = "n2"): Promise<Reply> {
   const peerUrl = `https://127.0.0.1:${peers}`;
   const { body } = await call(`http://127.0.0.1:${clients}/version`);
@@ -114,7 +114,7 @@ describe.each(REASONS)("a certificate that is %s", (state, reason) => {
   });
 });
 
-test("one of another authority, or none, is refused at both ports", async () => {
+test("a missing certificate, or one from another CA, is refused at both ports", async () => {
   const reasons = [/untrusted CA/, /requires a client certificate/];
   for (const [at, name] of ["alice", null].entries()) {
     const peer = name === null ? null : "n2";
@@ -125,7 +125,7 @@ test("one of another authority, or none, is refused at both ports", async () => 
   }
 });
 
-test("the peer port takes only the certificate of the node that speaks", async () => {
+test("the peer port accepts a node's certificate, and refuses a user's", async () => {
   const answers = [
     [await hello(own.agent("n2")), 412, /belongs to another cluster/],
     [await hello(own.agent("alice")), 403, /not for a node/],
@@ -135,7 +135,7 @@ test("the peer port takes only the certificate of the node that speaks", async (
   }
 });
 
-test("health checks need neither TLS nor a certificate; nothing else goes without", async () => {
+test("only health checks are served without TLS or a certificate", async () => {
   const plain = `http://127.0.0.1:${clients}`;
   expect((await fetch(`${plain}/livez`)).status).toBe(200);
   const agent = own.agent(null);
@@ -179,7 +179,7 @@ test("a client that offers HTTP/2 gets it", async () => {
   expect(await Promise.all(chosen)).toEqual(["h2", "h2", "http/1.1"]);
 });
 
-test("a slow key exchange is only for clients that know no other", async () => {
+test("a slow key exchange is used only if the client supports no other", async () => {
   const chosen = ["P-384:X25519", "P-384"].map(async (ecdhCurve) => {
     const options = { ...own.identity("alice"), ecdhCurve, port: clients, host: "localhost" };
     const socket = connectTls(options);
@@ -193,16 +193,16 @@ test("a slow key exchange is only for clients that know no other", async () => {
   expect(slow).toMatchObject({ name: "secp384r1" });
 });
 
-test("TLS 1.1 is too old", async () => {
+test("TLS 1.1 is refused", async () => {
   const old = { minVersion: "TLSv1", maxVersion: "TLSv1.1", ciphers: "ALL:@SECLEVEL=0" } as const;
   const socket = connectTls({ ...own.identity("alice"), ...old, port: clients, host: "localhost" });
   await expect(once(socket, "secureConnect")).rejects.toThrow(/protocol version/);
 });
 
-test("500 handshakes that never end are closed, and others are served before that", async () => {
+test("500 stalled handshakes time out, and other clients are served meanwhile", async () => {
   const begun = Array.from({ length: 500 }, (_, at): Socket => {
     const socket = connect(at % 2 === 0 ? clients : peers, "127.0.0.1");
-    // Some say nothing at all, and some stop in the middle.
+    // Half of the clients send nothing, and half stop during the handshake.
     if (at % 4 < 2) socket.write(Buffer.from([0x16, 3, 1, 1, 0]));
     return socket;
   });
@@ -223,7 +223,7 @@ async function serial(): Promise<string> {
   return serialNumber;
 }
 
-test("new files are used for new connections, and old connections go on", async () => {
+test("new connections use a renewed certificate, and open connections stay", async () => {
   const agent = own.agent("n3");
   let connections = 0;
   agent.on("connect", () => {
@@ -246,7 +246,7 @@ test("new files are used for new connections, and old connections go on", async 
   expect(connections).toBe(1);
 });
 
-test("SIGHUP reads the files at once, and closes only what is revoked", async () => {
+test("SIGHUP reloads the files, and closes only revoked connections", async () => {
   const [alice, other] = [own.agent("alice"), own.agent("n3")];
   for (const agent of [alice, other]) expect((await ask(agent)).status).toBe(200);
   const lost: Agent[] = [];
@@ -265,7 +265,7 @@ const UPGRADE = "GET / HTTP/1.1\r\nhost: n1\r\nconnection: upgrade\r\nupgrade: x
 test.each([
   ["behind another request", `GET / HTTP/1.1\r\nhost: n1\r\n\r\n${UPGRADE}\r\n`],
   ["with half of a body", `${UPGRADE}content-length: 2\r\n\r\na`],
-])("a stranger who asks the peer port for an upgrade %s ends no node", async (_how, text) => {
+])("an unauthenticated upgrade request %s does not crash the node", async (_how, text) => {
   const socket = connect({ port: peers, host: "127.0.0.1", allowHalfOpen: true });
   socket.resume().write(text);
   await once(socket, "end");

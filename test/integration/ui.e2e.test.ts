@@ -99,7 +99,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     expect(await page.evaluate(unload)).toBe(false);
   });
 
-  test("does not overwrite a change that arrives just before its own", async () => {
+  test("does not overwrite a concurrent change", async () => {
     const interfere = async (route) => {
       await put(node, "app/eu/host-7", "theirs");
       await route.continue();
@@ -307,7 +307,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows("You can see your own account");
   });
 
-  test("has requested nothing from elsewhere, and has had no error", () => {
+  test("has made no request to another origin, and has had no error", () => {
     expect(ui.requests.filter((url) => new URL(url).origin !== node.url)).toEqual([]);
     expect(ui.errors).toEqual([]);
   });

@@ -47,7 +47,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await cluster[Symbol.asyncDispose]();
   });
 
-  test("pages, searches and compares 100,000 keys with a small document", async () => {
+  test("pages, searches and compares 100,000 keys with a small DOM", async () => {
     await ui.shows("100,000 keys", ".pane-head");
     await ui.click("Next", "[aria-label='Pages of big/']");
     await ui.shows("k000099", ".tree .row");
@@ -88,7 +88,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await docs.page.close();
   });
 
-  test("continues at another node when its own is killed, with its session and draft", async () => {
+  test("fails over to another node, and keeps the session and the draft", async () => {
     await ui.go("#/keys?key=big/k000001");
     await ui.signIn("root", PASSWORD);
     await ui.page.getByRole("switch").click();
@@ -129,7 +129,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows("is not responding", ".health");
   });
 
-  test("has requested nothing but from members, and has had no error", () => {
+  test("has sent requests only to members, and has had no error", () => {
     const members = cluster.members.map(({ url }) => url);
     expect(ui.requests.filter((url) => !members.includes(new URL(url).origin))).toEqual([]);
     expect(ui.errors).toEqual([]);

@@ -19,7 +19,7 @@ afterEach(() => cluster[Symbol.asyncDispose]());
 
 const onSocket = () => ({ "client-listen": `unix:${path}`, "client-url": "http://localhost" });
 
-/** Asks on a new connection. 0: there is no answer. */
+/** Sends a request on a new connection. Returns 0 if there is no response. */
 async function statusOf(url: string, identity?: Identity): Promise<number> {
   const dispatcher = new Agent({ connect: { socketPath: path, ...identity } });
   onTestFinished(() => dispatcher.destroy());
@@ -31,7 +31,7 @@ const ready = () => {
   return until("it is ready", async () => (await statusOf("http://localhost/readyz")) === 200);
 };
 
-test("it takes its socket back after a kill, and no other node takes it meanwhile", async () => {
+test("a node reclaims its socket after a kill, and cannot take one that is in use", async () => {
   node.start(onSocket());
   await ready();
   const other = serve({ ...onSocket(), "data-dir": `${node.dataDir}-other` });
@@ -47,20 +47,20 @@ test("it takes its socket back after a kill, and no other node takes it meanwhil
   await ready();
 });
 
-test("a missing folder is named as the problem", async () => {
+test("a missing socket directory is reported", async () => {
   path = join(path, "client.sock");
   const process = node.start(onSocket());
   await process.exited;
   expect(process.messages("fatal").join()).toContain("its directory does not exist");
 });
 
-test("a file that is no socket stays", async () => {
+test("a regular file at the socket path is not replaced", async () => {
   writeFileSync(path, "precious");
   expect(await node.start(onSocket()).exited).toEqual({ code: 1, signal: null });
   expect(readFileSync(path, "utf8")).toBe("precious");
 });
 
-test("clients that begin TLS at once are told apart, though they have no address", async () => {
+test("concurrent TLS clients keep their own identities without remote addresses", async () => {
   const certificates = await Certificates.make(join(dirname(path), "certs"), [node.name]);
   node.start({ ...onSocket(), ...certificates.forClients(node.name), "client-cert-auth": "true" });
   await ready();

@@ -1,4 +1,4 @@
-/** From version 0.1 to this one, a node at a time, while clients write (docs/OPERATIONS.md). */
+/** A rolling upgrade from version 0.1 under write load, as in docs/OPERATIONS.md. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
@@ -11,12 +11,12 @@ import { PROGRAM } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 
 const WRITERS = 4;
-/** Between the writes of each, which leaves the CPU to nodes that start. */
+/** The delay between a writer's requests, which leaves CPU time for starting nodes. */
 const PAUSE_MS = sized(50, 0);
 /** More than version 0.1 can read. */
 const LARGE = "x".repeat(1.2 * 1024 * 1024);
 
-/** Each writer counts upwards in a key of its own. Any write that fails is an error. */
+/** Each writer increments its own key. Any failed write fails the test. */
 class Load {
   readonly counts = Array.from({ length: WRITERS }, () => 0);
   readonly client: QuorateClient;
@@ -26,7 +26,7 @@ class Load {
   constructor(client: QuorateClient) {
     this.client = client;
     this.#running = Promise.all(this.counts.map((_, at) => this.#write(at)));
-    // `stop` tells of it.
+    // `stop` rethrows the error.
     this.#running.catch(() => {});
   }
 
@@ -94,7 +94,7 @@ test("a node of 0.1 that joins a newer cluster is refused until it is upgraded",
   onTestFinished(() => old.remove());
   await using cluster = await Cluster.start({ size: 1, settings: { "snapshot-entries": 10 } });
   const leader = await cluster.leader();
-  // The newcomer needs a snapshot, which it cannot tell from a damaged one.
+  // The new node needs a snapshot, whose format looks like damage to version 0.1.
   for (let left = 40; left > 0; left--) {
     await call(keyUrl(leader, "k"), { method: "POST", body: { value: "v" } });
   }

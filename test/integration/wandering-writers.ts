@@ -1,4 +1,4 @@
-/** Clients that write without pause through every node that they know, and remember every write. */
+/** Clients that write continuously through a changing set of nodes, and record every write. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import { QuorateClient } from "../../src/client/index.ts";
@@ -10,47 +10,47 @@ interface Node {
   readonly url: string;
 }
 
-/** An acknowledged write. Times in milliseconds, of `performance.now()`. */
+/** An acknowledged write. Times are from `performance.now()`. */
 interface Written {
   readonly key: string;
   readonly from: number;
   readonly to: number;
 }
 
-/** A write that nobody acknowledged. */
+/** A write that was not acknowledged. */
 export interface Failure {
   readonly node: string;
-  /** When it was given up. */
+  /** The time of the failure. */
   readonly at: number;
   readonly what: string;
 }
 
-/** After a failure, so that a dead node is not asked in a busy loop. */
+/** The delay after a failure, which avoids a busy loop on a dead node. */
 const PAUSE_MS = 5;
 
 /**
- * Each writer makes one new key after another, and goes to another node with each. A node that was
- * removed says `MEMBER_REMOVED`, which is certain never to be applied: as the API says, the same is
- * asked of the next one, and all that counts as one write. Whatever else goes wrong is a failure.
+ * Each writer creates new keys, and rotates through the nodes. `MEMBER_REMOVED` guarantees that a
+ * write was not applied, so it is retried on the next node and counts as one write. Any other error
+ * is a failure.
  */
 export class WanderingWriters {
   readonly written: Written[] = [];
   readonly failures: Failure[] = [];
-  /** How often `MEMBER_REMOVED` was the answer. */
+  /** The number of `MEMBER_REMOVED` responses. */
   sentOn = 0;
   #known: readonly Node[];
   readonly #agent: Agent;
   readonly #running: readonly Promise<void>[];
   #isStopping = false;
 
-  /** So many, who know these nodes. */
+  /** Starts `count` writers. */
   constructor(nodes: readonly Node[], count: number) {
     this.#known = nodes;
     this.#agent = new Agent({ connections: count });
     this.#running = Array.from({ length: count }, (_, writer) => this.#run(writer));
   }
 
-  /** Replaces the nodes that they know. */
+  /** Replaces the list of nodes. */
   know(nodes: readonly Node[]): void {
     this.#known = nodes;
   }
@@ -62,8 +62,8 @@ export class WanderingWriters {
   }
 
   /**
-   * The 99th percentiles of the writes that ended in each whole window between two moments;
-   * infinite, where none did.
+   * The p99 latency of the writes that ended in each full window between `from` and `to`. A window
+   * without writes yields Infinity.
    */
   p99s({ from, to, windowMs }: { from: number; to: number; windowMs: number }): number[] {
     const count = Math.floor((to - from) / windowMs);
@@ -74,7 +74,7 @@ export class WanderingWriters {
     return windows.map((times) => (times.length === 0 ? Infinity : percentile(times, 99)));
   }
 
-  /** Keys that were acknowledged and are not there, as the node says. */
+  /** The acknowledged keys that this node lacks. */
   async missing(node: Node): Promise<string[]> {
     const client = new QuorateClient({ endpoints: [node.url] });
     const found = new Set<string>();

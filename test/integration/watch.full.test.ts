@@ -1,4 +1,4 @@
-/** Watches over deaths of nodes, snapshots and compaction (http-api.md, section 5; K1 to K6). */
+/** Watches across node failures, snapshot installation and compaction. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { validateStream } from "../watch/validate.ts";
 import { call, type Reply } from "../support/client.ts";
@@ -24,7 +24,7 @@ function watchFrom(nodes: readonly Member[], since: number): WatchClient {
   return new WatchClient(nodes, `/v1/watch?prefix=w/&prev=true&since=${since}`);
 }
 
-/** Waits for the last change, and compares what was told with what happened, line by line. */
+/** Waits for the last change, and compares the received events with the writers' history. */
 async function expectTruth(
   watch: WatchClient,
   { writers, since, compacted = 0 }: { writers: KnownWriters; since: number; compacted?: number },
@@ -40,14 +40,14 @@ async function expectTruth(
   expect(watch.refusals).toEqual([]);
 }
 
-/** Every node can tell all of it once more, from what it kept. */
+/** Checks that every node can replay all events from its history. */
 async function expectReplays(writers: KnownWriters, since: number): Promise<void> {
   for (const member of cluster.members) {
     await expectTruth(watchFrom([member], since), { writers, since });
   }
 }
 
-test("leader and serving node die: nothing is lost or told twice (section 5, K3, K6)", async () => {
+test("no event is lost or duplicated when the leader and the serving node die", async () => {
   const leader = await cluster.leader();
   const [serving, other] = (await cluster.followers()) as [Member, Member];
   const writers = new KnownWriters(cluster.members, WRITERS);
@@ -69,7 +69,7 @@ test("leader and serving node die: nothing is lost or told twice (section 5, K3,
   await expectReplays(writers, 0);
 });
 
-test("a snapshot is installed below a watch: no gap, and nothing goes back (K2)", async () => {
+test("events stay complete and ordered when the serving node installs a snapshot", async () => {
   const leader = await cluster.leader();
   const [serving, other] = (await cluster.followers()) as [Member, Member];
   const writers = new KnownWriters([other, leader], WRITERS);
@@ -86,7 +86,7 @@ test("a snapshot is installed below a watch: no gap, and nothing goes back (K2)"
   await expectReplays(writers, 0);
 });
 
-test("history is forgotten: a watch goes on, and who comes too late is told (K4)", async () => {
+test("an open watch survives compaction, and a late one gets REVISION_COMPACTED", async () => {
   const [serving] = (await cluster.followers()) as [Member];
   const writers = new KnownWriters(cluster.members, WRITERS);
   const watch = watchFrom([serving], 0);
@@ -106,7 +106,7 @@ test("history is forgotten: a watch goes on, and who comes too late is told (K4)
   }
 });
 
-/** Writes large values until something is forgotten. */
+/** Writes large values until the history is compacted. */
 async function fillHistory(): Promise<void> {
   const body = { value: "x".repeat(MIB - 100) };
   const isForgotten = async () => {
@@ -117,10 +117,10 @@ async function fillHistory(): Promise<void> {
   await until("history is compacted", isForgotten);
 }
 
-/** The revision up to which all nodes have forgotten, when they forget no more. */
+/** Waits until compaction has finished on all nodes, and returns the compacted revision. */
 async function endOfCompaction(): Promise<number> {
   const revisionAtEnd = async () => {
-    // What is forgotten is freed with the commands that follow.
+    // Compacted versions are freed by later commands.
     await settled(cluster.members, "/v1/kv/follows", { method: "PUT", body: { value: "v" } });
     const statuses = await storeStatuses();
     const isSmall = statuses.every((status) => Number(status["history_bytes"]) <= HISTORY_BYTES);

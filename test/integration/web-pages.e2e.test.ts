@@ -1,4 +1,4 @@
-/** What a page in a real browser can do to a node: nothing, unless its origin is allowed. */
+/** A web page in a real browser cannot access a node unless its origin is allowed. */
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -12,7 +12,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
   let cluster: Cluster;
   let page: Page;
   let site: Awaited<ReturnType<typeof servePage>>;
-  /** As it comes, and one that allows the page. */
+  /** A node with default settings, and a node that allows the page's origin. */
   let strict: Member;
   let friendly: Member;
 
@@ -34,7 +34,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
     site.stop();
   });
 
-  /** All that an attack could have changed. */
+  /** The state that a forged request could change. */
   async function state() {
     const leader = await cluster.leader();
     const { body } = await call(`${leader.url}/v1/status`);
@@ -43,7 +43,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
   }
 
   test.each(["127.0.0.1", FOREIGN_HOST])(
-    "of another origin at %s neither reads, nor writes, nor moves the leadership",
+    "from another origin at %s cannot read, write or transfer leadership",
     async (host) => {
       const before = await state();
       const statuses: number[] = [];
@@ -53,14 +53,14 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
       await page.goto(`http://${host}:${site.port}/`);
       expect(await page.evaluate(`attack("${strict.url}")`)).toEqual([]);
       page.removeAllListeners("response");
-      // Of those that came to an answer; the browser itself hides some others.
+      // These are the visible responses. The browser blocks some others itself.
       expect(new Set(statuses)).toEqual(new Set([403]));
       expect(statuses.length).toBeGreaterThan(5);
       expect(await state()).toEqual(before);
     },
   );
 
-  test("whose name was bound to the node after it was loaded reads nothing", async () => {
+  test("cannot read through DNS rebinding", async () => {
     const before = await state();
     const url = strict.url.replace("127.0.0.1", FOREIGN_HOST);
     await page.route(`${url}/`, (route) => route.fulfill({ contentType: "text/html", body: PAGE }));
@@ -69,7 +69,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
     expect(await state()).toEqual(before);
   });
 
-  test("of an origin that is allowed uses the whole API", async () => {
+  test("from an allowed origin can use the whole API", async () => {
     await page.goto(`http://127.0.0.1:${site.port}/`);
     expect(await page.evaluate(`use("${friendly.url}")`)).toEqual({
       etag: expect.stringMatching(/^"\d+"$/),
@@ -80,7 +80,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
     });
   });
 
-  test("may have a link to the page of the node, which may write", async () => {
+  test("can link to the node's console, which can write", async () => {
     await page.goto(`http://${FOREIGN_HOST}:${site.port}/`);
     await page.evaluate(`document.querySelector("a").href = "${strict.url}"`);
     await page.click("a");

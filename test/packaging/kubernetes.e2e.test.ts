@@ -1,4 +1,4 @@
-/** The manifest for Kubernetes uses only settings and routes that there are. */
+/** The Kubernetes manifest uses only existing settings and routes. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -40,14 +40,14 @@ test.each(["quorate-0", "quorate-1", "quorate-2"])("%s founds a cluster of three
   expect(config.initialCluster?.size).toBe(3);
 });
 
-test("every variable is one of a setting", () => {
+test("every QUORATE_ variable names a setting", () => {
   const known = new Set([...settingsByFlag.keys()].map(variableOf));
   const used = [...manifest.matchAll(/- name: (QUORATE_\w+)/g)].map(([, name = ""]) => name);
   expect(used.length).toBeGreaterThan(0);
   expect(used.filter((name) => !known.has(name))).toEqual([]);
 });
 
-test("every probe asks a route that there is", () => {
+test("every probe uses an existing route", () => {
   const asked = [...manifest.matchAll(/httpGet: \{ path: ([^,]+),/g)].map(([, path = ""]) => path);
   expect(asked).toEqual(["/livez", "/readyz", "/livez"]);
   expect(Object.keys(openapi.paths)).toEqual(expect.arrayContaining(asked));

@@ -36,7 +36,7 @@ test("the bill of materials lists the packages in Swagger UI, and no development
   expect(used.filter((ref) => !refs.has(ref))).toEqual([]);
 });
 
-test("the audit asks about the bundled packages, and fails on an advisory", async () => {
+test("the audit checks the bundled packages, and fails on an advisory", async () => {
   const { fastify: version } = about.devDependencies;
   const advisory = { id: 1, title: "A test advisory", severity: "high", vulnerable_versions: "*" };
   let asked = {};

@@ -21,7 +21,7 @@ const registryMissing = await run("npm", ["view", "node@26", "name", "--fetch-re
   () => "no package registry answers",
 );
 
-/** The machine's own Node.js, whatever the tests run on. */
+/** PATH without node_modules, which finds the system's Node.js. */
 const ownPath = (process.env["PATH"] ?? "")
   .split(delimiter)
   .filter((folder) => !folder.includes("node_modules"))
@@ -30,7 +30,7 @@ const { stdout: ownVersion } = await run("node", ["--version"], { env: { PATH: o
 const [, major = "", minor = ""] = /^v(\d+)\.(\d+)/.exec(ownVersion) ?? [];
 const isOld = Number(major) < Number.parseInt(oldest, 10);
 
-/** Programs that read a key by the package with this name. */
+/** An ES module and a CommonJS program that read a key with the named package. */
 function readers(name: string, url: string) {
   const read = `
     const client = new QuorateClient({ endpoints: ["${url}"] });
@@ -56,7 +56,7 @@ describe.skipIf(registryMissing !== null)(
     };
     const inFolder = (command: string, ...args: readonly string[]) =>
       runIn(folder, command, ...args);
-    /** Has the client's own package. Not within the other folder, whose packages it would find. */
+    /** For the client package. It is outside `folder`, so it cannot resolve packages there. */
     const clientFolder = mkdtempSync(join(tmpdir(), "quorate-client-"));
     let files: readonly string[];
 
@@ -71,10 +71,10 @@ describe.skipIf(registryMissing !== null)(
         { readonly filename: string; readonly files: readonly { readonly path: string }[] },
       ];
       files = packed.files.map(({ path }) => path);
-      // The script of the package `node` brings the program.
+      // The install script of the package `node` provides the executable.
       writeFileSync(join(folder, "package.json"), '{"type":"module","allowScripts":{"node":true}}');
       await inFolder("npm", "install", ...NPM_QUIET, `node@${oldest}`);
-      // npm runs on that one now, and refuses packages that need a newer one.
+      // npm now runs on the oldest Node.js, and refuses packages that need a newer one.
       await inFolder("npm", "install", ...NPM_QUIET, "--engine-strict", `./${packed.filename}`);
 
       await run("npm", ["run", "build:client"], { cwd: ROOT });
@@ -88,7 +88,7 @@ describe.skipIf(registryMissing !== null)(
       for (const path of [folder, clientFolder]) rmSync(path, { recursive: true, force: true });
     });
 
-    test("holds the program and the types of the client, and nothing else", () => {
+    test("contains only the program, the client and its types", () => {
       const types = files.filter((path) => /^client\/[\w-]+\.d\.ts$/.test(path));
       expect(types).toContain("client/index.d.ts");
       const parts = files.filter((path) => /^lib\/[\w-]+\.js$/.test(path));
@@ -101,14 +101,14 @@ describe.skipIf(registryMissing !== null)(
       expect(names).toEqual(["quorate"]);
     });
 
-    test("has the program and the client at their paths of 0.1.0", async () => {
+    test("keeps the program and the client at their 0.1.0 paths", async () => {
       const old = "./node_modules/quorate/src";
       expect(await inFolder("node", `${old}/main.js`, "--version")).toContain(about.version);
       const code = `import("${old}/client/index.js").then((m) => console.log(Object.keys(m)))`;
       expect(await inFolder("node", "-e", code)).toContain("QuorateClient");
     });
 
-    test("serves, and is written and read by command and client", async () => {
+    test("runs a node that the CLI and the client library can use", async () => {
       expect(await inFolder("node", "--version")).toMatch(`v${oldest}.`);
       const [client, peer] = await freePorts(2);
       const url = `http://127.0.0.1:${client}`;
@@ -138,13 +138,13 @@ describe.skipIf(registryMissing !== null)(
           }
         }
       } finally {
-        // npx, its shell and the node.
+        // Signal the whole group: npx, its shell and the node.
         process.kill(-(node.pid ?? 0), "SIGTERM");
         await once(node, "exit");
       }
     });
 
-    test("packed at the root, it installs no other package", async () => {
+    test("installs no dependencies when packed from the repository root", async () => {
       const cwd = mkdtempSync(join(folder, "root-"));
       const pack = ["pack", "--ignore-scripts", "--silent", "--pack-destination", cwd];
       const file = await runIn(ROOT, "npm", ...pack);
@@ -192,7 +192,7 @@ describe.skipIf(registryMissing !== null)(
       expect(await runIn(cwd, "node_modules/.bin/small")).toBe("built");
     });
 
-    test("the client's own package brings no server", () => {
+    test("the client package does not include the server", () => {
       const names = readdirSync(join(clientFolder, "node_modules")).sort();
       expect(names).toEqual([
         ".package-lock.json",
@@ -202,7 +202,7 @@ describe.skipIf(registryMissing !== null)(
       ]);
     });
 
-    test("the client has types that the guide's program fits, strictly", async () => {
+    test("the examples of the client guide pass a strict type check", async () => {
       const guide = readFileSync(join(ROOT, "docs", "CLIENT.md"), "utf8");
       const blocks = [...guide.matchAll(/^```ts\n([^]*?)^```$/gm)].map(([, code = ""]) => code);
       writeFileSync(join(clientFolder, "guide.ts"), blocks.join(""));
@@ -221,7 +221,7 @@ describe.skipIf(registryMissing !== null)(
       await inFolder(join(ROOT, "node_modules", ".bin", "tsc"), "--project", clientFolder);
     });
 
-    test.skipIf(!isOld)("says in one sentence that this Node.js is too old", async () => {
+    test.skipIf(!isOld)("reports an unsupported Node.js version in one sentence", async () => {
       const sentence = `${tooOld}${major}.${minor}`;
       const own = { cwd: folder, env: { ...process.env, PATH: ownPath } };
       const bin = join(folder, "node_modules", "quorate", "quorate.js");

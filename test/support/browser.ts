@@ -1,4 +1,4 @@
-/** A browser without a window, and pages to open in it. */
+/** Launches a headless browser, and serves a test page. */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -7,10 +7,10 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { type Browser, chromium } from "playwright-core";
 
-/** A name that leads to this machine, as an attacker's could. */
+/** A foreign host name that the browser resolves to loopback, as in DNS rebinding. */
 export const FOREIGN_HOST = "evil.example";
 
-/** The program: what `CHROMIUM` names, or the first on the path; null: there is none. */
+/** The path of the browser, from `CHROMIUM` or PATH. Null if none is installed. */
 export const browserPath = [process.env["CHROMIUM"], "chromium", "google-chrome"].reduce(
   (found: string | null, name) => found ?? pathOf(name),
   null,
@@ -34,16 +34,16 @@ export function launchBrowser(executablePath: string): Promise<Browser> {
       "--disable-sync",
       "--no-first-run",
       `--host-resolver-rules=MAP ${FOREIGN_HOST} 127.0.0.1`,
-      // It would ask a user first, who may say yes.
+      // This check would prompt the user, who might allow the request.
       "--disable-features=LocalNetworkAccessChecks",
     ],
   });
 }
 
-/** A page that tries what it can: its functions are called by name. */
+/** A page that makes cross-origin requests. Tests call its functions by name. */
 export const PAGE = readFileSync(join(import.meta.dirname, "stranger.html"), "utf8");
 
-/** Serves the page. Returns its port, and how to stop. */
+/** Serves the page. Returns the port and a function that stops the server. */
 export async function servePage() {
   const server = createServer((_request, response) => {
     response.setHeader("content-type", "text/html").end(PAGE);

@@ -16,7 +16,7 @@ export default async function setup({ vitest }: TestProject): Promise<(() => voi
   if (!vitest.state.getPaths().some(startsProgram)) return;
   // Loaded by Node.js itself, as Vitest has no `import.meta.resolve` here.
   const { bundle } = createRequire(import.meta.url)("../../dev/build/bundle.ts");
-  // Its packages are looked up from there, too.
+  // Inside the repository, so that the bundle can resolve packages in node_modules.
   const folder = join(ROOT, ".quorate", `program-${process.pid}`);
   process.env["TEST_PROGRAM"] = await bundle(folder);
   return () => rmSync(folder, { recursive: true, force: true });

@@ -1,4 +1,4 @@
-/** Certificates for tests, good ones and bad ones, made as `quorate certs` makes them. */
+/** Valid and invalid certificates for tests, created by the code of `quorate certs`. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
@@ -8,7 +8,7 @@ import type { Settings } from "./cluster.ts";
 const DAY_MS = 86_400_000;
 const DAYS = 30;
 
-/** What a client needs, as PEM. */
+/** A client's TLS credentials, in PEM. */
 export interface Identity {
   readonly ca: string;
   readonly cert?: string;
@@ -24,7 +24,7 @@ export class Certificates {
     this.folder = new CertsFolder(path, DAYS);
   }
 
-  /** An authority, a node for each name, and the user alice. */
+  /** Creates a CA, a certificate for each node, and one for the user alice. */
   static async make(path: string, nodes: readonly string[]): Promise<Certificates> {
     const made = new Certificates(path);
     await made.folder.makeAuthority();
@@ -33,12 +33,12 @@ export class Certificates {
     return made;
   }
 
-  /** For the name of the node alone, so that nodes on one machine can be told apart. */
+  /** By default the certificate has no IP address, so that nodes on one machine differ. */
   async node(name: string, hosts: readonly string[] = [name, "localhost"]): Promise<void> {
     await this.folder.certify({ name, hosts });
   }
 
-  /** Of the same authority, but valid from `days` days from now on. */
+  /** Issues a certificate whose validity starts `days` days from now. */
   async shifted(name: string, days: number, hosts: readonly string[] = []): Promise<void> {
     const folder = new CertsFolder(this.path, DAYS, Date.now() + days * DAY_MS);
     await folder.certify({ name, hosts });
@@ -48,7 +48,7 @@ export class Certificates {
     return join(this.path, name);
   }
 
-  /** Of a client that shows this certificate, or none. */
+  /** The credentials of client `name`. With null, the client has no certificate. */
   identity(name: string | null, authority: Certificates = this): Identity {
     const ca = readFileSync(authority.file("ca.crt"), "utf8");
     if (name === null) return { ca };
@@ -56,7 +56,7 @@ export class Certificates {
     return { ca, cert: read("crt"), key: read("key") };
   }
 
-  /** Opens one connection at a time, and keeps it. */
+  /** An agent with one persistent connection. */
   agent(name: string | null, authority: Certificates = this): Agent {
     const servername = "localhost";
     const connect = { ...this.identity(name, authority), servername, maxCachedSessions: 0 };

@@ -1,10 +1,10 @@
-/** A client of the simple routes, for tests. */
+/** A minimal HTTP client for tests. */
 import { type Dispatcher, request } from "undici";
 
 export interface Reply {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
-  /** The JSON object that came, or an empty one. */
+  /** The parsed JSON body, or an empty object if there was no body. */
   readonly body: Readonly<Record<string, unknown>>;
 }
 
@@ -17,7 +17,7 @@ export interface CallOptions {
   readonly timeoutMs?: number;
 }
 
-/** The answer, whatever its status. Rejects where there is none in time. */
+/** Resolves to the response, whatever its status. Rejects on a timeout or a network error. */
 export async function call(url: string, options: CallOptions = {}): Promise<Reply> {
   const { method = "GET", body, dispatcher, headers = {} } = options;
   // On a busy machine, hashing a password can take longer than a node's default timeout.
@@ -42,7 +42,7 @@ export async function call(url: string, options: CallOptions = {}): Promise<Repl
   };
 }
 
-/** The header of a user with a password. */
+/** The header for HTTP Basic authentication. */
 export function basic(user: string, password: string) {
   const bytes = Buffer.from(`${user}:${password}`);
   return { authorization: `Basic ${bytes.toString("base64")}` };
@@ -53,14 +53,14 @@ export function keyUrl(node: { readonly url: string }, key: string): string {
   return `${node.url}/keys/${encodeURIComponent(key)}/`;
 }
 
-/** Writes, and throws unless that was acknowledged. */
+/** Writes a key. Throws unless the write is acknowledged. */
 export async function put(node: { url: string }, key: string, value: string): Promise<Reply> {
   const reply = await call(keyUrl(node, key), { method: "POST", body: { value } });
   if (reply.status !== 200) throw new Error(`put ${key}: ${JSON.stringify(reply.body)}`);
   return reply;
 }
 
-/** The value by a linearizable read. */
+/** Returns the value from a linearizable read. */
 export async function get(node: { url: string }, key: string): Promise<string> {
   const reply = await call(keyUrl(node, key));
   if (reply.status !== 200) throw new Error(`get ${key}: ${JSON.stringify(reply.body)}`);

@@ -1,4 +1,4 @@
-/** A cluster of real processes on loopback, and what tests do to it. */
+/** A test cluster of real processes on loopback. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,23 +11,23 @@ import { until } from "./until.ts";
 export type Settings = Readonly<Record<string, string | number>>;
 
 export interface ClusterOptions {
-  /** Three, unless it says otherwise. */
+  /** The number of nodes. Default: 3. */
   readonly size?: number;
   readonly settings?: Settings;
-  /** Nodes talk through proxies, so that they can be cut off from each other. */
+  /** Routes peer traffic through proxies, so that tests can partition the network. */
   readonly partitionable?: boolean;
-  /** Not all at once, but when the test says so. */
+  /** Creates the members without starting them. */
   readonly stopped?: boolean;
-  /** Loaded into each node before the program, by names of files from the root. */
+  /** Modules to preload into each node, as paths relative to the repository root. */
   readonly imports?: readonly string[];
 }
 
-/** Elections of the tests: long enough for a busy machine of two cores. */
+/** The election timeout in tests. It is long enough for a busy machine with two cores. */
 export const ELECTION_MS = 500;
-/** The last of the randomised election timeouts. */
+/** The upper bound of the randomized election timeout. */
 export const ELECTION_MAX_MS = 2 * ELECTION_MS;
 
-/** What `/v1/status` says, as far as tests look. */
+/** The fields of `/v1/status` that tests use. */
 export interface Status {
   readonly role: string;
   readonly term: number;
@@ -36,13 +36,13 @@ export interface Status {
   readonly log: { readonly last: number };
 }
 
-/** One place in a cluster: its ports and its data, whether a process is there or not. */
+/** A member's ports and data directory, which persist across restarts of its process. */
 export class Member {
   readonly name: string;
   readonly url: string;
   readonly dataDir: string;
   readonly proxy: PeerProxy | null;
-  /** What runs when it is started next: another version, where a test says so. */
+  /** The program for the next start. Upgrade tests set another version. */
   program = PROGRAM;
   #process: NodeProcess | null = null;
   readonly #settings: Settings;
@@ -70,7 +70,7 @@ export class Member {
     return this.#process;
   }
 
-  /** Where the other nodes are to reach it. */
+  /** The advertised peer URL. */
   get peerUrl(): string {
     return String(this.#settings["peer-url"] ?? `http://${this.#settings["peer-listen"]}`);
   }
@@ -79,7 +79,7 @@ export class Member {
     return this.#process !== null && this.#process.exit === null;
   }
 
-  /** With other flags than before, or without some of them, if it says so. */
+  /** Starts the process. `settings` overrides flags, and `without` omits flags. */
   start(settings: Settings = {}, without: readonly string[] = []): NodeProcess {
     if (this.isRunning) throw new Error(`${this.name} is running`);
     const all = Object.entries({ ...this.#settings, ...settings });
@@ -92,18 +92,18 @@ export class Member {
     if (this.isRunning) await this.process.kill();
   }
 
-  /** SIGTERM, and how it ended. */
+  /** Sends SIGTERM, and returns the exit status. */
   async stop(): Promise<Exit> {
     this.process.signal("SIGTERM");
     return this.process.exited;
   }
 
-  /** Its data is lost. */
+  /** Deletes the data directory. */
   wipe(): void {
     rmSync(this.dataDir, { recursive: true });
   }
 
-  /** Null: it does not answer. */
+  /** Returns null if the node does not respond. */
   async status(): Promise<Status | null> {
     try {
       const response = await fetch(`${this.url}/v1/status`, { signal: AbortSignal.timeout(5_000) });
@@ -124,7 +124,7 @@ export class Member {
   }
 }
 
-/** Starts `quorate serve` with these flags, and JSON in its log. */
+/** Starts `quorate serve` with these flags and a JSON log. */
 export function serve(
   settings: Settings,
   imports: readonly string[] = [],
@@ -135,16 +135,16 @@ export function serve(
   return new NodeProcess(["serve", ...args], imports, program);
 }
 
-/** A new directory for a test, removed with the cluster. */
+/** Creates a temporary directory, which the caller must remove. */
 export function temporaryDirectory(): string {
   return mkdtempSync(join(tmpdir(), "quorate-test-"));
 }
 
 export class Cluster {
-  /** All places that there ever were. */
+  /** All members ever created, including stopped and replaced ones. */
   readonly members: Member[];
   readonly folder: string;
-  /** The flag that made it. */
+  /** The value of `--initial-cluster`. */
   readonly initialCluster: string;
 
   readonly #settings: Settings;
@@ -159,7 +159,7 @@ export class Cluster {
     this.#settings = about.settings;
   }
 
-  /** Starts it, and waits until every node is ready. */
+  /** Starts a cluster, and waits until every node is ready. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
     const cluster = await Cluster.make(options);
     if (options.stopped === true) return cluster;
@@ -207,7 +207,7 @@ export class Cluster {
     return new Cluster(members, { folder, initialCluster, settings });
   }
 
-  /** A place for one more node, which asks the others to let it join as soon as it is started. */
+  /** Creates a member that joins through the running nodes when it is started. */
   async newcomer(name: string, settings: Settings = {}): Promise<Member> {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const dataDir = String(settings["data-dir"] ?? join(this.folder, `${name}-new`));
@@ -243,14 +243,14 @@ export class Cluster {
     return found;
   }
 
-  /** Every node that runs is ready. */
+  /** Waits until every running node is ready. */
   async ready(): Promise<void> {
     for (const member of this.running) {
       await until(`${member.name} is ready`, () => member.isReady());
     }
   }
 
-  /** The one who leads, when it and a majority of its voters agree on that. */
+  /** Waits until a majority of the voters agrees on a leader, and returns that leader. */
   async leader(): Promise<Member> {
     const agreed = async () => {
       const statuses = await Promise.all(this.running.map((member) => member.status()));

@@ -1,16 +1,16 @@
-/** Waiting for an expectation, for as long as a busy machine may need. */
+/** Helpers that wait for an assertion to pass, or for a socket to close. */
 import type { Socket } from "node:net";
 import { vi } from "vitest";
 
-/** It costs nothing where all is well. */
+/** Long enough for a busy machine. Only failing tests wait this long. */
 const PATIENCE_MS = 60_000;
 
-/** Tries `check` again and again until it does not throw, and returns what it returns. */
+/** Retries `check` until it does not throw, and returns its result. */
 export function eventually<T>(check: () => T | Promise<T>): Promise<T> {
   return vi.waitFor(check, { timeout: PATIENCE_MS, interval: 10 });
 }
 
-/** Resolves when the connection is closed, also by a reset, which is an answer like any other. */
+/** Resolves when the connection closes, including by a reset. */
 export function closed(socket: Socket): Promise<void> {
   socket.on("error", () => {});
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** How much memory this process really needs. */
+/** Measures the live memory of this process. */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
@@ -6,7 +6,7 @@ setFlagsFromString("--expose-gc");
 /** Collects all garbage now. */
 export const collect = runInNewContext("gc") as () => void;
 
-/** In bytes, without garbage. */
+/** Heap and external memory in bytes, after garbage collection. */
 export function memoryInUse(): number {
   collect();
   // Buffers that the first call found to be garbage are freed by the second at the latest.

@@ -1,4 +1,4 @@
-/** One node as a real process, and what it says. */
+/** Runs a node as a child process, and captures its log. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
@@ -8,13 +8,13 @@ import { until } from "./until.ts";
 const ROOT = join(import.meta.dirname, "..", "..");
 
 const SOURCE = join(ROOT, "src", "main.ts");
-/** The program of this source: built before the tests, or the source itself outside of them. */
+/** The bundle that the test setup built, or the source when run outside Vitest. */
 export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 
 /** A performance warning. A busy machine can cause one at any time. */
 const LONG_TURN = /^the event loop was blocked for/;
 
-/** So can a busy disk. */
+/** Also a performance warning, which a busy disk can cause at any time. */
 const SLOW_DISK = /^the disk or the machine is slow/;
 
 /** Throws if a node has logged a contained exception. In a listener, that fails the whole run. */
@@ -40,18 +40,18 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A running `quorate serve`. It ends with the test's process at the latest. */
+/** A running `quorate serve`. It exits when the test process exits, at the latest. */
 export class NodeProcess {
   readonly lines: LogLine[] = [];
-  /** What it wrote to standard error: nothing, if all is well. */
+  /** The standard error output, which is normally empty. */
   stderr = "";
   readonly exited: Promise<Exit>;
   exit: Exit | null = null;
   readonly #child: ChildProcess;
 
   /**
-   * `imports`: what is loaded before the program, by names of files from the root. It may change
-   * modules of the source, so the program runs from there.
+   * `imports` lists modules to preload, relative to the repository root. They may patch source
+   * modules, so the node then runs from source instead of from the bundle.
    */
   constructor(args: readonly string[], imports: readonly string[] = [], program = PROGRAM) {
     const before = ["dev/local-cluster/with-parent.ts", ...imports];
@@ -86,13 +86,13 @@ export class NodeProcess {
     this.#child.kill(name);
   }
 
-  /** kill -9, as a power failure would: nothing that is not on disk survives in the process. */
+  /** Sends SIGKILL, and waits for the exit. */
   async kill(): Promise<void> {
     this.signal("SIGKILL");
     await this.exited;
   }
 
-  /** The messages of a level, except for `longTurns`. */
+  /** The messages of one log level, except warnings about a blocked event loop. */
   messages(level: string): string[] {
     const lines = this.lines.filter((line) => line.level === level && !LONG_TURN.test(line.msg));
     return lines.map(({ msg }) => msg);
@@ -108,7 +108,7 @@ export class NodeProcess {
     return this.lines.map(({ msg }) => msg).filter((msg) => LONG_TURN.test(msg));
   }
 
-  /** Waits for a line that matches. */
+  /** Waits for a log message that matches, and returns it. */
   async said(pattern: RegExp, timeoutMs?: number): Promise<string> {
     const find = () => this.lines.find(({ msg }) => pattern.test(msg))?.msg ?? null;
     return until(`a line like ${String(pattern)}`, find, timeoutMs);

@@ -1,14 +1,14 @@
-/** A TCP proxy before one node's peer listener: a network that can be cut, slow or broken. */
+/** A TCP proxy in front of a node's peer port. It injects partitions, delays and resets. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 
-/** Every piece takes so long on its way, in either direction; the order stays. */
+/** The range of the random delay of each chunk, in both directions. Order is preserved. */
 export interface Delay {
   readonly minMs: number;
   readonly maxMs: number;
 }
 
-/** Is shown the bytes of one connection, as they come from the node that asks. */
+/** Receives the request bytes of one connection. */
 export type Tap = (chunk: Buffer) => void;
 
 interface Connection {
@@ -17,14 +17,15 @@ interface Connection {
 }
 
 /**
- * Knows from the first request of a connection whose it is. What a node sends that is cut off goes
- * nowhere, and its connections stay open, as when a cable is pulled; with `heal` they break.
+ * Identifies the sender of a connection by the `quorate-from` header. The traffic of a partitioned
+ * node is dropped while its connections stay open, as when a cable is pulled. `heal` closes those
+ * connections.
  */
 export class PeerProxy {
   readonly target: number;
   readonly #server: Server;
   readonly #connections = new Map<Socket, Connection>();
-  /** Whose requests go nowhere, and to whom no answer goes. */
+  /** The nodes whose requests are dropped, and the nodes whose responses are dropped. */
   readonly #mute = new Set<string>();
   readonly #deaf = new Set<string>();
   #delay: Delay | null = null;
@@ -41,12 +42,12 @@ export class PeerProxy {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** Each new connection gets a tap of its own, which also sees what is then lost. */
+  /** Creates a tap for each new connection. Taps also see bytes that are dropped. */
   tapWith(newTap: () => Tap): void {
     this.#newTap = newTap;
   }
 
-  /** Nothing from this node gets through any more, and no answer to it. */
+  /** Drops all requests from this node, and all responses to it. */
   cut(from: string): void {
     this.loseRequests(from);
     this.loseAnswers(from);
@@ -56,7 +57,7 @@ export class PeerProxy {
     this.#mute.add(from);
   }
 
-  /** What it asks is done, but it never hears of it. */
+  /** Delivers this node's requests, but drops the responses. */
   loseAnswers(from: string): void {
     this.#deaf.add(from);
   }
@@ -66,12 +67,12 @@ export class PeerProxy {
     return !this.#mute.has(from);
   }
 
-  /** From now on; null: no more. */
+  /** Delays all further traffic. Null removes the delay. */
   slowDown(delay: Delay | null): void {
     this.#delay = delay;
   }
 
-  /** Breaks all connections as they are, by a TCP reset. */
+  /** Aborts all open connections with a TCP reset. */
   reset(): void {
     for (const [near, { far }] of this.#connections) {
       near.resetAndDestroy();
@@ -120,7 +121,7 @@ export class PeerProxy {
     far.on("data", toNear);
   }
 
-  /** Takes the pieces for one socket, and writes them, in order, when their time has come. */
+  /** Returns a function that writes chunks to `to` in order, each after its delay. */
   #pipe(to: Socket, isCut: () => boolean): (chunk: Buffer) => void {
     const waiting: Buffer[] = [];
     let lastAt = 0;
@@ -133,7 +134,7 @@ export class PeerProxy {
       const { minMs, maxMs } = this.#delay ?? { minMs: 0, maxMs: 0 };
       lastAt = Math.max(lastAt, now + minMs + Math.random() * (maxMs - minMs));
       waiting.push(chunk);
-      // Timers of different lengths may fire in any order, so none has a piece of its own.
+      // Timers of different lengths may fire in any order, so each one writes the oldest chunk.
       if (lastAt <= now) writeNext();
       else setTimeout(writeNext, lastAt - now);
     };

@@ -1,21 +1,18 @@
-/** Ports of loopback that nobody uses now, and that the system gives to nobody by itself. */
+/** Allocates free loopback ports outside the ephemeral range. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:net";
 
-/**
- * Below the ports that outgoing connections get: while a node is down, its port must not be taken
- * by one of them.
- */
+/** Below the ephemeral range, so that no outgoing connection takes the port of a stopped node. */
 const FIRST = 12_000;
 const COUNT = 5_000;
-/** As many as vitest runs at once. */
+/** The maximum number of Vitest workers. */
 const WORKERS = 4;
-/** Files that are tested side by side have ports of their own. */
+/** Each worker has its own range of ports. */
 const OWN_FIRST = FIRST + (Number(process.env["VITEST_POOL_ID"] ?? 0) % WORKERS) * COUNT;
-/** Ports are handed out in turn: one that is free may belong to a node that is down. */
+/** Ports are allocated round-robin, because a free port may belong to a stopped node. */
 let offset = Math.floor(Math.random() * COUNT);
 
-/** `count` different ones. */
+/** Returns `count` distinct free ports. */
 export async function freePorts(count: number): Promise<number[]> {
   const servers = new Map<number, Server>();
   while (servers.size < count) {

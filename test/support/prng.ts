@@ -1,8 +1,8 @@
-/** Seeded randomness with the kinds of draws that tests need. */
+/** A seeded PRNG with helper methods for tests. */
 import { Prng as SourcePrng } from "../../src/lib/random.ts";
 
 export class Prng extends SourcePrng {
-  /** True `percent` times in a hundred. */
+  /** Returns true with a probability of `percent` percent. */
   chance(percent: number): boolean {
     return this.below(10_000) < percent * 100;
   }

@@ -1,11 +1,11 @@
-/** Programs in Python that tests need, from the registry of its packages. */
+/** Installs Python packages for tests into a virtual environment. */
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
 const run = promisify(execFile);
 
-/** Installs packages below the folder, for `programIn`. Null: they are there; else, why not. */
+/** Installs packages under `folder`. Returns null on success, or the reason for the failure. */
 export async function installPython(folder: string, ...packages: string[]): Promise<string | null> {
   try {
     await run("python3", ["-m", "venv", join(folder, "venv")]);

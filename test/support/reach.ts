@@ -1,4 +1,4 @@
-/** Which sources a test runs: those that it imports, and those that they import. */
+/** Finds the files that a test imports, directly or transitively. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 
@@ -6,7 +6,7 @@ const IMPORT = /^(?:import|export)\s(?!type\b)[^;"]*?from "(\.[^"]+)";/gms;
 
 const imports = new Map<string, readonly string[]>();
 
-/** Everything that the test file, or the tests in the folder, may run; paths below `root`. */
+/** The transitive imports of a test file or of a folder of tests, relative to `root`. */
 export function reachOf(root: string, test: string): ReadonlySet<string> {
   const found = new Set<string>();
   const waiting = [...testsIn(root, test)];

@@ -1,4 +1,4 @@
-/** Asking until there is an answer for certain, through whichever node gives one. */
+/** Retries a request across nodes until one returns a definite response. */
 import { call, type CallOptions, type Reply } from "./client.ts";
 import { until } from "./until.ts";
 
@@ -6,18 +6,17 @@ interface Node {
   readonly url: string;
 }
 
-/** An answer, and how often it was asked for. */
+/** A response, and the number of attempts that it took. */
 export interface Settled extends Reply {
   readonly attempts: number;
 }
 
-/** Several elections, on a busy machine. */
+/** Long enough for several elections on a busy machine. */
 const SETTLED_MS = 30_000;
 
 /**
- * Sends the request to one node after another, the first of `nodes` first, until one answers with
- * a status below 500. So it may be carried out more than once, unless it says otherwise itself.
- * Fails after half a minute.
+ * Sends the request to each node in order until one responds with a status below 500. A request
+ * without an idempotency key may be applied more than once. Fails after 30 seconds.
  */
 export function settled(
   nodes: readonly Node[],
@@ -28,7 +27,7 @@ export function settled(
   const ask = async () => {
     const node = nodes[attempts++ % nodes.length];
     if (node === undefined) throw new Error("no nodes");
-    // Whatever became of it there, it is asked for again.
+    // A network error is retried, although the request may have been applied.
     const reply = await call(`${node.url}${path}`, options).catch(() => null);
     return reply !== null && reply.status < 500 && { ...reply, attempts };
   };

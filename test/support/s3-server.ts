@@ -12,7 +12,7 @@ import {
 import { freePorts } from "./ports.ts";
 import { until } from "./until.ts";
 
-/** Why there can be no server. Null: there can. */
+/** The reason to skip S3 tests, or null if the server is installed. */
 export const s3Missing =
   spawnSync("sh", ["-c", "command -v weed"]).status === 0 ? null : "SeaweedFS (weed) is missing";
 
@@ -21,7 +21,7 @@ export const BUCKET = "kept";
 /** On AWS, s3:PutObject covers these calls. Bucket policies of SeaweedFS name them separately. */
 const MULTIPART = ["s3:CreateMultipartUpload", "s3:UploadPart", "s3:CompleteMultipartUpload"];
 
-/** The rights that docs/OPERATIONS.md asks for. */
+/** The permissions that docs/OPERATIONS.md requires. */
 const POLICY = {
   Version: "2012-10-17",
   Statement: [

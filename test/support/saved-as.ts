@@ -1,4 +1,4 @@
-/** The ways in which editors and shells save a text whose lines end in LF. */
+/** The encodings and line endings with which editors and shells save text files. */
 import { Buffer } from "node:buffer";
 
 const windows = (text: string) => text.replaceAll("\n", "\r\n");

@@ -11,7 +11,7 @@ function areEqualBytes(a: unknown, b: unknown): true | undefined {
   return (a.constructor === b.constructor && Buffer.compare(a, b) === 0) || undefined;
 }
 
-// Files share processes, and each tester stays for the files that follow.
+// Test files share worker processes, and a tester stays registered, so add it only once.
 const ADDED = Symbol.for("quorate.areEqualBytes");
 if (!(ADDED in globalThis)) expect.addEqualityTesters([areEqualBytes]);
 Object.assign(globalThis, { [ADDED]: true });

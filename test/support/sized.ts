@@ -2,7 +2,7 @@
 
 export const IS_THOROUGH = process.env["TEST_THOROUGH"] === "true";
 
-/** A count, or a list of seeds or inputs, for this run. */
+/** Selects a count or a list of inputs, depending on whether this is a thorough run. */
 export function sized<Size>(usual: Size, thorough: Size): Size {
   return IS_THOROUGH ? thorough : usual;
 }

@@ -1,4 +1,4 @@
-/** File systems of a few megabytes, for data directories that fill. */
+/** Small file systems for disk-full tests. */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { temporaryDirectory } from "./cluster.ts";
 const MIB = 1024 * 1024;
 const FOREIGN = "something-else";
 
-/** Whether this machine and this user can have them: on Linux, as root. */
+/** Whether this process can mount a file system, which requires root on Linux. */
 export function canMount(): boolean {
   const path = temporaryDirectory();
   try {
@@ -24,7 +24,7 @@ export function canMount(): boolean {
 export class SmallDisk {
   readonly #path: string;
 
-  /** Throws where it cannot be mounted. */
+  /** Throws if the mount fails. */
   constructor(path: string, mib: number) {
     this.#path = path;
     mkdirSync(path, { recursive: true });
@@ -37,7 +37,7 @@ export class SmallDisk {
     return bavail * bsize;
   }
 
-  /** A file that is not the node's takes all that is free. */
+  /** Fills all free space with an unrelated file. */
   fill(): void {
     const file = join(this.#path, FOREIGN);
     for (let size = MIB; size >= 4096; size /= 2) {
@@ -45,7 +45,7 @@ export class SmallDisk {
     }
   }
 
-  /** Removes what `fill` has made. */
+  /** Removes the file that `fill` created. */
   clear(): void {
     rmSync(join(this.#path, FOREIGN), { force: true });
   }

@@ -28,8 +28,8 @@ export async function startSteady(cluster: Cluster, ofLeader: Settings = {}): Pr
 }
 
 /**
- * Three patient voters, for tests that move the leadership. n1 leads first: it starts alone, and so
- * needs no election timeout.
+ * Three voters with long timeouts, for leadership transfer tests. n1 is the first leader, because
+ * it starts alone and needs no election timeout.
  */
 export async function steadyCluster(): Promise<Cluster> {
   const cluster = await Cluster.start({ size: 1, settings: PATIENT });
@@ -49,7 +49,7 @@ export async function steadyCluster(): Promise<Cluster> {
   }
 }
 
-/** Histograms, with the bounds in seconds up to which the usual timeouts cause no election. */
+/** Histograms, each with the longest stall in seconds that causes no election. */
 const HARMLESS = {
   quorate_event_loop_delay_seconds: 0.256,
   etcd_disk_wal_fsync_duration_seconds: 0.512,

@@ -1,14 +1,14 @@
-/** Waiting for what must become true, and saying what did not. */
+/** Polls for a condition, with a descriptive error on timeout. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Long waits ask less often, as asking takes processor time from what is awaited. */
+/** The interval grows with the wait, because polling takes CPU time from the nodes. */
 const POLL = { minMs: 10, maxMs: 100, shareOfWait: 1 / 10 } as const;
-/** It costs nothing where all is well, and is enough on a machine that is ten times as busy. */
+/** Long enough for a heavily loaded machine. Only failing tests wait this long. */
 const PATIENCE_MS = 120_000;
 
 /**
- * Asks again and again until there is an answer that is not null or false, and returns it. Fails,
- * saying what was waited for, after `timeoutMs`.
+ * Polls until `check` returns neither null nor false, and returns that result. After `timeoutMs`,
+ * throws an error that includes `what`.
  */
 export async function until<T>(
   what: string,

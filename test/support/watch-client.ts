@@ -1,4 +1,4 @@
-/** A client of a watch that goes on at another node when it is cut off. */
+/** A watch client that resumes on another node when its stream breaks. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { request } from "undici";
 import { type Message, lastEventId, SseReader } from "../watch/validate.ts";
@@ -7,14 +7,14 @@ interface Node {
   readonly url: string;
 }
 
-/** After the end of a stream, so that a dead node is not asked in a busy loop. */
+/** The delay before reconnecting, which avoids a busy loop on a dead node. */
 const PAUSE_MS = 20;
 
-/** All that a watch tells, however many streams that takes. The first node is asked first. */
+/** Collects the messages of one watch across reconnections. Tries the nodes in order. */
 export class WatchClient {
-  /** How often a stream began. */
+  /** The number of streams opened. */
   streams = 0;
-  /** Refusals of a watch: their codes. */
+  /** The error codes of rejected watch requests. */
   readonly refusals: string[] = [];
   readonly #nodes: readonly Node[];
   readonly #path: string;
@@ -23,19 +23,19 @@ export class WatchClient {
   readonly #running: Promise<void>;
   #reader = new SseReader();
 
-  /** `path` is that of the watch, with its query. */
+  /** `path` is the watch route, including its query string. */
   constructor(nodes: readonly Node[], path: string) {
     this.#nodes = nodes;
     this.#path = path;
     this.#running = this.#run();
   }
 
-  /** In the order in which they came. */
+  /** All messages, in order of arrival. */
   get messages(): readonly Message[] {
     return [...this.#before, ...this.#reader.messages];
   }
 
-  /** Up to where everything was told. */
+  /** The revision up to which all events have been received. */
   get revision(): number {
     return lastEventId(this.messages) ?? 0;
   }
@@ -73,7 +73,7 @@ export class WatchClient {
     }
   }
 
-  /** What came after the last id will come again: it is a part of a transaction, at most. */
+  /** Drops the messages after the last id. They are a partial transaction, and are resent. */
   #keepWhole(): void {
     const { messages } = this.#reader;
     const end = messages.findLastIndex(({ id }) => id !== null) + 1;
@@ -82,7 +82,7 @@ export class WatchClient {
   }
 }
 
-/** A node that dies cuts its streams off, and refuses others until it is back. */
+/** Ignores connection errors, which are expected while a node is down. */
 function passOverCuts(error: unknown): void {
   const isOfConnection = error instanceof Error && "code" in error;
   if (!isOfConnection) throw error;

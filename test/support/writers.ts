@@ -1,4 +1,4 @@
-/** Many clients that keep writing, and know what they were promised. */
+/** Concurrent clients that write continuously, and record which writes were acknowledged. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import { sized } from "./sized.ts";
@@ -9,25 +9,25 @@ interface Node {
   readonly url: string;
 }
 
-/** A moment at which a write was acknowledged. */
+/** An acknowledged write. */
 interface Acknowledged {
   readonly at: number;
   readonly sentAt: number;
   readonly node: Node;
 }
 
-/** After a failure, so that a dead node is not asked in a busy loop. */
+/** The delay after a failure, which avoids a busy loop on a dead node. */
 const FAILURE_PAUSE_MS = sized(100, 5);
 /** The rate while no test waits for writes. More would take the CPU from nodes that start. */
 const IDLE_PER_SECOND = sized(100, Infinity);
 
 /**
- * Each writer counts upwards in a key of its own, through one node after another where one fails.
- * So what a key must hold in the end is the last number acknowledged, or a later one that it tried.
+ * Each writer increments its own key, and moves to the next node after a failure. The final value
+ * of a key must lie between the last acknowledged value and the last attempted value.
  */
 export class Writers {
   readonly acknowledged: Acknowledged[] = [];
-  /** Statuses of failed writes, and how often they came. */
+  /** The number of failed writes, by status and error code. */
   readonly failures = new Map<string, number>();
   readonly #nodes: readonly Node[];
   readonly #agent: Agent;
@@ -53,7 +53,7 @@ export class Writers {
   /** Waits until this many more writes are acknowledged. */
   async more(count: number): Promise<void> {
     const target = this.count + count;
-    // Further than needed, so that the test's next step meets writes in progress.
+    // Overshoot, so that writes are still in flight during the test's next step.
     this.hurry(count + 2 * this.#running.length);
     await until(`${count} more writes`, () => this.count >= target);
   }
@@ -69,7 +69,7 @@ export class Writers {
     await this.#agent.destroy();
   }
 
-  /** What was acknowledged and is not there, as the node says. Empty, if all is well. */
+  /** Describes the acknowledged writes that this node lacks. Empty if none was lost. */
   async missing(node: Node): Promise<string[]> {
     const found = await Promise.all(this.#last.map((_, writer) => get(node, keyOf(writer))));
     return found.flatMap((text, writer) => {
