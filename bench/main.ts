@@ -4,7 +4,7 @@
  * generator shares the machine with the servers, so compare ratios, not absolute numbers.
  */
 import { cpus, loadavg } from "node:os";
-import { PIECE_MS } from "../src/process/event-loop-monitor.ts";
+import { LONG_TASK_MS } from "../src/process/event-loop-monitor.ts";
 import { startServer } from "./child.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";
 import { syncMs } from "./disk.ts";
@@ -61,7 +61,7 @@ async function reportLoop(url: string): Promise<void> {
   };
   console.info(`event loop delay, ms: ${JSON.stringify(status.loop_delay_ms)}`);
   const { ms, by } = status.long_turn ?? { ms: 0, by: "none" };
-  report(`long turn under load: ${by}`, ms, PIECE_MS);
+  report(`long turn under load: ${by}`, ms, LONG_TASK_MS);
 }
 
 async function measure(cluster: BenchCluster, echo: string): Promise<void> {

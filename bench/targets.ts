@@ -2,7 +2,7 @@
  * Latency and processor time beside their targets: `node bench/targets.ts`, and the last part of
  * `make bench`. Tests count steps instead, as these figures depend on the machine.
  */
-import { PIECE_MS, processorMs } from "../src/process/event-loop-monitor.ts";
+import { LONG_TASK_MS, cpuTimeMs } from "../src/process/event-loop-monitor.ts";
 import { rulesOfFormat } from "../src/kv/rules.ts";
 import { longHistory } from "../test/checker/long-history.ts";
 import { checkWitness } from "../test/checker/witness.ts";
@@ -26,9 +26,9 @@ export function report(what: string, ms: number, targetMs: number): void {
 }
 
 function processorMsOf(step: () => unknown): number {
-  const before = processorMs();
+  const before = cpuTimeMs();
   step();
-  return processorMs() - before;
+  return cpuTimeMs() - before;
 }
 
 async function elapsedMsOf(request: () => Promise<unknown>): Promise<number> {
@@ -53,7 +53,7 @@ function storeSteps(): void {
       longest.set(kind, Math.max(processorMsOf(step), longest.get(kind) ?? 0));
     });
     for (const [kind, ms] of longest) {
-      report(`${count} ${name}: ${kind}`, ms, targets[kind] ?? PIECE_MS);
+      report(`${count} ${name}: ${kind}`, ms, targets[kind] ?? LONG_TASK_MS);
     }
   }
 }
@@ -61,15 +61,15 @@ function storeSteps(): void {
 function otherWork(): void {
   const store = large.filled(Math.round((SCALE * rulesOfFormat(1).txnKeysMax) / 2));
   const read = (count: number) => processorMsOf(() => apply(store, large.readsOfAll(count)));
-  report("a transaction that reads many keys", read(1), PIECE_MS);
-  report("a transaction that reads too much", read(127), PIECE_MS);
+  report("a transaction that reads many keys", read(1), LONG_TASK_MS);
+  report("a transaction that reads too much", read(127), LONG_TASK_MS);
   apply(store, large.DELETE_ALL);
-  report("a transaction that reads deleted keys", read(127), PIECE_MS);
+  report("a transaction that reads deleted keys", read(127), LONG_TASK_MS);
 
   const turns = Math.ceil(10 * SCALE);
   const tallies = fuzzAll([...peerTargets, ...storageTargets], { seed: "bench", turns });
   const slowestMs = Math.max(...tallies.map((tally) => tally.slowestMs));
-  report("the slowest damaged input of any decoder", slowestMs, PIECE_MS);
+  report("the slowest damaged input of any decoder", slowestMs, LONG_TASK_MS);
 
   const history = longHistory(Math.round(100_000 * SCALE));
   const checkMs = processorMsOf(() => checkWitness(history));

@@ -7,7 +7,7 @@ import { SnapshotScanner } from "../storage/snapshot-format.ts";
 import { StartError } from "../process/lifetime.ts";
 
 /** Files that are easily mistaken for a backup, by their first bytes in hexadecimal. */
-const OTHER_FILES: readonly (readonly [start: RegExp, advice: string])[] = [
+const MISTAKEN_FORMATS: readonly (readonly [start: RegExp, advice: string])[] = [
   [/^1f8b08/, "compressed with gzip: pipe it through zcat into `quorate restore -`"],
   [/^7b22/, "JSON: it may be an error response, an export, or base64 from etcd's JSON gateway"],
 ];
@@ -30,7 +30,7 @@ export async function decodeBackup(
     isFirst = false;
     const before = trailer.length;
     scanner.push(piece);
-    trailer.cover(piece.subarray(0, piece.length - (trailer.length - before)));
+    trailer.hashBackupBytes(piece.subarray(0, piece.length - (trailer.length - before)));
   }
   const meta = scanner.finish();
   trailer.check();
@@ -40,7 +40,7 @@ export async function decodeBackup(
 
 function refuseOtherFiles(first: Buffer, file: string): void {
   const start = first.toString("hex", 0, 32);
-  const [, advice] = OTHER_FILES.find(([pattern]) => pattern.test(start)) ?? [];
+  const [, advice] = MISTAKEN_FORMATS.find(([pattern]) => pattern.test(start)) ?? [];
   if (advice !== undefined) throw new StartError(`${file} is ${advice}`);
 }
 
@@ -51,14 +51,14 @@ const SHA256_BYTES = 32;
 class EtcdTrailer {
   readonly #hash = createHash("sha256");
   #coveredBytes = 0;
-  #found = Buffer.alloc(0);
+  #trailer = Buffer.alloc(0);
 
   get length(): number {
-    return this.#found.length;
+    return this.#trailer.length;
   }
 
   /** Adds bytes of the backup itself to the checksum. */
-  cover(bytes: Uint8Array): void {
+  hashBackupBytes(bytes: Uint8Array): void {
     this.#hash.update(bytes);
     this.#coveredBytes += bytes.length;
   }
@@ -68,7 +68,7 @@ class EtcdTrailer {
     if (this.length + bytes.length >= BLOCK_BYTES + SHA256_BYTES) {
       throw new MalformedError("bytes after the end");
     }
-    this.#found = Buffer.concat([this.#found, bytes]);
+    this.#trailer = Buffer.concat([this.#trailer, bytes]);
   }
 
   /** Throws MalformedError unless the trailer is absent or correct. */
@@ -76,7 +76,7 @@ class EtcdTrailer {
     if (this.length === 0) return;
     const padding = Buffer.alloc((BLOCK_BYTES - (this.#coveredBytes % BLOCK_BYTES)) % BLOCK_BYTES);
     const expected = Buffer.concat([padding, this.#hash.update(padding).digest()]);
-    if (!this.#found.equals(expected)) {
+    if (!this.#trailer.equals(expected)) {
       throw new MalformedError("the bytes after the end are not its SHA-256 checksum");
     }
   }

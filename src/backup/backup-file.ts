@@ -15,7 +15,7 @@ import type { BackupContent, ReadOptions } from "./backup-content.ts";
 import { readEtcdBackup } from "./etcd-backup.ts";
 
 /** The tolerated clock skew: a backup's name has the time of the machine that made it. */
-const CLOCKS_DIFFER_MS = 60_000;
+const CLOCK_SKEW_MS = 60_000;
 
 /**
  * Reads a file, or the newest backup in a folder or in S3, and checks it. It may be a snapshot of
@@ -80,8 +80,8 @@ async function open(from: string): Promise<Source> {
     if (process.stdin.isTTY) throw new StartError("standard input is a terminal: specify a file");
     return { file: "standard input", bytes: process.stdin };
   }
-  const isPlace = isS3(from) || statSync(from).isDirectory();
-  if (!isPlace) {
+  const isTarget = isS3(from) || statSync(from).isDirectory();
+  if (!isTarget) {
     const bytes = createReadStream(from, { highWaterMark: SLICE_BYTES });
     return { file: from, bytes, isFile: statSync(from).isFile() };
   }
@@ -89,7 +89,7 @@ async function open(from: string): Promise<Source> {
   const stored = await target.list();
   const newest = newestOf(stored);
   if (newest === null) return openObject(from);
-  if (newest.at > Date.now() + CLOCKS_DIFFER_MS) {
+  if (newest.at > Date.now() + CLOCK_SKEW_MS) {
     throw new StartError(
       `${newest.name} in ${from} is from the future, so a clock was wrong, and it may not be the ` +
         "newest: specify the backup to restore",

@@ -6,9 +6,9 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { syncDirectory } from "../lib/node-files.ts";
-import { type BackupTarget, type StoredBackup, storedBackup } from "./target.ts";
+import { type BackupTarget, type StoredBackup, parseBackupName } from "./target.ts";
 
-const UNFINISHED = ".tmp";
+const TEMPORARY_SUFFIX = ".tmp";
 /** A temporary file that is unchanged for this long is abandoned. Stalled backups abort sooner. */
 const ABANDONED_MS = 10 * 60_000;
 
@@ -22,7 +22,7 @@ export class FolderTarget implements BackupTarget {
   async list(): Promise<readonly StoredBackup[]> {
     await mkdir(this.text, { recursive: true });
     const names = await readdir(this.text);
-    const found = names.flatMap((name) => storedBackup(name, 0) ?? []);
+    const found = names.flatMap((name) => parseBackupName(name, 0) ?? []);
     const sized = found.map(async (one) => {
       const stats = await this.#stat(one.name);
       return stats === null ? [] : [{ ...one, bytes: stats.size }];
@@ -33,7 +33,7 @@ export class FolderTarget implements BackupTarget {
   async write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
     await this.#removeUnfinished(name);
     // Two nodes may begin in the same second, and must not write to one file.
-    const temporary = this.#pathOf(`${name}-${randomUUID()}${UNFINISHED}`);
+    const temporary = this.#pathOf(`${name}-${randomUUID()}${TEMPORARY_SUFFIX}`);
     try {
       // A backup contains all data, so only its owner may read it.
       const file = createWriteStream(temporary, { mode: 0o600, flush: true });
@@ -69,9 +69,11 @@ export class FolderTarget implements BackupTarget {
 
   /** Removes temporary files left by nodes of this cluster that crashed during a backup. */
   async #removeUnfinished(next: string): Promise<void> {
-    const ofCluster = next.slice(0, next.lastIndexOf("-"));
+    const clusterPrefix = next.slice(0, next.lastIndexOf("-"));
     const names = await readdir(this.text);
-    const left = names.filter((name) => name.startsWith(ofCluster) && name.endsWith(UNFINISHED));
+    const left = names.filter(
+      (name) => name.startsWith(clusterPrefix) && name.endsWith(TEMPORARY_SUFFIX),
+    );
     for (const name of left) {
       // Keep recent files: another node may still be writing them.
       const stats = await this.#stat(name);

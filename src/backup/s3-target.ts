@@ -13,28 +13,28 @@ import {
 import { download } from "./s3-download.ts";
 import { type S3Settings, s3SettingsOf } from "./s3-settings.ts";
 import { upload } from "./s3-upload.ts";
-import { type BackupTarget, type StoredBackup, storedBackup } from "./target.ts";
+import { type BackupTarget, type StoredBackup, parseBackupName } from "./target.ts";
 
 /** A request fails if its socket is idle for this long. */
-const SILENCE_MS = 60_000;
+const IDLE_TIMEOUT_MS = 60_000;
 
 const REGION_DEFAULT = "us-east-1";
 
 /** Opens `s3://bucket/prefix?endpoint=url`. Throws StartError. */
-export function openS3(text: string, silenceMs = SILENCE_MS): BackupTarget {
-  return new S3Target(s3SettingsOf(text), silenceMs);
+export function openS3(text: string, idleTimeoutMs = IDLE_TIMEOUT_MS): BackupTarget {
+  return new S3Target(s3SettingsOf(text), idleTimeoutMs);
 }
 
 class S3Target implements BackupTarget {
   readonly text: string;
   readonly #settings: S3Settings;
-  readonly #silenceMs: number;
+  readonly #idleTimeoutMs: number;
   #region: string | null;
 
-  constructor(settings: S3Settings, silenceMs: number) {
+  constructor(settings: S3Settings, idleTimeoutMs: number) {
     this.text = `s3://${settings.bucket}/${settings.prefix}`.slice(0, -1);
     this.#settings = settings;
-    this.#silenceMs = silenceMs;
+    this.#idleTimeoutMs = idleTimeoutMs;
     this.#region = settings.region;
   }
 
@@ -70,7 +70,7 @@ class S3Target implements BackupTarget {
     const found: StoredBackup[] = [];
     for await (const page of paginateListObjectsV2({ client: this.#client() }, query)) {
       for (const { Key = "", Size = 0 } of page.Contents ?? []) {
-        const stored = storedBackup(Key.slice(Prefix.length), Size);
+        const stored = parseBackupName(Key.slice(Prefix.length), Size);
         if (stored !== null) found.push(stored);
       }
     }
@@ -94,9 +94,9 @@ class S3Target implements BackupTarget {
       requestChecksumCalculation: "WHEN_REQUIRED",
       responseChecksumValidation: "WHEN_REQUIRED",
       requestHandler: {
-        socketTimeout: this.#silenceMs,
-        httpAgent: withTimeout(new http.Agent(), this.#silenceMs),
-        httpsAgent: withTimeout(new https.Agent(), this.#silenceMs),
+        socketTimeout: this.#idleTimeoutMs,
+        httpAgent: withTimeout(new http.Agent(), this.#idleTimeoutMs),
+        httpsAgent: withTimeout(new https.Agent(), this.#idleTimeoutMs),
       },
     };
     return new S3Client(config);
@@ -109,12 +109,12 @@ function configuredRegion(): Promise<string> {
 }
 
 /** The SDK's timeouts do not cover the body of a response that begins promptly. */
-function withTimeout<Agent extends http.Agent>(agent: Agent, silenceMs: number): Agent {
+function withTimeout<Agent extends http.Agent>(agent: Agent, idleTimeoutMs: number): Agent {
   const connect = agent.createConnection.bind(agent);
   agent.createConnection = (...args) => {
     const socket = connect(...args) as Socket;
-    return socket.setTimeout(silenceMs, () => {
-      const error = new Error(`the server did not respond for ${silenceMs / 1_000} s`);
+    return socket.setTimeout(idleTimeoutMs, () => {
+      const error = new Error(`the server did not respond for ${idleTimeoutMs / 1_000} s`);
       socket.destroy(Object.assign(error, { code: "ETIMEDOUT" }));
     });
   };

@@ -17,11 +17,11 @@ import type { Log } from "../process/log.ts";
 import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
 
 /** The longest interval between two listings of the target. */
-const LOOK_MS = 60_000;
+const POLL_INTERVAL_MS = 60_000;
 /** The delay before a failed backup is retried. */
 const RETRY_MS = 5 * 60_000;
 /** The timeout for the read barrier. It need not outlast an election, as a failure is retried. */
-const BEGIN_MS = 30_000;
+const BEGIN_TIMEOUT_MS = 30_000;
 /** How often a backup in progress is checked. */
 const CHECK_MS = 1_000;
 /** A backup fails if the target accepts no data for this long. */
@@ -77,11 +77,11 @@ class BackupSchedule {
   }
 
   start(): void {
-    const intervalMs = Math.min(LOOK_MS, this.#everyMs / 2);
-    this.#options.jobs.every("the backup schedule", intervalMs, () => this.#look());
+    const intervalMs = Math.min(POLL_INTERVAL_MS, this.#everyMs / 2);
+    this.#options.jobs.every("the backup schedule", intervalMs, () => this.#poll());
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     if (nodeClock.now() < this.#retryAt) return;
     try {
       await this.#makeIfDue();
@@ -105,7 +105,7 @@ class BackupSchedule {
     // backups of two clusters.
     const cluster = this.#source.clusterId();
     if (cluster === null) return;
-    const last = (await this.#stored(cluster)).at(-1);
+    const last = (await this.#listBackups(cluster)).at(-1);
     const rank = this.#source.rank();
     if (rank === null) return;
     // Each rank waits one more interval, so a node takes over only if the lower ranks fail.
@@ -115,7 +115,7 @@ class BackupSchedule {
     if (sinceMs < dueMs) return;
     await this.#make(cluster, rank);
     const { config, log } = this.#options;
-    const stored = await this.#stored(cluster);
+    const stored = await this.#listBackups(cluster);
     const made = stored.at(-1);
     log.info(`backup to ${this.#target.text}: ${made?.name} has ${made?.bytes} bytes`);
     for (const { name } of stored.slice(0, -config.backupKeep)) await this.#prune(name);
@@ -132,7 +132,7 @@ class BackupSchedule {
   }
 
   /** The backups of this cluster, the oldest first. */
-  async #stored(cluster: string): Promise<readonly StoredBackup[]> {
+  async #listBackups(cluster: string): Promise<readonly StoredBackup[]> {
     const all = await this.#target.list();
     // Ignore backups dated in the future by a wrong clock: they would suppress new backups.
     const latest = Date.now() + this.#everyMs;
@@ -150,8 +150,8 @@ class BackupSchedule {
   async #make(cluster: string, rank: number): Promise<void> {
     const name = backupName(cluster, Date.now());
     const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
-    const backup = await this.#source.backups.begin({ ...internalCall(BEGIN_MS), ...read });
-    const givenUp = new AbortController();
+    const backup = await this.#source.backups.begin({ ...internalCall(BEGIN_TIMEOUT_MS), ...read });
+    const controller = new AbortController();
     let takenAt = performance.now();
     async function* pieces(): AsyncGenerator<Uint8Array> {
       for await (const piece of backup.pieces()) {
@@ -161,11 +161,13 @@ class BackupSchedule {
     }
     const timer = setInterval(() => {
       const isReplaced = (this.#source.rank() ?? rank) > rank;
-      const why = isReplaced ? "another node has taken over the backup" : lagOf(backup, takenAt);
-      if (why !== null) givenUp.abort(new Error(why));
+      const why = isReplaced
+        ? "another node has taken over the backup"
+        : slowTargetReason(backup, takenAt);
+      if (why !== null) controller.abort(new Error(why));
     }, CHECK_MS);
     try {
-      const signal = AbortSignal.any([givenUp.signal, this.#options.jobs.signal]);
+      const signal = AbortSignal.any([controller.signal, this.#options.jobs.signal]);
       const source = Readable.from(pieces(), { objectMode: false });
       await this.#target.write(name, source, signal);
     } finally {
@@ -176,7 +178,7 @@ class BackupSchedule {
 }
 
 /** Returns the reason to abort a backup whose target is too slow, or null if it keeps up. */
-function lagOf(backup: Backup, takenAt: number): string | null {
+function slowTargetReason(backup: Backup, takenAt: number): string | null {
   if (performance.now() - takenAt > STALL_MS) return "the destination has stopped accepting data";
   // A running backup keeps overwritten values in memory.
   const isLarge = backup.replacedBytes() > memoryAllowances().backup;

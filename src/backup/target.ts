@@ -30,7 +30,7 @@ export function backupName(cluster: string, at: number): string {
 }
 
 /** Parses a file name. Returns null if it is not the name of a scheduled backup. */
-export function storedBackup(name: string, bytes: number): StoredBackup | null {
+export function parseBackupName(name: string, bytes: number): StoredBackup | null {
   const [, , year, month, day, hours, minutes, seconds] = NAME.exec(name) ?? [];
   if (year === undefined) return null;
   const at = Date.parse(`${year}-${month}-${day}T${hours}:${minutes}:${seconds}Z`);

@@ -8,7 +8,7 @@ import { makePrivate, describeFsError } from "../storage/node-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { describeDirectory, layoutIn } from "./directory-contents.ts";
 import { type DurableFiles, durableFiles } from "./durable-files.ts";
-import { isToJoin } from "./join.ts";
+import { shouldJoin } from "./join.ts";
 import {
   isDirectory,
   type MemberPaths,
@@ -17,7 +17,7 @@ import {
 } from "./member-directory.ts";
 import { migrate, migrationIn, setAside, SUPERSEDED } from "./migration.ts";
 import { withDisk } from "./offline-disk.ts";
-import { foreignFileLine, refusalMessage } from "./refusals.ts";
+import { foreignFileMessage, refusalMessage } from "./refusals.ts";
 import { decideStartup, LAYOUT_VERSION, type Repair } from "./startup-decision.ts";
 
 export interface DataDirectory {
@@ -58,7 +58,7 @@ export async function prepareDataDirectory(options: PrepareOptions): Promise<Dat
 async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> {
   const { config, log, signal } = options;
   const { dataDir, walDir, convertsEtcdData } = config;
-  const settings = { convertsEtcdData, joins: isToJoin(config) };
+  const settings = { convertsEtcdData, joins: shouldJoin(config) };
   for (let repairs = 0; repairs < REPAIRS_MAX; repairs++) {
     const paths = memberPathsOf(dataDir, walDir);
     const contents = await describeDirectory(paths, { convertsEtcdData, signal });
@@ -73,7 +73,7 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
     const { action } = decision;
     if (action !== "convert" && decision.location === "top") return { path: dataDir, action };
     if (contents.foreignFile !== null && action !== "convert") {
-      log.warn(`${foreignFileLine(dataDir, contents.foreignFile)}, which is ignored`);
+      log.warn(`${foreignFileMessage(dataDir, contents.foreignFile)}, which is ignored`);
     }
     makePrivate(resolve(dataDir));
     return { path: paths.quorate, action };

@@ -6,7 +6,7 @@ import { openFile } from "../etcd-data/files.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
-import { foreignDataIn } from "./foreign-data.ts";
+import { findForeignData } from "./foreign-data.ts";
 import {
   hasGuard,
   isDirectory,
@@ -44,7 +44,7 @@ export async function describeDirectory(
     oldConversion:
       migration === null ? await oldConversionIn(paths, { ...options, hasEtcdData }) : null,
     isSwapping: member !== null && isSwapUnfinished(new ReadOnlyNodeDisk(paths.quorate)),
-    foreignFile: isNew ? foreignDataIn(paths.dataDir, readsEtcd ? ["member"] : []) : null,
+    foreignFile: isNew ? findForeignData(paths.dataDir, readsEtcd ? ["member"] : []) : null,
   };
 }
 

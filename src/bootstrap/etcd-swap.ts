@@ -99,12 +99,12 @@ export class Swap {
         }
         const peers = isAlone ? [] : await this.#peers.poll();
         const before = this.#status;
-        if (await this.#take(nextStep(before, peers), peers)) return;
+        if (await this.#runStep(nextStep(before, peers), peers)) return;
         if (this.#status === before) await sleep(POLL_INTERVAL_MS, undefined, { signal });
       }
     } catch (cause) {
       const error = explainEtcdError(cause, this.#data);
-      if (error instanceof StorageError && !isAlone) await this.#linger(error);
+      if (error instanceof StorageError && !isAlone) await this.#publishFailure(error);
       throw error;
     } finally {
       await this.#peers.close();
@@ -113,19 +113,19 @@ export class Swap {
   }
 
   /** Resolves to whether the swap is complete. */
-  async #take(step: Step, peers: readonly SwapStatus[]): Promise<boolean> {
+  async #runStep(step: Step, peers: readonly SwapStatus[]): Promise<boolean> {
     const own = this.#status;
     switch (step.type) {
       case "build":
-        if (peers.length > 0) this.#announce("the conversion of etcd's data on this member");
+        if (peers.length > 0) this.#announceWait("the conversion of etcd's data on this member");
         await this.#build(step.term);
         return false;
       case "send":
-        this.#announce(`${this.#list(step.members)} to receive the data from this member`);
+        this.#announceWait(`${this.#list(step.members)} to receive the data from this member`);
         for (const id of step.members) this.#peers.send(id, step.plan);
         return false;
       case "receive":
-        this.#announce(`the data from ${this.#list([step.plan.source])}`);
+        this.#announceWait(`the data from ${this.#list([step.plan.source])}`);
         await this.#receive(step.plan);
         return false;
       case "retire":
@@ -142,11 +142,11 @@ export class Swap {
         return true;
       case "wait": {
         const [what, advice] = WAIT_TEXTS[step.why];
-        this.#announce(`${this.#list(step.members) || "the other members"} ${what}`, advice);
+        this.#announceWait(`${this.#list(step.members) || "the other members"} ${what}`, advice);
         return false;
       }
       case "refuse":
-        throw new Refusal(this.#refusalText(step, peers));
+        throw new SwapRefusal(this.#refusalText(step, peers));
     }
   }
 
@@ -207,10 +207,10 @@ export class Swap {
     this.#status = status;
   }
 
-  async #linger(error: StorageError): Promise<void> {
+  async #publishFailure(error: StorageError): Promise<void> {
     const { report } = this.#status;
     // A refusal is not published, because the other members detect its cause themselves.
-    if (!(error instanceof Refusal)) {
+    if (!(error instanceof SwapRefusal)) {
       this.#status = { report, stage: "failed", plan: null, reason: error.message };
     }
     // Keep responding for one more polling round, so that the other members learn the reason.
@@ -225,7 +225,7 @@ export class Swap {
     return `cannot replace etcd, as ${who} has failed: ${reason}`;
   }
 
-  #announce(what: string, advice = ""): void {
+  #announceWait(what: string, advice = ""): void {
     const isNew = what !== this.#waiting.what;
     if (!isNew && performance.now() - this.#waiting.loggedAt < LOG_INTERVAL_MS) return;
     this.#waiting = { what, loggedAt: performance.now() };
@@ -239,4 +239,4 @@ export class Swap {
 }
 
 /** The members' statuses show that the swap cannot proceed. */
-class Refusal extends StorageError {}
+class SwapRefusal extends StorageError {}

@@ -25,12 +25,18 @@ import type { Disk } from "../storage/disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { StartError } from "../process/lifetime.ts";
 import { inspectDisk } from "./inspect.ts";
-import { type Asker, incarnationOf, isToJoin, joinCluster, tellUnusedJoin } from "./join.ts";
+import {
+  type JoinRequestOptions,
+  incarnationOf,
+  shouldJoin,
+  joinCluster,
+  logIgnoredJoin,
+} from "./join.ts";
 import type { Log } from "../process/log.ts";
 import { profileOf, newIncarnation } from "./local-identity.ts";
 
 /** The interval between rounds of hello calls. */
-const PAUSE_MS = 200;
+const RETRY_INTERVAL_MS = 200;
 
 const CLUSTER_ID_LENGTH = 16;
 /** Equivalent to no token, so that some members may pass it while others omit it. */
@@ -41,19 +47,19 @@ const ETCD_DEFAULT_TOKEN = "etcd-cluster";
  * id, so that former members notice if it loses its data and founds a new cluster. `salt`
  * distinguishes clusters with the same founders, by their token or restored data.
  */
-export function clusterIdOf(founders: ReadonlyMap<NodeId, string>, beginning = ""): string {
+export function clusterIdOf(founders: ReadonlyMap<NodeId, string>, salt = ""): string {
   if (founders.size === 1) return newClusterId();
   const members = [...founders].map(([name, url]) => `${name}=${url}`).sort();
-  const hash = createHash("sha256").update(members.join(",")).update(beginning);
+  const hash = createHash("sha256").update(members.join(",")).update(salt);
   return hash.digest("hex").slice(0, CLUSTER_ID_LENGTH);
 }
 
 /** Adds `--initial-cluster-token` to the `salt` for `clusterIdOf`. */
 export function withToken(
   { initialClusterToken: token }: Pick<Config, "initialClusterToken">,
-  beginning = "",
+  salt = "",
 ): string {
-  return !token || token === ETCD_DEFAULT_TOKEN ? beginning : `${beginning} token ${token}`;
+  return !token || token === ETCD_DEFAULT_TOKEN ? salt : `${salt} token ${token}`;
 }
 
 export function newClusterId(): string {
@@ -74,32 +80,36 @@ export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds 
  * joins a cluster. Rejects with StorageError if the directory belongs to another node, StartError
  * if the cluster refuses the node, and AbortError when the signal fires.
  */
-export async function identityFor(
+export async function loadOrCreateIdentity(
   disk: Disk,
   config: Config,
-  asker: Asker & {
+  options: JoinRequestOptions & {
     readonly log: Log;
     /** Joins through the peer ports: see peer-join.ts. */
     readonly joinByPeers: (incarnation: string) => Promise<NodeIdentity>;
   },
 ): Promise<NodeIdentity> {
-  const { log } = asker;
+  const { log } = options;
   const { name, peerUrl, initialCluster, join } = config;
-  const fresh = founder(name, initialCluster ?? new Map([[name, peerUrl]]), withToken(config));
+  const fresh = founderIdentity(
+    name,
+    initialCluster ?? new Map([[name, peerUrl]]),
+    withToken(config),
+  );
   // Only a founder can recreate a damaged identity from its settings.
-  const founders = isToJoin(config) ? 1 : (initialCluster?.size ?? 1);
+  const founders = shouldJoin(config) ? 1 : (initialCluster?.size ?? 1);
   const { identity: found, damage } = await readOrRecover(disk, fresh, founders);
   if (damage !== null)
     log.error(`${damage}; set aside as *.damaged, together with the node's old log`);
   if (found !== null) {
     const identity = isOwner(found, config) ? found : await rename(disk, found, config);
     checkFounders(identity, config);
-    if (join.length > 0) await tellUnusedJoin(identity, join, asker);
+    if (join.length > 0) await logIgnoredJoin(identity, join, options);
     return identity;
   }
   let identity = config.derivesEtcdIds && founders === 1 ? withEtcdIds(fresh, config) : fresh;
-  if (join.length > 0) identity = await joinCluster(disk, config, asker);
-  else if (isToJoin(config)) identity = await asker.joinByPeers(await incarnationOf(disk));
+  if (join.length > 0) identity = await joinCluster(disk, config, options);
+  else if (shouldJoin(config)) identity = await options.joinByPeers(await incarnationOf(disk));
   await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
   return identity;
 }
@@ -120,10 +130,10 @@ function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
 }
 
 /** Creates the identity of a founder that has no log yet. For `salt`, see `clusterIdOf`. */
-export function founder(
+export function founderIdentity(
   id: NodeId,
   founders: ReadonlyMap<NodeId, string>,
-  beginning?: string,
+  salt?: string,
 ): NodeIdentity {
   if (founders.size > MEMBERS_MAX) {
     throw new StartError(
@@ -132,7 +142,7 @@ export function founder(
   }
   const bootstrap = foundingConfiguration(founders);
   const incarnation = newIncarnation();
-  const cluster = clusterIdOf(founders, beginning);
+  const cluster = clusterIdOf(founders, salt);
   const voters = founders.size;
   return { cluster, id, incarnation, joined: false, since: 0, voters, bootstrap };
 }
@@ -164,17 +174,17 @@ async function rename(disk: Disk, found: NodeIdentity, config: Config): Promise<
 
 /**
  * Before a node's first start, checks that the settings match the founders in its identity.
- * `heedInitialCluster` checks --initial-cluster against the current members once the log is open.
+ * `applyInitialCluster` checks --initial-cluster against the current members once the log is open.
  */
 function checkFounders(found: NodeIdentity, config: Config): void {
   const { dataDir, initialCluster } = config;
-  if (found.joined || initialCluster === null || isToJoin(config)) return;
+  if (found.joined || initialCluster === null || shouldJoin(config)) return;
   // The members of a converted cluster come from etcd's data.
   if (embedsEtcdId(found.cluster)) return;
   // The node has not started yet, so its token can still be wrong.
   const hasToken =
     initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));
-  if (!hasToken || !isFoundedBy(found, initialCluster)) throw ofAnotherCluster(found, dataDir);
+  if (!hasToken || !isFoundedBy(found, initialCluster)) throw wrongClusterError(found, dataDir);
 }
 
 /** The settings that identify the node that the operator intends to run. */
@@ -195,7 +205,7 @@ export function isOwner({ id, bootstrap }: NodeIdentity, config: Owner): boolean
   return member.profile?.name === (etcdName ?? name) || (allowsRename && isAtUrl);
 }
 
-export function ofAnotherCluster({ cluster }: NodeIdentity, dataDir: string): StorageError {
+export function wrongClusterError({ cluster }: NodeIdentity, dataDir: string): StorageError {
   return new StorageError(
     `${dataDir} belongs to another cluster (${cluster}): omit --initial-cluster, use its ` +
       "original value, or choose another --data-dir",
@@ -206,11 +216,11 @@ export function ofAnotherCluster({ cluster }: NodeIdentity, dataDir: string): St
 export function isFoundedBy(
   { cluster, bootstrap }: NodeIdentity,
   founders: ReadonlyMap<NodeId, string>,
-  beginning = "",
+  salt = "",
 ): boolean {
   const isFounder = bootstrap.members.every(({ epoch }) => epoch === 0);
   // A node that has joined later knows only the id that the founders have computed.
-  if (!isFounder) return founders.size === 1 || cluster === clusterIdOf(founders, beginning);
+  if (!isFounder) return founders.size === 1 || cluster === clusterIdOf(founders, salt);
   const isSame = ({ id, peerUrl }: Member) => founders.get(id) === peerUrl;
   const areMany = founders.size > 1;
   return (
@@ -218,30 +228,34 @@ export function isFoundedBy(
   );
 }
 
-interface Recovered {
+interface IdentityReadResult {
   readonly identity: NodeIdentity | null;
   readonly damage: string | null;
 }
 
-function readOrRecover(disk: Disk, fresh: NodeIdentity, voters: number): Promise<Recovered> {
+function readOrRecover(
+  disk: Disk,
+  fresh: NodeIdentity,
+  voters: number,
+): Promise<IdentityReadResult> {
   if (!canRecover(voters)) return Promise.resolve({ identity: readIdentity(disk), damage: null });
   return new Promise((resolve) => {
     recoverIdentity(disk, fresh, (identity, damage) => resolve({ identity, damage }));
   });
 }
 
-export interface FirstQuestions {
+export interface FirstStartCheck {
   readonly identity: NodeIdentity;
   readonly voters: readonly NodeId[];
   /** Resolves to null if the peer does not respond. */
-  readonly hello: (peer: NodeId) => Promise<Answer | null>;
+  readonly hello: (peer: NodeId) => Promise<PeerHello | null>;
   /** Called once, if the first round yields too few responses. */
   readonly onWaiting: () => void;
   /** A process that was in contact within this time is considered to be running. */
   readonly inUseMs: number;
 }
 
-interface Answer extends HelloResponse {
+interface PeerHello extends HelloResponse {
   readonly silentMs: number | null;
 }
 
@@ -251,48 +265,48 @@ interface Answer extends HelloResponse {
  * StorageError if the other directory is in use or the cluster is too small for recovery, and with
  * AbortError when the signal fires.
  */
-export async function permissionToStart(
-  questions: FirstQuestions,
+export async function checkFirstStart(
+  check: FirstStartCheck,
   signal: AbortSignal,
 ): Promise<"new" | "lost"> {
-  const { identity, voters, hello, onWaiting, inUseMs } = questions;
+  const { identity, voters, hello, onWaiting, inUseMs } = check;
   const { id } = identity;
   const others = voters.filter((voter) => voter !== id);
-  const answers = new Map<NodeId, Answer>();
+  const responses = new Map<NodeId, PeerHello>();
   let knownAt: number | null = null;
   for (let round = 0; ; round++) {
     await Promise.all(
       others.map(async (peer) => {
-        const answer = await hello(peer);
-        if (answer !== null) answers.set(peer, answer);
+        const response = await hello(peer);
+        if (response !== null) responses.set(peer, response);
       }),
     );
-    const decision = mayStart(voters, answers);
+    const decision = mayStart(voters, responses);
     if (decision === "yes") return "new";
     if (decision === "lost") {
-      if (!canRecover(voters.length)) throw beyondHelp(id);
-      const silent = [...answers.values()].map(({ silentMs }) => silentMs ?? inUseMs);
+      if (!canRecover(voters.length)) throw unrecoverableError(id);
+      const silent = [...responses.values()].map(({ silentMs }) => silentMs ?? inUseMs);
       if (Math.min(...silent) >= inUseMs) return "lost";
       knownAt ??= performance.now();
-      if (performance.now() - knownAt > IN_USE_FACTOR * inUseMs) throw inUse(id);
+      if (performance.now() - knownAt > IN_USE_FACTOR * inUseMs) throw nameInUseError(id);
     } else if (round === 0) {
       onWaiting();
     }
-    await sleep(PAUSE_MS, undefined, { signal });
+    await sleep(RETRY_INTERVAL_MS, undefined, { signal });
   }
 }
 
 /** The name is in use if the other process is still active after this multiple of `inUseMs`. */
 const IN_USE_FACTOR = 3;
 
-function inUse(id: NodeId): StorageError {
+function nameInUseError(id: NodeId): StorageError {
   return new StorageError(
     `${id} is already running with another data directory: choose another --name, or stop the ` +
       "other node",
   );
 }
 
-function beyondHelp(id: NodeId): StorageError {
+function unrecoverableError(id: NodeId): StorageError {
   return new StorageError(
     `the cluster knows ${id} with another data directory. If that directory is lost, so are ` +
       "its votes and log entries, and this cluster is too small to recover them: start with that " +

@@ -15,7 +15,7 @@ const DEPTH_MAX = 6;
  * Returns the relative path of the first file that belongs to another program, or null if there is
  * none. `ignored` lists paths that are not searched.
  */
-export function foreignDataIn(dataDir: string, ignored: readonly string[]): string | null {
+export function findForeignData(dataDir: string, ignored: readonly string[]): string | null {
   const search = (path: string, depth: number): string | null => {
     for (const name of readdirSync(join(dataDir, path)).toSorted()) {
       const found = inspect(name, join(path, name), depth);

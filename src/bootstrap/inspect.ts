@@ -21,7 +21,7 @@ interface InspectedSnapshot extends SnapshotFile {
   readonly compactRevision: number;
 }
 
-export interface Inspected {
+export interface DirectoryReport {
   /** Null if the identity file is missing or damaged. */
   readonly identity: NodeIdentity | null;
   /**
@@ -40,7 +40,7 @@ export interface Inspected {
 const READS_MAX = 5;
 
 /** Throws StorageError if the directory has no data of a node, or data of a newer version. */
-export function inspect(path: string): Inspected {
+export function inspect(path: string): DirectoryReport {
   checkIsDirectory(path);
   for (let read = 1; ; read++) {
     try {
@@ -58,7 +58,7 @@ export function checkIsDirectory(path: string): void {
   if (!stats.isDirectory()) throw new StorageError(`${path} is a file, not a data directory`);
 }
 
-export function inspectDisk(disk: ReadableDisk, path: string): Inspected {
+export function inspectDisk(disk: ReadableDisk, path: string): DirectoryReport {
   const names = disk.list();
   const problems: string[] = [];
   const reading = <T>(name: string, read: () => T): T | null => {

@@ -12,18 +12,18 @@ import { sortedById } from "../raft/membership.ts";
 import { asIndex, type Configuration, isNodeId, type NodeId } from "../raft/types.ts";
 import { type Disk, replaceFile } from "../storage/disk.ts";
 import { newIncarnation } from "./local-identity.ts";
-import { JoinTroubles } from "./join-errors.ts";
+import { JoinErrorLog } from "./join-errors.ts";
 import { StartError } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
 import { JOIN_FILE } from "./node-file-names.ts";
 
 /** The time between two rounds of asking all members. */
-const PAUSE_MS = 500;
+const RETRY_INTERVAL_MS = 500;
 
 const nodeId = z.string().refine(isNodeId);
 
 /** The HTTP API's description of the cluster. Later versions may add fields. */
-const answerSchema = z.object({
+const clusterSchema = z.object({
   cluster_id: z.string().refine(isPlainName),
   founding_id: z.string().refine(isPlainName).optional(),
   /** Whether a membership change is in progress, which may still fail. */
@@ -44,15 +44,15 @@ const answerSchema = z.object({
 
 const errorSchema = z.object({ error: z.string(), code: z.string(), retryable: z.boolean() });
 
-export type ClusterAnswer = z.output<typeof answerSchema>;
+export type ClusterResponse = z.output<typeof clusterSchema>;
 
 /** The id that the nodes of this cluster use among themselves. */
-export function foundingIdOf(answer: ClusterAnswer): string {
+export function foundingIdOf(answer: ClusterResponse): string {
   return answer.founding_id ?? answer.cluster_id;
 }
 
 /** Options for HTTP requests to other nodes. */
-export interface Asker {
+export interface JoinRequestOptions {
   readonly signal: AbortSignal;
   /** The request timeouts are derived from this value. */
   readonly electionMs: number;
@@ -64,18 +64,18 @@ export interface Asker {
 
 /** The result of one request to one member. */
 type Attempt =
-  | { readonly type: "taken"; readonly answer: ClusterAnswer }
+  | { readonly type: "taken"; readonly answer: ClusterResponse }
   /** The cluster has a member of this name at this address, which has lost its data directory. */
-  | { readonly type: "known"; readonly answer: ClusterAnswer }
+  | { readonly type: "known"; readonly answer: ClusterResponse }
   /** A temporary failure: another member or a later attempt may succeed. */
   | { readonly type: "later"; readonly why: string }
   /** The contacted node was removed from the cluster, so another node must be used. */
   | { readonly type: "removed"; readonly why: string };
 
-type Accepted = Extract<Attempt, { readonly answer: ClusterAnswer }>;
+type Accepted = Extract<Attempt, { readonly answer: ClusterResponse }>;
 
 /** Whether the settings say to join a cluster, and not to found one. */
-export function isToJoin({
+export function shouldJoin({
   join,
   initialClusterState,
 }: Pick<Config, "join" | "initialClusterState">): boolean {
@@ -91,22 +91,22 @@ export function isToJoin({
 export async function joinCluster(
   disk: Disk,
   config: Config,
-  { log, ...asker }: Asker & { readonly log: Log },
+  { log, ...asker }: JoinRequestOptions & { readonly log: Log },
 ): Promise<NodeIdentity> {
   const { signal } = asker;
   const incarnation = await incarnationOf(disk);
-  const troubles = new JoinTroubles(log);
+  const errors = new JoinErrorLog(log);
   const removed = new Set<string>();
   for (;;) {
     for (const url of config.join) {
-      const attempt = await ask(url, { config, incarnation, ...asker });
+      const attempt = await requestJoin(url, { config, incarnation, ...asker });
       if ("answer" in attempt) return identityFrom(attempt, config.name, incarnation);
       if (attempt.type === "removed") removed.add(url);
       else removed.delete(url);
-      troubles.add(url, attempt.why);
+      errors.add(url, attempt.why);
     }
-    if (config.join.every((url) => removed.has(url))) throw allRemoved(config.join);
-    await sleep(PAUSE_MS, undefined, { signal });
+    if (config.join.every((url) => removed.has(url))) throw allRemovedError(config.join);
+    await sleep(RETRY_INTERVAL_MS, undefined, { signal });
   }
 }
 
@@ -114,16 +114,16 @@ export async function joinCluster(
  * Logs that --join is ignored because this node is already a member. If the listed nodes belong to
  * another cluster, that is logged but not fatal, because the flag may be wrong.
  */
-export async function tellUnusedJoin(
+export async function logIgnoredJoin(
   { cluster }: NodeIdentity,
   urls: readonly string[],
-  { log, ...asker }: Asker & { readonly log: Log },
+  { log, ...asker }: JoinRequestOptions & { readonly log: Log },
 ): Promise<void> {
   log.info(
     `already a member of the cluster ${cluster}: --join is used only to find the other members`,
   );
-  const answers = await Promise.all(urls.map((url) => clusterAt(url, asker)));
-  const other = answers.find((answer) => answer !== null && foundingIdOf(answer) !== cluster);
+  const responses = await Promise.all(urls.map((url) => fetchCluster(url, asker)));
+  const other = responses.find((answer) => answer !== null && foundingIdOf(answer) !== cluster);
   if (!other) return;
   log.error(
     `--join names nodes of another cluster (${foundingIdOf(other)}), but this --data-dir ` +
@@ -132,14 +132,17 @@ export async function tellUnusedJoin(
 }
 
 /** Fetches the cluster description from a client URL. Resolves to null if the request fails. */
-export async function clusterAt(url: string, asker: Asker): Promise<ClusterAnswer | null> {
-  const timeoutMs = timeoutsFor(asker.electionMs).peerMs;
-  const response = await request(`${url}/v1/cluster`, { ...asker, timeoutMs });
+export async function fetchCluster(
+  url: string,
+  options: JoinRequestOptions,
+): Promise<ClusterResponse | null> {
+  const timeoutMs = timeoutsFor(options.electionMs).peerMs;
+  const response = await request(`${url}/v1/cluster`, { ...options, timeoutMs });
   if (response.type === "later") return null;
-  return answerSchema.safeParse(jsonOf(response.text)).data ?? null;
+  return clusterSchema.safeParse(jsonOf(response.text)).data ?? null;
 }
 
-function allRemoved(urls: readonly string[]): StartError {
+function allRemovedError(urls: readonly string[]): StartError {
   const whom = urls.length === 1 ? `${urls[0]} was` : `${urls.join(", ")} were all`;
   return new StartError(`${whom} removed from the cluster: pass a current member to --join`);
 }
@@ -156,30 +159,30 @@ export async function incarnationOf(disk: Disk): Promise<string> {
   return incarnation;
 }
 
-interface Asking extends Asker {
+interface JoinContext extends JoinRequestOptions {
   readonly config: Config;
   readonly incarnation: string;
 }
 
-async function ask(url: string, about: Asking): Promise<Attempt> {
-  const { name, clientUrl, peerUrl } = about.config;
+async function requestJoin(url: string, context: JoinContext): Promise<Attempt> {
+  const { name, clientUrl, peerUrl } = context.config;
   if (url === clientUrl) return { type: "later", why: "that is this node itself" };
-  const fields = { name, peer_url: peerUrl, role: "voter", incarnation: about.incarnation };
-  const response = await request(`${url}/v1/cluster/members`, about, fields);
+  const fields = { name, peer_url: peerUrl, role: "voter", incarnation: context.incarnation };
+  const response = await request(`${url}/v1/cluster/members`, context, fields);
   if (response.type === "later") return response;
-  if (response.status < 400) return settled("taken", readAnswer(url, response.text));
+  if (response.status < 400) return settled("taken", parseClusterResponse(url, response.text));
   const parsed = errorSchema.safeParse(jsonOf(response.text));
-  if (!parsed.success) return { type: "later", why: strangeAnswer(response.status) };
+  if (!parsed.success) return { type: "later", why: unexpectedResponseMessage(response.status) };
   const { error: why, code, retryable } = parsed.data;
   if (code === "MEMBER_REMOVED") return { type: "removed", why };
   if (retryable || response.status >= 500) return { type: "later", why };
   const isForUsers = code === "AUTH_REQUIRED" || code === "INVALID_TOKEN";
   if (isForUsers) refused(url, `${why}: pass an operator's token with --join-token`);
-  return (code === "MEMBER_EXISTS" && (await recognised(url, about))) || refused(url, why);
+  return (code === "MEMBER_EXISTS" && (await findOwnMember(url, context))) || refused(url, why);
 }
 
 /** Describes a response that did not come from a Quorate client port. */
-function strangeAnswer(status: number): string {
+function unexpectedResponseMessage(status: number): string {
   const isNoNode =
     status < 500 ? "; that is not the client URL of a Quorate node (is it a peer URL?)" : "";
   return `it responds with ${status}${isNoNode}`;
@@ -188,17 +191,17 @@ function strangeAnswer(status: number): string {
 /**
  * Checks whether the existing member with this name has this node's peer URL. Returns null if not.
  */
-async function recognised(url: string, about: Asking): Promise<Attempt | null> {
-  const response = await request(`${url}/v1/cluster`, about);
+async function findOwnMember(url: string, context: JoinContext): Promise<Attempt | null> {
+  const response = await request(`${url}/v1/cluster`, context);
   if (response.type === "later") return response;
   if (response.status >= 400) return { type: "later", why: `it responds with ${response.status}` };
-  const answer = readAnswer(url, response.text);
-  const { name, peerUrl } = about.config;
+  const answer = parseClusterResponse(url, response.text);
+  const { name, peerUrl } = context.config;
   const isHere = answer.members.some((one) => one.name === name && one.peer_url === peerUrl);
   return isHere ? settled("known", answer) : null;
 }
 
-function settled(type: "taken" | "known", answer: ClusterAnswer): Attempt {
+function settled(type: "taken" | "known", answer: ClusterResponse): Attempt {
   if (!answer.changing) return { type, answer };
   return { type: "later", why: "another membership change is in progress" };
 }
@@ -210,14 +213,19 @@ function refused(url: string, why: string): never {
 /** Sends `fields` by POST, or else a GET. Rejects with AbortError when the signal fires. */
 async function request(
   url: string,
-  asker: Asker & { readonly timeoutMs?: number },
+  options: JoinRequestOptions & { readonly timeoutMs?: number },
   fields?: Readonly<Record<string, string>>,
 ): Promise<
   | { readonly type: "answered"; readonly status: number; readonly text: string }
   | { readonly type: "later"; readonly why: string }
 > {
   const isChange = fields !== undefined;
-  const { signal, dispatcher, token, timeoutMs = timeoutsFor(asker.electionMs).silenceMs } = asker;
+  const {
+    signal,
+    dispatcher,
+    token,
+    timeoutMs = timeoutsFor(options.electionMs).silenceMs,
+  } = options;
   const headers = {
     ...(isChange && { "content-type": "application/json" }),
     ...(token && { authorization: `Bearer ${token}` }),
@@ -237,8 +245,8 @@ async function request(
   }
 }
 
-function readAnswer(url: string, text: string): ClusterAnswer {
-  const parsed = answerSchema.safeParse(jsonOf(text));
+function parseClusterResponse(url: string, text: string): ClusterResponse {
+  const parsed = clusterSchema.safeParse(jsonOf(text));
   if (parsed.success) return parsed.data;
   throw new StartError(`${url} is not a member of a Quorate cluster: its response is invalid`);
 }
@@ -254,18 +262,18 @@ function jsonOf(text: string): unknown {
 
 /** A `known` node has lost its votes and its log, so it must recover before it counts again. */
 function identityFrom({ type, answer }: Accepted, id: NodeId, incarnation: string): NodeIdentity {
-  if (type === "known") return { ...memberIn(answer), id, incarnation, since: null };
+  if (type === "known") return { ...sharedIdentityFields(answer), id, incarnation, since: null };
   const own = answer.members.find((member) => member.name === id);
   if (own?.incarnation !== incarnation) {
     throw new StartError(
       `the cluster has ${id} with another data directory: choose another --name`,
     );
   }
-  return { ...memberIn(answer), id, incarnation, since: own.since };
+  return { ...sharedIdentityFields(answer), id, incarnation, since: own.since };
 }
 
 /** The part of the identity that all new members share. */
-function memberIn(answer: ClusterAnswer) {
+function sharedIdentityFields(answer: ClusterResponse) {
   const { members } = answer;
   const named = (isWanted: (member: (typeof members)[number]) => boolean) =>
     members

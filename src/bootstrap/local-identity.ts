@@ -96,7 +96,7 @@ export class LocalIdentity implements NodeIdentity {
   }
 
   /** Switches to an identity that is already on disk. */
-  become(identity: NodeIdentity): void {
+  setIdentity(identity: NodeIdentity): void {
     this.#identity = identity;
   }
 
@@ -111,7 +111,7 @@ export class LocalIdentity implements NodeIdentity {
     if (change === undefined) return;
     const identity = { ...this.#identity, ...change.part };
     writeIdentity(disk, identity, () => {
-      this.become(identity);
+      this.setIdentity(identity);
       this.#changes.shift();
       change.done();
       this.#write(disk);

@@ -21,7 +21,7 @@ import { listen, withTls } from "./listen.ts";
 import type { Log } from "../process/log.ts";
 import type { Security } from "../tls/security.ts";
 import { earlyTransport } from "./early-transport.ts";
-import { JoinTroubles } from "./join-errors.ts";
+import { JoinErrorLog } from "./join-errors.ts";
 import { profileOf } from "./local-identity.ts";
 
 export interface PeerJoinOptions {
@@ -35,8 +35,8 @@ export interface PeerJoinOptions {
 }
 
 /** The time between two rounds of asking all members. */
-const PAUSE_MS = 500;
-const WHY_CHARS_MAX = 500;
+const RETRY_INTERVAL_MS = 500;
+const REASON_CHARS_MAX = 500;
 
 /**
  * Asks the members in --initial-cluster, in turn, until one lets this node join. Rejects with
@@ -60,7 +60,7 @@ export async function joinByPeers(
     electionMs: config.electionMs,
     requests: options.requests,
   });
-  const troubles = new JoinTroubles(log);
+  const errors = new JoinErrorLog(log);
   const stop = () => void transport.close();
   signal.addEventListener("abort", stop);
   try {
@@ -69,14 +69,14 @@ export async function joinByPeers(
     transport.setPeers(others);
     for (;;) {
       for (const [id, url] of others) {
-        const reply = await ask(transport, id, config);
+        const reply = await requestJoin(transport, id, config);
         signal.throwIfAborted();
         if (reply.type === "joined") return identityFrom(reply, incarnation);
-        const why = printable(reply.why, WHY_CHARS_MAX);
+        const why = printable(reply.why, REASON_CHARS_MAX);
         if (reply.type === "refused") throw new StartError(`${url} refuses this node: ${why}`);
-        troubles.add(url, why);
+        errors.add(url, why);
       }
-      await sleep(PAUSE_MS, undefined, { signal });
+      await sleep(RETRY_INTERVAL_MS, undefined, { signal });
     }
   } finally {
     signal.removeEventListener("abort", stop);
@@ -84,7 +84,11 @@ export async function joinByPeers(
   }
 }
 
-async function ask(transport: HttpTransport, id: NodeId, config: Config): Promise<JoinReply> {
+async function requestJoin(
+  transport: HttpTransport,
+  id: NodeId,
+  config: Config,
+): Promise<JoinReply> {
   const { silenceMs } = timeoutsFor(config.electionMs);
   const reply = await transport.calls.join(id, profileOf(config), silenceMs).catch(asCallError);
   if (!(reply instanceof PeerCallError)) return reply;

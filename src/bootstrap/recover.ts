@@ -32,7 +32,7 @@ import { durable, withDisk } from "./offline-disk.ts";
 import { bumpEntry } from "./restore.ts";
 
 /** The result of a recovery. */
-export interface Recovered {
+export interface RecoverResult {
   readonly cluster: string;
   /** The last entry that is kept. */
   readonly lastIndex: number;
@@ -58,22 +58,22 @@ export interface RecoverOptions {
 export async function recover(
   config: Survivor,
   { beforeEntry }: RecoverOptions = {},
-): Promise<Recovered> {
+): Promise<RecoverResult> {
   const { dataDir } = config;
-  if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${NAME_A_SURVIVOR}`);
+  if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${SURVIVOR_HINT}`);
   return withDisk(nodeDirectoryOf(dataDir), async (disk) => {
     const survivor = survivorIn(disk, config);
     const wasRecovering = survivor.since === null;
     const recoveringAs = wasRecovering ? survivor.incarnation : null;
     const opened = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
     const { wal } = opened;
-    const kept = beforeEntry === undefined ? opened.saved : before(opened.saved, beforeEntry);
-    const saved = withoutForged(kept, dataDir);
+    const kept = beforeEntry === undefined ? opened.saved : truncateFrom(opened.saved, beforeEntry);
+    const saved = clampForgedValues(kept, dataDir);
     const isChanged = saved !== kept;
     const revision = revisionReached(disk, opened);
     const { index: lastIndex, term: lastTerm } = saved.entries.at(-1) ?? saved.base;
     const at = asIndex(lastIndex + 1);
-    const identity = aloneInNewCluster(survivor, saved, at);
+    const identity = singleMemberIdentity(survivor, saved, at);
     // Forget the old peers, because new members may reuse their names.
     disk.remove(PEERS_FILE);
     await durable((done) => writeIdentity(disk, identity, done));
@@ -89,7 +89,7 @@ export async function recover(
 }
 
 /** The log without the entries from `index` on. The entries that are written next replace them. */
-function before(saved: SavedState, index: number): SavedState {
+function truncateFrom(saved: SavedState, index: number): SavedState {
   const { snapshot, base, entries } = saved;
   const last = (entries.at(-1) ?? base).index;
   if (index > last) {
@@ -132,7 +132,7 @@ function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): numb
  * Creates an identity whose membership starts at entry `at`, as if the node had been removed and
  * re-added. New members replay the old configurations, and must not confuse the two memberships.
  */
-function aloneInNewCluster(survivor: NodeIdentity, saved: SavedState, at: Index): NodeIdentity {
+function singleMemberIdentity(survivor: NodeIdentity, saved: SavedState, at: Index): NodeIdentity {
   const { id } = survivor;
   // Keep the profile, which has the name and the member id that clients know.
   const { peerUrl = "", profile } = lastKnown(survivor, saved) ?? {};
@@ -161,14 +161,14 @@ function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: Saved
   return last?.epoch === first?.epoch ? last : first;
 }
 
-const NAME_A_SURVIVOR = "use the --data-dir of a surviving node";
+const SURVIVOR_HINT = "use the --data-dir of a surviving node";
 
 function survivorIn(disk: Disk, config: Survivor): NodeIdentity {
   const { dataDir } = config;
   const found = readIdentity(disk);
   const hasLog = disk.list().some((file) => segmentSequence(file) !== null);
   if (found === null || !found.joined || !hasLog) {
-    throw new StorageError(`${dataDir} is not a node's data directory: ${NAME_A_SURVIVOR}`);
+    throw new StorageError(`${dataDir} is not a node's data directory: ${SURVIVOR_HINT}`);
   }
   // With etcd's --force-new-cluster, the survivor can get any name.
   if (config.forcesNewCluster !== true && !isOwner(found, config)) {
@@ -183,19 +183,19 @@ function survivorIn(disk: Disk, config: Survivor): NodeIdentity {
 }
 
 /** Half of the safe integer range. Only forged messages can raise a term or time this far. */
-const FORGED = 2 ** 52;
+const FORGED_THRESHOLD = 2 ** 52;
 
 /**
  * Lowers terms and times that forged messages have pushed toward overflow. This is safe because
  * messages from the old cluster are refused.
  */
-function withoutForged(saved: SavedState, dataDir: string): SavedState {
+function clampForgedValues(saved: SavedState, dataDir: string): SavedState {
   const { hardState, snapshot, base, entries } = saved;
   const last = entries.at(-1);
-  if (Math.max(hardState.term, last?.time ?? 0) < FORGED) return saved;
+  if (Math.max(hardState.term, last?.time ?? 0) < FORGED_THRESHOLD) return saved;
   // The snapshot is not rewritten, so its term and time are lower bounds.
-  const term = asTerm(Math.max(FORGED, base.term));
-  const time = Math.max(FORGED, snapshot?.time ?? 0) as ClusterTime;
+  const term = asTerm(Math.max(FORGED_THRESHOLD, base.term));
+  const time = Math.max(FORGED_THRESHOLD, snapshot?.time ?? 0) as ClusterTime;
   if (Math.max(term, time) === Number.MAX_SAFE_INTEGER) {
     throw new StorageError(`the term or clock in ${dataDir} is at its limit: restore a backup`);
   }

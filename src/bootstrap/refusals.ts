@@ -41,7 +41,7 @@ export function refusalMessage(
       `again (or --initial-cluster-state existing), or remove ${JOIN_FILE} from ` +
       `${inMember === null ? "it" : quorate} to create a new cluster`,
     "foreign-file":
-      `${foreignFileLine(dataDir, foreignFile ?? "")}, but is not a Quorate data directory: ` +
+      `${foreignFileMessage(dataDir, foreignFile ?? "")}, but is not a Quorate data directory: ` +
       "choose an empty --data-dir" +
       (/(^|\/)member(\/|$)/.test(foreignFile ?? "")
         ? ". To convert the data of etcd, start with quorate etcd"
@@ -50,6 +50,6 @@ export function refusalMessage(
   return messages[refusal];
 }
 
-export function foreignFileLine(dataDir: string, file: string): string {
+export function foreignFileMessage(dataDir: string, file: string): string {
   return `${dataDir} contains ${printable(file, PATH_CHARS_MAX)}`;
 }

@@ -7,7 +7,7 @@ import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../raft/types.t
 import type { Disk } from "../storage/disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
-import { founder, withToken } from "./first-start.ts";
+import { founderIdentity, withToken } from "./first-start.ts";
 import type { BackupContent, ReadOptions } from "../backup/backup-content.ts";
 import { readBackup } from "../backup/backup-file.ts";
 import { writeFirstState } from "./first-state.ts";
@@ -15,7 +15,7 @@ import { isDirectory, memberPathsOf } from "./member-directory.ts";
 import { withDisk } from "./offline-disk.ts";
 
 /** The state of a restored member. */
-export interface Restored {
+export interface RestoreResult {
   /** The file that was restored. For a folder or an S3 prefix, this is the newest backup. */
   readonly file: string;
   readonly cluster: string;
@@ -49,7 +49,7 @@ export async function restore(
   from: string,
   config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster" | "initialClusterToken">,
   options: RestoreOptions = {},
-): Promise<Restored> {
+): Promise<RestoreResult> {
   const backup = await readBackup(from, options);
   try {
     return await restoreFrom(backup, config, options);
@@ -62,7 +62,7 @@ async function restoreFrom(
   { file, meta: backedUp, store }: BackupContent,
   config: Parameters<typeof restore>[1],
   { keepRevisions = false, onProgress }: RestoreOptions,
-): Promise<Restored> {
+): Promise<RestoreResult> {
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
   const frozen = store.freeze();
@@ -72,9 +72,9 @@ async function restoreFrom(
   const state = `${backedUp.index} ${store.revision} ${store.digest}`;
   // Members that differ in `keepRevisions` get different cluster ids. Otherwise an election would
   // decide whether the revision is bumped.
-  const beginning = keepRevisions ? `${state} kept` : state;
+  const salt = keepRevisions ? `${state} kept` : state;
   // The node has a log already, so it need not ask the others whether it may start.
-  const identity = { ...founder(name, founders, withToken(config, beginning)), joined: true };
+  const identity = { ...founderIdentity(name, founders, withToken(config, salt)), joined: true };
   const meta = { ...backedUp, configuration: identity.bootstrap };
   await withDisk(config.dataDir, async (disk) => {
     checkIsEmpty(disk, config.dataDir);

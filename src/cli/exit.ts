@@ -1,5 +1,5 @@
 /** Exit codes, the errors that map to them, and interruption by signals. */
-import { ENDING_SIGNALS, exitCodeOf } from "../process/signals.ts";
+import { SHUTDOWN_SIGNALS, exitCodeOf } from "../process/signals.ts";
 
 export const EXIT = {
   done: 0,
@@ -51,10 +51,10 @@ export class Interrupted extends Error {
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const ending = new AbortController();
   const end = (name: NodeJS.Signals) => ending.abort(new Interrupted(name));
-  for (const name of ENDING_SIGNALS) process.on(name, end);
+  for (const name of SHUTDOWN_SIGNALS) process.on(name, end);
   try {
     return await work(ending.signal);
   } finally {
-    for (const name of ENDING_SIGNALS) process.off(name, end);
+    for (const name of SHUTDOWN_SIGNALS) process.off(name, end);
   }
 }

@@ -3,14 +3,14 @@ import { Buffer } from "node:buffer";
 import { truncate, oneLine, type Output, type Row, decodeUtf8 } from "./output.ts";
 import { decodeCommand } from "../kv/commands/command.ts";
 import { roleOf } from "../cluster/cluster-view.ts";
-import type { Inspected } from "../bootstrap/inspect.ts";
+import type { DirectoryReport } from "../bootstrap/inspect.ts";
 import { bytesOf, MalformedError } from "../lib/bytes.ts";
 import { decodeRecoveryRequest, type Entry } from "../raft/entry.ts";
 import { decodeConfiguration } from "../raft/membership.ts";
 
 /** Prints tables or JSON, with the entries `from` to `to`. */
 export function show(
-  { identity, configuration, snapshots, entries, problems }: Inspected,
+  { identity, configuration, snapshots, entries, problems }: DirectoryReport,
   { from, to }: { readonly from: number; readonly to: number },
   output: Output,
 ): void {

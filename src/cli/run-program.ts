@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { isatty } from "node:tty";
-import { exitCodeOf, ENDING_SIGNALS } from "../process/signals.ts";
+import { exitCodeOf, SHUTDOWN_SIGNALS } from "../process/signals.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 export interface ProgramOptions {
@@ -45,7 +45,7 @@ export async function runProgram(
     if (child !== undefined) killTimer = terminate(child);
   };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
-  for (const signal of ENDING_SIGNALS) process.on(signal, forwardSignal);
+  for (const signal of SHUTDOWN_SIGNALS) process.on(signal, forwardSignal);
   ending?.addEventListener("abort", end);
   try {
     child = spawn(name, args, { stdio: "inherit", env: { ...process.env, ...env } });
@@ -57,7 +57,7 @@ export async function runProgram(
   } finally {
     clearTimeout(killTimer);
     ending?.removeEventListener("abort", end);
-    for (const signal of ENDING_SIGNALS) process.off(signal, forwardSignal);
+    for (const signal of SHUTDOWN_SIGNALS) process.off(signal, forwardSignal);
   }
 }
 

@@ -6,7 +6,7 @@ import about from "../../package.json" with { type: "json" };
 import { variableWarnings } from "./variables.ts";
 import { readTextFile } from "../lib/node-text.ts";
 import { ignoredVariableWarnings } from "../config/etcd/sources.ts";
-import { addSettings, type Config, flagsOf, resolveConfig } from "../config/config.ts";
+import { addSettings, type Config, formatAsFlags, resolveConfig } from "../config/config.ts";
 import { variableOf } from "../config/settings.ts";
 import { portsWithTls } from "../config/tls-settings.ts";
 
@@ -78,7 +78,7 @@ export async function start(
   const [fd = process.stdout.fd, ...moreFds] = fds;
   const log = openLog({ name, level, isPretty, isColourful, fd, moreFds });
   // The pretty format omits the effective settings, which would fill many lines of a terminal.
-  log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${flagsOf(config)}`}`);
+  log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${formatAsFlags(config)}`}`);
   for (const warning of warnings) log.warn(warning);
   const begin = (signal: AbortSignal) => {
     return serve({ config, log, signal, confirmOpenPorts }).catch((error: unknown) => {

@@ -72,13 +72,13 @@ export class ConfigError extends InputError {
 }
 
 /** The unparsed text of a setting, and the flag, variable or file key that it came from. */
-export interface Given {
+export interface RawSetting {
   readonly text: string;
   readonly where: string;
 }
 
 /** Creates the error for an invalid value. `must` describes the valid values. */
-export function invalidValue({ text, where }: Given, must: string | undefined): ConfigError {
+export function invalidValue({ text, where }: RawSetting, must: string | undefined): ConfigError {
   return new ConfigError(`${where} cannot be ${JSON.stringify(text)}: ${must}`);
 }
 
@@ -106,24 +106,27 @@ export function addSettings(command: Command, shown = [...settingsByFlag.keys()]
 
 /** Reads the options that `addSettings` has added, and the file. Throws InputError. */
 export function resolveConfig(command: Command, file: ConfigFile | null = null): Config {
-  return configFrom(givenTo(command, file), NOT_ETCD);
+  return configFrom(rawSettingsFrom(command, file), NOT_ETCD);
 }
 
 /** Parses and checks the settings. `given` returns null for a default. Throws InputError. */
-export function configFrom(given: (key: Key) => Given | null, mode: EtcdMode): Config {
+export function configFrom(given: (key: Key) => RawSetting | null, mode: EtcdMode): Config {
   const config = readSettings(given, mode);
-  checkRelations(config);
+  checkCombinations(config);
   return config;
 }
 
 /** For commands that change a data directory: they open no port, so they need no certificates. */
 export function resolveOfflineConfig(command: Command): Config {
-  const config = readSettings(givenTo(command, null), NOT_ETCD);
+  const config = readSettings(rawSettingsFrom(command, null), NOT_ETCD);
   if (config.initialCluster !== null) checkFounders(config, config.initialCluster);
   return config;
 }
 
-function givenTo(command: Command, file: ConfigFile | null): (key: Key) => Given | null {
+function rawSettingsFrom(
+  command: Command,
+  file: ConfigFile | null,
+): (key: Key) => RawSetting | null {
   const inFile = file === null ? null : readFile(file);
   return (key) => {
     const flag = flagOf(key);
@@ -140,7 +143,7 @@ function givenTo(command: Command, file: ConfigFile | null): (key: Key) => Given
   };
 }
 
-function readSettings(given: (key: Key) => Given | null, mode: EtcdMode): Config {
+function readSettings(given: (key: Key) => RawSetting | null, mode: EtcdMode): Config {
   const values = Object.fromEntries(keys.map((key) => [key, valueOf(key, given(key))])) as Values;
   const { heartbeatMs, electionMs, autoCompaction, historySeconds } = values;
   const usualMs = Math.min(HEARTBEAT_MS_MAX, Math.floor(electionMs / HEARTBEATS_PER_ELECTION));
@@ -154,7 +157,7 @@ function readSettings(given: (key: Key) => Given | null, mode: EtcdMode): Config
   });
 }
 
-function valueOf(key: Key, given: Given | null): unknown {
+function valueOf(key: Key, given: RawSetting | null): unknown {
   const { byDefault, parse, ...setting } = settings[key];
   if (given === null && "unset" in setting) return setting.unset;
   const { text, where } = given ?? { text: byDefault, where: `--${flagOf(key)}` };
@@ -220,7 +223,7 @@ function isAnyHost(host: string): boolean {
 }
 
 /** Formats the configuration as command-line flags for the log, with secrets redacted. */
-export function flagsOf(config: Config): string {
+export function formatAsFlags(config: Config): string {
   const { clients, peers } = portsWithTls(config);
   const { autoCompaction: policy, initialCluster } = config;
   const shown: Record<Key, unknown> = {
@@ -244,7 +247,7 @@ export function flagsOf(config: Config): string {
 }
 
 /** Checks the constraints that involve more than one setting. */
-function checkRelations(config: Config): void {
+function checkCombinations(config: Config): void {
   const problem = tlsSettingsProblem(config);
   if (problem !== null) throw new ConfigError(problem);
   const { heartbeatMs, electionMs, initialCluster } = config;

@@ -6,7 +6,7 @@ import { VALUE_BYTES_MAX } from "../kv/mvcc/key.ts";
 import {
   allowedHosts,
   allowedOrigins,
-  backupPlace,
+  backupLocation,
   cipherSuites,
   clientUrls,
   cluster,
@@ -20,8 +20,8 @@ import {
   peerUrls,
   size,
   texts,
-  timeIn,
-  yesOrNo,
+  durationInUnit,
+  booleanValue,
   wholeNumber,
 } from "./values.ts";
 
@@ -60,8 +60,14 @@ function tlsVersion(help: string, byDefault: string) {
 }
 
 /** Defines a boolean setting that is off by default. */
-function aSwitch(help: string) {
-  return { value: "bool", help, byDefault: "false", parse: yesOrNo(), isSwitch: true } as const;
+function booleanSwitch(help: string) {
+  return {
+    value: "bool",
+    help,
+    byDefault: "false",
+    parse: booleanValue(),
+    isSwitch: true,
+  } as const;
 }
 
 const LOG_LEVELS = ["debug", "info", "warn", "error"] as const;
@@ -174,17 +180,17 @@ export const settings = {
   certFile: file("The TLS certificate for client connections."),
   keyFile: file("The private key of --cert-file."),
   trustedCaFile: file("The certificate authorities that client certificates are verified against."),
-  clientCertAuth: aSwitch("Require a certificate from every client."),
+  clientCertAuth: booleanSwitch("Require a certificate from every client."),
   clientCertUsers: {
     value: "bool",
     help: "Authenticate a client as the user that is the common name of its certificate.",
     byDefault: "true",
-    parse: yesOrNo(),
+    parse: booleanValue(),
   },
   clientCertAllowedCn: names("Accept only client certificates with one of these common names."),
   clientCertAllowedHostname: names("Accept only client certificates for one of these hosts."),
   clientCrlFile: file("The revocation list for client certificates."),
-  autoTls: aSwitch("Use TLS for clients, with a self-signed certificate."),
+  autoTls: booleanSwitch("Use TLS for clients, with a self-signed certificate."),
   peerCertFile: file("The TLS certificate for connections between nodes."),
   peerKeyFile: file("The private key of --peer-cert-file."),
   peerClientCertFile: file("A separate certificate for outgoing connections to other nodes."),
@@ -192,9 +198,9 @@ export const settings = {
   peerTrustedCaFile: file("The certificate authorities that other nodes are verified against."),
   peerCertAllowedCn: names("Accept only peer certificates with one of these common names."),
   peerCertAllowedHostname: names("Accept only peer certificates for one of these hosts."),
-  peerSkipNameCheck: aSwitch("Do not require that a connecting node's certificate names it."),
+  peerSkipNameCheck: booleanSwitch("Do not require that a connecting node's certificate names it."),
   peerCrlFile: file("The revocation list for peer certificates."),
-  peerAutoTls: aSwitch("Encrypt connections between nodes, without verifying certificates."),
+  peerAutoTls: booleanSwitch("Encrypt connections between nodes, without verifying certificates."),
   autoTlsDays: {
     value: "days",
     help: "How long self-signed certificates are valid.",
@@ -210,20 +216,24 @@ export const settings = {
     parse: cipherSuites(),
     unset: [],
   },
-  allowPlain: aSwitch("Also accept connections without TLS, while a cluster migrates to TLS."),
-  insecure: aSwitch("Allow listening without TLS on addresses that other machines can reach."),
+  allowPlain: booleanSwitch(
+    "Also accept connections without TLS, while a cluster migrates to TLS.",
+  ),
+  insecure: booleanSwitch(
+    "Allow listening without TLS on addresses that other machines can reach.",
+  ),
   heartbeatMs: {
     value: "ms",
     help: "The interval at which the leader sends heartbeats.",
     byDefault: "a fifth of --election-ms, at most 100",
-    parse: timeIn("ms", 10, 10_000),
+    parse: durationInUnit("ms", 10, 10_000),
     unset: 0,
   },
   electionMs: {
     value: "ms",
     help: "A node starts an election after one to two times this long without a leader.",
     byDefault: "500",
-    parse: timeIn("ms", 50, 100_000),
+    parse: durationInUnit("ms", 50, 100_000),
   },
   leaseDrift: {
     value: "percent",
@@ -279,7 +289,7 @@ export const settings = {
     help: "How long old revisions are kept, or 0 to keep them until they are compacted.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
-    parse: timeIn("s", 0, 366 * 86_400),
+    parse: durationInUnit("s", 0, 366 * 86_400),
   },
   autoCompaction: {
     value: "policy",
@@ -293,13 +303,13 @@ export const settings = {
     help: "The interval between progress notifications for idle etcd watches that ask for them.",
     // As in Kubernetes: a restarted API server can resume watches only from a recent revision.
     byDefault: "5000",
-    parse: timeIn("ms", 100, 86_400_000),
+    parse: durationInUnit("ms", 100, 86_400_000),
   },
   backupTo: {
     value: "place",
     help: "Where to store scheduled backups: a shared directory, or s3://bucket/prefix.",
     byDefault: "none",
-    parse: backupPlace(),
+    parse: backupLocation(),
     unset: null,
   },
   backupEvery: {
@@ -331,7 +341,7 @@ export const settings = {
     value: "bool",
     help: "In the etcd API, add members or remove live voters only after 5 s with a stable leader.",
     byDefault: "true",
-    parse: yesOrNo(),
+    parse: booleanValue(),
   },
   authToken: {
     value: "kind",
@@ -343,7 +353,7 @@ export const settings = {
     value: "seconds",
     help: "How long a simple token is valid. Using it after a tenth of that time renews it.",
     byDefault: "300",
-    parse: timeIn("s", 1, 366 * 86_400),
+    parse: durationInUnit("s", 1, 366 * 86_400),
   },
   auditLog: {
     value: "path",
@@ -380,7 +390,7 @@ export const settings = {
     value: "seconds",
     help: "The interval between status lines in the log, or 0 for none.",
     byDefault: "10",
-    parse: timeIn("s", 0, 86_400),
+    parse: durationInUnit("s", 0, 86_400),
   },
 } as const satisfies Record<string, Setting>;
 

@@ -57,7 +57,7 @@ export function quotaBytes(config: Pick<Config, "quotaBytes" | "diskQuotaBytes">
 }
 
 /** A warning if the quota may need more memory than this node has. */
-export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | null {
+export function largeQuotaWarning(config: Pick<Config, "quotaBytes">): string | null {
   const bytes = config.quotaBytes;
   const available = availableBytes();
   const most = Math.max(Math.floor((available - IDLE_BYTES) * QUOTA_SHARE_MAX), QUOTA_BYTES_MIN);
@@ -108,7 +108,7 @@ function memoryRemedy(neededBytes: number): string {
 /**
  * Caps `snapshotBytes` to fit the memory and the disk, and sets the disk quota to the disk size.
  */
-export function fitted(config: Config, { total }: DiskSpace): Config {
+export function fitToResources(config: Config, { total }: DiskSpace): Config {
   const most = Math.min(availableBytes() * LOG_SHARE, total * DISK_SHARE);
   const snapshotBytes = Math.min(config.snapshotBytes, Math.floor(most));
   return { ...config, snapshotBytes, diskQuotaBytes: total };

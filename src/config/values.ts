@@ -43,28 +43,29 @@ function parsedBy<T>(parse: (text: string) => T | null, must: string) {
   });
 }
 
-function wholeWithin(number: number | null, min: number, max: number): number | null {
+function integerInRange(number: number | null, min: number, max: number): number | null {
   return number !== null && Number.isInteger(number) && number >= min && number <= max
     ? number
     : null;
 }
 
 export function wholeNumber(min: number, max: number) {
-  const parse = (text: string) => wholeWithin(/^\d+$/.test(text) ? Number(text) : null, min, max);
+  const parse = (text: string) =>
+    integerInRange(/^\d+$/.test(text) ? Number(text) : null, min, max);
   return parsedBy(parse, `use a whole number from ${min} to ${max}`);
 }
 
 /** Reads a size, in bytes. */
 export function size(min: number, max: number) {
   const must = `use a whole number from ${min} to ${max}, or such a size with a unit (MB, MiB, GB)`;
-  return parsedBy((text) => wholeWithin(parseSize(text), min, max), must);
+  return parsedBy((text) => integerInRange(parseSize(text), min, max), must);
 }
 
 /** Reads a duration as a whole number of `unit`, which is also the unit of a bare number. */
-export function timeIn(unit: "ms" | "s", min: number, max: number) {
+export function durationInUnit(unit: "ms" | "s", min: number, max: number) {
   const parse = (text: string) => {
     const ms = parseDuration(text, unit);
-    return wholeWithin(ms === null ? null : ms / UNIT_MS[unit], min, max);
+    return integerInRange(ms === null ? null : ms / UNIT_MS[unit], min, max);
   };
   return parsedBy(
     parse,
@@ -94,7 +95,7 @@ export function durationMs(text: string): number {
 }
 
 /** Parses a directory path or an S3 URL. */
-export function backupPlace() {
+export function backupLocation() {
   const must = "name a directory, or s3://bucket/prefix";
   return z
     .string()
@@ -102,41 +103,41 @@ export function backupPlace() {
     .transform((text) => (text.startsWith("s3://") ? text : resolve(text)));
 }
 
-export function yesOrNo() {
+export function booleanValue() {
   return parsedBy(parseBoolean, "use true or false");
 }
 
 /** Reads `host:port`, with IPv6 hosts in brackets. `:port` stands for all IPv4 addresses. */
-function addressIn(text: string): Address | null {
+function parseAddress(text: string): Address | null {
   const [, inBrackets, plain, digits] =
     /^(?:\[([0-9a-fA-F:.]+)\]|([^:\s]+))?:(\d{1,5})$/.exec(text) ?? [];
-  const port = wholeWithin(Number(digits), 0, 65_535);
+  const port = integerInRange(Number(digits), 0, 65_535);
   return port === null ? null : { host: inBrackets ?? plain ?? "0.0.0.0", port };
 }
 
 /** Reads `host:port` or a URL. */
-function listenPortIn(text: string): Listen<Address, boolean | null> | null {
+function parseListenPort(text: string): Listen<Address, boolean | null> | null {
   const [, scheme, rest = ""] = /^(?:(https?):\/\/)?(.*?)\/?$/.exec(text) ?? [];
-  const where = addressIn(rest);
+  const where = parseAddress(rest);
   return where && { ...where, isTls: scheme === undefined ? null : scheme === "https" };
 }
 
 /** Also reads `unix:path`, `http+unix:path` and `https+unix:path`. */
-function listenAddressIn(text: string): Listen<Address | SocketFile, boolean | null> | null {
+function parseListenAddress(text: string): Listen<Address | SocketFile, boolean | null> | null {
   const [, scheme, path] = /^(?:(https?)\+)?unix:(?:\/\/)?(.+)$/.exec(text) ?? [];
-  if (path === undefined) return listenPortIn(text);
+  if (path === undefined) return parseListenPort(text);
   return { path, isTls: scheme === undefined ? null : scheme === "https" };
 }
 
 export function listenPorts() {
-  return list(listenPortIn, "use host:port, such as 127.0.0.1:5001");
+  return list(parseListenPort, "use host:port, such as 127.0.0.1:5001");
 }
 
 export function listenAddresses() {
   // The path of a single socket may contain commas.
   const parse = (text: string): readonly Listen<Address | SocketFile, boolean | null>[] | null => {
-    const whole = /^unix:[^:]+$/.test(text) ? listenAddressIn(text) : null;
-    return whole === null ? parseList(text, listenAddressIn) : [whole];
+    const whole = /^unix:[^:]+$/.test(text) ? parseListenAddress(text) : null;
+    return whole === null ? parseList(text, parseListenAddress) : [whole];
   };
   return parsedBy(parse, "use host:port, such as 127.0.0.1:4001, or unix:path");
 }
@@ -171,7 +172,7 @@ export function peerUrls() {
 }
 
 /** A URL without a scheme stays as it is: config.ts adds the scheme that the TLS settings imply. */
-function clientUrlIn(text: string): string | null {
+function parseClientUrl(text: string): string | null {
   return normalizeUrl(withScheme(text, "http")) === null ? null : text;
 }
 
@@ -180,7 +181,7 @@ export function clientUrls() {
   const parse = (text: string): readonly string[] | null => {
     // The path of a single URL may contain commas.
     const isSingle = /^https?:\/\/[^,/]+\/[^,:][^:]*[^,:]$/.test(text);
-    return isSingle && clientUrlIn(text) !== null ? [text] : parseList(text, clientUrlIn);
+    return isSingle && parseClientUrl(text) !== null ? [text] : parseList(text, parseClientUrl);
   };
   return parsedBy(parse, "use URLs such as http://127.0.0.1:4001, separated by commas");
 }
@@ -231,13 +232,13 @@ export function hostOf(text: string): string | null {
 export function cluster() {
   const must = "use name=url,name=url,… with each name and each URL once";
   return parsedBy((text): ReadonlyMap<NodeId, string> | null => {
-    const listed = parseList(text, memberIn);
+    const listed = parseList(text, parseMember);
     const members = new Map(listed);
     return new Set(members.values()).size === listed?.length ? members : null;
   }, must);
 }
 
-function memberIn(text: string): readonly [NodeId, string] | null {
+function parseMember(text: string): readonly [NodeId, string] | null {
   const [, id = "", address = ""] = /^([^=\s]*)\s*=\s*(\S*)$/.exec(text) ?? [];
   const url = normalizeOrigin(address);
   return isNodeId(id) && url !== null ? [id, url] : null;

@@ -16,7 +16,7 @@ import { FIXED } from "../kv/rules.ts";
 import { ByteReader, byteString, bytesOf, MalformedError } from "../lib/bytes.ts";
 import type { BoltReader } from "./bolt-reader.ts";
 import { type NewRecord, recordOf } from "./bolt-writer.ts";
-import { type Obstacles, quoted } from "./obstacles.ts";
+import { type LimitViolations, quoted } from "./obstacles.ts";
 import { encodeFields, type Field, Fields } from "./protobuf.ts";
 import { uint64String } from "./records.ts";
 
@@ -31,7 +31,7 @@ export interface AuthData {
 }
 
 /** Throws MalformedError. */
-export function readAuth(bolt: BoltReader, obstacles: Obstacles): AuthData {
+export function readAuth(bolt: BoltReader, violations: LimitViolations): AuthData {
   const stored = bolt.get("auth", "authRevision");
   const revision = Math.max(1, stored === null ? 0 : new ByteReader(stored).u64());
   if (revision > IMPORTED_NUMBER_MAX) throw new MalformedError("an invalid auth revision");
@@ -41,11 +41,11 @@ export function readAuth(bolt: BoltReader, obstacles: Obstacles): AuthData {
       const [name, fields] = [byteString(key), new Fields(value)];
       if (fields.string(1) !== name) throw new MalformedError(`an inconsistent ${kind}`);
       if (items.length === FIXED.usersMax) {
-        obstacles.add(`more than ${FIXED.usersMax} ${kind}s`);
+        violations.add(`more than ${FIXED.usersMax} ${kind}s`);
         break;
       }
       if (name.length > FIXED.userBytesMax) {
-        obstacles.add(`${kind} ${quoted(name)}, whose name has over ${FIXED.userBytesMax} bytes`);
+        violations.add(`${kind} ${quoted(name)}, whose name has over ${FIXED.userBytesMax} bytes`);
       }
       items.push(decode(name, fields));
     }
@@ -55,41 +55,41 @@ export function readAuth(bolt: BoltReader, obstacles: Obstacles): AuthData {
     isEnabled: bolt.get("auth", "authEnabled")?.[0] === 1,
     revision,
     users: all("user", (name, fields) => ({
-      ...decodeUser(name, fields, obstacles),
+      ...decodeUser(name, fields, violations),
       authRevision: revision,
     })),
-    roles: all("role", (name, fields) => decodeRole(name, fields, obstacles)),
+    roles: all("role", (name, fields) => decodeRole(name, fields, violations)),
   };
 }
 
 function decodeUser(
   name: string,
   fields: Fields,
-  obstacles: Obstacles,
+  violations: LimitViolations,
 ): Omit<User, "authRevision"> {
   const roles = [...new Set(fields.allBytes(3).map((role) => byteString(role)))].toSorted();
   if (roles.length > FIXED.grantsMax) {
-    obstacles.add(`user ${quoted(name)}, who has over ${FIXED.grantsMax} roles`);
+    violations.add(`user ${quoted(name)}, who has over ${FIXED.grantsMax} roles`);
   }
   if (fields.message(4).number(1) !== 0) return { name, roles, passwordHash: null };
   const hash = fields.string(2);
   const cost = bcryptCostOf(hash);
   if (cost !== null && cost > BCRYPT_COST_MAX) {
-    obstacles.add(`the password of ${quoted(name)}, with a bcrypt cost over ${BCRYPT_COST_MAX}`);
+    violations.add(`the password of ${quoted(name)}, with a bcrypt cost over ${BCRYPT_COST_MAX}`);
   }
   return { name, roles, passwordHash: cost === null ? LOCKED : hash };
 }
 
-function decodeRole(name: string, fields: Fields, obstacles: Obstacles): Role {
+function decodeRole(name: string, fields: Fields, violations: LimitViolations): Role {
   const all = fields.allBytes(2).map((bytes) => decodePermission(new Fields(bytes)));
   const permissions = all.filter(hasKeys);
   if (permissions.length > FIXED.grantsMax) {
-    obstacles.add(`role ${quoted(name)}, which has over ${FIXED.grantsMax} permissions`);
+    violations.add(`role ${quoted(name)}, which has over ${FIXED.grantsMax} permissions`);
   }
   if (
     permissions.some(({ key, end }) => Math.max(key.length, end?.length ?? 0) > FIXED.keyBytesMax)
   )
-    obstacles.add(`role ${quoted(name)}, which names a key of over ${FIXED.keyBytesMax} bytes`);
+    violations.add(`role ${quoted(name)}, which names a key of over ${FIXED.keyBytesMax} bytes`);
   return { name, permissions, isOperator: false };
 }
 

@@ -49,7 +49,7 @@ const LEAF_BYTES = 8 * PAGE_BYTES;
 const BRANCH_CHILDREN = 118;
 /** Spare bytes, because `ByteWriter` reallocates unless it has room for the longest number. */
 const SLACK_BYTES = 16;
-const PAUSE = new Uint8Array();
+const EMPTY_CHUNK = new Uint8Array();
 
 export function recordOf(key: string, value: Uint8Array): NewRecord {
   return { key, length: value.length, write: (out) => out.bytes(value) };
@@ -58,14 +58,14 @@ export function recordOf(key: string, value: Uint8Array): NewRecord {
 /** Yields the pages of the file. An empty chunk lets the consumer yield to the event loop. */
 export function* writeBolt(buckets: NewBuckets): Generator<Uint8Array, void> {
   const counted = new Layout();
-  for (const _page of counted.pages(buckets)) yield PAUSE;
+  for (const _page of counted.pages(buckets)) yield EMPTY_CHUNK;
   for (const id of [0, 1]) yield metaPage(id, counted);
   yield newPage({ id: FREELIST_PAGE, kind: PageKind.freelist, count: 0 }, 0).subarray(
     0,
     PAGE_BYTES,
   );
   const written = new Layout();
-  for (const page of written.pages(buckets)) yield page?.render() ?? PAUSE;
+  for (const page of written.pages(buckets)) yield page?.render() ?? EMPTY_CHUNK;
   assert(written.pageCount === counted.pageCount, "the records have changed");
 }
 

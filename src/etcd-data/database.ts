@@ -13,7 +13,7 @@ import { type AuthData, authDataOf, readAuth, usersRecordsOf } from "./auth-reco
 import { BoltReader, type ByteSource } from "./bolt-reader.ts";
 import { EXTRAS_BUCKET, type Extras, readExtras } from "./extras.ts";
 import { KeyScan, type ScanOptions, type Steps } from "./key-scan.ts";
-import { Obstacles, quoted, UnsupportedError } from "./obstacles.ts";
+import { LimitViolations, quoted, UnsupportedError } from "./obstacles.ts";
 import { Fields } from "./protobuf.ts";
 import { decodeLeaseRecord, type KeyRecord, type LeaseRecord, ttlSecondsOf } from "./records.ts";
 
@@ -33,7 +33,7 @@ export class EtcdDatabase {
   /** One line for the operator about each item that the conversion omits or changes. */
   readonly warnings: string[] = [];
   readonly #extras: Extras;
-  readonly #obstacles = new Obstacles();
+  readonly #violations = new LimitViolations();
 
   /** Throws MalformedError if the file is damaged, and UnsupportedError if it cannot be used. */
   static *read(source: ByteSource, options = EVERYTHING): Steps<EtcdDatabase> {
@@ -44,8 +44,8 @@ export class EtcdDatabase {
       leases.set(lease.id, lease);
       yield record.value.length;
     }
-    yield* keys.scan(database.#obstacles);
-    database.#obstacles.check();
+    yield* keys.scan(database.#violations);
+    database.#violations.check();
     const lost = [...keys.leased.keys()].filter((id) => !leases.has(id)).length;
     if (lost > 0) warnings.push(`${lost} leases do not exist: their keys are kept without a lease`);
     return database;
@@ -56,7 +56,7 @@ export class EtcdDatabase {
     checkKind(bolt);
     this.bolt = bolt;
     this.keys = new KeyScan(bolt, source, options);
-    this.auth = readAuth(bolt, this.#obstacles);
+    this.auth = readAuth(bolt, this.#violations);
     this.#extras = readExtras(bolt);
     for (const name of bolt.bucketNames.filter((each) => !KNOWN_BUCKETS.has(each))) {
       this.warnings.push(`bucket ${quoted(name)} is not etcd's, and is left out`);

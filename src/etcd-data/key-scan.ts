@@ -7,7 +7,7 @@ import { BTree, compareKeys } from "../kv/mvcc/tree.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { BoltReader, BoltRecord, ByteSource } from "./bolt-reader.ts";
-import { type Obstacles, quoted } from "./obstacles.ts";
+import { type LimitViolations, quoted } from "./obstacles.ts";
 import { decodeKeyRecord, decodePut, decodeRevision, type KeyRecord } from "./records.ts";
 
 export interface ScanOptions {
@@ -17,7 +17,7 @@ export interface ScanOptions {
 }
 
 /** The index entry of one key. */
-interface Slot {
+interface KeyEntry {
   /** The offset of the last put before the compaction revision, or NO_BASE or UNKNOWN_BASE. */
   baseOffset: number;
   baseLength: number;
@@ -43,7 +43,7 @@ export class KeyScan {
   readonly #bolt: BoltReader;
   readonly #source: ByteSource;
   readonly #options: ScanOptions;
-  readonly #slots = new BTree<Key, Slot>(undefined, compareKeys);
+  readonly #slots = new BTree<Key, KeyEntry>(undefined, compareKeys);
   readonly #changedAtCompaction = new Set<Key>();
   /** The offsets of deletions of keys that did not exist. etcd ignores those too. */
   readonly #ignored = new Set<number>();
@@ -66,23 +66,23 @@ export class KeyScan {
   }
 
   /** Checks every record. Throws MalformedError. */
-  *scan(obstacles: Obstacles): Steps<void> {
+  *scan(violations: LimitViolations): Steps<void> {
     const { isWanted, valueBytesMax } = this.#options;
     for (const stored of this.#bolt.records("key")) {
       const record = decodeKeyRecord(stored);
       const { key, modRevision } = record;
       if (modRevision < 2) throw new MalformedError(`a change at revision ${modRevision}`);
       this.revision = modRevision;
-      if (key !== "" && isWanted(key)) this.#note(record, stored);
+      if (key !== "" && isWanted(key)) this.#indexRecord(record, stored);
       yield stored.value.length;
       if (modRevision < this.compactRevision || !isWanted(key)) continue;
-      checkSize(record, valueBytesMax, obstacles);
+      checkSize(record, valueBytesMax, violations);
     }
     this.revision = Math.max(this.revision, this.compactRevision);
     for (const [key, { baseOffset, baseLength, lease }] of this.#slots.entries()) {
       const mayBeLarge = key.length > KEY_BYTES_MAX || baseLength > valueBytesMax;
       if (baseOffset >= 0 && mayBeLarge) {
-        checkSize(decodePut(this.#source.read(baseOffset, baseLength)), valueBytesMax, obstacles);
+        checkSize(decodePut(this.#source.read(baseOffset, baseLength)), valueBytesMax, violations);
       }
       if (lease !== null) this.liveKeys++;
       if (lease !== null && lease !== 0) this.leased.set(lease, (this.leased.get(lease) ?? 0) + 1);
@@ -90,7 +90,7 @@ export class KeyScan {
     }
   }
 
-  #note({ key, value, modRevision, lease }: KeyRecord, stored: BoltRecord): void {
+  #indexRecord({ key, value, modRevision, lease }: KeyRecord, stored: BoltRecord): void {
     const { compactRevision } = this;
     let slot = this.#slots.get(key);
     if (slot === undefined) {
@@ -162,13 +162,13 @@ export class KeyScan {
 export function checkSize(
   { key, value, modRevision }: KeyRecord,
   valueBytesMax: number,
-  obstacles: Obstacles,
+  violations: LimitViolations,
 ): void {
   const valueBytes = value?.length ?? 0;
   if (key.length > KEY_BYTES_MAX) {
-    obstacles.add(`key ${quoted(key)} of ${key.length} bytes (at most ${KEY_BYTES_MAX})`);
+    violations.add(`key ${quoted(key)} of ${key.length} bytes (at most ${KEY_BYTES_MAX})`);
   } else if (valueBytes > valueBytesMax) {
     const size = `${valueBytes} bytes (at most ${valueBytesMax})`;
-    obstacles.add(`the value of ${quoted(key)} at revision ${modRevision}, of ${size}`);
+    violations.add(`the value of ${quoted(key)} at revision ${modRevision}, of ${size}`);
   }
 }

@@ -14,7 +14,7 @@ export function quoted(name: string): string {
   return `"${printable(name, NAME_CHARS_MAX)}${name.length > NAME_CHARS_MAX ? "..." : ""}"`;
 }
 
-export class Obstacles {
+export class LimitViolations {
   readonly #named = new Set<string>();
   #others = 0;
 

@@ -37,14 +37,14 @@ interface Definition<Source> {
 export type MetricTable<Source> = Readonly<Record<string, Definition<Source>>>;
 
 /** The number of histogram buckets, as in etcd's disk metrics. */
-const BOUNDS = 14;
+const BUCKET_COUNT = 14;
 /** Scrapes within this time share one response, as it takes 5 ms and needs no authentication. */
-const SHARED_MS = 500;
+const CACHE_MS = 500;
 
 export class Metrics {
   readonly #registry = new Registry();
   /** The metrics in Prometheus text format, encoded as UTF-8. */
-  readonly text = memoizeFor(SHARED_MS, nodeClock, async (): Promise<Uint8Array> => {
+  readonly text = memoizeFor(CACHE_MS, nodeClock, async (): Promise<Uint8Array> => {
     return Buffer.from(await this.#registry.metrics());
   });
 
@@ -91,7 +91,7 @@ function linesOf(name: string, { labels, histogram }: Durations): readonly Line[
   };
   return [
     ...histogram
-      .cumulative(BOUNDS)
+      .cumulative(BUCKET_COUNT)
       .map(({ boundMs, count }) => bucket(String(boundMs / 1_000), count)),
     bucket("+Inf", histogram.count),
     { metricName: `${name}_sum`, labels, value: histogram.sumMs / 1_000 },

@@ -16,7 +16,7 @@ import {
 } from "./registry.ts";
 
 /** The statistics of one gRPC method or HTTP route, with its labels. */
-interface Kind {
+interface LabeledStats {
   readonly labels: Labels;
   readonly stats: RequestStats;
 }
@@ -24,7 +24,7 @@ interface Kind {
 const GRPC_CODES = Object.values(Code).map((code) => [code, nameOfCode(code)] as const);
 const NO_DURATIONS = new Histogram(FIRST_BUCKET_MS);
 
-const GRPC_METRICS: MetricTable<{ kinds: readonly Kind[]; server: GrpcServer }> = {
+const GRPC_METRICS: MetricTable<{ kinds: readonly LabeledStats[]; server: GrpcServer }> = {
   grpc_server_started_total: counter("The number of gRPC calls started.", ({ kinds }) =>
     kinds.map(({ labels, stats }) => ({ labels, value: stats.started })),
   ),
@@ -49,8 +49,8 @@ const GRPC_METRICS: MetricTable<{ kinds: readonly Kind[]; server: GrpcServer }> 
   ),
 };
 
-const HTTP_METRICS: MetricTable<readonly Kind[]> = {
-  quorate_http_requests_total: counter("The number of HTTP requests completed.", endedOf),
+const HTTP_METRICS: MetricTable<readonly LabeledStats[]> = {
+  quorate_http_requests_total: counter("The number of HTTP requests completed.", completedSamples),
   quorate_http_request_duration_seconds: histogram("The duration of HTTP requests.", durationsOf),
 };
 
@@ -60,7 +60,7 @@ export function addGrpcMetrics(
   methods: ReadonlyMap<string, RpcMethod>,
   server: GrpcServer,
 ): void {
-  const kinds = [...methods.values()].map((method): Kind => {
+  const kinds = [...methods.values()].map((method): LabeledStats => {
     const { service, name, stats } = method;
     const labels = {
       grpc_type: typeOf(method),
@@ -74,7 +74,7 @@ export function addGrpcMetrics(
 
 /** Registers the HTTP metrics. Returns a function that creates the statistics for a route. */
 export function addHttpMetrics(metrics: Metrics): ClientServerOptions["statsOf"] {
-  const kinds: Kind[] = [];
+  const kinds: LabeledStats[] = [];
   metrics.register(HTTP_METRICS, kinds);
   return (method, route) => {
     const stats = new RequestStats();
@@ -88,7 +88,7 @@ function typeOf({ hasRequestStream, hasResponseStream }: RpcMethod): string {
   return hasResponseStream ? "server_stream" : "unary";
 }
 
-function endedOf(kinds: readonly Kind[]): readonly Sample[] {
+function completedSamples(kinds: readonly LabeledStats[]): readonly Sample[] {
   return kinds.flatMap(({ labels, stats }) => {
     return [...stats.ended].map(([code, value]) => {
       return { labels: { ...labels, code: String(code) }, value };
@@ -96,7 +96,7 @@ function endedOf(kinds: readonly Kind[]): readonly Sample[] {
   });
 }
 
-function durationsOf(kinds: readonly Kind[]) {
+function durationsOf(kinds: readonly LabeledStats[]) {
   return kinds.flatMap(({ labels, stats: { durations } }) => {
     return durations === null ? [] : [{ labels, histogram: durations }];
   });

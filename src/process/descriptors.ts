@@ -10,11 +10,11 @@ export interface ConnectionLimits {
 }
 
 /** The descriptors reserved for peers, the WAL and snapshots. */
-const OWN_FILES = 1_024;
+const RESERVED_FDS = 1_024;
 
 /** Reduces the wanted limits to what `filesMax` open files allow. */
-export function affordable(wanted: ConnectionLimits, filesMax: number): ConnectionLimits {
-  const left = filesMax - Math.min(OWN_FILES, filesMax / 2);
+export function clampToFdLimit(wanted: ConnectionLimits, filesMax: number): ConnectionLimits {
+  const left = filesMax - Math.min(RESERVED_FDS, filesMax / 2);
   // Leave a tenth for connections that are being refused.
   const clients = Math.floor(left * 0.9) - 8;
   return {
@@ -35,8 +35,8 @@ export function filesMax(): number {
 }
 
 /** Returns a warning if the descriptor limit reduces the number of client connections. */
-export function fewFilesLine(wanted: ConnectionLimits, files: number): string | null {
-  const { clients } = affordable(wanted, files);
+export function fdLimitWarning(wanted: ConnectionLimits, files: number): string | null {
+  const { clients } = clampToFdLimit(wanted, files);
   if (clients >= wanted.clients) return null;
   return (
     `this process is limited to ${files} open files, so it accepts ${clients} client ` +

@@ -9,13 +9,13 @@ import type { WorkSample, LoopIteration, WorkProfiler } from "../lib/work-profil
 import type { Log } from "./log.ts";
 
 /** The time between two checks. A check is late if the event loop was blocked. */
-const LOOK_MS = 50;
+const CHECK_INTERVAL_MS = 50;
 /** No single task should take longer. The election timeout is normally several times as long. */
-export const PIECE_MS = 50;
+export const LONG_TASK_MS = 50;
 /** How long the longest turn is remembered. */
-const KEPT_MS = 5 * 60_000;
+const RETENTION_MS = 5 * 60_000;
 /** The minimum interval between warnings, unless a turn is longer than the last one logged. */
-const PAUSE_MS = 10_000;
+const LOG_INTERVAL_MS = 10_000;
 
 export interface LongTurn {
   readonly ms: number;
@@ -26,48 +26,48 @@ export interface LongTurn {
   readonly at: number;
 }
 
-export class LongTurns {
-  readonly #turns: WorkProfiler;
+export class EventLoopMonitor {
+  readonly #profiler: WorkProfiler;
   readonly #log: Pick<Log, "warn">;
-  readonly #roundMs: number;
+  readonly #iterationLimitMs: number;
   #longest: LongTurn | null = null;
   #logged: LongTurn | null = null;
   /** A long turn that is not reported yet, because its garbage collection time is still unknown. */
-  #open: LongTurn | null = null;
-  #collectingMs = 0;
-  #roundAt = 0;
+  #pending: LongTurn | null = null;
+  #gcMs = 0;
+  #iterationStartedAt = 0;
   /** How late the checks fire, which measures the delay of all timers. */
   readonly delay = new Histogram(1);
 
   constructor(turns: WorkProfiler, log: Pick<Log, "warn">, electionMs: number) {
-    this.#turns = turns;
+    this.#profiler = turns;
     this.#log = log;
-    this.#roundMs = Math.max(PIECE_MS, electionMs / 2);
+    this.#iterationLimitMs = Math.max(LONG_TASK_MS, electionMs / 2);
   }
 
   /** The longest turn of the last few minutes, or null if there was no long turn. */
   get longest(): LongTurn | null {
     const longest = this.#longest;
-    return longest !== null && performance.now() - longest.at < KEPT_MS ? longest : null;
+    return longest !== null && performance.now() - longest.at < RETENTION_MS ? longest : null;
   }
 
   /** Starts monitoring. Returns a function that stops it. */
   start(): () => void {
     const observer = new PerformanceObserver((list) => {
-      for (const { duration } of list.getEntries()) this.#collectingMs += duration;
+      for (const { duration } of list.getEntries()) this.#gcMs += duration;
     });
     observer.observe({ entryTypes: ["gc"] });
-    this.#turns.endIteration();
-    this.#turns.begin("the start");
-    this.#roundAt = performance.now();
-    const stopRounds = inEachIteration(() => this.#endRound());
+    this.#profiler.endIteration();
+    this.#profiler.begin("the start");
+    this.#iterationStartedAt = performance.now();
+    const stopRounds = inEachIteration(() => this.#endIteration());
     let last = performance.now();
     const timer = setInterval(() => {
       const now = performance.now();
-      this.delay.observe(now, Math.max(0, now - last - LOOK_MS));
+      this.delay.observe(now, Math.max(0, now - last - CHECK_INTERVAL_MS));
       last = now;
       this.#settle(now);
-    }, LOOK_MS);
+    }, CHECK_INTERVAL_MS);
     return () => {
       clearInterval(timer);
       stopRounds();
@@ -75,29 +75,31 @@ export class LongTurns {
     };
   }
 
-  #endRound(): void {
-    const held = this.#heldBy(this.#turns.endIteration());
-    const from = this.#roundAt;
-    this.#roundAt = performance.now();
-    if (held === null || held.ms <= (this.#open?.ms ?? 0)) return;
-    this.#open = { ms: Math.round(held.ms), by: held.what, from, at: this.#roundAt };
+  #endIteration(): void {
+    const held = this.#blockingTask(this.#profiler.endIteration());
+    const from = this.#iterationStartedAt;
+    this.#iterationStartedAt = performance.now();
+    if (held === null || held.ms <= (this.#pending?.ms ?? 0)) return;
+    this.#pending = { ms: Math.round(held.ms), by: held.what, from, at: this.#iterationStartedAt };
   }
 
   /**
    * Returns the task that blocked this iteration, if any. Many small tasks, as after a machine
    * pause, also count if together they take half of the election timeout.
    */
-  #heldBy({ ms, longest }: LoopIteration): WorkSample | null {
-    if (longest.ms >= PIECE_MS) return longest;
-    return ms >= this.#roundMs ? { what: `many tasks at once, such as ${longest.what}`, ms } : null;
+  #blockingTask({ ms, longest }: LoopIteration): WorkSample | null {
+    if (longest.ms >= LONG_TASK_MS) return longest;
+    return ms >= this.#iterationLimitMs
+      ? { what: `many tasks at once, such as ${longest.what}`, ms }
+      : null;
   }
 
   #settle(now: number): void {
-    const [open, collectingMs] = [this.#open, this.#collectingMs];
+    const [open, collectingMs] = [this.#pending, this.#gcMs];
     // The performance observer reports a garbage collection only in a later iteration.
-    if (open !== null && now - open.at < LOOK_MS) return;
-    this.#open = null;
-    this.#collectingMs = 0;
+    if (open !== null && now - open.at < CHECK_INTERVAL_MS) return;
+    this.#pending = null;
+    this.#gcMs = 0;
     if (open === null) return;
     const turn = collectingMs > open.ms / 2 ? { ...open, by: "garbage collection" } : open;
     if (turn.ms >= (this.longest?.ms ?? 0)) this.#longest = turn;
@@ -106,7 +108,7 @@ export class LongTurns {
 
   #report(turn: LongTurn): void {
     const last = this.#logged;
-    if (last !== null && turn.ms <= last.ms && turn.at - last.at < PAUSE_MS) return;
+    if (last !== null && turn.ms <= last.ms && turn.at - last.at < LOG_INTERVAL_MS) return;
     this.#logged = turn;
     const { ms, by, from, at } = turn;
     // The warning is logged after the turn, so include the turn's own time for correlation.
@@ -129,7 +131,7 @@ function inEachIteration(run: () => void): () => void {
 }
 
 /** The CPU time of the main thread, or of all threads before Node.js 23.9. */
-export function processorMs(): number {
+export function cpuTimeMs(): number {
   const { threadCpuUsage } = process as Partial<Pick<NodeJS.Process, "threadCpuUsage">>;
   const { user, system } = threadCpuUsage?.() ?? process.cpuUsage();
   return (user + system) / 1_000;

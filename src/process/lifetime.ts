@@ -1,5 +1,5 @@
 /** Runs the server until a signal or a fatal error, then logs the reason and sets the exit code. */
-import { exitCodeOf, ENDING_SIGNALS } from "./signals.ts";
+import { exitCodeOf, SHUTDOWN_SIGNALS } from "./signals.ts";
 import { NewerFormatError } from "../lib/bytes.ts";
 import { ApplyError } from "../node/apply-error.ts";
 import { StorageError } from "../storage/storage-error.ts";
@@ -10,7 +10,7 @@ export class StartError extends Error {
   override readonly name = "StartError";
 }
 
-export interface Running {
+export interface RunningServer {
   /** Resolves if the server is to stop without a signal. */
   readonly finished?: Promise<void>;
   /** Waits for running requests, within a bounded time. */
@@ -18,7 +18,7 @@ export interface Running {
 }
 
 /** Longer than a graceful shutdown, but less than the 10 s after which Docker sends SIGKILL. */
-const STOP_MS = 9_000;
+const STOP_TIMEOUT_MS = 9_000;
 
 /**
  * Calls `begin` to start the server, waits for one of `signals`, stops the server and exits with 0.
@@ -28,10 +28,10 @@ const STOP_MS = 9_000;
  */
 export async function runUntilSignal(
   log: Log,
-  begin: (signal: AbortSignal) => Promise<Running>,
-  signals: readonly NodeJS.Signals[] = ENDING_SIGNALS,
+  begin: (signal: AbortSignal) => Promise<RunningServer>,
+  signals: readonly NodeJS.Signals[] = SHUTDOWN_SIGNALS,
 ): Promise<never> {
-  process.on("exit", leaveThreads);
+  process.on("exit", exitDespiteHungThreads);
   process.on("uncaughtException", (error) => failStop(log, error));
   // Without a listener, SIGUSR1 makes Node.js open its debugger port.
   process.on("SIGUSR1", () => log.info("SIGUSR1 is ignored"));
@@ -41,7 +41,10 @@ export async function runUntilSignal(
       process.on(name, () => {
         if (abort.signal.aborted) process.exit(exitCodeOf(name));
         log.info(`${name}: shutting down gracefully`);
-        setTimeout(() => failStop(log, new StartError(OVERDUE)), STOP_MS).unref();
+        setTimeout(
+          () => failStop(log, new StartError(STOP_TIMEOUT_MESSAGE)),
+          STOP_TIMEOUT_MS,
+        ).unref();
         abort.abort();
         resolve();
       });
@@ -58,13 +61,14 @@ export async function runUntilSignal(
   process.exit(0);
 }
 
-const OVERDUE = `shutdown did not finish within ${STOP_MS / 1_000} s: check that the disk responds`;
+const STOP_TIMEOUT_MESSAGE =
+  `shutdown did not finish within ${STOP_TIMEOUT_MS / 1_000} s: ` + "check that the disk responds";
 
 /**
  * Node.js joins its worker threads on exit, but a thread can hang in a write to a failed disk or in
  * a DNS lookup. If such work is pending, `execve` a shell that exits immediately with `code`.
  */
-function leaveThreads(code: number): void {
+function exitDespiteHungThreads(code: number): void {
   const isWorking = process
     .getActiveResourcesInfo()
     .some((name) => name === "FSReqCallback" || name === "GetAddrInfoReqWrap");
@@ -82,13 +86,13 @@ export function failStop(log: Log, error: unknown): never {
   else if (error instanceof Error && error.cause instanceof NewerFormatError)
     log.fatal(error.message);
   else if (error instanceof ApplyError)
-    log.fatal({ err: error.cause, ...error.entry }, adviceOn(error));
+    log.fatal({ err: error.cause, ...error.entry }, applyErrorMessage(error));
   else
     log.fatal({ err: error }, "this node stopped because of a bug: it is safe to start it again");
   process.exit(1);
 }
 
-function adviceOn({ message, entry }: ApplyError): string {
+function applyErrorMessage({ message, entry }: ApplyError): string {
   return (
     `${message}. The entry is committed, so this node may fail on it at every start. If other ` +
     "members keep running, replace this one. If all fail on this entry, stop them, copy the data " +

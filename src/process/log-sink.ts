@@ -3,13 +3,13 @@ import { closeSync, constants, fstatSync, openSync, write, writeSync } from "nod
 import { isatty } from "node:tty";
 
 /** The maximum size of the buffer. Further lines are dropped and counted. */
-const WAITING_CHARS_MAX = 4 * 1024 * 1024;
+const BUFFER_CHARS_MAX = 4 * 1024 * 1024;
 /** The time between two attempts to write after an error. */
 const RETRY_MS = 100;
 /** The timeout for the final flush when the process exits. */
-const LAST_MS = 1_000;
+const FLUSH_TIMEOUT_MS = 1_000;
 /** The retry interval during the final flush. */
-const LAST_RETRY_MS = 10;
+const FLUSH_RETRY_MS = 10;
 
 type Written = (error: NodeJS.ErrnoException | null, count: number) => void;
 
@@ -21,7 +21,7 @@ export class LogSink {
   /** File writes can block, so they use the thread pool. Pipes and terminals return EAGAIN. */
   readonly #mayBlock: boolean;
   readonly #onDropped: (lines: number) => void;
-  #waiting = "";
+  #buffer = "";
   /** The unwritten remainder of the current write. */
   #rest: Uint8Array = new Uint8Array();
   #isBusy = false;
@@ -34,7 +34,7 @@ export class LogSink {
 
   /** A pipe or socket must be non-blocking. `onDropped` is called once writing has resumed. */
   constructor(fd: number, onDropped: (lines: number) => void) {
-    this.#fd = isatty(fd) ? ownTerminal(fd) : fd;
+    this.#fd = isatty(fd) ? reopenTerminal(fd) : fd;
     const stats = fstatSync(fd);
     this.#mayBlock = !stats.isFIFO() && !stats.isSocket() && this.#fd === fd;
     this.#onDropped = onDropped;
@@ -55,7 +55,7 @@ export class LogSink {
 
   /** Whether the buffer has room for `chars` more characters. */
   hasRoom(chars: number): boolean {
-    return this.#waiting.length + chars <= WAITING_CHARS_MAX;
+    return this.#buffer.length + chars <= BUFFER_CHARS_MAX;
   }
 
   /** Drops the line if there is no room. */
@@ -67,26 +67,27 @@ export class LogSink {
 
   /** Buffers the line even if the buffer is full. The caller must bound memory with `hasRoom`. */
   writeAlways(line: string): void {
-    this.#waiting += line;
+    this.#buffer += line;
     if (this.#isBusy) return;
     this.#isBusy = true;
     setImmediate(() => this.#writeNext());
   }
 
-  /** Writes all buffered lines synchronously, but gives up after LAST_MS. */
+  /** Writes all buffered lines synchronously, but gives up after FLUSH_TIMEOUT_MS. */
   flushSync(): void {
-    const end = performance.now() + LAST_MS;
-    const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LAST_RETRY_MS);
+    const end = performance.now() + FLUSH_TIMEOUT_MS;
+    const pause = () =>
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FLUSH_RETRY_MS);
     const current = this.#threadWrite;
     if (current !== null) {
       // The write on the thread pool is hanging, so a synchronous write would hang too.
-      if (performance.now() - current.since > LAST_MS) return;
+      if (performance.now() - current.since > FLUSH_TIMEOUT_MS) return;
       while (fstatSync(this.#fd).size < current.size && performance.now() < end) pause();
       this.#rest = new Uint8Array();
     }
-    if (this.#rest.length === 0) this.#move();
-    let left: Uint8Array = Buffer.concat([this.#rest, Buffer.from(this.#waiting)]);
-    this.#waiting = "";
+    if (this.#rest.length === 0) this.#switchFile();
+    let left: Uint8Array = Buffer.concat([this.#rest, Buffer.from(this.#buffer)]);
+    this.#buffer = "";
     this.#rest = new Uint8Array();
     while (left.length > 0) {
       try {
@@ -101,13 +102,13 @@ export class LogSink {
 
   #writeNext(): void {
     if (this.#rest.length === 0) {
-      this.#move();
-      this.#rest = Buffer.from(this.#waiting);
-      this.#waiting = "";
+      this.#switchFile();
+      this.#rest = Buffer.from(this.#buffer);
+      this.#buffer = "";
     }
     this.#isBusy = this.#rest.length > 0;
-    if (!this.#isBusy) return this.#tellDropped();
-    this.#put(this.#rest, (error, count) => {
+    if (!this.#isBusy) return this.#reportDropped();
+    this.#writeBytes(this.#rest, (error, count) => {
       this.#rest = this.#rest.subarray(count);
       this.hasFailed = error !== null;
       // Retry after any error: a full disk can be freed, and a named pipe can get a new reader.
@@ -116,14 +117,14 @@ export class LogSink {
     });
   }
 
-  #move(): void {
+  #switchFile(): void {
     if (this.#next === null) return;
     closeSync(this.#fd);
     this.#fd = this.#next;
     this.#next = null;
   }
 
-  #put(bytes: Uint8Array, done: Written): void {
+  #writeBytes(bytes: Uint8Array, done: Written): void {
     if (this.#mayBlock) {
       const stats = fstatSync(this.#fd);
       const size = stats.isFile() ? stats.size + bytes.length : 0;
@@ -142,7 +143,7 @@ export class LogSink {
     done(null, count);
   }
 
-  #tellDropped(): void {
+  #reportDropped(): void {
     const lines = this.#dropped;
     this.#dropped = 0;
     if (lines > 0) this.#onDropped(lines);
@@ -153,7 +154,7 @@ export class LogSink {
  * Opens the terminal again in non-blocking mode, so that Ctrl-S cannot block this process. Other
  * programs on the terminal are not affected. Returns `fd` itself if that is not possible.
  */
-function ownTerminal(fd: number): number {
+function reopenTerminal(fd: number): number {
   try {
     const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = constants;
     return openSync(`/proc/self/fd/${fd}`, O_WRONLY | O_NONBLOCK | O_NOCTTY);

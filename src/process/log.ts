@@ -21,7 +21,7 @@ export interface LogOptions {
   readonly moreFds?: readonly number[];
 }
 
-type Sink = DestinationStream & Pick<LogSink, "flushSync">;
+type FlushableStream = DestinationStream & Pick<LogSink, "flushSync">;
 
 /** Opens one `--log-output` destination, creating its directory. Throws InputError. */
 export function openLogOutput(place: string): number {
@@ -64,7 +64,7 @@ export function openLog(options: LogOptions): Log {
     log.warn(`${lines} lines were dropped: the reader of this log was too slow`);
   };
   const sinks = [fd, ...moreFds].map((each) => new LogSink(each, onDropped));
-  const sink: Sink = {
+  const sink: FlushableStream = {
     write: (line) => sinks.forEach((each) => each.write(line)),
     flushSync: () => sinks.forEach((each) => each.flushSync()),
   };
@@ -75,12 +75,12 @@ export function openLog(options: LogOptions): Log {
       timestamp: stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
     },
-    isPretty ? readable(sink, isColourful) : sink,
+    isPretty ? prettyStream(sink, isColourful) : sink,
   );
   return log;
 }
 
-function readable(sink: Sink, colorize: boolean): Sink {
+function prettyStream(sink: FlushableStream, colorize: boolean): FlushableStream {
   const format = prettyFactory({
     colorize,
     ignore: "pid,hostname,node,during",

@@ -6,7 +6,7 @@ import { newIncarnation, ownPeerUrl } from "../bootstrap/local-identity.ts";
 import { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Config } from "../config/config.ts";
 import {
-  fitted,
+  fitToResources,
   quotaBytes,
   raftOptions,
   segmentBytes,
@@ -36,10 +36,10 @@ import type { Headroom } from "../storage/headroom.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { Context } from "./context.ts";
-import { beginRecovery, endRecovery, logFound, openPeerBook } from "./damage.ts";
+import { beginRecovery, endRecovery, reportOpenedData, openPeerRegistry } from "./damage.ts";
 import type { Parts } from "./parts.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";
-import { changeLine, membersLine, snapshotLine } from "./report.ts";
+import { roleChangeMessage, membershipMessage, snapshotMessage } from "./report.ts";
 import { guardOf } from "./requests.ts";
 
 /** Raft emits these only in its turns, and the first turn runs after `openNode` has subscribed. */
@@ -58,11 +58,11 @@ export async function openNode(
 ): Promise<{ readonly parts: Parts; readonly peerEvents: PeerEvents }> {
   const { log, requests } = context;
   // From here on the name is the id of the node, which can differ from the name in the settings.
-  const config = { ...fitted(context.config, disk.space()), name: self.id };
-  const book = await openPeerBook(disk, log);
+  const config = { ...fitToResources(context.config, disk.space()), name: self.id };
+  const peerRegistry = await openPeerRegistry(disk, log);
   const random = new Prng(randomBytes(16).toString("hex"));
   const { transport, peers, peerEvents } = createPeerTransport(
-    { self, book, disk },
+    { self, peerRegistry, disk },
     random,
     context,
   );
@@ -85,9 +85,9 @@ export async function openNode(
     onChange: (now, before) => raftEvents.emit("status", now, before),
     ...observersOf(context),
   });
-  self.become(identity);
+  self.setIdentity(identity);
   self.start = opened.start;
-  logFound({ damage, self, opened }, log);
+  reportOpenedData({ damage, self, opened }, log);
   const { node } = opened;
   self.peerUrl = ownPeerUrl(self, node.currentMembers().configuration, config);
   const service = new KvService({
@@ -100,9 +100,9 @@ export async function openNode(
     ...serviceOptions(config, { log, self, peers, transport, opened }),
     warn: (line) => log.warn(line),
     clusterIds: newClusterIds(self),
-    foundedAt: foundedAt({ self, book, opened, store }),
+    foundedAt: foundedAt({ self, peerRegistry, opened, store }),
   });
-  const parts = { disk, self, book, transport, peers, opened, store, leaders, service };
+  const parts = { disk, self, peerRegistry, transport, peers, opened, store, leaders, service };
   raftEvents.on("configuration", (now) => onConfiguration(parts, now, context));
   raftEvents.on("status", (now, before) => onStatus(parts, { now, before }, context));
   peerEvents.on("unreachable", (peer) => node.enqueue({ type: "unreachable", peer }));
@@ -115,9 +115,9 @@ function onConfiguration(parts: Parts, now: CurrentConfiguration, context: Conte
   const { store, service, leaders } = parts;
   updatePeers(parts);
   store.guard.contained("a membership request", () => service.members.update());
-  context.log.info(membersLine(now));
+  context.log.info(membershipMessage(now));
   context.monitoring.eventLog.onConfiguration(now, leaders.leader);
-  noteVoters(parts, now);
+  recordVoterCount(parts, now);
 }
 
 function onStatus(
@@ -125,7 +125,7 @@ function onStatus(
   { now, before }: { readonly now: RaftStatus; readonly before: RaftStatus },
   { log, monitoring }: Context,
 ): void {
-  log.info(changeLine(now, before));
+  log.info(roleChangeMessage(now, before));
   monitoring.eventLog.onChange(now, before);
   parts.leaders.update(now);
   if (now.isRolledBack && !before.isRolledBack) beginRecovery(parts, log);
@@ -138,11 +138,13 @@ function onStatus(
  * restored founder has a snapshot but no recorded peers, and a revision bump may follow the
  * snapshot.
  */
-function foundedAt(parts: Pick<Parts, "self" | "book" | "opened" | "store">): number {
-  const { self, book, opened, store } = parts;
+function foundedAt(parts: Pick<Parts, "self" | "peerRegistry" | "opened" | "store">): number {
+  const { self, peerRegistry, opened, store } = parts;
   const { snapshotIndex, configuration } = opened.node.status();
-  const isUnheard = configuration.members.every(({ id }) => book.get(id) === null);
-  return store.format === LOWERED_FORMAT && self.since === 0 && isUnheard ? snapshotIndex + 1 : 0;
+  const hasNoKnownPeers = configuration.members.every(({ id }) => peerRegistry.get(id) === null);
+  return store.format === LOWERED_FORMAT && self.since === 0 && hasNoKnownPeers
+    ? snapshotIndex + 1
+    : 0;
 }
 
 /** Gives Raft's turns priority over the time-sliced work for clients. */
@@ -157,7 +159,7 @@ function sharedWithService({ requests: { scheduler }, signedTokens }: Context) {
 function observersOf(options: Context) {
   return {
     onApplied: (ms: number) => options.monitoring.applies.observe(performance.now(), ms),
-    onSnapshot: (event: SnapshotEvent) => tellOfSnapshot(event, options),
+    onSnapshot: (event: SnapshotEvent) => reportSnapshotEvent(event, options),
   };
 }
 
@@ -197,7 +199,10 @@ function capacityOf(config: Config, headroom: Headroom): () => Quota {
 }
 
 /** Persists the number of voters, which decides whether the node can recover from data loss. */
-function noteVoters({ disk, self }: Pick<Parts, "disk" | "self">, now: CurrentConfiguration): void {
+function recordVoterCount(
+  { disk, self }: Pick<Parts, "disk" | "self">,
+  now: CurrentConfiguration,
+): void {
   const voters = now.configuration.voters.length;
   // A recovering node may have lost its log, and know only the initial configuration.
   const isCertain = self.joined && self.since !== null && now.index > 0;
@@ -212,8 +217,8 @@ function updatePeers({ peers, opened: { node } }: Parts): void {
   );
 }
 
-function tellOfSnapshot(event: SnapshotEvent, { log, monitoring }: Context): void {
-  log[event.type === "damaged" ? "error" : "info"](snapshotLine(event));
+function reportSnapshotEvent(event: SnapshotEvent, { log, monitoring }: Context): void {
+  log[event.type === "damaged" ? "error" : "info"](snapshotMessage(event));
   monitoring.eventLog.onSnapshot(event);
   // Free the old state first, so that it does not share memory with the new one.
   if (event.type === "loading") collectGarbage();

@@ -27,11 +27,11 @@ const STDOUT = 1;
 /** The usual length of a line without its keys. */
 const LINE_CHARS = 150;
 /** How often to check whether the file was rotated. */
-const LOOK_MS = 1_000;
+const ROTATION_CHECK_MS = 1_000;
 /** The audit log reveals who accessed which keys, so only its owner may read it. */
 const FILE_MODE = 0o600;
 /** Results that a client without valid credentials can cause. */
-const OF_STRANGERS: readonly AuditRecord["result"][] = [
+const UNAUTHENTICATED_RESULTS: readonly AuditRecord["result"][] = [
   "AUTH_REQUIRED",
   "INVALID_TOKEN",
   "WRONG_PASSWORD",
@@ -45,7 +45,7 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions): Audit
   const sink = new LogSink(fd, (lines) => {
     log.error(`the audit log lost ${lines} lines because ${path} could not be written`);
   });
-  if (path !== "-") follow(path, { fd, sink, log });
+  if (path !== "-") reopenAfterRotation(path, { fd, sink, log });
   const limit = new RateLimit(LIMIT);
   let omitted = 0;
   let reservedChars = 0;
@@ -54,7 +54,7 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions): Audit
       return sink.lostLines;
     },
     record(record) {
-      if (OF_STRANGERS.includes(record.result)) {
+      if (UNAUTHENTICATED_RESULTS.includes(record.result)) {
         const now = performance.now();
         if (limit.waitMs(record.client, now) > 0) {
           omitted += 1;
@@ -96,17 +96,17 @@ function openFile(path: string): number {
   }
 }
 
-interface Followed {
+interface OpenLogFile {
   readonly fd: number;
   readonly sink: LogSink;
   readonly log: Log;
 }
 
 /** Reopens the file after log rotation has moved it away. */
-function follow(path: string, { fd, sink, log }: Followed): void {
+function reopenAfterRotation(path: string, { fd, sink, log }: OpenLogFile): void {
   let { ino } = fstatSync(fd);
-  const tell = throttled((why: string) => log.error(why));
-  const look = async (): Promise<void> => {
+  const logError = throttled((why: string) => log.error(why));
+  const check = async (): Promise<void> => {
     const found = await stat(path).catch(() => null);
     if (found?.ino !== ino) {
       try {
@@ -115,14 +115,14 @@ function follow(path: string, { fd, sink, log }: Followed): void {
         sink.moveTo(next);
       } catch (error) {
         if (!(error instanceof StartError)) throw error;
-        tell(`${error.message}; logging continues to the old file`);
+        logError(`${error.message}; logging continues to the old file`);
       }
     }
-    lookLater();
+    scheduleCheck();
   };
   // Schedule each check after the previous one, because `stat` hangs on a failed disk.
-  const lookLater = () => setTimeout(() => void look(), LOOK_MS).unref();
-  lookLater();
+  const scheduleCheck = () => setTimeout(() => void check(), ROTATION_CHECK_MS).unref();
+  scheduleCheck();
 }
 
 /** Estimates the length of an action's line. JSON escapes can make it six times as long. */
@@ -139,7 +139,7 @@ function lineOf(node: string, record: AuditRecord) {
     client,
     action,
     // Omit the keys of unauthenticated clients, who could otherwise write very long lines.
-    ...(range !== undefined && !OF_STRANGERS.includes(result) && describeRange(range)),
+    ...(range !== undefined && !UNAUTHENTICATED_RESULTS.includes(result) && describeRange(range)),
     ...(lease !== undefined && { lease: String(lease) }),
     ...(about !== undefined && { about: textOfName(about) }),
     result,

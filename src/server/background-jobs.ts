@@ -1,18 +1,18 @@
 /** Starts Raft and all recurring work of a node. */
 import { startBackups } from "../backup/schedule.ts";
-import { isToJoin } from "../bootstrap/join.ts";
+import { shouldJoin } from "../bootstrap/join.ts";
 import { announceReady } from "../process/ready.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../storage/scrub.ts";
 import { backupSourceOf } from "./backup-source.ts";
 import type { Context } from "./context.ts";
-import { findMembers } from "./members/moved-members.ts";
-import { keepPeerUrl } from "./members/own-membership.ts";
+import { startMemberDiscovery } from "./members/moved-members.ts";
+import { publishPeerUrl } from "./members/own-membership.ts";
 import { publishProfile } from "./members/own-profile.ts";
-import { awaitLeader, watchMembers } from "./members/reachability.ts";
+import { warnIfNoLeader, watchMembers } from "./members/reachability.ts";
 import type { Parts } from "./parts.ts";
 import { startDivergenceCheck } from "./quarantine.ts";
-import { statusLine } from "./report.ts";
+import { statusMessage } from "./report.ts";
 import { watchSpace } from "./space-watch.ts";
 
 /** How often the other nodes are asked for their client URLs. */
@@ -20,7 +20,7 @@ const CLIENT_URLS_INTERVAL_MS = 5_000;
 
 export function startBackgroundJobs(parts: Parts, gate: Gate, context: Context): void {
   const { log, jobs, monitoring } = context;
-  jobs.onStop(monitoring.longTurns.start());
+  jobs.onStop(monitoring.loopMonitor.start());
   jobs.onStop(parts.opened.node.start());
   jobs.onStop(parts.service.start());
   jobs.onStop(startDivergenceCheck(parts, log));
@@ -32,16 +32,16 @@ export function startBackgroundJobs(parts: Parts, gate: Gate, context: Context):
 function startMembershipJobs(parts: Parts, context: Context): void {
   const { config, jobs, security } = context;
   const { peers } = parts;
-  findMembers(parts, { config, jobs, dispatcher: security.dispatcher });
+  startMemberDiscovery(parts, { config, jobs, dispatcher: security.dispatcher });
   jobs
     .every("the refresh of client URLs", CLIENT_URLS_INTERVAL_MS, () => {
       for (const { id } of peers.members) void peers.fetchClientUrl(id);
     })
     .run();
   publishProfile(parts, context);
-  if (!config.keepsRecordedPeerUrl) keepPeerUrl(parts, context);
+  if (!config.keepsRecordedPeerUrl) publishPeerUrl(parts, context);
   watchMembers(parts, context);
-  if (isToJoin(config)) awaitLeader(parts, context);
+  if (shouldJoin(config)) warnIfNoLeader(parts, context);
 }
 
 function startMaintenanceJobs(parts: Parts, context: Context): void {
@@ -52,7 +52,7 @@ function startMaintenanceJobs(parts: Parts, context: Context): void {
   if (backupTarget !== null) startBackups(backupSourceOf(parts), backupTarget, context);
   if (config.statusSeconds > 0) {
     jobs.every("the status line", 1_000 * config.statusSeconds, () => {
-      log.info(statusLine(opened.node.status(), service.storeStatus()));
+      log.info(statusMessage(opened.node.status(), service.storeStatus()));
     });
   }
 }

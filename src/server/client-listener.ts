@@ -31,7 +31,7 @@ export interface ClientListenerOptions {
   readonly config: Config;
   readonly log: Log;
   readonly requests: RequestLayer;
-  readonly monitoring: Pick<Monitoring, "metrics" | "longTurns" | "overview">;
+  readonly monitoring: Pick<Monitoring, "metrics" | "loopMonitor" | "overview">;
   readonly connectionsMax: number;
 }
 
@@ -105,14 +105,14 @@ export class ClientListener {
   }
 
   /** Closes all connections at once. */
-  cut(): void {
+  closeConnections(): void {
     this.#http.listener.destroyConnections();
   }
 
   /** Stops accepting requests, and closes all connections once in-flight requests finish. */
   async close(timeoutMs: number): Promise<void> {
     const closed = this.#http.listener.close();
-    const timer = setTimeout(() => this.cut(), timeoutMs);
+    const timer = setTimeout(() => this.closeConnections(), timeoutMs);
     await this.#drain(timeoutMs);
     this.#metrics?.destroyConnections();
     await Promise.all([closed, this.#metrics?.close()]);
@@ -128,7 +128,7 @@ function httpServer(
   grpc: GrpcServer,
 ): ClientServer {
   const { name, clientUrl } = config;
-  const tellRefused = throttled((address: string, why: string) => {
+  const logRefusal = throttled((address: string, why: string) => {
     log.warn(`refused: a gRPC client at ${address}: ${why}`);
   });
   const { version } = packageJson;
@@ -141,14 +141,14 @@ function httpServer(
       hasEtcdProbes: config.hasEtcdProbes,
       hasEtcdVersionFields: config.hasEtcdVersionFields,
       cluster,
-      longTurn: () => monitoring.longTurns.longest,
-      loopDelay: monitoring.longTurns.delay,
+      longTurn: () => monitoring.loopMonitor.longest,
+      loopDelay: monitoring.loopMonitor.delay,
       overview: () => monitoring.overview,
     },
     gate,
     requests,
     statsOf: addHttpMetrics(monitoring.metrics),
-    grpc: { grpcOf: (socket) => grpc.accept(socket), onRefused: tellRefused },
+    grpc: { grpcOf: (socket) => grpc.accept(socket), onRefused: logRefusal },
     limits: { ...clientServerLimits, connectionsMax },
     access: accessRules(config),
   });

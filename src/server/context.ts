@@ -3,18 +3,18 @@ import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
 import { connectionsFor } from "../config/memory.ts";
-import { largeQuotaLine } from "../config/sizing.ts";
+import { largeQuotaWarning } from "../config/sizing.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import { WorkProfiler } from "../lib/work-profiler.ts";
-import { affordable, fewFilesLine, filesMax } from "../process/descriptors.ts";
-import { processorMs } from "../process/event-loop-monitor.ts";
+import { clampToFdLimit, fdLimitWarning, filesMax } from "../process/descriptors.ts";
+import { cpuTimeMs } from "../process/event-loop-monitor.ts";
 import { Jobs } from "../process/jobs.ts";
 import type { Log } from "../process/log.ts";
 import type { RequestLayer } from "../request/scope.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { openSecurity, type Security } from "../tls/security.ts";
 import { PEER_CONNECTIONS_MAX } from "../transport/peer-server.ts";
-import { unreachableLine } from "./members/reachability.ts";
+import { loopbackListenerWarning } from "./members/reachability.ts";
 import { Monitoring } from "./monitoring/monitoring.ts";
 import { createRequestLayer } from "./requests.ts";
 import { openSignedTokens } from "./signed-tokens.ts";
@@ -51,16 +51,20 @@ export async function createContext(options: StartOptions): Promise<Context> {
     clients: Math.min(clientServerLimits.connectionsMax, connectionsFor()),
     peers: PEER_CONNECTIONS_MAX,
   };
-  const warnings = [unreachableLine(config), fewFilesLine(wanted, files), largeQuotaLine(config)];
+  const warnings = [
+    loopbackListenerWarning(config),
+    fdLimitWarning(wanted, files),
+    largeQuotaWarning(config),
+  ];
   for (const warning of warnings) if (warning !== null) log.warn(warning);
-  const turns = new WorkProfiler(() => performance.now(), processorMs);
+  const turns = new WorkProfiler(() => performance.now(), cpuTimeMs);
   const monitoring = new Monitoring({ config, log, security }, turns);
   return {
     ...options,
     security,
     signedTokens,
     backupTarget,
-    connections: affordable(wanted, files),
+    connections: clampToFdLimit(wanted, files),
     turns,
     monitoring,
     requests: createRequestLayer(log, turns, monitoring.metrics),

@@ -11,32 +11,35 @@ import { failStop } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
 import { type LocalIdentity, newIncarnation } from "../bootstrap/local-identity.ts";
 
-interface Healing {
+interface RecoveryParts {
   readonly disk: Disk;
   readonly self: LocalIdentity;
   readonly opened: OpenNode<KvResult>;
 }
 
-type Found = Omit<Healing, "disk"> & { readonly damage: string | null };
+type OpenedData = Omit<RecoveryParts, "disk"> & { readonly damage: string | null };
 
 /** Logs what was found in the data directory. Throws StorageError if the node must not run. */
-export function logFound({ damage, self, opened }: Found, log: Log): void {
-  const problem = beyondHelp({ self, opened });
+export function reportOpenedData({ damage, self, opened }: OpenedData, log: Log): void {
+  const problem = unrecoverableError({ self, opened });
   if (problem !== null) throw problem;
   if (damage !== null)
     log.error(`${damage}; set aside as *.damaged: the data will be recovered from the other nodes`);
-  if (self.since === null) log.warn(RECOVERING_LINE);
+  if (self.since === null) log.warn(RECOVERING_MESSAGE);
   for (const note of opened.notes) log.warn(note);
 }
 
-export const RECOVERING_LINE =
+export const RECOVERING_MESSAGE =
   "this node is recovering: until it has caught up from the other nodes, it does not vote or " +
   "count toward a quorum";
 
 /**
  * Whether a peer's refusal reveals new data loss: the peer has seen newer data from this member.
  */
-export function isNewsOfLoss(code: RefusalCode, { since }: Pick<LocalIdentity, "since">): boolean {
+export function revealsDataLoss(
+  code: RefusalCode,
+  { since }: Pick<LocalIdentity, "since">,
+): boolean {
   return code === "OLDER_COPY" || (code === "NAME_IN_USE" && since !== null);
 }
 
@@ -44,22 +47,25 @@ export function isNewsOfLoss(code: RefusalCode, { since }: Pick<LocalIdentity, "
  * Starts recovery under a new incarnation after a rollback. The recovering state is persisted
  * before the node continues or exits. Otherwise the next start would assume that no data was lost.
  */
-export function beginRecovery({ disk, self, opened }: Healing, log: Log): void {
+export function beginRecovery({ disk, self, opened }: RecoveryParts, log: Log): void {
   const incarnation = newIncarnation();
   self.change(disk, { incarnation, since: null }, () => {
-    const problem = beyondHelp({ self, opened });
+    const problem = unrecoverableError({ self, opened });
     if (problem !== null) return failStop(log, problem);
     log.error(
       "the data directory was replaced by an older copy: this node has lost its later votes " +
         "and log entries, and will recover from the other nodes",
     );
-    log.warn(RECOVERING_LINE);
+    log.warn(RECOVERING_MESSAGE);
     opened.node.enqueue({ type: "recover", incarnation });
   });
 }
 
 /** Returns an error if this node has lost data that its peers cannot restore, or else null. */
-export function beyondHelp({ self, opened }: Omit<Healing, "disk">): StorageError | null {
+export function unrecoverableError({
+  self,
+  opened,
+}: Omit<RecoveryParts, "disk">): StorageError | null {
   const { voters } = opened.node.status().configuration;
   // Require both counts to be 2. If they differ, one is stale, and the cluster may have grown.
   const isOneOfTwo = voters.length === 2 && voters.includes(self.id) && self.voters === 2;
@@ -73,7 +79,11 @@ export function beyondHelp({ self, opened }: Omit<Healing, "disk">): StorageErro
 }
 
 /** Marks the identity as recovered, once all received data is durable. */
-export function endRecovery({ disk, self, opened }: Healing, now: RaftStatus, log: Log): void {
+export function endRecovery(
+  { disk, self, opened }: RecoveryParts,
+  now: RaftStatus,
+  log: Log,
+): void {
   const since = must(now.recoveredIndex, "a recovery ends at an entry");
   opened.wal.write(null, () => {
     // Meanwhile, the node may have learned of another loss.
@@ -89,7 +99,7 @@ export function endRecovery({ disk, self, opened }: Healing, now: RaftStatus, lo
 }
 
 /** Opens the peer registry. A damaged registry is replaced, since each peer has its own. */
-export async function openPeerBook(disk: Disk, log: Log): Promise<PeerRegistry> {
+export async function openPeerRegistry(disk: Disk, log: Log): Promise<PeerRegistry> {
   try {
     return new PeerRegistry(disk);
   } catch (error) {

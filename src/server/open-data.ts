@@ -1,7 +1,7 @@
 /** The startup stages that lock the data directory and establish the identity of the node. */
 import type { DataDirectory } from "../bootstrap/data-directory.ts";
 import { convertEtcdData } from "../bootstrap/etcd-conversion.ts";
-import { identityFor, permissionToStart } from "../bootstrap/first-start.ts";
+import { loadOrCreateIdentity, checkFirstStart } from "../bootstrap/first-start.ts";
 import { forceNewCluster } from "../bootstrap/force-new-cluster.ts";
 import { LocalIdentity } from "../bootstrap/local-identity.ts";
 import { joinByPeers, type PeerJoinOptions } from "../bootstrap/peer-join.ts";
@@ -15,7 +15,7 @@ import type { Gate } from "../service/gate.ts";
 import { type NodeDisk, openNodeDisk } from "../storage/node-disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Context } from "./context.ts";
-import { RECOVERING_LINE } from "./damage.ts";
+import { RECOVERING_MESSAGE } from "./damage.ts";
 import type { Parts } from "./parts.ts";
 import { inUseMs } from "./peer-port.ts";
 import { hello } from "./peer-transport.ts";
@@ -74,7 +74,7 @@ export async function resolveIdentity(
 ): Promise<LocalIdentity> {
   const { config, log, signal, security } = context;
   if (directory.action === "join") gate.waitsFor = "a member to accept this node";
-  const identity = await identityFor(disk, config, {
+  const identity = await loadOrCreateIdentity(disk, config, {
     log,
     signal,
     electionMs: config.electionMs,
@@ -95,19 +95,19 @@ export async function confirmFirstStart(parts: Parts, context: Context): Promise
   const { disk, self, opened } = parts;
   const { log } = context;
   const hasJoined = self.since !== null && self.since > 0;
-  const verdict = hasJoined ? "new" : await askFounders(parts, context);
+  const verdict = hasJoined ? "new" : await checkWithFounders(parts, context);
   let { identity } = self;
   if (verdict === "lost" && self.since !== null) {
     log.error("the data directory is empty, but this node has run before: its data is lost");
-    log.warn(RECOVERING_LINE);
+    log.warn(RECOVERING_MESSAGE);
     identity = recoveringIdentity(identity, self.incarnation);
     opened.raft.startRecovering(self.incarnation);
   }
   await new Promise<void>((resolve) => join(disk, identity, resolve));
-  self.become({ ...identity, joined: true });
+  self.setIdentity({ ...identity, joined: true });
 }
 
-function askFounders(
+function checkWithFounders(
   { self, transport }: Parts,
   { config, log, signal }: Context,
 ): Promise<"new" | "lost"> {
@@ -121,12 +121,12 @@ function askFounders(
         "with --join";
     log.info(`waiting for the other members before the first start: ${list}${advice}`);
   };
-  const questions = {
+  const check = {
     identity: self.identity,
     voters: self.bootstrap.voters,
     hello: (peer: NodeId) => hello(transport, peer),
     onWaiting,
     inUseMs: inUseMs(config),
   };
-  return permissionToStart(questions, signal);
+  return checkFirstStart(check, signal);
 }

@@ -17,7 +17,7 @@ import { StartError } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
 import { flagOf } from "../config/settings.ts";
 
-const NOTE = "Data of Quorate 0.1.0. Delete this file to require TLS or --insecure.\n";
+const MARKER_TEXT = "Data of Quorate 0.1.0. Delete this file to require TLS or --insecure.\n";
 
 /** Commands that 0.1.0 did not have. Every later cluster or restore starts with one of them. */
 const LATER_COMMANDS: ReadonlySet<string> = new Set(["quota", "format", "bump"]);
@@ -28,7 +28,7 @@ const LATER_COMMANDS: ReadonlySet<string> = new Set(["quota", "format", "bump"])
  * checks that once the data is loaded, and rejects with StartError.
  */
 export function checkOpenPorts(config: Config): (parts: Parts, log: Log) => Promise<void> {
-  const problem = problemOf(config);
+  const problem = missingTlsMessage(config);
   if (problem === null) return async () => {};
   const places = [config.dataDir, memberPathsOf(config.dataDir).quorate];
   const has = (name: string) => places.some((place) => existsSync(join(place, name)));
@@ -37,7 +37,7 @@ export function checkOpenPorts(config: Config): (parts: Parts, log: Log) => Prom
   return async (parts, log) => {
     if (!isMarked) {
       if (!isFromFirstRelease(parts)) throw new StartError(problem);
-      const file = { name: INSECURE_FILE, bytes: Buffer.from(NOTE) };
+      const file = { name: INSECURE_FILE, bytes: Buffer.from(MARKER_TEXT) };
       await new Promise<void>((resolve) => replaceFile(parts.disk, file, resolve));
     }
     log.warn(`${problem}. Starting anyway, because the data directory is from version 0.1.0`);
@@ -45,7 +45,7 @@ export function checkOpenPorts(config: Config): (parts: Parts, log: Log) => Prom
 }
 
 /** Returns an error message if a non-loopback listener has neither TLS nor `--insecure`. */
-function problemOf(config: Config): string | null {
+function missingTlsMessage(config: Config): string | null {
   const [open] = (["clientListen", "peerListen"] as const).flatMap((key) => {
     const hosts = config[key].filter(({ isTls }) => !isTls).map((at) => asAddress(at).host);
     return hosts.filter((host) => !isLoopback(host)).map((host) => `--${flagOf(key)} ${host}`);

@@ -12,7 +12,7 @@ import type { HttpTransport } from "../transport/http-transport.ts";
 export interface Parts {
   readonly disk: NodeDisk;
   readonly self: LocalIdentity;
-  readonly book: PeerRegistry;
+  readonly peerRegistry: PeerRegistry;
   readonly transport: HttpTransport;
   readonly peers: Peers;
   readonly opened: OpenNode<KvResult>;

@@ -63,8 +63,8 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
 
     async digest({ from }, request) {
       // A digest request can quarantine this node, so only the leader may send one.
-      const isHeard = target.isRunning() && node.status().leader === from;
-      return isHeard
+      const isFromLeader = target.isRunning() && node.status().leader === from;
+      return isFromLeader
         ? service.consistencyCheck.respond(request)
         : { chain: null, page: null, capacity: null };
     },
@@ -84,19 +84,19 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
 }
 
 async function helloReply(
-  { self, book, peers, opened: { node } }: Parts,
+  { self, peerRegistry, peers, opened: { node } }: Parts,
   target: PeerTarget,
   sender: Sender,
 ) {
   const { from, incarnation } = sender;
   const isProven = await target.proofs.verify(sender);
-  const knowsAnother = () => (book.incarnationOf(from) ?? incarnation) !== incarnation;
+  const knowsAnother = () => (peerRegistry.incarnationOf(from) ?? incarnation) !== incarnation;
   // A new data directory that reuses an active name cannot be verified, but is told why.
   if (!isProven && !(knowsAnother() && target.isInUse(sender))) return null;
   // The sender relies on the response, so persist its incarnation first. Only verified members are
   // recorded.
   if (isProven && memberOf(node.currentMembers().configuration, from) !== undefined) {
-    await new Promise<void>((resolve) => book.record(from, sender, resolve));
+    await new Promise<void>((resolve) => peerRegistry.record(from, sender, resolve));
   }
   return {
     name: self.id,

@@ -32,25 +32,25 @@ export function createPeerPort(parts: Parts, context: Context): PeerPort {
   let onRollback: (() => void) | null = null;
   const server = peerServer(parts, context, {
     isRunning: () => onRollback !== null,
-    onPutBack: () => onRollback?.(),
+    onRollbackDetected: () => onRollback?.(),
   });
   return { ...server, activate: (handler) => void (onRollback = handler) };
 }
 
 interface Activation extends Pick<PeerTarget, "isRunning"> {
-  readonly onPutBack: () => void;
+  readonly onRollbackDetected: () => void;
 }
 
 function peerServer(parts: Parts, context: Context, activation: Activation): PeerServer {
   const { config, log, requests, monitoring, connections } = context;
-  const { isRunning, onPutBack } = activation;
-  const { self, book, opened, peers, transport } = parts;
+  const { isRunning, onRollbackDetected } = activation;
+  const { self, peerRegistry, opened, peers, transport } = parts;
   peers.listen();
   const { node } = opened;
   const knows = ({ id, incarnation }: Claim) => {
     if (id === self.id) return incarnation === self.incarnation;
     const member = memberOf(node.currentMembers().configuration, id);
-    return book.incarnationOf(id) === incarnation || member?.incarnation === incarnation;
+    return peerRegistry.incarnationOf(id) === incarnation || member?.incarnation === incarnation;
   };
   const isInUse = (sender: Sender) => peers.silentMs(sender) < inUseMs(config);
   const proofs = new PeerVerifier({
@@ -67,7 +67,7 @@ function peerServer(parts: Parts, context: Context, activation: Activation): Pee
   });
   return createPeerServer({
     self,
-    admission: admissionOf(parts, { proofs, isInUse, onPutBack, log }),
+    admission: admissionOf(parts, { proofs, isInUse, onRollbackDetected, log }),
     handlers: peerHandlers(parts, {
       clientUrl: config.clientUrl,
       report: monitoring.watch(parts),
@@ -94,19 +94,19 @@ function peerServer(parts: Parts, context: Context, activation: Activation): Pee
 
 type AdmissionParts = Pick<
   PeerTarget & Activation & Context,
-  "proofs" | "isInUse" | "onPutBack" | "log"
+  "proofs" | "isInUse" | "onRollbackDetected" | "log"
 >;
 
 function admissionOf(
-  { self, book, peers, service, store, transport, opened: { node } }: Parts,
-  { proofs, isInUse, onPutBack, log }: AdmissionParts,
+  { self, peerRegistry, peers, service, store, transport, opened: { node } }: Parts,
+  { proofs, isInUse, onRollbackDetected, log }: AdmissionParts,
 ): Admission {
   const onOutdated = throttled(({ from }: Sender) => {
     log.error(`refused: ${from} runs an older version that cannot read this data: upgrade it`);
   });
   return admission({
     node,
-    book,
+    book: peerRegistry,
     isProven: (sender) => proofs.isVerified(sender),
     recordAddress: (sender) => peers.recordAddress(sender),
     recordRequest: (sender) => peers.recordRequest(sender),
@@ -117,9 +117,9 @@ function admissionOf(
       return isOlder;
     },
     isOwnStateCorrupt(sender) {
-      const isPutBack = provesRollback(sender, self, node.currentMembers());
-      if (isPutBack) onPutBack();
-      return isPutBack || service.consistencyCheck.isCorrupt;
+      const isRolledBack = provesRollback(sender, self, node.currentMembers());
+      if (isRolledBack) onRollbackDetected();
+      return isRolledBack || service.consistencyCheck.isCorrupt;
     },
   });
 }

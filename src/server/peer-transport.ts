@@ -8,7 +8,7 @@ import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
 import type { RefusalCode } from "../transport/identity.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import type { Context } from "./context.ts";
-import { isNewsOfLoss } from "./damage.ts";
+import { revealsDataLoss } from "./damage.ts";
 import type { Parts } from "./parts.ts";
 
 /** What the operator can do about a refusal. */
@@ -34,7 +34,7 @@ export interface PeerTransport extends Pick<Parts, "transport" | "peers"> {
 
 /** A connection opens when the address of its peer is known. */
 export function createPeerTransport(
-  { self, book, disk }: Pick<Parts, "self" | "book" | "disk">,
+  { self, peerRegistry, disk }: Pick<Parts, "self" | "peerRegistry" | "disk">,
   random: Random,
   { config, log, security }: Context,
 ): PeerTransport {
@@ -51,7 +51,7 @@ export function createPeerTransport(
     readAt: (name, range, done) => disk.readAt(name, range, done),
     ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),
     epochOf: (peer) => peers.get(peer)?.epoch ?? null,
-    knownOf: (peer) => book.get(peer),
+    knownOf: (peer) => peerRegistry.get(peer),
     onUnreachable: (peer) => peerEvents.emit("unreachable", peer),
     onRefused: (peer, code, text) => {
       const advice = ADVICE[code] === undefined ? "" : `: ${ADVICE[code]}`;
@@ -61,7 +61,7 @@ export function createPeerTransport(
       const isExpected = hasMoved || code === "INCARNATION_PENDING";
       log[isExpected ? "debug" : "error"](`refused: ${text}${advice}`);
       if (code === "REMOVED") peerEvents.emit("removed", text);
-      if (isNewsOfLoss(code, self)) peerEvents.emit("rolledBack");
+      if (revealsDataLoss(code, self)) peerEvents.emit("rolledBack");
       if (code === "NOT_ME" || code === "CLUSTER_MISMATCH" || hasMoved) peers.dropAddress(peer);
     },
   });
@@ -70,7 +70,7 @@ export function createPeerTransport(
 
 /** Requests a peer's identity. Resolves to null if the peer does not respond. */
 export function hello(transport: HttpTransport, peer: NodeId): Promise<HelloReply | null> {
-  return answerOf(transport.calls.hello(peer, null, transport.callTimeoutMs));
+  return responseOrNull(transport.calls.hello(peer, null, transport.callTimeoutMs));
 }
 
 /** Asks a peer to confirm a claimed identity. Resolves to false if the peer does not respond. */
@@ -79,12 +79,14 @@ export async function vouch(
   peer: NodeId,
   claim: Claim,
 ): Promise<boolean> {
-  return (await answerOf(transport.calls.vouch(peer, claim, transport.callTimeoutMs))) ?? false;
+  return (
+    (await responseOrNull(transport.calls.vouch(peer, claim, transport.callTimeoutMs))) ?? false
+  );
 }
 
-async function answerOf<Reply>(asked: Promise<Reply>): Promise<Reply | null> {
+async function responseOrNull<Reply>(call: Promise<Reply>): Promise<Reply | null> {
   try {
-    return await asked;
+    return await call;
   } catch (error) {
     if (error instanceof PeerCallError) return null;
     throw error;

@@ -15,24 +15,24 @@ import { throttled } from "../process/throttle.ts";
 
 /** Limits the text from the file, which may be damaged. */
 const REASON_CHARACTERS_MAX = 80;
-const CURE =
+const REMEDY =
   "stop it, move its data directory aside, start it again with --join <the URL of another node>";
 
-export interface Quarantined {
+export interface QuarantineTarget {
   readonly parts: Parts;
   readonly gate: Gate;
   /** Closes the connections of all clients. */
-  readonly cutClients: () => void;
+  readonly closeClients: () => void;
 }
 
 /**
  * Quarantines this node if the marker file exists, or as soon as its state diverges. Returns a
  * function that quarantines it for another reason.
  */
-export function watchOverState(target: Quarantined, log: Log): (why: string) => void {
+export function setUpQuarantine(target: QuarantineTarget, log: Log): (why: string) => void {
   const { disk, service } = target.parts;
   const enter = (what: string) => {
-    const line = `this node's state differs from the majority's (${what}): ${CURE}`;
+    const line = `this node's state differs from the majority's (${what}): ${REMEDY}`;
     quarantine(target, line);
     log.error(line);
   };
@@ -63,25 +63,25 @@ export function startDivergenceCheck(parts: Parts, log: Log): () => void {
     consistencyCheck: service.consistencyCheck,
     quota: service.quota,
     timeouts: service.timeouts,
-    onStalemate: throttled((answers: readonly MemberDigests[]) => {
-      log.error(stalemateLine(answers));
+    onStalemate: throttled((responses: readonly MemberDigests[]) => {
+      log.error(stalemateMessage(responses));
     }),
   }).start();
 }
 
-function stalemateLine(answers: readonly MemberDigests[]): string {
-  const said = answers.map(({ id, chain, page }) => `${id}: ${chain ?? "-"}/${page ?? "-"}`);
+function stalemateMessage(responses: readonly MemberDigests[]): string {
+  const digests = responses.map(({ id, chain, page }) => `${id}: ${chain ?? "-"}/${page ?? "-"}`);
   return (
     "the members' states differ, and none has a majority, so the correct one is unknown: start " +
-    `the other members, so that a majority can decide (${said.join(", ")})`
+    `the other members, so that a majority can decide (${digests.join(", ")})`
   );
 }
 
 /** Also closes pending requests and watches, because their data may be wrong. */
-function quarantine({ parts, gate, cutClients }: Quarantined, line: string): void {
+function quarantine({ parts, gate, closeClients }: QuarantineTarget, line: string): void {
   gate.quarantined = line;
   parts.service.consistencyCheck.markCorrupt();
   parts.service.watches.close();
-  cutClients();
+  closeClients();
   parts.opened.node.retire();
 }

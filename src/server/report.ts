@@ -14,13 +14,18 @@ export interface StoreStatus {
 /**
  * Describes a change of role, term or leader. `n1@3 follower(n2)` is n1 in term 3, following n2.
  */
-export function changeLine(now: RaftStatus, before: RaftStatus): string {
+export function roleChangeMessage(now: RaftStatus, before: RaftStatus): string {
   const { lastIndex, lastTerm, committed } = now;
-  return `${who(now)} last=${lastIndex}@${lastTerm} commit=${committed}, was ${who(before)}`;
+  const log = `last=${lastIndex}@${lastTerm} commit=${committed}`;
+  return `${describeRole(now)} ${log}, was ${describeRole(before)}`;
 }
 
 /** Describes a new or committed configuration as `{voters|outgoing voters+learners}`. */
-export function membersLine({ configuration, index, isCommitted }: CurrentConfiguration): string {
+export function membershipMessage({
+  configuration,
+  index,
+  isCommitted,
+}: CurrentConfiguration): string {
   const { voters, outgoing, learners } = configuration;
   const before = outgoing.length > 0 ? `|${outgoing.join()}` : "";
   const after = learners.length > 0 ? `+${learners.join()}` : "";
@@ -28,7 +33,7 @@ export function membersLine({ configuration, index, isCommitted }: CurrentConfig
   return `members {${voters.join()}${before}${after}} by entry ${index}: ${state}`;
 }
 
-export function statusLine(raft: RaftStatus, store: StoreStatus): string {
+export function statusMessage(raft: RaftStatus, store: StoreStatus): string {
   return [
     `state=${raft.role}`,
     `leader=${raft.leader ?? "-"}`,
@@ -40,7 +45,7 @@ export function statusLine(raft: RaftStatus, store: StoreStatus): string {
   ].join(" ");
 }
 
-export function snapshotLine(event: SnapshotEvent): string {
+export function snapshotMessage(event: SnapshotEvent): string {
   switch (event.type) {
     case "saved":
       return `snapshot ${event.index} saved: ${event.bytes} bytes in ${Math.round(event.ms)} ms`;
@@ -68,11 +73,11 @@ export function snapshotLine(event: SnapshotEvent): string {
 /** Warns of an fsync that takes more than half of the election timeout. */
 export class SlowDisk {
   readonly #limitMs: number;
-  readonly #tell: (ms: number) => void;
+  readonly #warn: (ms: number) => void;
 
   constructor(log: Log, electionMs: number) {
     this.#limitMs = electionMs / 2;
-    this.#tell = throttled((ms) =>
+    this.#warn = throttled((ms) =>
       log.warn(
         `the disk or the machine is slow: an fsync took ${Math.round(ms)} ms. A leader whose ` +
           `disk takes ${2 * electionMs} ms gives up leadership`,
@@ -81,10 +86,10 @@ export class SlowDisk {
   }
 
   onSync(ms: number): void {
-    if (ms > this.#limitMs) this.#tell(ms);
+    if (ms > this.#limitMs) this.#warn(ms);
   }
 }
 
-function who({ id, term, role, leader }: RaftStatus): string {
+function describeRole({ id, term, role, leader }: RaftStatus): string {
   return `${id}@${term} ${role === "follower" ? `follower(${leader ?? "-"})` : role}`;
 }

@@ -3,7 +3,7 @@ import { prepareDataDirectory } from "../bootstrap/data-directory.ts";
 import { listen, reserveAll, withTls } from "../bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../cluster/rollback-detection.ts";
 import { DRAIN_MS } from "../config/sizing.ts";
-import type { Running } from "../process/lifetime.ts";
+import type { RunningServer } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
 import { Gate } from "../service/gate.ts";
 import { openNode } from "./assemble.ts";
@@ -11,13 +11,13 @@ import { startBackgroundJobs } from "./background-jobs.ts";
 import { ClientListener } from "./client-listener.ts";
 import { type Context, createContext, type StartOptions } from "./context.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
-import { heedInitialCluster } from "./members/moved-members.ts";
+import { applyInitialCluster } from "./members/moved-members.ts";
 import { resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
 import { confirmFirstStart, openDisk, prepareData, resolveIdentity } from "./open-data.ts";
 import { openGate } from "./open-gate.ts";
 import type { Parts } from "./parts.ts";
 import { createPeerPort, type PeerPort } from "./peer-port.ts";
-import { watchOverState } from "./quarantine.ts";
+import { setUpQuarantine } from "./quarantine.ts";
 
 export interface ServeOptions extends StartOptions {
   /** The result of `checkOpenPorts`. */
@@ -39,7 +39,7 @@ interface Ports extends ClientPort {
  * Rejects with StorageError or StartError if it cannot start, and with AbortError when the signal
  * fires.
  */
-export async function serve(options: ServeOptions): Promise<Running> {
+export async function serve(options: ServeOptions): Promise<RunningServer> {
   const context = await createContext(options);
   const { config, log } = context;
   const directory = await prepareDataDirectory(context);
@@ -53,7 +53,7 @@ export async function serve(options: ServeOptions): Promise<Running> {
   const finished = retireOnRemoval({ parts, gate, peerEvents }, context);
   clients.reportClusterId(() => publicClusterId(parts));
   await options.confirmOpenPorts(parts, log);
-  heedInitialCluster(parts, config, log);
+  applyInitialCluster(parts, config, log);
 
   await releasePeerPort();
   const peerPort = await openPeerPort(parts, context);
@@ -84,7 +84,10 @@ async function openPeerPort(parts: Parts, context: Context): Promise<PeerPort> {
 function startServing(parts: Parts, { gate, clients, peerPort }: Ports, context: Context): void {
   const { log } = context;
   openGate(gate, parts, context);
-  const quarantine = watchOverState({ parts, gate, cutClients: () => clients.cut() }, log);
+  const quarantine = setUpQuarantine(
+    { parts, gate, closeClients: () => clients.closeConnections() },
+    log,
+  );
   peerPort.activate(() => quarantine(ROLLBACK_REASON));
   startBackgroundJobs(parts, gate, context);
 }

@@ -19,7 +19,7 @@ const DEFAULTS = { "sign-method": "", "pub-key": "", "priv-key": "", ttl: "5m" }
 export async function openSignedTokens(setting: string): Promise<SignedTokens | null> {
   const [kind, ...options] = parseList(setting, (item) => item) ?? [];
   if (kind === "simple") return null;
-  const { "sign-method": alg, ttl, ...files } = optionsIn(options);
+  const { "sign-method": alg, ttl, ...files } = parseOptions(options);
   const ttlMs = parseDuration(ttl) ?? 0;
   if (alg === "" || ttlMs === 0 || (files["pub-key"] === "" && files["priv-key"] === "")) {
     throw new StartError(
@@ -27,7 +27,7 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
         "a ttl such as 5m",
     );
   }
-  const { publicKey, privateKey } = keysIn(files, alg);
+  const { publicKey, privateKey } = loadKeys(files, alg);
   await checkKeys({ alg, publicKey, privateKey });
   return {
     async sign({ user, authRevision }) {
@@ -45,7 +45,7 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
       const { errors, jwtVerify } = await import("jose");
       try {
         const { payload } = await jwtVerify(token, publicKey, { algorithms: [alg] });
-        return identityIn(payload);
+        return parseClaims(payload);
       } catch (error) {
         if (error instanceof errors.JOSEError) return null;
         throw error;
@@ -55,7 +55,7 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
 }
 
 /** As in etcd, an empty value is the default, and unknown options are ignored. */
-function optionsIn(items: readonly string[]): typeof DEFAULTS {
+function parseOptions(items: readonly string[]): typeof DEFAULTS {
   const pairs = items.map((item) => {
     const [, name, value] = /^([^=]+)=(.*)$/.exec(item) ?? [];
     if (name === undefined) throw new StartError(`--auth-token has ${item}: use name=value`);
@@ -64,24 +64,24 @@ function optionsIn(items: readonly string[]): typeof DEFAULTS {
   return { ...DEFAULTS, ...Object.fromEntries(pairs.filter(([, value]) => value !== "")) };
 }
 
-function keysIn(files: Record<"pub-key" | "priv-key", string>, alg: string): Omit<Keys, "alg"> {
+function loadKeys(files: Record<"pub-key" | "priv-key", string>, alg: string): Omit<Keys, "alg"> {
   const { "pub-key": publicFile, "priv-key": privateFile } = files;
   if (alg.startsWith("HS") && privateFile !== "") {
     // The secret is the file's exact bytes, so that tokens stay valid between etcd and Quorate.
-    const secret = keyIn(privateFile, (path) => createSecretKey(readFileBytes(path)));
+    const secret = loadKey(privateFile, (path) => createSecretKey(readFileBytes(path)));
     if (secret.symmetricKeySize === 0)
       throw new StartError(`--auth-token: ${privateFile} is empty`);
     return { publicKey: secret, privateKey: secret };
   }
   const pem = (path: string) => readPemFile(path, "key");
   return {
-    publicKey: keyIn(publicFile || privateFile, (path) => createPublicKey(pem(path))),
+    publicKey: loadKey(publicFile || privateFile, (path) => createPublicKey(pem(path))),
     privateKey:
-      privateFile === "" ? null : keyIn(privateFile, (path) => createPrivateKey(pem(path))),
+      privateFile === "" ? null : loadKey(privateFile, (path) => createPrivateKey(pem(path))),
   };
 }
 
-function keyIn(path: string, read: (path: string) => KeyObject): KeyObject {
+function loadKey(path: string, read: (path: string) => KeyObject): KeyObject {
   try {
     return read(path);
   } catch (cause) {
@@ -117,7 +117,7 @@ async function checkKeys({ alg, publicKey, privateKey }: Keys): Promise<void> {
 }
 
 /** Reads the user and the remaining lifetime from etcd's claims. Returns null if one is missing. */
-function identityIn({ exp, ...claims }: Readonly<Record<string, unknown>>) {
+function parseClaims({ exp, ...claims }: Readonly<Record<string, unknown>>) {
   const { username, revision } = claims;
   const isComplete =
     typeof username === "string" && typeof revision === "number" && typeof exp === "number";

@@ -8,7 +8,7 @@ import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
 
 /** The minimum interval between two warnings. */
-const PAUSE_MS = 60_000;
+const WARNING_INTERVAL_MS = 60_000;
 const MIB = 1024 * 1024;
 
 export interface WatchedSpace {
@@ -32,8 +32,8 @@ export function watchSpace(
   const { eventLog } = monitoring;
   const warn = (line: string) => log.warn(line);
   // Throttle separately, so that a cluster warning never delays a warning about the local disk.
-  const warnOfNode = throttled(warn, PAUSE_MS);
-  const warnOfCluster = throttled(warn, PAUSE_MS);
+  const warnOfNode = throttled(warn, WARNING_INTERVAL_MS);
+  const warnOfCluster = throttled(warn, WARNING_INTERVAL_MS);
   let wasLow = false;
   jobs.every("the free space check", HEADROOM_CHECK_INTERVAL_MS, () => {
     headroom.check();
@@ -44,7 +44,7 @@ export function watchSpace(
       );
     }
     wasLow = isLow;
-    if (isLow) return warnOfNode(lowDiskLine(headroom));
+    if (isLow) return warnOfNode(lowDiskWarning(headroom));
     const line = spaceWarning(service.storeStatus());
     if (line !== null) warnOfCluster(line);
   });
@@ -52,10 +52,10 @@ export function watchSpace(
 
 /** Logs that a write waits for free disk space. */
 export function warnOfFullDisk(log: Log): (what: string) => void {
-  return throttled((what: string) => log.warn(what), PAUSE_MS);
+  return throttled((what: string) => log.warn(what), WARNING_INTERVAL_MS);
 }
 
-function lowDiskLine({ space: { free }, needed }: Headroom): string {
+function lowDiskWarning({ space: { free }, needed }: Headroom): string {
   return (
     `this node's disk or its --disk-quota-bytes is nearly used up: ${mib(free)} MiB are free, ` +
     `and ${mib(needed)} MiB are needed for the log and the next snapshot. Meanwhile the whole ` +

@@ -11,12 +11,12 @@ import type { TlsFiles } from "./credentials.ts";
 const FOLDER = "auto-tls";
 const DAY_MS = 86_400_000;
 /** A certificate that expires within this many days is replaced at the next start. */
-const LEFT_DAYS = 90;
+const RENEW_BEFORE_DAYS = 90;
 
 type Pair = Pick<TlsFiles, "cert" | "key">;
 
 /** The files for a port, which are created or replaced if necessary. */
-export async function autoFiles(config: Config, port: "client" | "peer"): Promise<TlsFiles> {
+export async function autoTlsFiles(config: Config, port: "client" | "peer"): Promise<TlsFiles> {
   const files = config.usesEtcdCertificateFiles
     ? await etcdPair(config, port)
     : await ownPair(config);
@@ -31,7 +31,7 @@ function ownPaths({ dataDir }: Config): Pair {
 async function ownPair(config: Config): Promise<Pair> {
   const files = ownPaths(config);
   const hosts = advertisedHosts(config);
-  const certificate = certificateIn(files, LEFT_DAYS);
+  const certificate = loadValidCertificate(files, RENEW_BEFORE_DAYS);
   const isUsable =
     certificate !== null && hosts.every((host) => isValidForAnyHost(certificate, [host]));
   if (!isUsable) await create(files, hosts, config);
@@ -42,7 +42,7 @@ async function ownPair(config: Config): Promise<Pair> {
 async function etcdPair(config: Config, port: "client" | "peer"): Promise<Pair> {
   const folder = join(config.dataDir, "fixtures", port);
   const files = { cert: join(folder, "cert.pem"), key: join(folder, "key.pem") };
-  if (certificateIn(files, 0) === null) {
+  if (loadValidCertificate(files, 0) === null) {
     const listening = config[`${port}Listen`].map((address) => asAddress(address).host);
     await create(files, [...new Set([...advertisedHosts(config), ...listening])], config);
   }
@@ -68,7 +68,7 @@ async function create(files: Pair, hosts: readonly string[], config: Config): Pr
 }
 
 /** Returns null unless the files are a matching pair that is valid for `days` more days. */
-function certificateIn({ cert, key }: Pair, days: number): X509Certificate | null {
+function loadValidCertificate({ cert, key }: Pair, days: number): X509Certificate | null {
   try {
     const certificate = new X509Certificate(readFileSync(cert));
     if (!certificate.checkPrivateKey(createPrivateKey(readFileSync(key)))) return null;

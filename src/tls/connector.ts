@@ -39,8 +39,8 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
     timeoutMs,
     onProblem = () => {},
   } = options;
-  return (asked, callback) => {
-    const target = allowPlain ? asked : withTls(asked);
+  return (requested, callback) => {
+    const target = allowPlain ? requested : withTls(requested);
     const connect = buildConnector({
       timeout: timeoutMs,
       allowH2: false,
@@ -55,12 +55,12 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
         const why = verifies && socket instanceof TLSSocket ? problemOf(socket, check) : null;
         if (why === null) return callback(null, socket);
         socket.destroy();
-        onProblem(`${asked.protocol}//${asked.host}: ${why}`);
+        onProblem(`${requested.protocol}//${requested.host}: ${why}`);
         return callback(new Error(why), null);
       }
-      const needsPlain = target !== asked && isPlaintextResponse(error);
+      const needsPlain = target !== requested && isPlaintextResponse(error);
       const problem = needsPlain ? NO_TLS : handshakeProblem(error);
-      if (problem !== null) onProblem(`${asked.protocol}//${asked.host}: ${problem}`);
+      if (problem !== null) onProblem(`${requested.protocol}//${requested.host}: ${problem}`);
       callback(needsPlain ? new Error(NO_TLS) : error, null);
     });
   };

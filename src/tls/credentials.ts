@@ -68,7 +68,7 @@ export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCre
     context = open(outgoing.cert, pair);
     problems.push(...problemsOf(outgoing.cert, pair.certificate, { authorities, isClient: true }));
   }
-  const authority = authorities && lastToEnd(authorities);
+  const authority = authorities && lastToExpire(authorities);
   return {
     certificate,
     authority,
@@ -112,7 +112,7 @@ function readPair(files: Pick<TlsFiles, "cert" | "key">) {
   const cert = read(files.cert);
   const key = read(files.key, "key");
   const [certificate] = certificatesIn(files.cert, cert);
-  const secret: KeyObject = parsed(files.key, "private key", () => createPrivateKey(key));
+  const secret: KeyObject = parseOrThrow(files.key, "private key", () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(secret)) {
     throw new StartError(`the key ${files.key} does not belong to the certificate ${files.cert}`);
   }
@@ -124,14 +124,14 @@ function readList(file: string): string {
   const bytes = asStartError(() => readFileBytes(file));
   const isDer = bytes[0] === 0x30 && !bytes.includes("-----BEGIN ");
   const crl = isDer ? pemBlock("X509 CRL", bytes) : read(file, "revocation list");
-  parsed(file, "revocation list", () => createSecureContext({ crl }));
+  parseOrThrow(file, "revocation list", () => createSecureContext({ crl }));
   return crl;
 }
 
 const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /** Node.js 26 crashes when it connects to a server whose certificates have such a key. */
-const BAD_CURVE = /^(brainpool|secp\d+k)/;
+const UNSUPPORTED_CURVE = /^(brainpool|secp\d+k)/;
 
 type Certificates = readonly [X509Certificate, ...X509Certificate[]];
 
@@ -142,14 +142,14 @@ function certificatesIn(file: string | null, pem: string): Certificates {
 }
 
 function parseCertificate(file: string | null, pem: string): X509Certificate {
-  const certificate = parsed(file, "certificate", () => new X509Certificate(pem));
+  const certificate = parseOrThrow(file, "certificate", () => new X509Certificate(pem));
   const { namedCurve = "" } = certificate.publicKey.asymmetricKeyDetails ?? {};
-  if (!BAD_CURVE.test(namedCurve)) return certificate;
+  if (!UNSUPPORTED_CURVE.test(namedCurve)) return certificate;
   throw new StartError(`${file} has a key on ${namedCurve}, which does not work: use P-256`);
 }
 
 /** Returns a warning if the certificate is not yet valid, has expired or expires soon. */
-export function datesLine(
+export function validityWarning(
   { validFrom, validTo }: X509Certificate,
   file: string,
   now: number,
@@ -160,16 +160,16 @@ export function datesLine(
   const days = Math.floor((Date.parse(validTo) - now) / DAY_MS);
   if (days < 0) return `the certificate ${file} expired on ${validTo}: renew it`;
   // Short-lived certificates are assumed to be renewed automatically.
-  const isLong = Date.parse(validTo) - Date.parse(validFrom) > 2 * SOON_DAYS * DAY_MS;
-  return isLong && days < SOON_DAYS
+  const isLong = Date.parse(validTo) - Date.parse(validFrom) > 2 * EXPIRY_WARNING_DAYS * DAY_MS;
+  return isLong && days < EXPIRY_WARNING_DAYS
     ? `the certificate ${file} expires in ${days} days: renew it`
     : null;
 }
 
 const DAY_MS = 86_400_000;
-const SOON_DAYS = 30;
+const EXPIRY_WARNING_DAYS = 30;
 
-function lastToEnd(certificates: Certificates): X509Certificate {
+function lastToExpire(certificates: Certificates): X509Certificate {
   return certificates.reduce((a, b) => (Date.parse(b.validTo) > Date.parse(a.validTo) ? b : a));
 }
 
@@ -186,7 +186,7 @@ function asStartError<T>(readFile: () => T): T {
 }
 
 /** Throws StartError if `parse` throws. */
-export function parsed<T>(file: string | null, what: string, parse: () => T): T {
+export function parseOrThrow<T>(file: string | null, what: string, parse: () => T): T {
   try {
     return parse();
   } catch (cause) {

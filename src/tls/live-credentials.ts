@@ -4,8 +4,8 @@ import type { RevocationCheck } from "./certs/revoked.ts";
 import { StartError } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
 import {
-  datesLine,
-  parsed,
+  validityWarning,
+  parseOrThrow,
   readCredentials,
   type TlsCredentials,
   type TlsFiles,
@@ -14,9 +14,9 @@ import {
 import { Revocations } from "./revocations.ts";
 
 /** The files are polled, because `fs.watch` would miss changes behind symbolic links. */
-const LOOK_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 /** The interval between warnings about an expiring certificate. */
-const DATES_MS = 86_400_000;
+const EXPIRY_CHECK_MS = 86_400_000;
 
 type TlsLog = Pick<Log, "info" | "warn" | "error">;
 
@@ -51,8 +51,8 @@ export class LiveCredentials {
     this.#current = loaded;
     this.#apply();
     process.on("SIGHUP", () => void this.#reload());
-    setInterval(() => void this.#look(), LOOK_MS).unref();
-    setInterval(() => this.#checkDates(), DATES_MS).unref();
+    setInterval(() => void this.#poll(), POLL_INTERVAL_MS).unref();
+    setInterval(() => this.#checkDates(), EXPIRY_CHECK_MS).unref();
   }
 
   /** Rejects with StartError if the files cannot be used. */
@@ -75,7 +75,7 @@ export class LiveCredentials {
   }
 
   /** Reloads once two polls see the same state, because the files are replaced one at a time. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const state = await stateOf(this.#files);
     const isSettled = state === this.#seen;
     this.#seen = state;
@@ -110,8 +110,8 @@ export class LiveCredentials {
     const { cert, ca, crl } = this.#files;
     const now = Date.now();
     const lines = [
-      datesLine(certificate, cert, now),
-      authority && ca && datesLine(authority, ca, now),
+      validityWarning(certificate, cert, now),
+      authority && ca && validityWarning(authority, ca, now),
       isRevoked && isRevoked.expiresAt < now && `the revocation list ${crl} has expired: renew it`,
     ];
     for (const line of lines) if (line) this.#log.warn(line);
@@ -124,7 +124,9 @@ async function load(files: TlsFiles, policy: TlsPolicy): Promise<Loaded> {
   const credentials = readCredentials(files, policy);
   const { crl } = credentials;
   if (lists === null || crl === null) return { ...credentials, isRevoked: null };
-  const isRevoked = parsed(files.crl, "revocation list", () => lists.revokedBy(crl));
+  const isRevoked = parseOrThrow(files.crl, "revocation list", () =>
+    lists.parseRevocationLists(crl),
+  );
   return { ...credentials, isRevoked };
 }
 

@@ -5,7 +5,7 @@ import type { NodeId } from "../raft/types.ts";
 import type { Config } from "../config/config.ts";
 import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
-import { autoFiles } from "./auto-tls.ts";
+import { autoTlsFiles } from "./auto-tls.ts";
 import { opensslCiphers, TLS_1_3_SUITES } from "../config/cipher-suites.ts";
 import { connectorWith } from "./connector.ts";
 import type { TlsFiles, TlsPolicy } from "./credentials.ts";
@@ -22,7 +22,7 @@ export interface Security {
   /** The dispatcher for requests to the client ports of other nodes. */
   readonly dispatcher: Dispatcher;
   /** When each port's certificate expires, in milliseconds since the Unix epoch. */
-  readonly certificateEnds: () => ReadonlyMap<string, number>;
+  readonly certificateExpiries: () => ReadonlyMap<string, number>;
 }
 
 /** Only a backstop for a TCP and TLS handshake, as each request has its own timeout. */
@@ -53,7 +53,7 @@ export async function openSecurity(config: Config, log: Log): Promise<Security> 
     peerPort: peers && peerPort(peers, config, log),
     connectorTo: peers === null ? null : connectorsWith(peers, config, log),
     dispatcher,
-    certificateEnds: () => endsOf({ clients, peers }),
+    certificateExpiries: () => expiriesOf({ clients, peers }),
   };
 }
 
@@ -105,7 +105,7 @@ function peerCheck({ revocations }: LiveCredentials, config: Config) {
   return certificateCheck(revocations, { commonNames, hosts });
 }
 
-function endsOf(ports: Readonly<Record<string, LiveCredentials | null>>) {
+function expiriesOf(ports: Readonly<Record<string, LiveCredentials | null>>) {
   const ends = new Map<string, number>();
   for (const [port, credentials] of Object.entries(ports)) {
     if (credentials === null) continue;
@@ -117,13 +117,13 @@ function endsOf(ports: Readonly<Record<string, LiveCredentials | null>>) {
 async function clientFiles(config: Config): Promise<TlsFiles> {
   const { certFile: cert, keyFile: key, trustedCaFile: ca, clientCrlFile: crl } = config;
   return cert === null || key === null
-    ? { ...(await autoFiles(config, "client")), ca, crl }
+    ? { ...(await autoTlsFiles(config, "client")), ca, crl }
     : { cert, key, ca, crl };
 }
 
 async function peerFiles(config: Config): Promise<TlsFiles> {
   const { peerCertFile: cert, peerKeyFile: key, peerTrustedCaFile: ca, peerCrlFile: crl } = config;
-  if (cert === null || key === null) return autoFiles(config, "peer");
+  if (cert === null || key === null) return autoTlsFiles(config, "peer");
   const { peerClientCertFile, peerClientKeyFile } = config;
   const files = { cert, key, ca, crl, isMutual: true };
   if (peerClientCertFile === null || peerClientKeyFile === null) return files;

@@ -1,7 +1,7 @@
 /** The order in which nodes make backups, and the names of backups. */
 import { expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
-import { backupName, storedBackup } from "../../src/backup/target.ts";
+import { backupName, parseBackupName } from "../../src/backup/target.ts";
 import { rankOf } from "../../src/backup/schedule.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as NodeId[] as [NodeId, NodeId, NodeId];
@@ -22,7 +22,7 @@ test("a backup name encodes the cluster and the time, and other names are ignore
   const at = Date.parse("2026-12-23T01:02:03.000Z");
   const name = backupName("0123456789abcdef", at + 999);
   expect(name).toBe("quorate-0123456789abcdef-20261223T010203Z.backup");
-  expect(storedBackup(name, 7)).toEqual({ name, at, bytes: 7 });
+  expect(parseBackupName(name, 7)).toEqual({ name, at, bytes: 7 });
   const others = ["monday.backup", `${name}.tmp`, name.replace("1223T", "9923T")];
-  expect(others.map((other) => storedBackup(other, 7))).toEqual([null, null, null]);
+  expect(others.map((other) => parseBackupName(other, 7))).toEqual([null, null, null]);
 });

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import {
   clusterIdOf,
-  identityFor,
+  loadOrCreateIdentity,
   isOwner,
-  permissionToStart,
+  checkFirstStart,
 } from "../../src/bootstrap/first-start.ts";
 import { readIdentity } from "../../src/node/identity.ts";
 import type { Log } from "../../src/process/log.ts";
@@ -61,28 +61,30 @@ test("a single founder gets a new random cluster id each time", () => {
 
 test("a single founder's directory is accepted only with a single-member list", async () => {
   const { n1 } = URLS;
-  const made = await identityFor(disk, configOf("n1", { n1 }), start);
-  expect(await identityFor(disk, configOf("n1", { n1 }), start)).toEqual(made);
-  await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow("another cluster");
+  const made = await loadOrCreateIdentity(disk, configOf("n1", { n1 }), start);
+  expect(await loadOrCreateIdentity(disk, configOf("n1", { n1 }), start)).toEqual(made);
+  await expect(loadOrCreateIdentity(disk, configOf("n1"), start)).rejects.toThrow(
+    "another cluster",
+  );
 });
 
 test("a new directory gets an identity, and keeps it", async () => {
-  const made = await identityFor(disk, configOf("n1"), start);
+  const made = await loadOrCreateIdentity(disk, configOf("n1"), start);
   expect(made).toMatchObject({ id: "n1", joined: false });
-  expect(await identityFor(disk, configOf("n1"), start)).toEqual(made);
+  expect(await loadOrCreateIdentity(disk, configOf("n1"), start)).toEqual(made);
 });
 
 test("another node's directory is refused", async () => {
-  await identityFor(disk, configOf("n1"), start);
-  await expect(identityFor(disk, configOf("n2"), start)).rejects.toThrow(
+  await loadOrCreateIdentity(disk, configOf("n1"), start);
+  await expect(loadOrCreateIdentity(disk, configOf("n2"), start)).rejects.toThrow(
     `${path} belongs to node n1, not to n2: give each node its own --data-dir`,
   );
 });
 
 test("another cluster's directory is refused", async () => {
-  await identityFor(disk, configOf("n1"), start);
+  await loadOrCreateIdentity(disk, configOf("n1"), start);
   const { n1 } = URLS;
-  await expect(identityFor(disk, configOf("n1", { n1 }), start)).rejects.toThrow(
+  await expect(loadOrCreateIdentity(disk, configOf("n1", { n1 }), start)).rejects.toThrow(
     `${path} belongs to another cluster`,
   );
 });
@@ -90,18 +92,18 @@ test("another cluster's directory is refused", async () => {
 const asEtcd = (config) => ({ ...config, allowsRename: true, initialCluster: null });
 
 test("under quorate etcd, a lone member takes a new name and address, and keeps them", async () => {
-  const made = await identityFor(disk, configOf("n1", { n1: URLS.n1 }), start);
+  const made = await loadOrCreateIdentity(disk, configOf("n1", { n1: URLS.n1 }), start);
   const moved = configOf("n2", { n2: URLS.n2 });
-  await expect(identityFor(disk, moved, start)).rejects.toThrow("belongs to node n1");
-  const renamed = await identityFor(disk, asEtcd(moved), start);
+  await expect(loadOrCreateIdentity(disk, moved, start)).rejects.toThrow("belongs to node n1");
+  const renamed = await loadOrCreateIdentity(disk, asEtcd(moved), start);
   expect(renamed).toMatchObject({ id: "n1", cluster: made.cluster, incarnation: made.incarnation });
   // The name must still be accepted when the member is no longer alone.
   expect(isOwner(readIdentity(disk), { name: "n2" })).toBe(true);
 });
 
 test("under quorate etcd, one of several members cannot change name and address", async () => {
-  await identityFor(disk, configOf("n1"), start);
-  await expect(identityFor(disk, asEtcd(configOf("n2")), start)).rejects.toThrow(
+  await loadOrCreateIdentity(disk, configOf("n1"), start);
+  await expect(loadOrCreateIdentity(disk, asEtcd(configOf("n2")), start)).rejects.toThrow(
     "belongs to node n1",
   );
 });
@@ -109,18 +111,20 @@ test("under quorate etcd, one of several members cannot change name and address"
 test("too many founders are refused before anything is written", async () => {
   const urls = Array.from({ length: 256 }, (_, at) => [`n${at}`, `http://h${at}:5001`] as const);
   const config = configOf("n1", Object.fromEntries(urls));
-  await expect(identityFor(disk, config, start)).rejects.toThrow("256 members: at most 255");
+  await expect(loadOrCreateIdentity(disk, config, start)).rejects.toThrow(
+    "256 members: at most 255",
+  );
   expect(disk.list()).toEqual([]);
 });
 
-interface Answer {
+interface PeerHello {
   readonly knowsAnother: boolean;
   readonly silentMs: number | null;
 }
 
 /** Runs the first-start check with one set of peer responses per round. The last set repeats. */
-async function ask(rounds: readonly Record<string, Answer | null>[], signal?: AbortSignal) {
-  const identity = await identityFor(disk, configOf("n1"), start);
+async function ask(rounds: readonly Record<string, PeerHello | null>[], signal?: AbortSignal) {
+  const identity = await loadOrCreateIdentity(disk, configOf("n1"), start);
   const asked = new Map<NodeId, number>();
   let waits = 0;
   const hello = (peer: NodeId) => {
@@ -132,36 +136,36 @@ async function ask(rounds: readonly Record<string, Answer | null>[], signal?: Ab
     waits += 1;
   };
   const questions = { identity, voters: VOTERS, hello, onWaiting, inUseMs: IN_USE_MS };
-  const answer = await permissionToStart(questions, signal ?? new AbortController().signal);
+  const answer = await checkFirstStart(questions, signal ?? new AbortController().signal);
   return { asked, waits, answer };
 }
 
-const nothing: Answer = { knowsAnother: false, silentMs: null };
+const noRecord: PeerHello = { knowsAnother: false, silentMs: null };
 
 test("a new directory may start once enough peers report no earlier incarnation", async () => {
-  const { asked, waits, answer } = await ask([{ n2: nothing, n3: nothing }]);
+  const { asked, waits, answer } = await ask([{ n2: noRecord, n3: noRecord }]);
   expect(answer).toBe("new");
   expect([...asked.keys()]).toEqual(["n2", "n3"]);
   expect(waits).toBe(0);
 });
 
 test("the node retries until enough peers respond, and reports waiting once", async () => {
-  const { asked, waits } = await ask([{}, { n2: nothing }, { n3: nothing }]);
+  const { asked, waits } = await ask([{}, { n2: noRecord }, { n3: noRecord }]);
   expect(asked.get("n2" as NodeId)).toBe(3);
   expect(waits).toBe(1);
 });
 
 test("a response from only one of two peers is not enough to start", async () => {
   const abort = new AbortController();
-  const asking = ask([{ n2: nothing }], abort.signal);
+  const asking = ask([{ n2: noRecord }], abort.signal);
   abort.abort();
   await expect(asking).rejects.toThrow("aborted");
 });
 
-const known = (silentMs: number | null): Answer => ({ knowsAnother: true, silentMs });
+const known = (silentMs: number | null): PeerHello => ({ knowsAnother: true, silentMs });
 
 test("one peer that knows an earlier incarnation marks the data as lost", async () => {
-  const { answer } = await ask([{ n2: nothing, n3: known(null) }]);
+  const { answer } = await ask([{ n2: noRecord, n3: known(null) }]);
   expect(answer).toBe("lost");
 });
 
@@ -176,18 +180,18 @@ test("data counts as lost only after the old incarnation has gone silent", async
 });
 
 test("a name that is in use is refused", async () => {
-  await expect(ask([{ n2: known(5), n3: nothing }])).rejects.toThrow(
+  await expect(ask([{ n2: known(5), n3: noRecord }])).rejects.toThrow(
     "n1 is already running with another data directory: " +
       "choose another --name, or stop the other node",
   );
 });
 
 test("a damaged identity sets the old files aside, and the node starts recovering", async () => {
-  const made = await identityFor(disk, configOf("n1"), start);
+  const made = await loadOrCreateIdentity(disk, configOf("n1"), start);
   const damaged = readFileSync(join(path, "identity.json"), "utf8").replace("n1", "n2");
   writeFileSync(join(path, "identity.json"), damaged);
   writeFileSync(join(path, "wal-0000000000000001.log"), "whose?");
-  const found = await identityFor(disk, configOf("n1"), start);
+  const found = await loadOrCreateIdentity(disk, configOf("n1"), start);
   expect(found).toMatchObject({ id: "n1", joined: false, since: null });
   expect(found.incarnation).not.toBe(made.incarnation);
   expect(readdirSync(path)).toContain("wal-0000000000000001.log.damaged");

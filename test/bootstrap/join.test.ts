@@ -10,15 +10,15 @@ import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import { Site } from "../http/site.ts";
 import { configWith } from "../config/configuration.ts";
 
-const said: string[] = [];
-const tell = (line: string) => said.push(line);
-const log = { info: tell, debug: tell, warn: tell } as unknown as Log;
+const logged: string[] = [];
+const record = (line: string) => logged.push(line);
+const log = { info: record, debug: record, warn: record } as unknown as Log;
 
 let path = "";
 let disk: NodeDisk;
-const ends: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 beforeEach(async () => {
-  said.length = 0;
+  logged.length = 0;
   path = mkdtempSync(join(tmpdir(), "quorate-join-"));
   disk = await openNodeDisk({
     path,
@@ -28,7 +28,7 @@ beforeEach(async () => {
   });
 });
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
   await disk.close();
   rmSync(path, { recursive: true });
 });
@@ -36,14 +36,14 @@ afterEach(async () => {
 /** The client URL of a node that was removed. */
 async function removed(): Promise<string> {
   const site = new Site("n9");
-  ends.push(() => site.close());
+  cleanups.push(() => site.close());
   site.gate.removed = "this node was removed from the cluster: stop it";
   return `http://127.0.0.1:${await site.listen()}`;
 }
 
 async function member(): Promise<string> {
   const { site, lab } = await Site.singleNode();
-  ends.push(
+  cleanups.push(
     () => lab.close(),
     () => site.close(),
   );
@@ -64,7 +64,7 @@ test("a removed node in --join is skipped, and the next one is used", async () =
   const identity = await joinBy(gone, await member());
   expect(identity).toMatchObject({ cluster: "test", id: "n4", joined: false });
   expect(identity.bootstrap.learners).toEqual(["n4"]);
-  expect(said).toEqual([
+  expect(logged).toEqual([
     `cannot join through ${gone}: this node was removed from the cluster: stop it; trying again`,
   ]);
 });

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { CertsFolder } from "../../src/tls/certs/folder.ts";
-import { revokedBy } from "../../src/tls/certs/revoked.ts";
+import { parseRevocationLists } from "../../src/tls/certs/revoked.ts";
 import { lockDirectory } from "../../src/storage/node-lock.ts";
 import { inProcess } from "./in-process.ts";
 import { printed, quorate } from "./run.ts";
@@ -68,13 +68,13 @@ test("renew issues a new certificate, and revoke also covers the earlier ones", 
   expect(renewed.serialNumber).not.toBe(old.serialNumber);
   expect(Date.parse(renewed.validTo)).toBeLessThan(Date.now() + 10 * 86_400_000);
   const { list } = printed(await certs("revoke", "alice"));
-  const isRevoked = revokedBy(readFileSync(String(list), "utf8"));
+  const isRevoked = parseRevocationLists(readFileSync(String(list), "utf8"));
   expect(isRevoked(new X509Certificate(MALFORMED))).toBe(true);
   const all = [old, renewed, certificateOf("n1")].map(isRevoked);
   expect(all).toEqual([true, true, false]);
   await certs("create", "alice");
   await certs("revoke", "n1");
-  const later = revokedBy(readFileSync(String(list), "utf8"));
+  const later = parseRevocationLists(readFileSync(String(list), "utf8"));
   expect([old, certificateOf("alice"), certificateOf("n1")].map(later)).toEqual([
     true,
     false,
@@ -96,7 +96,7 @@ test("a revocation list is honored in a file with certificates and another CA's 
   ].map((file) => new X509Certificate(readFileSync(file)));
   for (const order of [files, files.toReversed()]) {
     const text = order.map((file) => readFileSync(file, "utf8")).join("");
-    expect(certificates.map(revokedBy(text))).toEqual([true, false, true]);
+    expect(certificates.map(parseRevocationLists(text))).toEqual([true, false, true]);
   }
 });
 
@@ -119,7 +119,9 @@ test("a revocation list with thousands of ASN.1 items is parsed", async () => {
     signingAlgorithm,
     signingKey: privateKey,
   });
-  const isRevoked = revokedBy(list.toString("pem").replaceAll(" CRL-----", " X509 CRL-----"));
+  const isRevoked = parseRevocationLists(
+    list.toString("pem").replaceAll(" CRL-----", " X509 CRL-----"),
+  );
   expect([certificateOf("n1"), certificateOf("n2")].map(isRevoked)).toEqual([true, false]);
 });
 

@@ -3,7 +3,7 @@ import { mkdirSync } from "node:fs";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
 import { NATIVE_BEHAVIOR } from "../../src/config/compatibility.ts";
-import { flagsOf } from "../../src/config/config.ts";
+import { formatAsFlags } from "../../src/config/config.ts";
 import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
 import { configWith } from "./configuration.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
@@ -16,7 +16,7 @@ function resolve(given: { flags?: Values; env?: Values; file?: unknown } = {}) {
   return configWith(flags, env, file === undefined ? null : { path: "q.json", text });
 }
 
-function complaint(given: Parameters<typeof resolve>[0]): string {
+function errorMessage(given: Parameters<typeof resolve>[0]): string {
   try {
     resolve(given);
   } catch (error) {
@@ -209,16 +209,16 @@ test.each([
   [{ "backup-keep": "0" }, '--backup-keep cannot be "0": use a whole number from 1 to 10000'],
   [{ "log-level": "loud" }, '--log-level cannot be "loud": use one of debug, info, warn, error'],
 ])("%j is refused", (flags, expected) => {
-  const said = complaint({ flags });
-  expect(said).toContain(expected);
-  expect(said).not.toContain("\n");
+  const message = errorMessage({ flags });
+  expect(message).toContain(expected);
+  expect(message).not.toContain("\n");
 });
 
 test("an error names the variable or file key that has the invalid value", () => {
   const env = { QUORATE_HEARTBEAT_MS: "x" };
-  expect(complaint({ env })).toMatch(/^QUORATE_HEARTBEAT_MS cannot be "x"/);
+  expect(errorMessage({ env })).toMatch(/^QUORATE_HEARTBEAT_MS cannot be "x"/);
   const file = { "heartbeat-ms": "x" };
-  expect(complaint({ file })).toMatch(/^"heartbeat-ms" in q.json cannot be "x"/);
+  expect(errorMessage({ file })).toMatch(/^"heartbeat-ms" in q.json cannot be "x"/);
 });
 
 test.each([
@@ -231,8 +231,8 @@ test.each([
   [{ dataDir: "x" }, 'q.json has the unknown key "dataDir" (line 1): did you mean data-dir?'],
   [{ name: true }, '"name" in q.json must be text or a number'],
 ])("the file %j is refused", (file, expected) => {
-  expect(complaint({ file })).toContain(expected);
-  expect(complaint({ file })).not.toContain("\n");
+  expect(errorMessage({ file })).toContain(expected);
+  expect(errorMessage({ file })).not.toContain("\n");
 });
 
 test.each([
@@ -255,7 +255,7 @@ test.each([
 
 test("a port alone listens on all addresses, and still needs TLS or --insecure", () => {
   const flags = { "client-listen": ":4001", "client-url": "a" };
-  expect(complaint({ flags })).toContain("--client-listen 0.0.0.0 has no TLS");
+  expect(errorMessage({ flags })).toContain("--client-listen 0.0.0.0 has no TLS");
   const { clientListen } = resolve({ flags: { ...flags, insecure: "1" } });
   expect(clientListen).toEqual([{ host: "0.0.0.0", port: 4001, isTls: false }]);
 });
@@ -311,7 +311,7 @@ test("a configuration round-trips through its flags", () => {
       "strict-reconfig-check": "false",
     },
   });
-  const words = flagsOf(config).split(" ");
+  const words = formatAsFlags(config).split(" ");
   const pairs = words.flatMap((word, at) =>
     word.startsWith("--") ? [[word.slice(2), words[at + 1] ?? ""]] : [],
   );
@@ -327,7 +327,7 @@ test("listen addresses without a scheme use TLS if there is a certificate", () =
     metricsListen: [{ host: "0.0.0.0", port: 3, isTls: false }],
   });
   const open = { ...flags, "client-listen": "127.0.0.1:1,http://10.0.0.1:2" };
-  expect(complaint({ flags: open })).toContain("--client-listen 10.0.0.1 has no TLS");
+  expect(errorMessage({ flags: open })).toContain("--client-listen 10.0.0.1 has no TLS");
 });
 
 test("a single URL or socket may have a comma in its path", () => {

@@ -1,18 +1,18 @@
 /** The limits that a node derives from its memory and disk size. */
 import { expect, test } from "vitest";
 import { KvStore } from "../../src/kv/store.ts";
-import { largeQuotaLine, quotaBytes, serviceSettings } from "../../src/config/sizing.ts";
+import { largeQuotaWarning, quotaBytes, serviceSettings } from "../../src/config/sizing.ts";
 import { apply, put } from "../kv/fixtures.ts";
 
 test("a quota too large for the memory causes a warning that suggests a smaller one", () => {
   const usual = quotaBytes({ quotaBytes: null, diskQuotaBytes: null });
-  expect(largeQuotaLine({ quotaBytes: null })).toBe(null);
-  expect(largeQuotaLine({ quotaBytes: usual })).toBe(null);
-  const line = largeQuotaLine({ quotaBytes: 4 * usual });
+  expect(largeQuotaWarning({ quotaBytes: null })).toBe(null);
+  expect(largeQuotaWarning({ quotaBytes: usual })).toBe(null);
+  const line = largeQuotaWarning({ quotaBytes: 4 * usual });
   expect(line).toContain(`--quota-bytes ${4 * usual} may be too much`);
   const most = Number(/Use (\d+) or less/.exec(line ?? "")?.[1]);
   expect(Math.round(most / usual)).toBe(2);
-  expect(largeQuotaLine({ quotaBytes: most })).toBe(null);
+  expect(largeQuotaWarning({ quotaBytes: most })).toBe(null);
 });
 
 test("the default quota is a quarter of a small disk, and an explicit quota overrides it", () => {

@@ -3,7 +3,7 @@
  * failing inputs.
  */
 import { assert } from "../../src/lib/assert.ts";
-import { processorMs } from "../../src/process/event-loop-monitor.ts";
+import { cpuTimeMs } from "../../src/process/event-loop-monitor.ts";
 import { collect } from "../support/memory-in-use.ts";
 import { Prng } from "../support/prng.ts";
 import { Mutator } from "./mutator.ts";
@@ -77,9 +77,9 @@ export class Fuzz {
   private failureOf(input: Uint8Array): string | null {
     this.inputs += 1;
     try {
-      const startedAt = processorMs();
+      const startedAt = cpuTimeMs();
       if (this.target.run(input)) this.accepted += 1;
-      this.slowestMs = Math.max(this.slowestMs, processorMs() - startedAt);
+      this.slowestMs = Math.max(this.slowestMs, cpuTimeMs() - startedAt);
       return null;
     } catch (error) {
       return textOf(error);

@@ -5,7 +5,7 @@
  * therefore a growing set, and loss, duplication and reordering need no steps of their own. A
  * message is removed only once it can have no further effect.
  */
-import { processorMs } from "../../src/process/event-loop-monitor.ts";
+import { cpuTimeMs } from "../../src/process/event-loop-monitor.ts";
 import { assert } from "../../src/lib/assert.ts";
 import type { Entry } from "../../src/raft/entry.ts";
 import type { Message } from "../../src/raft/message.ts";
@@ -101,7 +101,7 @@ export class Explorer {
 
   /** Explores until done, or until the limit on CPU seconds or on states is reached. */
   run({ seconds = Infinity, states = Infinity }: Limits): Exploration {
-    const endsAt = processorMs() + seconds * 1_000;
+    const endsAt = cpuTimeMs() + seconds * 1_000;
     let at = 0;
     let depth = 0;
     let levelEnd = 1;
@@ -110,7 +110,7 @@ export class Explorer {
         depth += 1;
         levelEnd = this.table.size;
       }
-      if (at % TIME_CHECK_STATES === 0 && processorMs() > endsAt) break;
+      if (at % TIME_CHECK_STATES === 0 && cpuTimeMs() > endsAt) break;
       if (this.table.size > states) break;
       this.expand(at);
     }

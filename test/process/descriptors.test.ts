@@ -1,25 +1,25 @@
 /** Connection limits under a low `ulimit -n`. */
 import { expect, test } from "vitest";
 import { refusedMax } from "../../src/net/connection-limits.ts";
-import { affordable, fewFilesLine, filesMax } from "../../src/process/descriptors.ts";
+import { clampToFdLimit, fdLimitWarning, filesMax } from "../../src/process/descriptors.ts";
 
 const wanted = { clients: 12_288, peers: 512 };
 
 test.each([64, 256, 1_024, 4_096])(
   "a limit of %i files reserves descriptors for peers and the disk",
   (files) => {
-    const { clients, peers } = affordable(wanted, files);
+    const { clients, peers } = clampToFdLimit(wanted, files);
     expect(clients).toBeGreaterThan(0);
     expect(clients + refusedMax(clients)).toBeLessThanOrEqual(files - Math.min(1_024, files / 2));
     expect(peers).toBe(Math.min(512, files / 4));
-    expect(fewFilesLine(wanted, files)).toContain(`limited to ${files} open files`);
+    expect(fdLimitWarning(wanted, files)).toContain(`limited to ${files} open files`);
   },
 );
 
 test("a high descriptor limit leaves the connection limits unchanged, without a warning", () => {
-  expect(affordable(wanted, 20_000)).toEqual(wanted);
-  expect(affordable(wanted, Number.POSITIVE_INFINITY)).toEqual(wanted);
-  expect(fewFilesLine(wanted, 20_000)).toBe(null);
+  expect(clampToFdLimit(wanted, 20_000)).toEqual(wanted);
+  expect(clampToFdLimit(wanted, Number.POSITIVE_INFINITY)).toEqual(wanted);
+  expect(fdLimitWarning(wanted, 20_000)).toBe(null);
 });
 
 test("the descriptor limit is read from the operating system", () => {

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { WorkProfiler } from "../../src/lib/work-profiler.ts";
-import { LongTurns, processorMs } from "../../src/process/event-loop-monitor.ts";
+import { EventLoopMonitor, cpuTimeMs } from "../../src/process/event-loop-monitor.ts";
 import { eventually } from "../support/eventually.ts";
 import { collect } from "../support/memory-in-use.ts";
 
@@ -10,7 +10,7 @@ const ELECTION_MS = 400;
 const NEVER = new Int32Array(new SharedArrayBuffer(4));
 const warn = vi.fn<(fields: { during: Date[] }, line: string) => void>();
 let turns: WorkProfiler;
-let long: LongTurns;
+let monitor: EventLoopMonitor;
 let stop = () => {};
 /** The simulated CPU time. Only `work` advances it, so machine stalls do not affect results. */
 let workedMs = 0;
@@ -21,8 +21,8 @@ function start(electionMs = ELECTION_MS, worked = () => workedMs): void {
   collect();
   warn.mockClear();
   turns = new WorkProfiler(() => performance.now(), worked);
-  long = new LongTurns(turns, { warn } as never, electionMs);
-  stop = long.start();
+  monitor = new EventLoopMonitor(turns, { warn } as never, electionMs);
+  stop = monitor.start();
 }
 
 beforeEach(() => start());
@@ -37,7 +37,7 @@ function work(ms: number): void {
 const nextTurn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
 /** Waits longer than the monitor's interval, so that a check has run even on a busy machine. */
-async function looks(): Promise<void> {
+async function waitForChecks(): Promise<void> {
   for (let i = 0; i < 3; i++) await new Promise((resolve) => setTimeout(resolve, 40));
 }
 
@@ -49,16 +49,16 @@ test("the longest task is named in the status, and logged once", async () => {
   work(50);
   turns.begin("a list");
   work(20);
-  await eventually(() => expect(long.longest).toMatchObject({ by: "a snapshot" }));
-  expect(long.longest?.ms).toBeGreaterThanOrEqual(100);
+  await eventually(() => expect(monitor.longest).toMatchObject({ by: "a snapshot" }));
+  expect(monitor.longest?.ms).toBeGreaterThanOrEqual(100);
   const [{ during }, line] = must(warn.mock.calls[0], "a warning");
   expect(line).toMatch(/blocked for \d+ ms by a snapshot/);
   expect(during.map((time) => Math.sign(time.getTime() - midway))).toEqual([-1, 1]);
   turns.begin("a list");
   work(60);
   await nextTurn();
-  await looks();
-  expect(long.longest).toMatchObject({ by: "a snapshot" });
+  await waitForChecks();
+  expect(monitor.longest).toMatchObject({ by: "a snapshot" });
   expect(warn).toHaveBeenCalledOnce();
 });
 
@@ -68,7 +68,7 @@ test("a turn spent mostly in garbage collection is attributed to garbage collect
   const endsAt = performance.now() + 60;
   while (performance.now() < endsAt) collect();
   workedMs += 60;
-  await eventually(() => expect(long.longest).toMatchObject({ by: "garbage collection" }));
+  await eventually(() => expect(monitor.longest).toMatchObject({ by: "garbage collection" }));
 });
 
 test("small tasks in one turn are reported if they total half an election timeout", async () => {
@@ -80,11 +80,11 @@ test("small tasks in one turn are reported if they total half an election timeou
   };
   await nextTurn();
   workOften(40);
-  await looks();
-  expect(long.longest).toBeNull();
+  await waitForChecks();
+  expect(monitor.longest).toBeNull();
   workOften(ELECTION_MS / 2 / 2 + 3);
   await eventually(() =>
-    expect(long.longest).toMatchObject({ by: "many tasks at once, such as a put" }),
+    expect(monitor.longest).toMatchObject({ by: "many tasks at once, such as a put" }),
   );
 });
 
@@ -93,8 +93,8 @@ test("unnamed tasks in separate event loop iterations are not added up", async (
     await new Promise(setImmediate);
     work(15);
   }
-  await looks();
-  expect(long.longest).toBeNull();
+  await waitForChecks();
+  expect(monitor.longest).toBeNull();
 });
 
 test("a constantly busy node is not reported if it yields to the event loop", async () => {
@@ -104,15 +104,15 @@ test("a constantly busy node is not reported if it yields to the event loop", as
     turns.begin("a put");
     work(15);
   }
-  await looks();
-  expect(long.longest).toBeNull();
+  await waitForChecks();
+  expect(monitor.longest).toBeNull();
 });
 
 test("a pause that uses no CPU time is not reported", async () => {
-  start(ELECTION_MS, processorMs);
+  start(ELECTION_MS, cpuTimeMs);
   await nextTurn();
   Atomics.wait(NEVER, 0, 0, 200);
-  await looks();
-  expect(long.longest).toBeNull();
+  await waitForChecks();
+  expect(monitor.longest).toBeNull();
   expect(warn).not.toHaveBeenCalled();
 });

@@ -1,6 +1,6 @@
 /** Signal handling and exit codes during startup and shutdown. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { type Running, runUntilSignal } from "../../src/process/lifetime.ts";
+import { type RunningServer, runUntilSignal } from "../../src/process/lifetime.ts";
 import type { Log } from "../../src/process/log.ts";
 
 const NAMES = ["exit", "uncaughtException", "SIGUSR1", "SIGINT", "SIGTERM", "SIGHUP"] as const;
@@ -45,7 +45,7 @@ test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)(
   },
 );
 
-test.each<[string, () => Promise<Running>]>([
+test.each<[string, () => Promise<RunningServer>]>([
   ["start", () => new Promise(() => {})],
   ["stop", () => Promise.resolve({ stop: () => new Promise(() => {}) })],
 ])("if the %s hangs, SIGTERM exits with 1 before Docker's 10 s timeout", async (_what, begin) => {

@@ -2,7 +2,12 @@
 import { beforeEach, expect, test, vi } from "vitest";
 import { readIdentity } from "../../src/node/identity.ts";
 import type { OpenNode } from "../../src/node/open-node.ts";
-import { beginRecovery, beyondHelp, endRecovery, isNewsOfLoss } from "../../src/server/damage.ts";
+import {
+  beginRecovery,
+  unrecoverableError,
+  endRecovery,
+  revealsDataLoss,
+} from "../../src/server/damage.ts";
 import type { Log } from "../../src/process/log.ts";
 import { LocalIdentity } from "../../src/bootstrap/local-identity.ts";
 import type { KvResult } from "../../src/kv/store.ts";
@@ -11,12 +16,12 @@ import type { RaftStatus } from "../../src/raft/status.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { openRig } from "../storage/fixtures.ts";
 
-const said: string[] = [];
-const tell = (line: string) => said.push(line);
-const log = { info: tell, error: tell, warn: tell, fatal: tell } as unknown as Log;
+const logged: string[] = [];
+const record = (line: string) => logged.push(line);
+const log = { info: record, error: record, warn: record, fatal: record } as unknown as Log;
 
 beforeEach(() => {
-  said.length = 0;
+  logged.length = 0;
   vi.restoreAllMocks();
   vi.spyOn(process, "exit").mockImplementation(() => {
     throw new Error("ended");
@@ -29,7 +34,7 @@ function n1(voters: number, names: readonly string[]) {
   const bootstrap = configurationOf({ voters: names as readonly NodeId[] });
   const about = { cluster: "c", id: "n1" as NodeId, incarnation: "first", joined: true };
   const self = new LocalIdentity({ ...about, since: 0, voters, bootstrap }, "http://n1.test");
-  const doubts: string[] = [];
+  const recoveries: string[] = [];
   const status = {
     configuration: bootstrap,
     recoveredIndex: 7,
@@ -38,10 +43,10 @@ function n1(voters: number, names: readonly string[]) {
   };
   const node = {
     status: () => status,
-    enqueue: ({ incarnation }: { incarnation: string }) => doubts.push(incarnation),
+    enqueue: ({ incarnation }: { incarnation: string }) => recoveries.push(incarnation),
   };
   const opened = { node, wal: storage.wal } as unknown as OpenNode<KvResult>;
-  return { disk, scheduler, self, opened, doubts, status };
+  return { disk, scheduler, self, opened, recoveries, status };
 }
 
 test("the recovering state is persisted before recovery starts", () => {
@@ -50,17 +55,17 @@ test("the recovering state is persisted before recovery starts", () => {
   expect(doubts).toEqual([]);
   scheduler.settle();
   expect(readIdentity(disk)).toMatchObject({ since: null, incarnation: doubts[0] });
-  expect(beyondHelp({ self, opened })).toBe(null);
+  expect(unrecoverableError({ self, opened })).toBe(null);
 });
 
 test("a rolled-back node in a two-voter cluster exits, and refuses to restart", () => {
   const { disk, scheduler, self, opened, doubts } = n1(2, ["n1", "n2"]);
-  expect(beyondHelp({ self, opened })).toBe(null);
+  expect(unrecoverableError({ self, opened })).toBe(null);
   beginRecovery({ disk, self, opened }, log);
   expect(() => scheduler.settle()).toThrow("ended");
-  expect(said).toEqual([expect.stringMatching(/^the data directory was replaced .* 2 voters/)]);
+  expect(logged).toEqual([expect.stringMatching(/^the data directory was replaced .* 2 voters/)]);
   expect(readIdentity(disk)?.since).toBe(null);
-  expect(beyondHelp({ self, opened })).not.toBe(null);
+  expect(unrecoverableError({ self, opened })).not.toBe(null);
   expect(doubts).toEqual([]);
 });
 
@@ -94,9 +99,9 @@ test("recovery starts unless both the identity and the log show two voters", () 
 });
 
 test("NAME_IN_USE and OLDER_COPY refusals reveal data loss", () => {
-  expect(isNewsOfLoss("NAME_IN_USE", { since: 0 })).toBe(true);
-  expect(isNewsOfLoss("NAME_IN_USE", { since: null })).toBe(false);
+  expect(revealsDataLoss("NAME_IN_USE", { since: 0 })).toBe(true);
+  expect(revealsDataLoss("NAME_IN_USE", { since: null })).toBe(false);
   // The copy was made during a recovery that has since finished.
-  expect(isNewsOfLoss("OLDER_COPY", { since: null })).toBe(true);
-  expect(isNewsOfLoss("WRONG_INCARNATION", { since: 0 })).toBe(false);
+  expect(revealsDataLoss("OLDER_COPY", { since: null })).toBe(true);
+  expect(revealsDataLoss("WRONG_INCARNATION", { since: 0 })).toBe(false);
 });

@@ -1,7 +1,12 @@
 /** The log messages about a node's state. */
 import { expect, test } from "vitest";
 import type { Log } from "../../src/process/log.ts";
-import { changeLine, SlowDisk, snapshotLine, statusLine } from "../../src/server/report.ts";
+import {
+  roleChangeMessage,
+  SlowDisk,
+  snapshotMessage,
+  statusMessage,
+} from "../../src/server/report.ts";
 import type { RaftStatus } from "../../src/raft/status.ts";
 import type { Index, NodeId } from "../../src/raft/types.ts";
 
@@ -18,25 +23,29 @@ const before = {
 const now = { ...before, term: 4, role: "leader", leader: "n1", applied: 4 } as RaftStatus;
 
 test("a role change is logged with the old and the new state", () => {
-  expect(changeLine(now, before)).toBe("n1@4 leader last=5@3 commit=4, was n1@3 follower(n2)");
+  expect(roleChangeMessage(now, before)).toBe(
+    "n1@4 leader last=5@3 commit=4, was n1@3 follower(n2)",
+  );
 });
 
 test("the status message shows the Raft state and the size of the store", () => {
-  expect(statusLine(now, { keys: 7, revision: 12 })).toBe(
+  expect(statusMessage(now, { keys: 7, revision: 12 })).toBe(
     "state=leader leader=n1 term=4 commit=4 applied=4 keys=7 revision=12",
   );
-  expect(statusLine({ ...before, leader: null }, { keys: 0, revision: 1 })).toContain("leader=- ");
+  expect(statusMessage({ ...before, leader: null }, { keys: 0, revision: 1 })).toContain(
+    "leader=- ",
+  );
 });
 
 test("each snapshot event has a log message", () => {
   const index = 30 as Index;
   const n2 = "n2" as NodeId;
   const lines = [
-    snapshotLine({ type: "saved", index, bytes: 512, ms: 3.4 }),
-    snapshotLine({ type: "sending", index, to: n2 }),
-    snapshotLine({ type: "sent", to: n2, ok: false }),
-    snapshotLine({ type: "received", index, from: n2 }),
-    snapshotLine({ type: "installed", index }),
+    snapshotMessage({ type: "saved", index, bytes: 512, ms: 3.4 }),
+    snapshotMessage({ type: "sending", index, to: n2 }),
+    snapshotMessage({ type: "sent", to: n2, ok: false }),
+    snapshotMessage({ type: "received", index, from: n2 }),
+    snapshotMessage({ type: "installed", index }),
   ];
   expect(lines).toEqual([
     "snapshot 30 saved: 512 bytes in 3 ms",

@@ -1,5 +1,5 @@
 /** A campaign's worker thread. It runs seeds until the time is up or a seed fails. */
-import { processorMs } from "../../src/process/event-loop-monitor.ts";
+import { cpuTimeMs } from "../../src/process/event-loop-monitor.ts";
 import { parentPort, workerData } from "node:worker_threads";
 import { must } from "../../src/lib/assert.ts";
 import { NO_TOTALS, type RareCount, type Report, type Share, sum } from "./campaign.ts";
@@ -12,7 +12,7 @@ const REPORT_MS = 1_000;
 
 const port = must(parentPort, "a thread");
 const { base, from, step, seconds } = workerData as Share;
-const endsAt = processorMs() + seconds * 1_000;
+const endsAt = cpuTimeMs() + seconds * 1_000;
 let reportAt = performance.now() + REPORT_MS;
 let totals = NO_TOTALS;
 let rare: RareCount[] = [];
@@ -34,7 +34,7 @@ async function wasSame(scenario: Scenario): Promise<Failure | null> {
   return { kind: "failure", scenario, error: "AssertionError: one seed, two histories", lines: [] };
 }
 
-for (let seed = from; processorMs() < endsAt; seed += step) {
+for (let seed = from; cpuTimeMs() < endsAt; seed += step) {
   const scenario = scenarioOf(`${base}${seed}`);
   const run = await runScenario(scenario, { trace: false });
   if (run.kind === "failure") {

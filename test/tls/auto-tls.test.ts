@@ -3,19 +3,19 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { autoFiles } from "../../src/tls/auto-tls.ts";
+import { autoTlsFiles } from "../../src/tls/auto-tls.ts";
 import { periodOf, selfSign } from "../../src/tls/certs/authority.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 test.each(["cert", "key"])("it is kept, but replaced if its %s file is empty", async (file) => {
   const urls = { clientUrls: ["https://localhost:1"], peerUrls: [] };
   const config = { name: "n1", dataDir: temporaryFolder(), autoTlsDays: 365, ...urls };
-  const files = await autoFiles(config);
+  const files = await autoTlsFiles(config);
   const first = readFileSync(files.cert, "utf8");
-  await autoFiles(config);
+  await autoTlsFiles(config);
   expect(readFileSync(files.cert, "utf8")).toBe(first);
   writeFileSync(files[file], "");
-  await autoFiles(config);
+  await autoTlsFiles(config);
   const certificate = new X509Certificate(readFileSync(files.cert));
   expect(certificate.checkPrivateKey(createPrivateKey(readFileSync(files.key)))).toBe(true);
 });
@@ -27,7 +27,7 @@ describe("with etcd's file names", () => {
     const addresses = { clientUrls: [], peerUrls: [], clientListen, peerListen: [] };
     const config = { name: "n1", dataDir, autoTlsDays: 365, ...addresses };
     const folder = join(dataDir, "fixtures", "client");
-    const open = () => autoFiles({ ...config, usesEtcdCertificateFiles: true }, "client");
+    const open = () => autoTlsFiles({ ...config, usesEtcdCertificateFiles: true }, "client");
     return { config, folder, open, cert: join(folder, "cert.pem") };
   }
 
@@ -51,7 +51,7 @@ describe("with etcd's file names", () => {
 
   test("the certificate that version 0.2.0 served stays in use", async () => {
     const { config, open, cert } = setUp();
-    const served = readFileSync((await autoFiles(config, "client")).cert, "utf8");
+    const served = readFileSync((await autoTlsFiles(config, "client")).cert, "utf8");
     expect(readFileSync((await open()).cert, "utf8")).toBe(served);
     expect(existsSync(cert)).toBe(true);
   });

@@ -20,10 +20,10 @@ test("an expiring CA causes a warning, unless the bundle also has a newer one", 
   const folder = new CertsFolder(path, 365);
   await folder.certify({ name: "n1", hosts: ["127.0.0.1"] });
   const warnings = async () => {
-    const told: string[] = [];
-    const log = { info: () => {}, error: () => {}, warn: (line: string) => void told.push(line) };
+    const logged: string[] = [];
+    const log = { info: () => {}, error: () => {}, warn: (line: string) => void logged.push(line) };
     await LiveCredentials.open({ cert, key, ca, crl: null }, log);
-    return told;
+    return logged;
   };
   expect(await warnings()).toEqual([
     expect.stringMatching(/^the certificate .*ca\.crt expires in \d+ days: renew it$/),

@@ -11,7 +11,7 @@ import { isBolt, Meta } from "../../etcd-data/bolt-format.ts";
 import type { EtcdDatabase } from "../../etcd-data/database.ts";
 import { inSlices, readSnapshot } from "../../etcd-data/files.ts";
 import { checkSize } from "../../etcd-data/key-scan.ts";
-import { Obstacles, quoted, UnsupportedError } from "../../etcd-data/obstacles.ts";
+import { LimitViolations, quoted, UnsupportedError } from "../../etcd-data/obstacles.ts";
 import type { KeyRecord } from "../../etcd-data/records.ts";
 import { Auth, type Event, Event_EventType, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
 import { type Key, keyOf } from "../../kv/mvcc/key.ts";
@@ -316,7 +316,7 @@ class EtcdImporter {
   /** Queues changes for the target. They must consist of complete revisions. */
   async #enqueue(changes: readonly KeyRecord[]): Promise<void> {
     const wanted = changes.filter(({ key }) => this.#isWanted(key));
-    const obstacles = new Obstacles();
+    const obstacles = new LimitViolations();
     for (const change of wanted) checkSize(change, VALUE_BYTES_MAX, obstacles);
     obstacles.check();
     for (const { lease } of wanted) await this.#leases.hold(lease);

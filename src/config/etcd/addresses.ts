@@ -3,7 +3,7 @@ import { networkInterfaces } from "node:os";
 import { nodeIdAt, nodeIdFor } from "../../cluster/member-names.ts";
 import { normalizeOrigin } from "../../lib/node-url.ts";
 import { parseList } from "../../lib/parse.ts";
-import { ConfigError, type Given, invalidValue } from "../config.ts";
+import { ConfigError, type RawSetting, invalidValue } from "../config.ts";
 import type { Translation } from "./translation.ts";
 
 const CLIENT_URL = "http://localhost:2379";
@@ -30,7 +30,7 @@ export function translateAddresses(to: Translation): void {
 }
 
 /** Returns the URLs sorted, as in etcd, or null if the flag is not set. */
-function urlsOf(given: Given | null): readonly string[] | null {
+function urlsOf(given: RawSetting | null): readonly string[] | null {
   if (given === null) return null;
   const urls = parseList(given.text, (text) => {
     const url = text.replace(/^[a-z]+:/i, (scheme) => scheme.toLowerCase());
@@ -136,7 +136,7 @@ function mayBeSame(a: string, b: string): boolean {
 }
 
 /** Parses `--initial-cluster` into URLs by node id. A name may appear once for each of its URLs. */
-function membersOf(given: Given | null): Map<string, readonly string[]> | null {
+function membersOf(given: RawSetting | null): Map<string, readonly string[]> | null {
   if (given === null) return null;
   const pairs = parseList(given.text, (item) => {
     const [, name, url = ""] = /^([^=]*)=(.*)$/.exec(item) ?? [];

@@ -1,6 +1,6 @@
 /** Translates etcd's logging flags. */
 import { fileURLToPath } from "node:url";
-import { type Given, invalidValue } from "../config.ts";
+import { type RawSetting, invalidValue } from "../config.ts";
 import type { Translation } from "./translation.ts";
 
 /** Maps etcd's log levels to the closest Quorate levels. */
@@ -28,7 +28,7 @@ export function translateLog(to: Translation): void {
   if (to.isOn("enable-log-rotation")) to.warn("--enable-log-rotation has no effect");
 }
 
-function outputOf(given: Given): string {
+function outputOf(given: RawSetting): string {
   const { text } = given;
   if (text === "default" || text === "systemd/journal") return "stderr";
   if (!/^file:\//i.test(text)) return text;

@@ -1,7 +1,7 @@
 /** Reads etcd's flags and variables, in Go's syntax and with etcd's precedence. */
 import { trimEnvValue } from "../../lib/node-text.ts";
 import { nearestName, parseBoolean, parseDuration } from "../../lib/parse.ts";
-import { ConfigError, type Given, invalidValue } from "../config.ts";
+import { ConfigError, type RawSetting, invalidValue } from "../config.ts";
 import { etcdFlags, etcdVariableOf, type FlagType, isObsolete } from "./flags.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -12,12 +12,12 @@ export interface EtcdInput {
    * Keyed by flag name. A bool is `true` or `false`, a number is decimal, and a duration is in
    * milliseconds. An empty string means the default.
    */
-  readonly values: ReadonlyMap<string, Given>;
+  readonly values: ReadonlyMap<string, RawSetting>;
   readonly warnings: readonly string[];
   readonly isFromFile: boolean;
 }
 
-const MUST: Readonly<Record<FlagType, string>> = {
+const TYPE_HINTS: Readonly<Record<FlagType, string>> = {
   text: "",
   bool: "use true or false",
   number: "use a whole number",
@@ -25,10 +25,10 @@ const MUST: Readonly<Record<FlagType, string>> = {
 };
 
 /** Validates a value and normalizes it as `EtcdInput.values` describes. Throws ConfigError. */
-export function normalized(type: FlagType, { text, where }: Given): Given {
+export function normalizeValue(type: FlagType, { text, where }: RawSetting): RawSetting {
   const value = type === "text" ? text : PARSERS[type](text.trim());
   if (value !== null) return { text: String(value), where };
-  throw invalidValue({ text, where }, MUST[type]);
+  throw invalidValue({ text, where }, TYPE_HINTS[type]);
 }
 
 const PARSERS = { bool: parseBoolean, number: goInteger, duration: goDurationMs } as const;
@@ -53,8 +53,8 @@ export function goDurationMs(text: string): number | null {
 }
 
 /** Returns null if the arguments ask for help. Throws ConfigError. */
-export function parseArguments(args: readonly string[]): ReadonlyMap<string, Given> | null {
-  const values = new Map<string, Given>();
+export function parseArguments(args: readonly string[]): ReadonlyMap<string, RawSetting> | null {
+  const values = new Map<string, RawSetting>();
   const rest = [...args];
   for (let arg; (arg = rest.shift()) !== undefined; ) {
     if (arg === "--" && rest.length === 0) break;
@@ -68,7 +68,7 @@ export function parseArguments(args: readonly string[]): ReadonlyMap<string, Giv
     }
     const text = inline ?? (flag.type === "bool" || isObsolete(name) ? "true" : rest.shift());
     if (text === undefined) throw new ConfigError(`flag needs an argument: -${name}`);
-    values.set(name, normalized(flag.type, { text, where: `--${name}` }));
+    values.set(name, normalizeValue(flag.type, { text, where: `--${name}` }));
   }
   return values;
 }
@@ -82,8 +82,8 @@ function strayArgument(arg: string): ConfigError {
 }
 
 /** The values of the `ETCD_*` variables, keyed by flag name. Empty variables count as unset. */
-export function flagVariables(env: Environment): ReadonlyMap<string, Given> {
-  const values = new Map<string, Given>();
+export function flagVariables(env: Environment): ReadonlyMap<string, RawSetting> {
+  const values = new Map<string, RawSetting>();
   for (const name of etcdFlags.keys()) {
     const where = etcdVariableOf(name);
     // The first variable of an environment file may start with a byte order mark.
@@ -95,7 +95,7 @@ export function flagVariables(env: Environment): ReadonlyMap<string, Given> {
 }
 
 /** Adds the variables to the flags. As in etcd, a setting must not be given in both ways. */
-export function withVariables(flags: ReadonlyMap<string, Given>, env: Environment): EtcdInput {
+export function withVariables(flags: ReadonlyMap<string, RawSetting>, env: Environment): EtcdInput {
   const values = new Map(flags);
   for (const [name, given] of flagVariables(env)) {
     if (flags.has(name)) {
@@ -104,7 +104,7 @@ export function withVariables(flags: ReadonlyMap<string, Given>, env: Environmen
           `unset ${given.where}, or remove --${name}`,
       );
     }
-    values.set(name, normalized(etcdFlags.get(name)?.type ?? "text", given));
+    values.set(name, normalizeValue(etcdFlags.get(name)?.type ?? "text", given));
   }
   const known = new Set([...etcdFlags.keys()].map(etcdVariableOf));
   // Log only the names, because values may be secrets such as ETCD_ROOT_PASSWORD.

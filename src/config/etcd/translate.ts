@@ -7,7 +7,7 @@ import { LONG_TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
 import { readTextFile, trimEnvValue } from "../../lib/node-text.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { ETCD_BEHAVIOR } from "../compatibility.ts";
-import { type Config, ConfigError, configFrom, type Given, invalidValue } from "../config.ts";
+import { type Config, ConfigError, configFrom, type RawSetting, invalidValue } from "../config.ts";
 import { flagOf, type Key, keys, variableOf } from "../settings.ts";
 import { translateAddresses } from "./addresses.ts";
 import { COPIED_FLAGS, etcdFlags } from "./flags.ts";
@@ -43,10 +43,10 @@ const PROGRESS_MS = 10 * UNIT_MS.m;
  * `flags` is the result of `parseArguments`. Settings that etcd's configuration leaves open, such
  * as backups, are taken from the `QUORATE_*` variables. Throws InputError.
  */
-export function translate(flags: ReadonlyMap<string, Given>, env: Environment): Translated {
+export function translate(flags: ReadonlyMap<string, RawSetting>, env: Environment): Translated {
   const input = inputOf(flags, env);
   const to = new Translation(input);
-  const own = (key: Key): Given | null => {
+  const own = (key: Key): RawSetting | null => {
     const where = variableOf(flagOf(key));
     const text = trimEnvValue(env[where] ?? "");
     return text === "" ? null : { text, where };
@@ -99,7 +99,7 @@ export function withEtcdFlags(message: string): string {
 }
 
 /** As in etcd, a file replaces all flags and variables. */
-function inputOf(flags: ReadonlyMap<string, Given>, env: Environment): EtcdInput {
+function inputOf(flags: ReadonlyMap<string, RawSetting>, env: Environment): EtcdInput {
   const variables = flagVariables(env);
   const file = [flags, variables].map((all) => all.get("config-file")).find((one) => one?.text);
   if (file === undefined) return withVariables(flags, env);
@@ -133,21 +133,21 @@ function translateTimes(to: Translation): void {
   to.set("heartbeatMs", Math.max(heartbeatMs, 10), "heartbeat-interval");
   to.set("electionMs", Math.max(electionMs, 50), "election-timeout");
   const given = to.number("watch-progress-notify-interval");
-  const progressMs = given > 0 ? within(given, 100, UNIT_MS.d) : PROGRESS_MS;
+  const progressMs = given > 0 ? clamp(given, 100, UNIT_MS.d) : PROGRESS_MS;
   to.set("watchProgressMs", progressMs, "watch-progress-notify-interval");
 }
 
 function translateLimits(to: Translation): void {
   const quota = to.number("quota-backend-bytes");
-  if (quota > 0) to.set("quotaBytes", within(quota, 4_096, 1024 ** 4), "quota-backend-bytes");
+  if (quota > 0) to.set("quotaBytes", clamp(quota, 4_096, 1024 ** 4), "quota-backend-bytes");
   if (quota < 0) to.warn("--quota-backend-bytes cannot be disabled: the default quota applies");
   const request = to.number("max-request-bytes");
   if (request > 0)
-    to.set("valueBytes", within(request, 1_024, VALUE_BYTES_MAX), "max-request-bytes");
+    to.set("valueBytes", clamp(request, 1_024, VALUE_BYTES_MAX), "max-request-bytes");
   if (request > VALUE_BYTES_MAX) {
     to.warn(`--max-request-bytes is ${request}, but a value has at most ${VALUE_BYTES_MAX} bytes`);
   }
-  const learners = to.get("max-learners") && within(to.number("max-learners"), 0, 255);
+  const learners = to.get("max-learners") && clamp(to.number("max-learners"), 0, 255);
   if (learners !== null) to.set("maxLearners", learners, "max-learners");
   const operations = to.number("max-txn-ops");
   if (operations > 0) to.set("maxTxnOps", Math.min(operations, LONG_TXN_LENGTH_MAX), "max-txn-ops");
@@ -156,7 +156,7 @@ function translateLimits(to: Translation): void {
   }
 }
 
-function within(value: number, min: number, max: number): number {
+function clamp(value: number, min: number, max: number): number {
   return Math.min(Math.max(Math.round(value), min), max);
 }
 
@@ -173,6 +173,6 @@ function translateCompaction(to: Translation): void {
   }
   to.set("historySeconds", 0, "auto-compaction-retention");
   if (keep === 0) return;
-  const policy = `${mode}:${within(keep, 1, 1e14)}${mode === "periodic" ? "ms" : ""}`;
+  const policy = `${mode}:${clamp(keep, 1, 1e14)}${mode === "periodic" ? "ms" : ""}`;
   to.set("autoCompaction", policy, "auto-compaction-retention");
 }

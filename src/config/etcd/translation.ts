@@ -1,6 +1,6 @@
 /** The state of a translation from etcd's flags to the settings of `quorate serve`. */
 import { parseChoice } from "../../lib/parse.ts";
-import { type Given, invalidValue } from "../config.ts";
+import { type RawSetting, invalidValue } from "../config.ts";
 import type { Key } from "../settings.ts";
 import type { FlagName } from "./flags.ts";
 import type { EtcdInput } from "./sources.ts";
@@ -10,12 +10,12 @@ import type { CLIENT_ALLOWED_CN } from "./yaml-file.ts";
 type Name = FlagName | typeof CLIENT_ALLOWED_CN;
 
 export class Translation {
-  readonly settings = new Map<Key, Given>();
+  readonly settings = new Map<Key, RawSetting>();
   readonly warnings: string[];
   readonly isFromFile: boolean;
   /** Whether the data directory holds no member yet. */
   isFirstStart = true;
-  readonly #values: Map<string, Given>;
+  readonly #values: Map<string, RawSetting>;
 
   constructor({ values, warnings, isFromFile }: EtcdInput) {
     this.#values = new Map(values);
@@ -24,7 +24,7 @@ export class Translation {
   }
 
   /** The value of a flag or its `experimental-` alias. Returns null if neither is set. */
-  get(flag: Name): Given | null {
+  get(flag: Name): RawSetting | null {
     const given = this.#values.get(flag) ?? this.#values.get(`experimental-${flag}`);
     return given === undefined || given.text === "" ? null : given;
   }

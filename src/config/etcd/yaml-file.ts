@@ -2,9 +2,9 @@
 import { parseAllDocuments } from "yaml";
 import { lineAt } from "../../lib/node-text.ts";
 import { nearestName } from "../../lib/parse.ts";
-import { ConfigError, type Given } from "../config.ts";
+import { ConfigError, type RawSetting } from "../config.ts";
 import { etcdFlags } from "./flags.ts";
-import { type EtcdInput, normalized } from "./sources.ts";
+import { type EtcdInput, normalizeValue } from "./sources.ts";
 
 /** A setting that etcd has only in the file. */
 export const CLIENT_ALLOWED_CN = "client-cert-allowed-cn";
@@ -53,7 +53,7 @@ type Entry = readonly [key: string, value: unknown];
 
 /** `path` names the file in messages. Throws ConfigError. */
 export function parseConfigFile(text: string, path: string): EtcdInput {
-  const values = new Map<string, Given>();
+  const values = new Map<string, RawSetting>();
   const warnings: string[] = [];
   const set = (flag: string, [key, value]: Entry) => {
     values.set(flag, valueOf(flag, value, `${key} in ${path}`));
@@ -67,9 +67,9 @@ export function parseConfigFile(text: string, path: string): EtcdInput {
       if (endpoints !== undefined) set("discovery-endpoints", [key, endpoints[1]]);
     } else if (etcdFlags.has(key)) {
       set(key, [key, value]);
-      if (TLS_FLAGS.has(key)) warnings.push(misplacedLine(key, path));
+      if (TLS_FLAGS.has(key)) warnings.push(misplacedKeyMessage(key, path));
     } else {
-      warnings.push(unknownKeyLine(key, path, [...etcdFlags.keys(), ...TLS_BLOCKS.keys()]));
+      warnings.push(unknownKeyMessage(key, path, [...etcdFlags.keys(), ...TLS_BLOCKS.keys()]));
     }
   }
   for (const [name, block] of entries) {
@@ -78,19 +78,19 @@ export function parseConfigFile(text: string, path: string): EtcdInput {
     for (const [key, value] of entriesOf(block, `${name} in ${path}`)) {
       const flag = flags.get(key);
       if (flag === undefined) {
-        warnings.push(unknownKeyLine(key, `${name} in ${path}`, flags.keys()));
+        warnings.push(unknownKeyMessage(key, `${name} in ${path}`, flags.keys()));
       } else if (flag !== null) set(flag, [`${name}.${key}`, value]);
     }
   }
   return { values, warnings, isFromFile: true };
 }
 
-function unknownKeyLine(key: string, where: string, known: Iterable<string>): string {
+function unknownKeyMessage(key: string, where: string, known: Iterable<string>): string {
   const advice = `did you mean ${nearestName(key, known)}?`;
   return `${where} has the unknown key ${JSON.stringify(key)}, which is ignored: ${advice}`;
 }
 
-function misplacedLine(key: string, path: string): string {
+function misplacedKeyMessage(key: string, path: string): string {
   return (
     `${key} in ${path} belongs in a transport-security block. etcd ignores it at the top level, ` +
     "but Quorate applies it unless the block sets it too"
@@ -130,7 +130,7 @@ function entriesOf(content: unknown, where: string): readonly Entry[] {
     .map(([key, value]) => [key.toLowerCase(), value]);
 }
 
-function valueOf(flag: string, value: unknown, where: string): Given {
+function valueOf(flag: string, value: unknown, where: string): RawSetting {
   const items: readonly unknown[] = Array.isArray(value) ? value : [value];
   if (!items.every((item) => typeof item === "string")) {
     throw new ConfigError(`${where} must be a value or a list of values`);
@@ -139,10 +139,10 @@ function valueOf(flag: string, value: unknown, where: string): Given {
   const text = items.join(",");
   // Programs that write YAML from JSON use exponents for large numbers.
   const isNumber = type !== "text" && /^-?(0|[1-9]\d*)(\.\d+)?(e\+?\d{1,2})?$/i.test(text);
-  if (!isNumber || type === "bool") return normalized(type, { text, where });
+  if (!isNumber || type === "bool") return normalizeValue(type, { text, where });
   // In the file, a duration is a number of nanoseconds.
   if (type === "duration") return { text: String(Number(text) / 1e6), where };
-  return normalized(type, {
+  return normalizeValue(type, {
     text: Number(text).toLocaleString("en", { useGrouping: false }),
     where,
   });

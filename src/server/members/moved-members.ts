@@ -9,17 +9,17 @@ import { PeerCallError } from "../../transport/peer-link.ts";
 import type { NodeReport } from "../../transport/report-codec.ts";
 import type { Parts } from "../parts.ts";
 import type { Log } from "../../process/log.ts";
-import { isFoundedBy, ofAnotherCluster, withToken } from "../../bootstrap/first-start.ts";
-import { clusterAt, foundingIdOf, isToJoin } from "../../bootstrap/join.ts";
+import { isFoundedBy, wrongClusterError, withToken } from "../../bootstrap/first-start.ts";
+import { fetchCluster, foundingIdOf, shouldJoin } from "../../bootstrap/join.ts";
 
 /** The interval between discovery attempts. */
-const ASK_MS = 1_000;
+const DISCOVERY_INTERVAL_MS = 1_000;
 
 /**
  * Takes new addresses of members from --initial-cluster. Throws StorageError if that lists the
  * members of another cluster.
  */
-export function heedInitialCluster({ self, peers }: Parts, config: Config, log: Log): void {
+export function applyInitialCluster({ self, peers }: Parts, config: Config, log: Log): void {
   const { initialCluster, dataDir } = config;
   if (initialCluster === null) return;
   const others = [...initialCluster].filter(([id]) => id !== self.id);
@@ -28,8 +28,8 @@ export function heedInitialCluster({ self, peers }: Parts, config: Config, log: 
   const isOfMembers = others.some(isMember);
   const isKnown = isOfMembers || isFoundedBy(self, initialCluster, withToken(config));
   // etcd ignores the list once the member has data, so it may have outdated names.
-  if (!isKnown && !config.ignoresStaleInitialCluster && !isToJoin(config))
-    throw ofAnotherCluster(self, dataDir);
+  if (!isKnown && !config.ignoresStaleInitialCluster && !shouldJoin(config))
+    throw wrongClusterError(self, dataDir);
   for (const [id, peerUrl] of others) peers.suggest(id, peerUrl);
   const unknown = others.filter((one) => !isMember(one)).map(([id]) => id);
   if (unknown.length === 0) return;
@@ -52,7 +52,10 @@ interface DiscoveryOptions {
  * This lets two moved members find each other through a third. It also lets two members that
  * swapped addresses update both in one change.
  */
-export function findMembers(parts: Parts, { config, jobs, dispatcher }: DiscoveryOptions): void {
+export function startMemberDiscovery(
+  parts: Parts,
+  { config, jobs, dispatcher }: DiscoveryOptions,
+): void {
   const { join, joinToken: token, electionMs, keepsRecordedPeerUrl } = config;
   const { self, leaders, peers, opened } = parts;
   // The signal never fires: the requests time out soon after the node has stopped.
@@ -64,27 +67,27 @@ export function findMembers(parts: Parts, { config, jobs, dispatcher }: Discover
       (member?.peerUrl === self.peerUrl || (keepsRecordedPeerUrl && !!member))
     );
   };
-  const look = async (): Promise<void> => {
+  const discover = async (): Promise<void> => {
     if (isFound()) return;
-    const told = await Promise.all(peers.members.map(({ id }) => toldBy(parts, id)));
-    for (const { name, peerUrl } of told.flat()) peers.suggest(name, peerUrl);
+    const reported = await Promise.all(peers.members.map(({ id }) => membersKnownTo(parts, id)));
+    for (const { name, peerUrl } of reported.flat()) peers.suggest(name, peerUrl);
     // Ask only current members: the request carries the token, and a removed member's address may
     // have been reassigned.
     const known = peers.members.flatMap(({ clientUrl }) => clientUrl ?? []);
     const urls = [...new Set([...join, ...known])];
-    const answers = await Promise.all(
-      urls.map((url) => clusterAt(url, { signal, dispatcher, token, electionMs })),
+    const responses = await Promise.all(
+      urls.map((url) => fetchCluster(url, { signal, dispatcher, token, electionMs })),
     );
-    for (const answer of answers) {
-      if (answer === null || foundingIdOf(answer) !== self.cluster) continue;
-      for (const { name, peer_url: peerUrl } of answer.members) peers.suggest(name, peerUrl);
+    for (const response of responses) {
+      if (response === null || foundingIdOf(response) !== self.cluster) continue;
+      for (const { name, peer_url: peerUrl } of response.members) peers.suggest(name, peerUrl);
     }
   };
-  jobs.every("member discovery", ASK_MS, look);
+  jobs.every("member discovery", DISCOVERY_INTERVAL_MS, discover);
 }
 
 /** Asks a peer for the member addresses that it knows. Returns none if the call fails. */
-async function toldBy({ transport }: Parts, id: NodeId): Promise<NodeReport["members"]> {
+async function membersKnownTo({ transport }: Parts, id: NodeId): Promise<NodeReport["members"]> {
   const report = await transport.calls.report(id, null, transport.callTimeoutMs).catch(asCallError);
   return report instanceof PeerCallError ? [] : report.members;
 }

@@ -11,22 +11,22 @@ import type { Log } from "../../process/log.ts";
 import { throttled } from "../../process/throttle.ts";
 
 /** How often a node checks whether the configuration has its address. */
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /** Fixed, as the transfers must fit into the time that a service manager allows for a stop. */
 const TRANSFER_MS = 2_000;
 /** On a busy machine, the first transfer may take too long. */
-const TRANSFERS = 2;
+const TRANSFER_ATTEMPTS = 2;
 
 /** Changes the address of this node in the configuration, if --peer-url has changed. */
-export function keepPeerUrl(
+export function publishPeerUrl(
   { self, service, opened, peers }: Parts,
   { log, jobs }: { readonly log: Log; readonly jobs: Jobs },
 ): void {
   let failures = 0;
-  const tell = throttled((why: string) => {
+  const warn = throttled((why: string) => {
     log.warn(`the cluster has not yet recorded that this node is at ${self.peerUrl}: ${why}`);
   });
-  const look = async (): Promise<void> => {
+  const publish = async (): Promise<void> => {
     const { configuration } = opened.node.currentMembers();
     const member = memberOf(configuration, self.id);
     if (member === undefined || member.peerUrl === self.peerUrl) return;
@@ -40,15 +40,15 @@ export function keepPeerUrl(
       if (!(error instanceof ServiceError)) throw error;
       failures += 1;
       // The first failure is normal when several members move together.
-      if (failures > 1) tell(error.message);
+      if (failures > 1) warn(error.message);
     }
   };
-  jobs.every("the peer URL update", LOOK_MS, look);
+  jobs.every("the peer URL update", CHECK_INTERVAL_MS, publish);
 }
 
 /** Transfers leadership before shutdown, so that the cluster need not wait for an election. */
 export async function resignLeadership({ opened, service }: Parts, log: Log): Promise<void> {
-  for (let attempt = 1; attempt <= TRANSFERS; attempt++) {
+  for (let attempt = 1; attempt <= TRANSFER_ATTEMPTS; attempt++) {
     const { role, configuration } = opened.node.status();
     if (role !== "leader" || configuration.voters.length === 1) return;
     try {

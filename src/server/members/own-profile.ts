@@ -12,7 +12,7 @@ import type { Config } from "../../config/config.ts";
 import type { LocalIdentity } from "../../bootstrap/local-identity.ts";
 
 /** How often a node checks whether the configuration has its profile. */
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 
 interface Publisher {
   readonly self: Pick<LocalIdentity, "id" | "epoch">;
@@ -35,7 +35,7 @@ export function publishProfile(
     if (member?.epoch !== self.epoch || !isInPlace) return false;
     return !isJoint(configuration) && !isDone(configuration, change);
   };
-  const job = jobs.every("the profile update", LOOK_MS, async () => {
+  const job = jobs.every("the profile update", CHECK_INTERVAL_MS, async () => {
     if (!isDue()) return;
     try {
       await service.members.change([change], internalCall(service.timeouts.requestMs));

@@ -13,9 +13,9 @@ import type { Log } from "../../process/log.ts";
 /** A member is reported as unreachable after this many election timeouts without contact. */
 const QUIET_ELECTIONS = 4;
 /** The interval between reachability checks. */
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 
-type Known = Pick<MemberView, "name" | "peerUrl" | "progress">;
+type MemberContact = Pick<MemberView, "name" | "peerUrl" | "progress">;
 
 /** Tracks the members that do not respond to the leader. Only the leader has their `progress`. */
 export class SilentMembers {
@@ -27,7 +27,10 @@ export class SilentMembers {
   }
 
   /** Returns the members that became silent, and those that came back, since the last call. */
-  look(members: readonly Known[]): { readonly silent: readonly Known[]; readonly back: NodeId[] } {
+  update(members: readonly MemberContact[]): {
+    readonly silent: readonly MemberContact[];
+    readonly back: NodeId[];
+  } {
     const before = this.#silent;
     const silent = members.filter(({ progress }) => {
       return (progress?.lastContactMs ?? 0) > this.#limitMs;
@@ -41,7 +44,7 @@ export class SilentMembers {
   }
 }
 
-export function silentLine({ name, peerUrl }: Known, silenceMs: number): string {
+export function silentMemberWarning({ name, peerUrl }: MemberContact, silenceMs: number): string {
   return (
     `${name} has been silent for ${silenceMs / 1_000} s: is it running, and can it be reached ` +
     `from here at ${peerUrl}?`
@@ -57,12 +60,13 @@ export function watchMembers(
   const quiet = new SilentMembers(QUIET_ELECTIONS * config.electionMs);
   const { silenceMs } = service.timeouts;
   const silent = new SilentMembers(silenceMs);
-  jobs.every("the reachability check", LOOK_MS, () => {
+  jobs.every("the reachability check", CHECK_INTERVAL_MS, () => {
     const { members } = service.members.view();
-    for (const member of silent.look(members).silent) log.warn(silentLine(member, silenceMs));
-    const news = quiet.look(members);
-    for (const { name } of news.silent) eventLog.add(`${name} is unreachable`);
-    for (const name of news.back) eventLog.add(`${name} is reachable again`);
+    for (const member of silent.update(members).silent)
+      log.warn(silentMemberWarning(member, silenceMs));
+    const changes = quiet.update(members);
+    for (const { name } of changes.silent) eventLog.add(`${name} is unreachable`);
+    for (const name of changes.back) eventLog.add(`${name} is reachable again`);
   });
 }
 
@@ -74,12 +78,12 @@ export interface WatchMembersOptions {
 }
 
 /** Warns if no leader contacts a node that has just joined. */
-export function awaitLeader(
+export function warnIfNoLeader(
   { self, leaders, service }: Parts,
   { log, jobs }: WatchMembersOptions,
 ): void {
   const from = nodeClock.now();
-  const job = jobs.every("the wait for a leader", LOOK_MS, () => {
+  const job = jobs.every("the wait for a leader", CHECK_INTERVAL_MS, () => {
     if (leaders.leader !== null) return job.cancel();
     if (nodeClock.now() - from < service.timeouts.silenceMs) return;
     log.warn(`no leader has reached this node: can the others reach ${self.peerUrl}?`);
@@ -88,7 +92,7 @@ export function awaitLeader(
 }
 
 /** Returns a warning if this node listens only on loopback but advertises another host. */
-export function unreachableLine({ peerListen, peerUrl }: Config): string | null {
+export function loopbackListenerWarning({ peerListen, peerUrl }: Config): string | null {
   const host = urlHostname(peerUrl);
   if (peerListen.some((at) => !isLoopback(at.host)) || isLoopback(host)) return null;
   return (

@@ -12,7 +12,7 @@ import type { Parts } from "../parts.ts";
 import { EventLog } from "./event-log.ts";
 import type { Config } from "../../config/config.ts";
 import type { Log } from "../../process/log.ts";
-import { LongTurns } from "../../process/event-loop-monitor.ts";
+import { EventLoopMonitor } from "../../process/event-loop-monitor.ts";
 import { CLUSTER_METRICS } from "./cluster-metrics.ts";
 import { counter, gauge, histogram, Metrics, type MetricTable } from "../../metrics/registry.ts";
 import { PROCESS_METRICS } from "../../metrics/process-metrics.ts";
@@ -41,12 +41,12 @@ const SERVER_METRICS: MetricTable<Monitoring> = {
   ),
   quorate_event_loop_delay_seconds: histogram(
     "The delay of the event loop.",
-    ({ longTurns }) => longTurns.delay,
+    ({ loopMonitor }) => loopMonitor.delay,
   ),
   quorate_certificate_end_timestamp_seconds: gauge(
     "The time at which a port's certificate expires.",
-    ({ certificateEnds }) =>
-      [...certificateEnds()].map(([port, at]) => ({ labels: { port }, value: at / 1_000 })),
+    ({ certificateExpiries }) =>
+      [...certificateExpiries()].map(([port, at]) => ({ labels: { port }, value: at / 1_000 })),
   ),
   etcd_network_peer_received_bytes_total: counter(
     "The bytes received from a peer.",
@@ -57,7 +57,7 @@ const SERVER_METRICS: MetricTable<Monitoring> = {
 export interface MonitoringOptions {
   readonly config: Config;
   readonly log: Log;
-  readonly security: Pick<Security, "certificateEnds">;
+  readonly security: Pick<Security, "certificateExpiries">;
 }
 
 export class Monitoring {
@@ -69,17 +69,17 @@ export class Monitoring {
   readonly metrics = new Metrics();
   /** The bytes that each peer has sent. */
   readonly received = new Map<NodeId, number>();
-  readonly certificateEnds: Security["certificateEnds"];
+  readonly certificateExpiries: Security["certificateExpiries"];
   readonly #config: Config;
-  readonly longTurns: LongTurns;
+  readonly loopMonitor: EventLoopMonitor;
   #overviews: Overviews | null = null;
 
   constructor({ config, log, security }: MonitoringOptions, turns: WorkProfiler) {
     this.eventLog = new EventLog(config.name);
     this.eventLog.add(`${config.name} has started`);
     this.#config = config;
-    this.longTurns = new LongTurns(turns, log, config.electionMs);
-    this.certificateEnds = security.certificateEnds;
+    this.loopMonitor = new EventLoopMonitor(turns, log, config.electionMs);
+    this.certificateExpiries = security.certificateExpiries;
     this.metrics.register(PROCESS_METRICS, { filesMax: filesMax() });
     this.metrics.register(SERVER_METRICS, this);
   }
@@ -119,7 +119,7 @@ export class Monitoring {
       version: packageJson.version,
       clientUrl: this.#config.clientUrl,
       fsyncMs: this.fsyncs.recent(now).p99Ms,
-      loopDelayMs: this.longTurns.delay.recent(now).p99Ms,
+      loopDelayMs: this.loopMonitor.delay.recent(now).p99Ms,
       memoryBytes: process.memoryUsage.rss(),
       diskBytes: headroom.usedBytes,
       events: this.eventLog.events,

@@ -19,12 +19,12 @@ import { createPrivateKey, createPublicKey, KeyObject, randomBytes, webcrypto } 
 import { isIP } from "node:net";
 
 /** A certificate and its private key, both as PEM. */
-export interface Certified {
+export interface CertificateAndKey {
   readonly certificate: string;
   readonly key: string;
 }
 
-export interface Period {
+export interface ValidityPeriod {
   readonly from: Date;
   readonly until: Date;
 }
@@ -32,7 +32,7 @@ export interface Period {
 const DAY_MS = 86_400_000;
 
 /** A validity period that ends in `days` days. It starts a day early, to allow for clock skew. */
-export function periodOf(days: number, now = Date.now()): Period {
+export function periodOf(days: number, now = Date.now()): ValidityPeriod {
   return { from: new Date(now - DAY_MS), until: new Date(now + days * DAY_MS) };
 }
 
@@ -48,10 +48,10 @@ const SERIAL_BYTES = 16;
 
 /** Creates a CA. If `oldKey` is reused, the certificates signed by the old CA stay valid. */
 export async function makeAuthority(
-  period: Period,
+  period: ValidityPeriod,
   oldKey: string | null = null,
-): Promise<Certified> {
-  const keys = oldKey === null ? await newKeys() : keysIn(oldKey);
+): Promise<CertificateAndKey> {
+  const keys = oldKey === null ? await newKeys() : importKeys(oldKey);
   const certificate = await X509CertificateGenerator.createSelfSigned({
     ...fieldsOf(period),
     name: [{ CN: ["Quorate CA"] }],
@@ -67,12 +67,12 @@ export async function makeAuthority(
 
 /** Signs a certificate for a new key. Without hosts, it is for clients only. */
 export async function certify(
-  authority: Certified,
+  authority: CertificateAndKey,
   subject: Subject,
-  period: Period,
-): Promise<Certified> {
+  period: ValidityPeriod,
+): Promise<CertificateAndKey> {
   const issuer = new X509Certificate(authority.certificate);
-  const signing = keysIn(authority.key);
+  const signing = importKeys(authority.key);
   const keys = await newKeys();
   const certificate = await X509CertificateGenerator.create({
     ...fieldsOf(period),
@@ -90,7 +90,10 @@ export async function certify(
 }
 
 /** Creates a self-signed certificate. */
-export async function selfSign(subject: Subject, period: Period): Promise<Certified> {
+export async function selfSign(
+  subject: Subject,
+  period: ValidityPeriod,
+): Promise<CertificateAndKey> {
   const keys = await newKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
     ...fieldsOf(period),
@@ -103,11 +106,11 @@ export async function selfSign(subject: Subject, period: Period): Promise<Certif
 
 /** Makes the list of revoked certificates, by their serial numbers, as PEM. */
 export async function revocationList(
-  authority: Certified,
+  authority: CertificateAndKey,
   serials: readonly string[],
-  { from, until }: Period,
+  { from, until }: ValidityPeriod,
 ): Promise<string> {
-  const { privateKey, publicKey } = keysIn(authority.key);
+  const { privateKey, publicKey } = importKeys(authority.key);
   const reason = X509CrlReason.privilegeWithdrawn;
   const list = await X509CrlGenerator.create({
     issuer: new X509Certificate(authority.certificate).subjectName,
@@ -122,7 +125,7 @@ export async function revocationList(
   return `${list.toString("pem").replaceAll(" CRL-----", " X509 CRL-----")}\n`;
 }
 
-function fieldsOf({ from, until }: Period) {
+function fieldsOf({ from, until }: ValidityPeriod) {
   // Keep the first byte in 0x40-0x7f, so that the serial is positive and has a fixed length.
   const serial = randomBytes(SERIAL_BYTES);
   serial[0] = ((serial[0] ?? 0) & 0x3f) | 0x40;
@@ -158,7 +161,7 @@ function newKeys(): Promise<Keys> {
 }
 
 /** Throws if the PEM holds another kind of key than `newKeys` makes. */
-function keysIn(pem: string): Keys {
+function importKeys(pem: string): Keys {
   const key = createPrivateKey(pem);
   return {
     privateKey: key.toCryptoKey(ALGORITHM, true, ["sign"]),
@@ -166,7 +169,7 @@ function keysIn(pem: string): Keys {
   };
 }
 
-function pemOf(certificate: X509Certificate, { privateKey }: Keys): Certified {
+function pemOf(certificate: X509Certificate, { privateKey }: Keys): CertificateAndKey {
   const key = KeyObject.from(privateKey).export({ format: "pem", type: "pkcs8" });
   return { certificate: `${certificate.toString("pem")}\n`, key: String(key) };
 }

@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
 import { parseJson, readTextFile } from "../../lib/node-text.ts";
 import {
-  type Certified,
+  type CertificateAndKey,
   certify,
   makeAuthority,
-  type Period,
+  type ValidityPeriod,
   periodOf,
   revocationList,
   type Subject,
@@ -46,7 +46,7 @@ export class CertsFolder {
   }
 
   get hasAuthority(): boolean {
-    return existsSync(this.#at(`${AUTHORITY}.crt`));
+    return existsSync(this.#pathOf(`${AUTHORITY}.crt`));
   }
 
   /** The subjects that have an unrevoked certificate. */
@@ -68,7 +68,11 @@ export class CertsFolder {
     const certified = await certify(this.#authority, subject, this.#period());
     const { serials = [], revoked = [] } = this.#issued.get(name) ?? {};
     // Record the serial first, so that every certificate on disk can be revoked.
-    this.#note(name, { hosts, serials: [...serials, serialOf(certified.certificate)], revoked });
+    this.#recordIssued(name, {
+      hosts,
+      serials: [...serials, serialOf(certified.certificate)],
+      revoked,
+    });
     this.#write(name, certified);
   }
 
@@ -89,16 +93,16 @@ export class CertsFolder {
     const known = this.#issued.get(name);
     if (known === undefined) throw new CertsError(`${this.path} has no certificate for ${name}`);
     const revoked = [...known.revoked, ...known.serials];
-    this.#note(name, { ...known, serials: [], revoked });
+    this.#recordIssued(name, { ...known, serials: [], revoked });
     const serials = [...this.#issued.values()].flatMap((each) => each.revoked);
-    const file = this.#at(`${AUTHORITY}.crl`);
+    const file = this.#pathOf(`${AUTHORITY}.crl`);
     replace(file, await revocationList(this.#authority, serials, this.#period(AUTHORITY_DAYS)));
     return file;
   }
 
-  get #authority(): Certified {
+  get #authority(): CertificateAndKey {
     const read = (file: string, kind: PemKind) => {
-      const path = this.#at(file);
+      const path = this.#pathOf(file);
       if (existsSync(path)) return readPemFile(path, kind);
       throw new CertsError(`cannot read ${path} (ENOENT): run quorate certs create`);
     };
@@ -107,27 +111,27 @@ export class CertsFolder {
   }
 
   get #issued(): ReadonlyMap<string, Issued> {
-    const file = this.#at(ISSUED_FILE);
+    const file = this.#pathOf(ISSUED_FILE);
     if (!existsSync(file)) return new Map();
     return new Map(Object.entries(parseJson(readTextFile(file), file) as Record<string, Issued>));
   }
 
-  #note(name: string, issued: Issued): void {
+  #recordIssued(name: string, issued: Issued): void {
     const all = new Map(this.#issued).set(name, issued);
-    replace(this.#at(ISSUED_FILE), `${JSON.stringify(Object.fromEntries(all), null, 2)}\n`);
+    replace(this.#pathOf(ISSUED_FILE), `${JSON.stringify(Object.fromEntries(all), null, 2)}\n`);
   }
 
-  #at(file: string): string {
+  #pathOf(file: string): string {
     return join(this.path, file);
   }
 
-  #period(days = this.#days): Period {
+  #period(days = this.#days): ValidityPeriod {
     return periodOf(days, this.#now);
   }
 
-  #write(name: string, { certificate, key }: Certified): void {
-    replace(this.#at(`${name}.key`), key, 0o600);
-    replace(this.#at(`${name}.crt`), certificate);
+  #write(name: string, { certificate, key }: CertificateAndKey): void {
+    replace(this.#pathOf(`${name}.key`), key, 0o600);
+    replace(this.#pathOf(`${name}.crt`), certificate);
   }
 }
 

@@ -18,7 +18,7 @@ export interface RevocationCheck {
  * `pem` may contain the lists of several CAs, including CAs with the same name. The returned check
  * does not verify signatures, and treats an unparsable certificate as revoked.
  */
-export function revokedBy(pem: string): RevocationCheck {
+export function parseRevocationLists(pem: string): RevocationCheck {
   const blocks = PemConverter.decodeWithHeaders(pem).filter(({ type }) => type === LIST_LABEL);
   const lists = blocks.map(({ rawData }) => new X509Crl(rawData, ANY_SIZE));
   const revoked = new Set(
@@ -27,7 +27,7 @@ export function revokedBy(pem: string): RevocationCheck {
     ),
   );
   const isRevoked = ({ raw }: NodeCertificate) => {
-    const id = idIn(raw);
+    const id = certificateId(raw);
     return id === null || revoked.has(id);
   };
   const expiresAt = Math.min(...lists.map(({ nextUpdate }) => nextUpdate?.getTime() ?? Infinity));
@@ -37,7 +37,7 @@ export function revokedBy(pem: string): RevocationCheck {
 /**
  * Returns null for a malformed certificate that OpenSSL accepts, which its owner may have crafted.
  */
-function idIn(raw: Uint8Array<ArrayBuffer>): string | null {
+function certificateId(raw: Uint8Array<ArrayBuffer>): string | null {
   try {
     const { issuer, serialNumber } = new X509Certificate(raw);
     return idOf(issuer, serialNumber);

@@ -56,7 +56,7 @@ export const strangers: readonly Mutation[] = [
   {
     id: "E15-forged-term-stays",
     breaks: "`quorate recover` goes on from a term that nothing can follow.",
-    edits: [{ file: recover, from: "< FORGED) return saved;", to: "> 0) return saved;" }],
+    edits: [{ file: recover, from: "< FORGED_THRESHOLD) return saved;", to: "> 0) return saved;" }],
     tests: ["test/bootstrap/recover.test.ts"],
   },
   {
@@ -121,8 +121,8 @@ export const strangers: readonly Mutation[] = [
     edits: [
       {
         file: "src/tls/connector.ts",
-        from: "allowPlain ? asked : withTls(asked)",
-        to: "asked",
+        from: "allowPlain ? requested : withTls(requested)",
+        to: "requested",
       },
     ],
     tests: ["test/integration/tls-cluster.e2e.test.ts"],

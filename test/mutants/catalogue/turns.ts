@@ -54,8 +54,8 @@ export const turns: readonly Mutation[] = [
     edits: [
       {
         file: "src/process/event-loop-monitor.ts",
-        from: "return ms >= this.#roundMs ?",
-        to: "return ms >= PIECE_MS ?",
+        from: "return ms >= this.#iterationLimitMs",
+        to: "return ms >= LONG_TASK_MS",
       },
     ],
     tests,
@@ -75,7 +75,7 @@ export const turns: readonly Mutation[] = [
       {
         file: "src/process/event-loop-monitor.ts",
         from: "next = setImmediate(again).unref();\n  };",
-        to: "setTimeout(again, LOOK_MS).unref();\n  };",
+        to: "setTimeout(again, CHECK_INTERVAL_MS).unref();\n  };",
       },
     ],
     tests: ["test/process/event-loop-monitor.test.ts"],

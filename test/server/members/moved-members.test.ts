@@ -6,7 +6,7 @@ import { foundingConfiguration } from "../../../src/raft/membership.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
 import type { Parts } from "../../../src/server/parts.ts";
 import type { Config } from "../../../src/config/config.ts";
-import { findMembers } from "../../../src/server/members/moved-members.ts";
+import { startMemberDiscovery } from "../../../src/server/members/moved-members.ts";
 import { Peers } from "../../../src/cluster/peers.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
@@ -32,7 +32,7 @@ test("the join token is not sent to the address of a removed member", async () =
   const network = new MockAgent({ enableCallHistory: true });
   network.disableNetConnect();
   const config = { join: [], joinToken: "t", electionMs: 500 } as unknown as Config;
-  findMembers(parts, { config, jobs: testJobs(), dispatcher: network });
+  startMemberDiscovery(parts, { config, jobs: testJobs(), dispatcher: network });
   const asked = () =>
     new Set(
       network
