@@ -25,7 +25,7 @@ const allowed = {
   process: ["lib", "node", "storage"],
   config: ["lib", "kv", "raft", "storage", "node", "cluster", "service", "etcd", "process"],
   tls: ["lib", "raft", "net", "client", "process", "config"],
-  metrics: ["lib", "service", "http", "grpc", "etcd", "process"],
+  metrics: ["lib", "net", "service", "http", "grpc", "etcd", "process"],
   backup: [...core, "request", "service", "etcd-data", "process", "config"],
   bootstrap: [
     ...core,

@@ -3,7 +3,7 @@ import { createReadStream, existsSync, statSync } from "node:fs";
 import type { Readable } from "node:stream";
 import { isBolt, Meta } from "../etcd-data/bolt-format.ts";
 import { openFile, spool } from "../etcd-data/files.ts";
-import { UnsupportedError } from "../etcd-data/obstacles.ts";
+import { UnsupportedError } from "../etcd-data/limit-violations.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { describeFsError } from "../storage/node-files.ts";
 import { SLICE_BYTES } from "../storage/snapshot-files.ts";

@@ -13,7 +13,7 @@ import { recoverLog } from "../storage/recovery.ts";
 import { segmentSequence } from "../storage/segment.ts";
 import { type SnapshotFile, snapshotPosition, verifySnapshot } from "../storage/snapshot-files.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
-import { nodeDirectoryOf } from "./data-directory.ts";
+import { nodeDirectoryOf } from "./directory/data-directory.ts";
 
 /** A snapshot file without damage, and the revisions that it covers. */
 interface InspectedSnapshot extends SnapshotFile {

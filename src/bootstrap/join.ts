@@ -15,7 +15,7 @@ import { newIncarnation } from "./local-identity.ts";
 import { JoinErrorLog } from "./join-errors.ts";
 import { StartError } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
-import { JOIN_FILE } from "./node-file-names.ts";
+import { JOIN_FILE } from "./directory/file-names.ts";
 
 /** The time between two rounds of asking all members. */
 const RETRY_INTERVAL_MS = 500;

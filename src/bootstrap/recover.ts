@@ -24,7 +24,7 @@ import { segmentSequence } from "../storage/segment.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
-import { nodeDirectoryOf } from "./data-directory.ts";
+import { nodeDirectoryOf } from "./directory/data-directory.ts";
 import { isOwner, newClusterId, type Owner } from "./first-start.ts";
 import { newIncarnation } from "./local-identity.ts";
 import { inspectSnapshot } from "./inspect.ts";

@@ -11,7 +11,7 @@ import { founderIdentity, withToken } from "./first-start.ts";
 import type { BackupContent, ReadOptions } from "../backup/backup-content.ts";
 import { readBackup } from "../backup/backup-file.ts";
 import { writeFirstState } from "./first-state.ts";
-import { isDirectory, memberPathsOf } from "./member-directory.ts";
+import { isDirectory, memberPathsOf } from "./directory/member-directory.ts";
 import { withDisk } from "./offline-disk.ts";
 
 /** The state of a restored member. */

@@ -20,7 +20,7 @@ import { verifySnapshot } from "../storage/snapshot-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { checkIsDirectory } from "./inspect.ts";
-import { nodeDirectoryOf } from "./data-directory.ts";
+import { nodeDirectoryOf } from "./directory/data-directory.ts";
 import { withDisk } from "./offline-disk.ts";
 
 export interface StoppedMember {

@@ -42,7 +42,7 @@ export function addInspectCommand(program: Command): void {
     .action((path: string, { from, to, ...flags }: Flags) => {
       return runOffline(flags, async (output) => {
         // Imported here, as the other commands start faster without them.
-        const { inspectEtcdSnapshot } = await import("../bootstrap/etcd-check.ts");
+        const { inspectEtcdSnapshot } = await import("../bootstrap/swap/etcd-check.ts");
         const report = await inspectEtcdSnapshot(path);
         if (report !== null) {
           showEtcdSnapshot(path, report, output);

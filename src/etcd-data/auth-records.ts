@@ -16,7 +16,7 @@ import { FIXED } from "../kv/rules.ts";
 import { ByteReader, byteString, bytesOf, MalformedError } from "../lib/bytes.ts";
 import type { BoltReader } from "./bolt-reader.ts";
 import { type NewRecord, recordOf } from "./bolt-writer.ts";
-import { type LimitViolations, quoted } from "./obstacles.ts";
+import { type LimitViolations, quoted } from "./limit-violations.ts";
 import { encodeFields, type Field, Fields } from "./protobuf.ts";
 import { uint64String } from "./records.ts";
 

@@ -16,7 +16,7 @@ import type { Steps } from "./key-scan.ts";
 import { type LogSummary, summarize } from "./log-summary.ts";
 import { decodeRaftSnapshot, type EtcdMember, type RaftSnapshot } from "./member-records.ts";
 import { MembershipLog } from "./membership.ts";
-import { UnsupportedError } from "./obstacles.ts";
+import { UnsupportedError } from "./limit-violations.ts";
 import { walRecords } from "./wal.ts";
 
 export interface EtcdPaths {

@@ -13,7 +13,7 @@ import { type AuthData, authDataOf, readAuth, usersRecordsOf } from "./auth-reco
 import { BoltReader, type ByteSource } from "./bolt-reader.ts";
 import { EXTRAS_BUCKET, type Extras, readExtras } from "./extras.ts";
 import { KeyScan, type ScanOptions, type Steps } from "./key-scan.ts";
-import { LimitViolations, quoted, UnsupportedError } from "./obstacles.ts";
+import { LimitViolations, quoted, UnsupportedError } from "./limit-violations.ts";
 import { Fields } from "./protobuf.ts";
 import { decodeLeaseRecord, type KeyRecord, type LeaseRecord, ttlSecondsOf } from "./records.ts";
 

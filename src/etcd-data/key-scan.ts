@@ -7,7 +7,7 @@ import { BTree, compareKeys } from "../kv/mvcc/tree.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { BoltReader, BoltRecord, ByteSource } from "./bolt-reader.ts";
-import { type LimitViolations, quoted } from "./obstacles.ts";
+import { type LimitViolations, quoted } from "./limit-violations.ts";
 import { decodeKeyRecord, decodePut, decodeRevision, type KeyRecord } from "./records.ts";
 
 export interface ScanOptions {

@@ -14,7 +14,7 @@ import { bytesOf } from "../lib/bytes.ts";
 import { authDataOf, authRecordsOf, roleRecordOf, userRecordOf } from "./auth-records.ts";
 import { type NewRecord, type NewRecords, recordOf, writeBolt } from "./bolt-writer.ts";
 import { EXTRAS_BUCKET, extrasRecordsOf } from "./extras.ts";
-import { quoted } from "./obstacles.ts";
+import { quoted } from "./limit-violations.ts";
 import { keyRecordOf, leaseRecordOf, markerOf, revisionString } from "./records.ts";
 
 /** About a millisecond of work. */

@@ -19,7 +19,7 @@ import { profileOf } from "../bootstrap/local-identity.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { drainable, listen, withTls } from "../bootstrap/listen.ts";
 import type { Log } from "../process/log.ts";
-import { isMonitoringRequest, metricsListener } from "./metrics-listener.ts";
+import { isMonitoringRequest, metricsListener } from "../metrics/listener.ts";
 import { gauge, type MetricTable } from "../metrics/registry.ts";
 import { PROBE_METRICS } from "../metrics/probe-metrics.ts";
 import { addGrpcMetrics, addHttpMetrics } from "../metrics/request-metrics.ts";

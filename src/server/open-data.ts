@@ -1,6 +1,6 @@
 /** The startup stages that lock the data directory and establish the identity of the node. */
-import type { DataDirectory } from "../bootstrap/data-directory.ts";
-import { convertEtcdData } from "../bootstrap/etcd-conversion.ts";
+import type { DataDirectory } from "../bootstrap/directory/data-directory.ts";
+import { convertEtcdData } from "../bootstrap/swap/conversion.ts";
 import { loadOrCreateIdentity, checkFirstStart } from "../bootstrap/first-start.ts";
 import { forceNewCluster } from "../bootstrap/force-new-cluster.ts";
 import { LocalIdentity } from "../bootstrap/local-identity.ts";

@@ -4,8 +4,8 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { memberPathsOf } from "../bootstrap/member-directory.ts";
-import { INSECURE_FILE } from "../bootstrap/node-file-names.ts";
+import { memberPathsOf } from "../bootstrap/directory/member-directory.ts";
+import { INSECURE_FILE } from "../bootstrap/directory/file-names.ts";
 import { decodeType } from "../kv/commands/command.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
 import { unappliedCommands } from "../node/restart.ts";

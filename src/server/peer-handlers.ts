@@ -1,5 +1,5 @@
 /** Handles requests from peers, including those that arrive before Raft has started. */
-import { finalStatusHandler } from "../bootstrap/swap-status.ts";
+import { finalStatusHandler } from "../bootstrap/swap/status.ts";
 import { Joins } from "../cluster/joins.ts";
 import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
 import type { PeerVerifier } from "../cluster/peer-verifier.ts";

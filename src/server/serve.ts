@@ -1,5 +1,5 @@
 /** Starts a node in named stages, and stops it. */
-import { prepareDataDirectory } from "../bootstrap/data-directory.ts";
+import { prepareDataDirectory } from "../bootstrap/directory/data-directory.ts";
 import { listen, reserveAll, withTls } from "../bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../cluster/rollback-detection.ts";
 import { DRAIN_MS } from "../config/sizing.ts";

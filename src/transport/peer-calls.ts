@@ -131,7 +131,7 @@ export const PEER_CALLS = {
   }),
   /**
    * Asks for a member's progress in replacing the etcd cluster with this id. The reply is opaque
-   * here (see bootstrap/swap-status.ts), and empty for a non-participant. Older versions lack it.
+   * here (see bootstrap/swap/status.ts), and empty for a non-participant. Older versions lack it.
    */
   swap: call({
     path: "/raft/v1/swap",

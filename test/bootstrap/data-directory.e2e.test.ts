@@ -2,7 +2,7 @@
 import { cpSync, existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { retireEtcdData } from "../../src/bootstrap/member-directory.ts";
+import { retireEtcdData } from "../../src/bootstrap/directory/member-directory.ts";
 import { readIdentity } from "../../src/node/identity.ts";
 import { ReadOnlyNodeDisk } from "../../src/storage/node-disk.ts";
 import { temporaryFolder } from "./data-dirs.ts";

@@ -2,10 +2,10 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { nodeDirectoryOf } from "../../src/bootstrap/data-directory.ts";
-import { durableFiles } from "../../src/bootstrap/durable-files.ts";
+import { nodeDirectoryOf } from "../../src/bootstrap/directory/data-directory.ts";
+import { durableFiles } from "../../src/bootstrap/directory/durable-files.ts";
 import { inspect } from "../../src/bootstrap/inspect.ts";
-import { retireEtcdData } from "../../src/bootstrap/member-directory.ts";
+import { retireEtcdData } from "../../src/bootstrap/directory/member-directory.ts";
 import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
 import { recover } from "../../src/bootstrap/recover.ts";
 import { clusterIdEmbedding } from "../../src/cluster/node-member-ids.ts";

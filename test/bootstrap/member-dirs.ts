@@ -14,9 +14,9 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
-import { prepareDataDirectory } from "../../src/bootstrap/data-directory.ts";
-import { type DurableFiles, durableFiles } from "../../src/bootstrap/durable-files.ts";
-import { memberPathsOf } from "../../src/bootstrap/member-directory.ts";
+import { prepareDataDirectory } from "../../src/bootstrap/directory/data-directory.ts";
+import { type DurableFiles, durableFiles } from "../../src/bootstrap/directory/durable-files.ts";
+import { memberPathsOf } from "../../src/bootstrap/directory/member-directory.ts";
 import { restore } from "../../src/bootstrap/restore.ts";
 import { fixtureOf } from "../etcd-data/fixtures.ts";
 import { temporaryFolder } from "./data-dirs.ts";

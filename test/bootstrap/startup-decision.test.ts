@@ -1,6 +1,9 @@
 /** The startup decision, as a table and over all combinations of its input. */
 import { expect, test } from "vitest";
-import { decideStartup, type DirectoryContents } from "../../src/bootstrap/startup-decision.ts";
+import {
+  decideStartup,
+  type DirectoryContents,
+} from "../../src/bootstrap/directory/startup-decision.ts";
 
 const EMPTY: DirectoryContents = {
   top: "none",

@@ -1,14 +1,14 @@
 /** A member installs a received state only if it is exactly the source's file. */
 import { expect, test } from "vitest";
-import { openEtcdSource } from "../../src/bootstrap/etcd-source.ts";
-import { memberPathsOf } from "../../src/bootstrap/member-directory.ts";
+import { openEtcdSource } from "../../src/bootstrap/swap/etcd-source.ts";
+import { memberPathsOf } from "../../src/bootstrap/directory/member-directory.ts";
 import { withDisk } from "../../src/bootstrap/offline-disk.ts";
 import {
   buildState,
   clearState,
   STATE_FILE,
   StateReceiver,
-} from "../../src/bootstrap/swap-state.ts";
+} from "../../src/bootstrap/swap/state.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { fixtureOf } from "../etcd-data/fixtures.ts";
 import { temporaryFolder } from "./data-dirs.ts";

@@ -12,7 +12,7 @@ import { clusterHandlers } from "../../src/etcd/cluster.ts";
 import { maintenanceHandlers } from "../../src/etcd/maintenance.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../src/raft/membership.ts";
 import { truncatedProfile } from "../../src/raft/profile.ts";
-import { etcdFounder } from "../../src/bootstrap/etcd-founder.ts";
+import { etcdFounder } from "../../src/bootstrap/swap/etcd-founder.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { Lab, type LabOptions, within } from "../service/lab.ts";
 

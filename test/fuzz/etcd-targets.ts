@@ -1,6 +1,6 @@
 /** Fuzz targets for etcd's database and WAL files. */
 import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
-import { UnsupportedError } from "../../src/etcd-data/obstacles.ts";
+import { UnsupportedError } from "../../src/etcd-data/limit-violations.ts";
 import { Fields } from "../../src/etcd-data/protobuf.ts";
 import { walRecords } from "../../src/etcd-data/wal.ts";
 import { assert } from "../../src/lib/assert.ts";

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { withDisk } from "../../src/bootstrap/offline-disk.ts";
-import { INSECURE_FILE } from "../../src/bootstrap/node-file-names.ts";
+import { INSECURE_FILE } from "../../src/bootstrap/directory/file-names.ts";
 import { checkOpenPorts } from "../../src/server/open-ports.ts";
 import { configWith } from "../config/configuration.ts";
 

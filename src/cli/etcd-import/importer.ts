@@ -11,7 +11,7 @@ import { isBolt, Meta } from "../../etcd-data/bolt-format.ts";
 import type { EtcdDatabase } from "../../etcd-data/database.ts";
 import { inSlices, readSnapshot } from "../../etcd-data/files.ts";
 import { checkSize } from "../../etcd-data/key-scan.ts";
-import { LimitViolations, quoted, UnsupportedError } from "../../etcd-data/obstacles.ts";
+import { LimitViolations, quoted, UnsupportedError } from "../../etcd-data/limit-violations.ts";
 import type { KeyRecord } from "../../etcd-data/records.ts";
 import { Auth, type Event, Event_EventType, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
 import { type Key, keyOf } from "../../kv/mvcc/key.ts";

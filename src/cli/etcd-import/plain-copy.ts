@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Endpoint } from "../../client/endpoint.ts";
-import { quoted } from "../../etcd-data/obstacles.ts";
+import { quoted } from "../../etcd-data/limit-violations.ts";
 import {
   EtcdGateway,
   type GatewayKey,

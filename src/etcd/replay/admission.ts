@@ -4,7 +4,7 @@
  * Patch releases of etcd have added checks, and its files do not name the release. So each request
  * is evaluated as the strictest and the most lenient release would, and the results must agree.
  */
-import { UnsupportedError } from "../../etcd-data/obstacles.ts";
+import { UnsupportedError } from "../../etcd-data/limit-violations.ts";
 import { authorizeCommand } from "../../kv/auth/authorize.ts";
 import type { Author } from "../../kv/auth/users.ts";
 import { NO_LEASE, type Operation, type Txn, txnsIn } from "../../kv/commands/operation.ts";

@@ -7,7 +7,7 @@ import type { EtcdDatabase } from "../../etcd-data/database.ts";
 import { inSlices } from "../../etcd-data/files.ts";
 import type { Steps } from "../../etcd-data/key-scan.ts";
 import type { PendingRequest } from "../../etcd-data/log-summary.ts";
-import { quoted, UnsupportedError } from "../../etcd-data/obstacles.ts";
+import { quoted, UnsupportedError } from "../../etcd-data/limit-violations.ts";
 import { Fields } from "../../etcd-data/protobuf.ts";
 import { type AuthChange, changeUsers } from "../../kv/auth/change.ts";
 import { recordsOf } from "../../kv/auth/codec.ts";

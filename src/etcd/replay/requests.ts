@@ -1,6 +1,6 @@
 /** Decodes the requests in etcd's log (etcdserverpb.InternalRaftRequest) that can change data. */
 import { fromBinary } from "@bufbuild/protobuf";
-import { UnsupportedError } from "../../etcd-data/obstacles.ts";
+import { UnsupportedError } from "../../etcd-data/limit-violations.ts";
 import { Fields } from "../../etcd-data/protobuf.ts";
 import type { AuthChange } from "../../kv/auth/change.ts";
 import { BCRYPT_COST_MAX, bcryptCostOf, LOCKED } from "../../kv/auth/password-hash.ts";

@@ -1,7 +1,7 @@
 /** The messages for data directories on which a node refuses to start. */
-import { printable } from "../lib/text.ts";
+import { printable } from "../../lib/text.ts";
 import type { MemberPaths } from "./member-directory.ts";
-import { JOIN_FILE } from "./node-file-names.ts";
+import { JOIN_FILE } from "./file-names.ts";
 import type { DirectoryContents, Refusal } from "./startup-decision.ts";
 
 /** Limits the name of a foreign file in a message. */

@@ -1,11 +1,11 @@
 /** Describes a data directory for the startup decision, without changing it. */
 import { existsSync, readFileSync } from "node:fs";
 import { z } from "zod";
-import { BoltReader } from "../etcd-data/bolt-reader.ts";
-import { openFile } from "../etcd-data/files.ts";
-import { MalformedError } from "../lib/bytes.ts";
-import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
-import { StorageError } from "../storage/storage-error.ts";
+import { BoltReader } from "../../etcd-data/bolt-reader.ts";
+import { openFile } from "../../etcd-data/files.ts";
+import { MalformedError } from "../../lib/bytes.ts";
+import { ReadOnlyNodeDisk } from "../../storage/node-disk.ts";
+import { StorageError } from "../../storage/storage-error.ts";
 import { findForeignData } from "./foreign-data.ts";
 import {
   hasGuard,
@@ -15,10 +15,10 @@ import {
   namesIn,
 } from "./member-directory.ts";
 import { migrationIn } from "./migration.ts";
-import { nodeFilesAmong } from "./node-file-names.ts";
+import { nodeFilesAmong } from "./file-names.ts";
 import { oldConversionIn, ORIGIN_FILE } from "./old-conversion.ts";
 import type { DirectoryContents } from "./startup-decision.ts";
-import { isSwapUnfinished } from "./swap-status.ts";
+import { isSwapUnfinished } from "../swap/status.ts";
 
 const layoutSchema = z.object({ version: z.int().min(2) });
 

@@ -1,14 +1,14 @@
 /** Carries out the startup decision, and finds a node's files in either layout. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import type { Config } from "../config/config.ts";
-import { IDENTITY_FILE } from "../node/identity.ts";
-import type { Log } from "../process/log.ts";
-import { makePrivate, describeFsError } from "../storage/node-files.ts";
-import { StorageError } from "../storage/storage-error.ts";
-import { describeDirectory, layoutIn } from "./directory-contents.ts";
+import type { Config } from "../../config/config.ts";
+import { IDENTITY_FILE } from "../../node/identity.ts";
+import type { Log } from "../../process/log.ts";
+import { makePrivate, describeFsError } from "../../storage/node-files.ts";
+import { StorageError } from "../../storage/storage-error.ts";
+import { describeDirectory, layoutIn } from "./contents.ts";
 import { type DurableFiles, durableFiles } from "./durable-files.ts";
-import { shouldJoin } from "./join.ts";
+import { shouldJoin } from "../join.ts";
 import {
   isDirectory,
   type MemberPaths,
@@ -16,7 +16,7 @@ import {
   retireEtcdData,
 } from "./member-directory.ts";
 import { migrate, migrationIn, setAside, SUPERSEDED } from "./migration.ts";
-import { withDisk } from "./offline-disk.ts";
+import { withDisk } from "../offline-disk.ts";
 import { foreignFileMessage, refusalMessage } from "./refusals.ts";
 import { decideStartup, LAYOUT_VERSION, type Repair } from "./startup-decision.ts";
 

@@ -4,15 +4,15 @@
  * the cluster from that conversion.
  */
 import { join } from "node:path";
-import { clusterIdEmbedding } from "../cluster/node-member-ids.ts";
-import { inSlices } from "../etcd-data/files.ts";
-import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../node/identity.ts";
-import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
-import { durableFiles } from "./durable-files.ts";
+import { clusterIdEmbedding } from "../../cluster/node-member-ids.ts";
+import { inSlices } from "../../etcd-data/files.ts";
+import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../../node/identity.ts";
+import { ReadOnlyNodeDisk } from "../../storage/node-disk.ts";
+import { durableFiles } from "../directory/durable-files.ts";
 import type { EtcdSource } from "./etcd-source.ts";
-import { isDirectory, type MemberPaths } from "./member-directory.ts";
-import { SUPERSEDED } from "./migration.ts";
-import { oldDigest } from "./old-conversion.ts";
+import { isDirectory, type MemberPaths } from "../directory/member-directory.ts";
+import { SUPERSEDED } from "../directory/migration.ts";
+import { oldDigest } from "../directory/old-conversion.ts";
 
 export interface EarlierConversion {
   readonly identity: NodeIdentity;

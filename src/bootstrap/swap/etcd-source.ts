@@ -1,17 +1,22 @@
 /** Opens the files of a stopped etcd member read-only, as the input of the swap. */
-import { hexId } from "../cluster/node-member-ids.ts";
-import { type EtcdCluster, type EtcdPaths, readCluster, stampOf } from "../etcd-data/data-dir.ts";
-import { EtcdDatabase } from "../etcd-data/database.ts";
-import { inSlices, type OpenFile, openFile } from "../etcd-data/files.ts";
-import type { Steps } from "../etcd-data/key-scan.ts";
-import { UnsupportedError } from "../etcd-data/obstacles.ts";
-import { MalformedError } from "../lib/bytes.ts";
-import type { Log } from "../process/log.ts";
-import { describeFsError } from "../storage/node-files.ts";
-import { StorageError } from "../storage/storage-error.ts";
+import { hexId } from "../../cluster/node-member-ids.ts";
+import {
+  type EtcdCluster,
+  type EtcdPaths,
+  readCluster,
+  stampOf,
+} from "../../etcd-data/data-dir.ts";
+import { EtcdDatabase } from "../../etcd-data/database.ts";
+import { inSlices, type OpenFile, openFile } from "../../etcd-data/files.ts";
+import type { Steps } from "../../etcd-data/key-scan.ts";
+import { UnsupportedError } from "../../etcd-data/limit-violations.ts";
+import { MalformedError } from "../../lib/bytes.ts";
+import type { Log } from "../../process/log.ts";
+import { describeFsError } from "../../storage/node-files.ts";
+import { StorageError } from "../../storage/storage-error.ts";
 import { checkMemory } from "./etcd-check.ts";
 import { foundingConfiguration } from "./etcd-founder.ts";
-import { type Report, swapMembersOf } from "./swap-status.ts";
+import { type Report, swapMembersOf } from "./status.ts";
 
 export interface SourceOptions {
   readonly config: { readonly forcesNewCluster: boolean };

@@ -1,16 +1,16 @@
 /** Builds the initial configuration from etcd's members, so that clients see the same ids. */
-import { distinctNodeId, nodeIdAt, nodeIdFor } from "../cluster/member-names.ts";
-import { hexId } from "../cluster/node-member-ids.ts";
-import type { EtcdCluster } from "../etcd-data/data-dir.ts";
-import type { EtcdMember } from "../etcd-data/member-records.ts";
-import { normalizeOrigin } from "../lib/node-url.ts";
-import { printable } from "../lib/text.ts";
-import type { NodeIdentity } from "../node/identity.ts";
-import { configurationOf, MEMBERS_MAX, sortedById } from "../raft/membership.ts";
-import { truncatedProfile } from "../raft/profile.ts";
-import { asIndex, type Configuration, type Member } from "../raft/types.ts";
-import { StartError } from "../process/lifetime.ts";
-import { newIncarnation } from "./local-identity.ts";
+import { distinctNodeId, nodeIdAt, nodeIdFor } from "../../cluster/member-names.ts";
+import { hexId } from "../../cluster/node-member-ids.ts";
+import type { EtcdCluster } from "../../etcd-data/data-dir.ts";
+import type { EtcdMember } from "../../etcd-data/member-records.ts";
+import { normalizeOrigin } from "../../lib/node-url.ts";
+import { printable } from "../../lib/text.ts";
+import type { NodeIdentity } from "../../node/identity.ts";
+import { configurationOf, MEMBERS_MAX, sortedById } from "../../raft/membership.ts";
+import { truncatedProfile } from "../../raft/profile.ts";
+import { asIndex, type Configuration, type Member } from "../../raft/types.ts";
+import { StartError } from "../../process/lifetime.ts";
+import { newIncarnation } from "../local-identity.ts";
 
 export interface EtcdFounding extends Pick<EtcdCluster, "memberId" | "members"> {
   readonly cluster: string;

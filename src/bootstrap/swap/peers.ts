@@ -1,29 +1,23 @@
 /** The peer port and the calls to other members during the swap from etcd. */
-import type { Config } from "../config/config.ts";
-import { asCallError } from "../cluster/leader-calls.ts";
-import type { NodeIdentity } from "../node/identity.ts";
-import type { Log } from "../process/log.ts";
-import type { NodeId } from "../raft/types.ts";
-import type { RequestLayer } from "../request/scope.ts";
-import type { Disk } from "../storage/disk.ts";
-import type { Security } from "../tls/security.ts";
-import type { HttpTransport } from "../transport/http-transport.ts";
-import type { PeerHandlers } from "../transport/peer-calls.ts";
-import { PeerCallError } from "../transport/peer-link.ts";
-import { createJoiningServer, type PeerServer } from "../transport/peer-server.ts";
-import { earlyTransport } from "./early-transport.ts";
-import { comparePositions } from "./etcd-agreement.ts";
+import type { Config } from "../../config/config.ts";
+import { asCallError } from "../../cluster/leader-calls.ts";
+import type { NodeIdentity } from "../../node/identity.ts";
+import type { Log } from "../../process/log.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { RequestLayer } from "../../request/scope.ts";
+import type { Disk } from "../../storage/disk.ts";
+import type { Security } from "../../tls/security.ts";
+import type { HttpTransport } from "../../transport/http-transport.ts";
+import type { PeerHandlers } from "../../transport/peer-calls.ts";
+import { PeerCallError } from "../../transport/peer-link.ts";
+import { createJoiningServer, type PeerServer } from "../../transport/peer-server.ts";
+import { earlyTransport } from "../early-transport.ts";
+import { comparePositions } from "./agreement.ts";
 import { foundingConfiguration } from "./etcd-founder.ts";
-import { listen, withTls } from "./listen.ts";
-import { newIncarnation } from "./local-identity.ts";
-import { STATE_FILE } from "./swap-state.ts";
-import {
-  decodeStatus,
-  etcdMembersOf,
-  type Plan,
-  type Report,
-  type SwapStatus,
-} from "./swap-status.ts";
+import { listen, withTls } from "../listen.ts";
+import { newIncarnation } from "../local-identity.ts";
+import { STATE_FILE } from "./state.ts";
+import { decodeStatus, etcdMembersOf, type Plan, type Report, type SwapStatus } from "./status.ts";
 
 export interface SwapNetwork {
   readonly config: Pick<

@@ -3,11 +3,11 @@
  * sends it to the other members, in both cases as JSON.
  */
 import { z } from "zod";
-import { hexId } from "../cluster/node-member-ids.ts";
-import type { EtcdMember } from "../etcd-data/member-records.ts";
-import { isPlainName } from "../lib/text.ts";
-import type { ReadableDisk } from "../storage/disk.ts";
-import type { PeerHandlers } from "../transport/peer-calls.ts";
+import { hexId } from "../../cluster/node-member-ids.ts";
+import type { EtcdMember } from "../../etcd-data/member-records.ts";
+import { isPlainName } from "../../lib/text.ts";
+import type { ReadableDisk } from "../../storage/disk.ts";
+import type { PeerHandlers } from "../../transport/peer-calls.ts";
 
 export const SWAP_FILE = "etcd-swap.json";
 

@@ -1,8 +1,8 @@
 /** Recognizes a node's own files in its data directory. */
-import { IDENTITY_FILE, PEERS_FILE, QUARANTINE_FILE } from "../node/identity.ts";
-import { RESERVE } from "../storage/disk.ts";
-import { segmentSequence } from "../storage/segment.ts";
-import { snapshotPosition } from "../storage/snapshot-files.ts";
+import { IDENTITY_FILE, PEERS_FILE, QUARANTINE_FILE } from "../../node/identity.ts";
+import { RESERVE } from "../../storage/disk.ts";
+import { segmentSequence } from "../../storage/segment.ts";
+import { snapshotPosition } from "../../storage/snapshot-files.ts";
 import type { NodeFiles } from "./startup-decision.ts";
 
 /** Stores a joining node's incarnation, so that the cluster recognizes the node on a retry. */

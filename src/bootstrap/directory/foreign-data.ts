@@ -1,7 +1,7 @@
 /** Looks for the files of other programs in a new data directory. */
 import { lstatSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { isNodeFile } from "./node-file-names.ts";
+import { isNodeFile } from "./file-names.ts";
 
 /** Directories that file systems, volume drivers and storage appliances create by themselves. */
 const SYSTEM = /^(?:[.@#$].*|lost\+found|~snapshot|System Volume Information)$/;

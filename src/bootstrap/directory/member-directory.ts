@@ -19,9 +19,9 @@ import {
   statSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { type EtcdPaths, etcdPathsOf } from "../etcd-data/data-dir.ts";
-import { isLockedByAnother } from "../storage/node-lock.ts";
-import { StorageError } from "../storage/storage-error.ts";
+import { type EtcdPaths, etcdPathsOf } from "../../etcd-data/data-dir.ts";
+import { isLockedByAnother } from "../../storage/node-lock.ts";
+import { StorageError } from "../../storage/storage-error.ts";
 import { type DurableFiles, durableFiles, replace, unusedPath } from "./durable-files.ts";
 import { LAYOUT_VERSION } from "./startup-decision.ts";
 

@@ -2,8 +2,8 @@
  * Decides a member's next step in the swap from etcd, from its own status and those of the members
  * that respond. docs/DESIGN-NOTES.md#converting-etcds-data has the safety argument.
  */
-import { majority } from "../raft/quorum.ts";
-import type { LogPosition, Plan, Report, SwapMember, SwapStatus } from "./swap-status.ts";
+import { majority } from "../../raft/quorum.ts";
+import type { LogPosition, Plan, Report, SwapMember, SwapStatus } from "./status.ts";
 
 export type Step =
   /** This member has the most up-to-date log, and builds the initial state. */

@@ -1,17 +1,17 @@
-/** Carries out the steps of etcd-agreement.ts on one member, until its node may start. */
+/** Carries out the steps of agreement.ts on one member, until its node may start. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { printable } from "../lib/text.ts";
-import { writeIdentity } from "../node/identity.ts";
-import { replaceFile } from "../storage/disk.ts";
-import { StorageError } from "../storage/storage-error.ts";
-import type { PeerHandlers } from "../transport/peer-calls.ts";
+import { printable } from "../../lib/text.ts";
+import { writeIdentity } from "../../node/identity.ts";
+import { replaceFile } from "../../storage/disk.ts";
+import { StorageError } from "../../storage/storage-error.ts";
+import type { PeerHandlers } from "../../transport/peer-calls.ts";
 import type { EarlierConversion } from "./earlier-conversion.ts";
-import { nextStep, type RefusalReason, type Step, type WaitReason } from "./etcd-agreement.ts";
+import { nextStep, type RefusalReason, type Step, type WaitReason } from "./agreement.ts";
 import { etcdFounder } from "./etcd-founder.ts";
 import { type EtcdSource, explainEtcdError } from "./etcd-source.ts";
-import { durable } from "./offline-disk.ts";
-import { type SwapNetwork, SwapPeers } from "./swap-peers.ts";
-import { buildState, clearState, type StateDirectory, StateReceiver } from "./swap-state.ts";
+import { durable } from "../offline-disk.ts";
+import { type SwapNetwork, SwapPeers } from "./peers.ts";
+import { buildState, clearState, type StateDirectory, StateReceiver } from "./state.ts";
 import {
   encodeStatus,
   etcdMembersOf,
@@ -19,7 +19,7 @@ import {
   statusHandler,
   SWAP_FILE,
   type SwapStatus,
-} from "./swap-status.ts";
+} from "./status.ts";
 
 export interface SwapOptions extends SwapNetwork {
   readonly signal: AbortSignal;

@@ -1,4 +1,4 @@
-/** Decides what a node does with its data directory. directory-contents.ts gathers the input. */
+/** Decides what a node does with its data directory. contents.ts gathers the input. */
 
 /** The files of a node in one directory. */
 export type NodeFiles =

@@ -6,13 +6,13 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { bytesOf } from "../lib/bytes.ts";
-import { crc32c } from "../lib/crc32c.ts";
-import { IDENTITY_FILE } from "../node/identity.ts";
-import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
+import { bytesOf } from "../../lib/bytes.ts";
+import { crc32c } from "../../lib/crc32c.ts";
+import { IDENTITY_FILE } from "../../node/identity.ts";
+import { ReadOnlyNodeDisk } from "../../storage/node-disk.ts";
 import { type DurableFiles, replace } from "./durable-files.ts";
 import { hasGuard, type MemberPaths, retireEtcdData } from "./member-directory.ts";
-import { isNodeFile } from "./node-file-names.ts";
+import { isNodeFile } from "./file-names.ts";
 import { ORIGIN_FILE } from "./old-conversion.ts";
 import { LAYOUT_VERSION } from "./startup-decision.ts";
 

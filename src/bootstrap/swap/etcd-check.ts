@@ -1,16 +1,16 @@
 /** Checks whether etcd's data can be converted on this machine, before anything is written. */
 import { statSync } from "node:fs";
-import { memoryShortage, type Requirements, requirementsFor } from "../config/sizing.ts";
-import { isBolt, Meta } from "../etcd-data/bolt-format.ts";
-import type { ByteSource } from "../etcd-data/bolt-reader.ts";
-import { type DataSize, measureData } from "../etcd-data/data-size.ts";
-import type { EtcdDatabase } from "../etcd-data/database.ts";
-import { inSlices, openFile, readSnapshot } from "../etcd-data/files.ts";
-import type { Steps } from "../etcd-data/key-scan.ts";
-import { UnsupportedError } from "../etcd-data/obstacles.ts";
-import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
-import { describeFsError } from "../storage/node-files.ts";
-import { StorageError } from "../storage/storage-error.ts";
+import { memoryShortage, type Requirements, requirementsFor } from "../../config/sizing.ts";
+import { isBolt, Meta } from "../../etcd-data/bolt-format.ts";
+import type { ByteSource } from "../../etcd-data/bolt-reader.ts";
+import { type DataSize, measureData } from "../../etcd-data/data-size.ts";
+import type { EtcdDatabase } from "../../etcd-data/database.ts";
+import { inSlices, openFile, readSnapshot } from "../../etcd-data/files.ts";
+import type { Steps } from "../../etcd-data/key-scan.ts";
+import { UnsupportedError } from "../../etcd-data/limit-violations.ts";
+import { MalformedError, NewerFormatError } from "../../lib/bytes.ts";
+import { describeFsError } from "../../storage/node-files.ts";
+import { StorageError } from "../../storage/storage-error.ts";
 
 export interface EtcdSnapshotReport {
   /** The memory and disk space that the data needs, or null if the file is damaged. */

@@ -2,22 +2,22 @@
  * Converts the data directory of a stopped etcd, together with the other members. etcd's files are
  * only read until the point of no return, and an interrupted conversion resumes.
  */
-import type { Config } from "../config/config.ts";
-import { collectGarbage } from "../process/v8-flags.ts";
-import type { Disk } from "../storage/disk.ts";
+import type { Config } from "../../config/config.ts";
+import { collectGarbage } from "../../process/v8-flags.ts";
+import type { Disk } from "../../storage/disk.ts";
 import { earlierConversionIn } from "./earlier-conversion.ts";
-import { comparePositions } from "./etcd-agreement.ts";
+import { comparePositions } from "./agreement.ts";
 import { explainEtcdError, openEtcdSource } from "./etcd-source.ts";
-import { Swap, type SwapOptions } from "./etcd-swap.ts";
+import { Swap, type SwapOptions } from "./swap.ts";
 import {
   checkEtcdIsStopped,
   hasGuard,
   type MemberPaths,
   memberPathsOf,
   retireEtcdData,
-} from "./member-directory.ts";
-import { withDisk } from "./offline-disk.ts";
-import { readStatus, type Report, type SwapStatus } from "./swap-status.ts";
+} from "../directory/member-directory.ts";
+import { withDisk } from "../offline-disk.ts";
+import { readStatus, type Report, type SwapStatus } from "./status.ts";
 
 export interface ConversionOptions extends SwapOptions {
   readonly config: SwapOptions["config"] & Pick<Config, "dataDir" | "walDir" | "forcesNewCluster">;

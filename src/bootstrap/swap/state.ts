@@ -3,22 +3,22 @@
  * the others receive a copy.
  */
 import { createHash, randomBytes } from "node:crypto";
-import { ETCD_POSITION } from "../backup/backup-content.ts";
-import { clusterIdEmbedding } from "../cluster/node-member-ids.ts";
-import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
-import { replay } from "../etcd/replay/replay.ts";
-import { asTerm, type ClusterTime, type SnapshotMeta } from "../raft/types.ts";
-import type { Disk } from "../storage/disk.ts";
-import { type OpenStorage, openStorage } from "../storage/open.ts";
-import { SLICE_BYTES, snapshotName } from "../storage/snapshot-files.ts";
-import { StorageError } from "../storage/storage-error.ts";
-import type { ChunkReply } from "../transport/call-schemas.ts";
+import { ETCD_POSITION } from "../../backup/backup-content.ts";
+import { clusterIdEmbedding } from "../../cluster/node-member-ids.ts";
+import { SEGMENT_BYTES_MAX } from "../../config/sizing.ts";
+import { replay } from "../../etcd/replay/replay.ts";
+import { asTerm, type ClusterTime, type SnapshotMeta } from "../../raft/types.ts";
+import type { Disk } from "../../storage/disk.ts";
+import { type OpenStorage, openStorage } from "../../storage/open.ts";
+import { SLICE_BYTES, snapshotName } from "../../storage/snapshot-files.ts";
+import { StorageError } from "../../storage/storage-error.ts";
+import type { ChunkReply } from "../../transport/call-schemas.ts";
 import { foundingConfiguration } from "./etcd-founder.ts";
 import type { EtcdSource } from "./etcd-source.ts";
-import { saveFirstSnapshot } from "./first-state.ts";
-import { isNodeFile } from "./node-file-names.ts";
-import { durable } from "./offline-disk.ts";
-import { etcdMembersOf, type Plan } from "./swap-status.ts";
+import { saveFirstSnapshot } from "../first-state.ts";
+import { isNodeFile } from "../directory/file-names.ts";
+import { durable } from "../offline-disk.ts";
+import { etcdMembersOf, type Plan } from "./status.ts";
 
 export const STATE_FILE = snapshotName(ETCD_POSITION);
 /** The storage layer deletes leftover files with these names when it opens. */
