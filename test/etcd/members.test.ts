@@ -49,13 +49,13 @@ async function start(names: readonly string[], options: LabOptions = {}, stableL
 }
 
 test("initial members keep their ids, and a re-added member gets a new id", async () => {
-  const { leader, backend, ask, add } = await start(["n1"]);
+  const { leader, backend, invoke, add } = await start(["n1"]);
   const released = createHash("sha256").update("c1 n1").digest().readBigUInt64BE();
   const first = await add([urlB, urlA]);
   expect(first).toMatchObject({ name: "", peerURLs: [urlA, urlB], clientURLs: [] });
-  await ask("memberRemove", { ID: first.ID });
+  await invoke("memberRemove", { ID: first.ID });
   expect((await add()).ID).not.toBe(first.ID);
-  await expect(ask("memberRemove", { ID: first.ID })).rejects.toThrow("member not found");
+  await expect(invoke("memberRemove", { ID: first.ID })).rejects.toThrow("member not found");
   const profile = truncatedProfile({ name: "n1", clientUrls: ["http://x"] });
   await leader.service.members.change([{ type: "describe", id: "n1", profile }], within());
   expect(backend.header().memberId).toBe(released);
@@ -97,7 +97,7 @@ test("two members can have the same name", async () => {
 });
 
 test("invalid changes fail with etcd's errors", async () => {
-  const { backend, ask, add } = await start(["n1"], {}, 1);
+  const { backend, invoke, add } = await start(["n1"], {}, 1);
   const { ID } = await add([urlA, urlB]);
   const voter = await add(["http://c.test:2380"], false);
   expect(voter.isLearner).toBe(false);
@@ -107,20 +107,20 @@ test("invalid changes fail with etcd's errors", async () => {
     [() => add([urlB]), "Peer URLs already exists"],
     [() => add(["http://d.test:2380"]), "too many learner members"],
     [() => add(["http://d.test:2380"], false), "not enough started members"],
-    [() => ask("memberUpdate", { ID: voter.ID, peerURLs: [urlB] }), "Peer URLs already exists"],
-    [() => ask("memberUpdate", { ID: 1n, peerURLs: [urlB] }), "member not found"],
-    [() => ask("memberPromote", { ID }), "in sync with leader"],
-    [() => ask("memberPromote", { ID: voter.ID }), /can only promote a learner member$/],
-    [() => ask("memberRemove", { ID: backend.idOf("n1") }), "not enough started members"],
-    [() => ask("moveLeader", { targetID: ID }), "bad leader transferee"],
+    [() => invoke("memberUpdate", { ID: voter.ID, peerURLs: [urlB] }), "Peer URLs already exists"],
+    [() => invoke("memberUpdate", { ID: 1n, peerURLs: [urlB] }), "member not found"],
+    [() => invoke("memberPromote", { ID }), "in sync with leader"],
+    [() => invoke("memberPromote", { ID: voter.ID }), /can only promote a learner member$/],
+    [() => invoke("memberRemove", { ID: backend.idOf("n1") }), "not enough started members"],
+    [() => invoke("moveLeader", { targetID: ID }), "bad leader transferee"],
   ];
   for (const [request, text] of cases) await expect(request()).rejects.toThrow(text);
-  const { members } = await ask("memberUpdate", { ID, peerURLs: [urlB] });
+  const { members } = await invoke("memberUpdate", { ID, peerURLs: [urlB] });
   expect(members).toContainEqual(expect.objectContaining({ ID, peerURLs: [urlB] }));
 });
 
 test("a voter that is down prevents additions, and can be removed at once", async () => {
-  const { leader, backend, ask, add } = await start(["n1", "n2", "n3"], {}, 1);
+  const { leader, backend, invoke, add } = await start(["n1", "n2", "n3"], {}, 1);
   const down = await lab.follower();
   const profile = truncatedProfile({ name: "down", clientUrls: ["http://x"] });
   // An operator's change waits for a profile that is being published.
@@ -134,7 +134,7 @@ test("a voter that is down prevents additions, and can be removed at once", asyn
   const { ID } = backend.members().find(({ name }) => name === "down");
   const early = clusterHandlers(backend, Number.POSITIVE_INFINITY);
   await early.memberRemove({ ID }, { call: within() });
-  expect((await ask("memberList", { linearizable: true })).members).toHaveLength(2);
+  expect((await invoke("memberList", { linearizable: true })).members).toHaveLength(2);
 });
 
 test("a cluster that is converted from etcd keeps all ids, names and URLs", () => {

@@ -127,10 +127,10 @@ async function nonReadingCall(responseBytes: number) {
 }
 
 test("a stream whose responses are not read handles no more requests", async () => {
-  const { connection, memory, ask, handled } = await nonReadingCall(200_000);
-  ask(1, 1);
+  const { connection, memory, sendRequests, handled } = await nonReadingCall(200_000);
+  sendRequests(1, 1);
   await until("the response waits", () => handled() === 1);
-  ask(1, 1_000);
+  sendRequests(1, 1_000);
   await until("the requests are counted", () => memory.bytes > 300_000);
   connection.socket.destroy();
   await until("its memory is free", () => memory.bytes === 0);
