@@ -3,7 +3,7 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vitest/node";
-import { reachOf } from "./test/support/reach.ts";
+import { transitiveImports } from "./test/support/import-graph.ts";
 import { sized } from "./test/support/sized.ts";
 
 const ROOT = import.meta.dirname;
@@ -39,7 +39,7 @@ const CHANGES_PROCESS = /syncBuiltinESMExports|stubGlobal|process\.on\(/;
 
 /** A file needs its own process if it measures or changes the whole process. */
 function needsOwnProcess(file: string): boolean {
-  const reach = reachOf(ROOT, file);
+  const reach = transitiveImports(ROOT, file);
   const isMeasuring =
     reach.has("test/support/memory-in-use.ts") || reach.has("test/support/work-done.ts");
   return isMeasuring || CHANGES_PROCESS.test(readFileSync(join(ROOT, file), "utf8"));
@@ -50,7 +50,7 @@ const isolated = globSync(ALL, { cwd: ROOT, exclude: [E2E, FULL] }).filter(needs
 /** Chromium cancels its requests when a container starts, as that changes the machine's network. */
 function withBrowser(tier: string): string[] {
   const files = globSync(tier, { cwd: ROOT });
-  return files.filter((file) => reachOf(ROOT, file).has("test/support/browser.ts"));
+  return files.filter((file) => transitiveImports(ROOT, file).has("test/support/browser.ts"));
 }
 
 function project(name: string, groupOrder: number, own: ProjectConfig): { test: ProjectConfig } {

@@ -16,11 +16,11 @@ const bytes = Buffer.from(Array.from({ length: EVENTS }, (_, at) => event(100_00
 const streams = new Set<ServerResponse>();
 
 /** Writes one batch to every stream that has no back pressure, and schedules the next round. */
-function tell(): void {
+function broadcast(): void {
   for (const response of streams) {
     if (!response.writableNeedDrain) response.write(bytes);
   }
-  setImmediate(tell);
+  setImmediate(broadcast);
 }
 
 const server = createServer((_request, response) => {
@@ -28,7 +28,7 @@ const server = createServer((_request, response) => {
   response.write("retry: 1000\n\n");
   streams.add(response);
   response.on("close", () => streams.delete(response));
-  if (streams.size === 1) tell();
+  if (streams.size === 1) broadcast();
 });
 server.listen(0, "127.0.0.1", () => {
   const { port } = server.address() as AddressInfo;

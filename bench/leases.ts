@@ -3,7 +3,7 @@ import { Pool } from "undici";
 import { residentMiB, startCluster } from "./cluster.ts";
 import { load } from "./load.ts";
 import { median } from "./median.ts";
-import { type PaceResult, writeAtPace } from "./pace.ts";
+import { type FixedRateResult, writeAtFixedRate } from "./fixed-rate.ts";
 
 const LEASES = 100_000;
 const CONNECTIONS = 64;
@@ -29,9 +29,9 @@ export interface LeaseResult {
   readonly withKeys: readonly number[];
   readonly renewalsPerSecond: number;
   /** Fixed-rate writes while all leases are alive. */
-  readonly calm: PaceResult;
+  readonly calm: FixedRateResult;
   /** Fixed-rate writes while the leases expire. */
-  readonly ending: PaceResult;
+  readonly ending: FixedRateResult;
   /** The time from the first expiry until all leased keys are deleted. */
   readonly endedMs: number;
 }
@@ -59,12 +59,12 @@ export async function leases(port: number): Promise<LeaseResult> {
     const withKeys = cluster.pids.map(residentMiB);
     const renewalsPerSecond = await renewals(url, renewed, CALM_SECONDS);
     const pace = { url, key: "bench/calm", perSecond: WRITES_PER_SECOND };
-    const calm = await writeAtPace({ ...pace, seconds: CALM_SECONDS });
+    const calm = await writeAtFixedRate({ ...pace, seconds: CALM_SECONDS });
     if (performance.now() > endsAt - 1_000)
       throw new Error("this took longer than the leases live");
     await until(endsAt - 500);
     const [ending, endedMs] = await Promise.all([
-      writeAtPace({ ...pace, seconds: CALM_SECONDS + 2 }),
+      writeAtFixedRate({ ...pace, seconds: CALM_SECONDS + 2 }),
       allEnded(url, endsAt),
     ]);
     const memory = { before, after, withKeys };
@@ -81,7 +81,7 @@ export function leaseLines(result: LeaseResult): readonly string[] {
   const middle = (list: readonly number[]) => median(list);
   const bytes = (from: readonly number[], to: readonly number[]) =>
     Math.round(((middle(to) - middle(from)) * 1024 * 1024) / LEASES);
-  const times = ({ p50, p99, longest }: PaceResult) =>
+  const times = ({ p50, p99, longest }: FixedRateResult) =>
     `p50 ${p50.toFixed(1)}, p99 ${p99.toFixed(1)}, longest ${longest.toFixed(0)} ms`;
   return [
     `${LEASES} leases: ${result.grantsPerSecond} grants/s`,

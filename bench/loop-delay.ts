@@ -12,7 +12,7 @@ import { pathToFileURL } from "node:url";
 const FOLDER = "LOOP_DELAY_DIR";
 const RESOLUTION_MS = 1;
 const POLL_MS = 10;
-const ANSWER_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** In milliseconds. */
 export interface LoopDelay {
@@ -39,7 +39,7 @@ export function withLoopDelay(folder: string): Readonly<Record<string, string>> 
 export async function loopDelayOf(pid: number, folder: string): Promise<LoopDelay> {
   process.kill(pid, "SIGUSR2");
   const file = fileOf(folder, pid);
-  const end = performance.now() + ANSWER_MS;
+  const end = performance.now() + RESPONSE_TIMEOUT_MS;
   while (performance.now() < end) {
     const text = readOrNull(file);
     if (text !== null) {
@@ -71,12 +71,12 @@ function measure(folder: string): void {
   const beyond = (ns: number) => rounded(Math.max(0, ns / 1e6 - RESOLUTION_MS));
   let cpuMax = 0;
   let before = threadCpuMs();
-  const look = () => {
+  const sampleCpu = () => {
     const now = threadCpuMs();
     cpuMax = Math.max(cpuMax, now - before);
     before = now;
   };
-  setInterval(look, RESOLUTION_MS).unref();
+  setInterval(sampleCpu, RESOLUTION_MS).unref();
   let gcMax = 0;
   const collections = new PerformanceObserver((list) => {
     for (const { duration } of list.getEntries()) gcMax = Math.max(gcMax, duration);

@@ -18,7 +18,7 @@ export interface Sample {
 }
 
 /** The statistics between two calls of `take`. */
-export interface Taken {
+export interface StreamStats {
   readonly seconds: number;
   /** The estimated number of events for each URL. */
   readonly events: readonly number[];
@@ -41,7 +41,7 @@ export interface StreamsOptions {
 
 /** A handle to the connected watchers. */
 export interface Streams {
-  take(): Promise<Taken>;
+  take(): Promise<StreamStats>;
   close(): void;
 }
 
@@ -51,11 +51,11 @@ const PARSE_EVERY = 100;
 /** Connects all watchers, and waits until each has received data. */
 export async function openStreams(options: StreamsOptions): Promise<Streams> {
   const child = fork(import.meta.filename, [JSON.stringify(options)]);
-  await told(child);
+  await nextMessage(child);
   return {
     take: () => {
       child.send("take");
-      return told(child) as Promise<Taken>;
+      return nextMessage(child) as Promise<StreamStats>;
     },
     close: () => {
       child.kill();
@@ -63,7 +63,7 @@ export async function openStreams(options: StreamsOptions): Promise<Streams> {
   };
 }
 
-async function told(child: ChildProcess): Promise<unknown> {
+async function nextMessage(child: ChildProcess): Promise<unknown> {
   const ended = once(child, "exit").then(() => {
     throw new Error("the watchers ended");
   });
@@ -112,7 +112,7 @@ class Watchers {
     await first.promise;
   }
 
-  take(): Taken {
+  take(): StreamStats {
     const now = monotonicMs();
     const cpu = cpuSeconds(process.pid);
     const taken = {

@@ -3,8 +3,8 @@ import { startServer, cpuSeconds } from "./child.ts";
 import type { BenchCluster } from "./cluster.ts";
 import { load, putOf } from "./load.ts";
 import { median, percentile } from "./median.ts";
-import { type PaceResult, writeAtPace } from "./pace.ts";
-import { openStreams, type Sample, type Streams, type Taken } from "./streams.ts";
+import { type FixedRateResult, writeAtFixedRate } from "./fixed-rate.ts";
+import { openStreams, type Sample, type Streams, type StreamStats } from "./streams.ts";
 
 const WATCHERS = 1_000;
 const WRITES_PER_SECOND = 1_000;
@@ -22,7 +22,7 @@ export interface FanOut {
   readonly ofNodes: readonly number[];
   readonly mibPerSecond: number;
   /** The time from a write's response to its event. Negative if the event arrived first. */
-  readonly fromAnswer: readonly number[];
+  readonly fromResponse: readonly number[];
   /** The time from a write's scheduled start to its event. */
   readonly fromStart: readonly number[];
   /** CPU seconds per second of each node, of the watchers and of the writers. */
@@ -42,11 +42,11 @@ export async function fanOut(cluster: BenchCluster, seconds: number): Promise<Fa
   const ceiling = await ceilingOf(seconds);
   const pace = { url: leader, key: KEY, perSecond: WRITES_PER_SECOND };
   // Warm up.
-  await during(cluster, false, () => writeAtPace({ ...pace, seconds: 1 }));
-  const paced = await during(cluster, true, () => writeAtPace({ ...pace, seconds }));
+  await during(cluster, false, () => writeAtFixedRate({ ...pace, seconds: 1 }));
+  const paced = await during(cluster, true, () => writeAtFixedRate({ ...pace, seconds }));
   const flatOut = await during(cluster, false, async () => {
     const options = { urls: [leader], connections: FLAT_OUT_CONNECTIONS, seconds, request };
-    return { ...(await load(options)), answeredAt: NONE };
+    return { ...(await load(options)), respondedAt: NONE };
   });
   return { ceiling, paced, flatOut };
 }
@@ -56,7 +56,7 @@ async function ceilingOf(seconds: number): Promise<FanOut> {
   const { url, child } = await startServer("fan-out-echo.ts");
   const wait = async () => {
     await new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
-    return { perSecond: 0, answeredAt: NONE };
+    return { perSecond: 0, respondedAt: NONE };
   };
   try {
     const streams = await openStreams({
@@ -73,7 +73,7 @@ async function ceilingOf(seconds: number): Promise<FanOut> {
 
 const NONE: ReadonlyMap<number, number> = new Map();
 
-type Writes = Pick<PaceResult, "perSecond" | "answeredAt">;
+type Writes = Pick<FixedRateResult, "perSecond" | "respondedAt">;
 
 async function during(
   { urls, pids }: BenchCluster,
@@ -111,7 +111,7 @@ async function measure(
   }
 }
 
-function summary(taken: Taken, { perSecond, answeredAt }: Writes): Omit<FanOut, "cores"> {
+function summary(taken: StreamStats, { perSecond, respondedAt }: Writes): Omit<FanOut, "cores"> {
   const { seconds, events, bytes, samples } = taken;
   const ofNodes = events.map((count) => Math.round(count / seconds));
   return {
@@ -119,15 +119,18 @@ function summary(taken: Taken, { perSecond, answeredAt }: Writes): Omit<FanOut, 
     perSecond: ofNodes.reduce((sum, each) => sum + each, 0),
     ofNodes,
     mibPerSecond: Math.round(bytes / seconds / 1024 / 1024),
-    fromAnswer: samples.flatMap((sample) => sinceAnswer(sample, answeredAt)),
+    fromResponse: samples.flatMap((sample) => sinceResponse(sample, respondedAt)),
     fromStart: samples.map(({ seenAt, dueAt }) => seenAt - dueAt),
   };
 }
 
 /** The time from response to event, or an empty list if the write is not in `answers`. */
-function sinceAnswer({ revision, seenAt }: Sample, answers: ReadonlyMap<number, number>): number[] {
-  const answeredAt = answers.get(revision);
-  return answeredAt === undefined ? [] : [seenAt - answeredAt];
+function sinceResponse(
+  { revision, seenAt }: Sample,
+  answers: ReadonlyMap<number, number>,
+): number[] {
+  const respondedAt = answers.get(revision);
+  return respondedAt === undefined ? [] : [seenAt - respondedAt];
 }
 
 /** One row per scenario, with the medians of all runs. */
@@ -146,7 +149,7 @@ export function fanOutTable(runs: readonly FanOutRun[]): Record<string, unknown>
       "of ceiling": `${Math.round((100 * middle(({ perSecond }) => perSecond)) / ceiling)} %`,
       "events/s of each node": nodes.join(", "),
       "MiB/s": middle(({ mibPerSecond }) => mibPerSecond),
-      "from answer, p50 / p99 ms": percentiles(({ fromAnswer }) => fromAnswer),
+      "from answer, p50 / p99 ms": percentiles(({ fromResponse }) => fromResponse),
       "from start, p50 / p99 ms": percentiles(({ fromStart }) => fromStart),
       "cores: nodes; watchers; writers": [
         cores?.join(", "),

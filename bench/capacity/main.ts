@@ -18,7 +18,7 @@ import { Node, until } from "./node.ts";
 const MIB = 1024 * 1024;
 const MEMORY_RATIO_MAX = 1.5;
 /** With less data, the program's base memory dominates the ratio. */
-const JUDGED_BYTES_MIN = 2048 * MIB;
+const RATIO_CHECK_BYTES_MIN = 2048 * MIB;
 const PORT = Number(process.env["PORT"] || 7600);
 const only = process.env["ONLY"] || null;
 const folder = mkdtempSync(join(import.meta.dirname, "../..", ".bench-"));
@@ -49,7 +49,7 @@ async function reportMemory(nodes: readonly Node[], objects: number): Promise<vo
         `${ratio.toFixed(2)} times the data, with ${Math.round(history / MIB)} MiB of history`,
     );
     check(
-      ratio < MEMORY_RATIO_MAX || objects * OBJECT_BYTES < JUDGED_BYTES_MIN,
+      ratio < MEMORY_RATIO_MAX || objects * OBJECT_BYTES < RATIO_CHECK_BYTES_MIN,
       `${node.name} took too much memory`,
     );
   }

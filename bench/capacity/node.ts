@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { end } from "../cluster.ts";
 
 const POLL_MS = 50;
-const PATIENCE_MS = 600_000;
+const TIMEOUT_MS = 600_000;
 
 interface NodeOptions {
   readonly program: string;
@@ -77,7 +77,7 @@ export class Node {
 }
 
 export async function until(holds: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + TIMEOUT_MS;
   while (!(await holds())) {
     if (performance.now() > deadline) throw new Error("a node has not caught up in time");
     await sleep(POLL_MS);

@@ -20,7 +20,7 @@ const REQUEST_MS = 200;
 export const KEY = "bench";
 
 /** What differs between the two servers. */
-export interface Kind {
+export interface ServerKind {
   readonly name: "quorate" | "etcd";
   /** The command line of node `at`, which uses the ports `port + at` and `port + at + 5`. */
   command(node: { readonly at: number; readonly port: number; readonly folder: string }): string[];
@@ -32,7 +32,7 @@ const peersOf = (port: number) =>
 const flagsOf = (flags: Readonly<Record<string, string>>) =>
   Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
 
-export const QUORATE: Kind = {
+export const QUORATE: ServerKind = {
   name: "quorate",
   command: ({ at, port, folder }) => {
     const flags = {
@@ -47,7 +47,7 @@ export const QUORATE: Kind = {
   },
 };
 
-export const ETCD: Kind = {
+export const ETCD: ServerKind = {
   name: "etcd",
   command: ({ at, port, folder }) => {
     const client = `http://127.0.0.1:${port + at}`;
@@ -73,7 +73,7 @@ const STDERR = 2;
 
 /** Uses the ports from `port` to `port + 7`. */
 export class ServerCluster {
-  readonly kind: Kind;
+  readonly kind: ServerKind;
   readonly urls: readonly string[];
   /** The `Authorization` header for HTTP loads, or empty for none. */
   authorization = "";
@@ -83,7 +83,7 @@ export class ServerCluster {
   readonly #folder = mkdtempSync(join(ROOT, ".bench-"));
   readonly #children: ChildProcess[] = [];
 
-  constructor(kind: Kind, port: number, tls: Certificates | null = null) {
+  constructor(kind: ServerKind, port: number, tls: Certificates | null = null) {
     const scheme = tls === null ? "http" : "https";
     this.#tls = tls;
     this.#agent = new Agent({ connect: tls?.clientOptions ?? {}, allowH2: false });

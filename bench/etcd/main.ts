@@ -10,7 +10,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../median.ts";
 import { ETCD, QUORATE, ServerCluster, until } from "./cluster.ts";
-import { type Figure, type Figures, type Line, STAGES, UNITS } from "./lines.ts";
+import { type Figure, type Figures, type Scenario, STAGES, UNITS } from "./scenarios.ts";
 import { prepareAll } from "./programs.ts";
 import { Certificates } from "./tls.ts";
 
@@ -21,7 +21,7 @@ const PORT = Number(process.env["PORT"] ?? 23_000);
 const SETTLE_MS = 1_000;
 
 /** Runs `work` on each cluster while the other cluster is paused. */
-async function inTurns(
+async function runAlternately(
   clusters: readonly ServerCluster[],
   work: (cluster: ServerCluster) => Promise<void>,
 ): Promise<void> {
@@ -34,16 +34,16 @@ async function inTurns(
   }
 }
 
-async function measure(lines: readonly Line[], tls: Certificates | null): Promise<void> {
+async function measure(lines: readonly Scenario[], tls: Certificates | null): Promise<void> {
   const clusters = [new ServerCluster(QUORATE, PORT, tls), new ServerCluster(ETCD, PORT + 10, tls)];
-  const results: { cluster: ServerCluster; line: Line; figures: Figures }[] = [];
+  const results: { cluster: ServerCluster; line: Scenario; figures: Figures }[] = [];
   try {
-    await inTurns(clusters, async (cluster) => {
+    await runAlternately(clusters, async (cluster) => {
       for (const prepare of new Set(lines.map((line) => line.prepare))) await prepare?.(cluster);
     });
     for (let round = 0; round <= ROUNDS; round++) {
       process.stderr.write(round === 0 ? "warming up\n" : `round ${round} of ${ROUNDS}\n`);
-      await inTurns(clusters, async (cluster) => {
+      await runAlternately(clusters, async (cluster) => {
         for (const line of lines) {
           const figures = await line.measure(cluster);
           if (round > 0) results.push({ cluster, line, figures });
@@ -64,7 +64,7 @@ async function measure(lines: readonly Line[], tls: Certificates | null): Promis
   }
 }
 
-function rowOf({ name, goals }: Line, figure: Figure, [own = 0, etcd = 0]: number[]): string {
+function rowOf({ name, goals }: Scenario, figure: Figure, [own = 0, etcd = 0]: number[]): string {
   const ratio = own / etcd;
   const goal = goals[figure] ?? null;
   const isMet = goal === null || (figure === "rate" ? ratio >= goal : ratio <= goal);

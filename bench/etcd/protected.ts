@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../median.ts";
-import { ETCD, type Kind, QUORATE, ServerCluster } from "./cluster.ts";
+import { ETCD, type ServerKind, QUORATE, ServerCluster } from "./cluster.ts";
 import { type Load, type Measured, runLoad } from "./loads.ts";
 import { prepareAll } from "./programs.ts";
 import { Certificates } from "./tls.ts";
@@ -42,7 +42,7 @@ async function enableUsers(cluster: ServerCluster): Promise<string> {
 type Run = () => Promise<Measured>;
 
 /** Returns a row of the table. */
-async function inTurns(what: string, without: Run, withIt: Run) {
+async function compareAlternately(what: string, without: Run, withIt: Run) {
   const rounds: (readonly [Measured, Measured])[] = [];
   for (let round = 0; round <= ROUNDS; round++) {
     process.stderr.write(`round ${round} of ${ROUNDS}: ${what}\n`);
@@ -71,7 +71,7 @@ async function inStorm(cluster: ServerCluster, run: Run): Promise<Measured> {
   return others;
 }
 
-async function measure(kind: Kind, tls: Certificates): Promise<void> {
+async function measure(kind: ServerKind, tls: Certificates): Promise<void> {
   const open = new ServerCluster(kind, PORT);
   const closed = new ServerCluster(kind, PORT + 10, tls);
   try {
@@ -81,9 +81,9 @@ async function measure(kind: Kind, tls: Certificates): Promise<void> {
     for (const load of [WRITES, READS]) {
       const name = `${kind.name}, ${load.work}s`;
       const run = () => runLoad(closed, load);
-      rows.push(await inTurns(`${name}: TLS and users`, () => runLoad(open, load), run));
+      rows.push(await compareAlternately(`${name}: TLS and users`, () => runLoad(open, load), run));
       if (kind !== QUORATE) continue;
-      rows.push(await inTurns(`${name}: login storm`, run, () => inStorm(closed, run)));
+      rows.push(await compareAlternately(`${name}: login storm`, run, () => inStorm(closed, run)));
     }
     console.table(rows);
   } finally {

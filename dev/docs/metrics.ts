@@ -21,7 +21,7 @@ async function scrape(): Promise<string> {
   const flags = [`--data-dir=${folder}`, `--client-listen=${clients}`, `--peer-listen=${peers}`];
   const node = new NodeProcess(["serve", ...flags]);
   try {
-    await node.said(/^ready to serve client requests/, 120_000);
+    await node.waitForLog(/^ready to serve client requests/, 120_000);
     const response = await fetch(`http://${clients}/metrics`);
     if (!response.ok) throw new Error(`/metrics responded with ${response.status}`);
     return await response.text();

@@ -30,14 +30,14 @@ export const networkNemeses: readonly Nemesis[] = [
     const [from, ...others] = await leaderFirst(context);
     if (from === undefined) return;
     for (const to of context.random.chance(50) ? others : others.slice(0, 1)) {
-      context.proxyOf(to).loseRequests(from.name);
+      context.proxyOf(to).dropRequests(from.name);
     }
     await context.hold(1_000, 2_500);
   }),
   network("answers lost one way", async (context) => {
     const [to, ...others] = await leaderFirst(context);
     if (to === undefined) return;
-    for (const from of others) context.proxyOf(to).loseAnswers(from.name);
+    for (const from of others) context.proxyOf(to).dropResponses(from.name);
     await context.hold(1_000, 2_500);
   }),
   network("slow links", async (context) => {

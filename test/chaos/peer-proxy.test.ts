@@ -50,17 +50,17 @@ function isClosed(socket: Socket): Promise<void> {
 }
 
 test("dropping responses still delivers requests", async () => {
-  proxy.loseAnswers("n1");
+  proxy.dropResponses("n1");
   client.write("one");
   await until("it arrives", () => serverReceived === "one");
-  expect(proxy.hears("n1")).toBe(true);
+  expect(proxy.deliversFrom("n1")).toBe(true);
   expect(clientReceived).toBe("");
 });
 
 test("dropping requests delivers nothing, and healing closes the connection", async () => {
-  proxy.loseRequests("n1");
+  proxy.dropRequests("n1");
   client.write("one");
-  expect(proxy.hears("n1")).toBe(false);
+  expect(proxy.deliversFrom("n1")).toBe(false);
   const closed = isClosed(client);
   proxy.heal();
   await closed;

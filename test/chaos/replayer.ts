@@ -52,7 +52,7 @@ export class Replayer {
     const chosen: Recorded[] = [];
     for (let i = 0; i < count && this.#kept.length > 0; i++) {
       const one = this.#random.pick(this.#kept);
-      if (this.#proxy.hears(one.from)) chosen.push(one);
+      if (this.#proxy.deliversFrom(one.from)) chosen.push(one);
     }
     if (chosen.length === 0) return;
     for (const { path, at } of chosen) {

@@ -6,7 +6,7 @@ import { readConsulExport } from "../../src/cli/dumps/consul.ts";
 import type { DumpReader, DumpEntry } from "../../src/cli/dumps/dump-entry.ts";
 import { readJsonLines } from "../../src/cli/dumps/json-lines.ts";
 import { readRedisDump } from "../../src/cli/dumps/redis.ts";
-import { SAVED_AS } from "../support/saved-as.ts";
+import { SAVED_AS } from "../support/text-encodings.ts";
 
 /** Valkey 9: a string, and a hash with a field that expires. */
 const VALKEY = `

@@ -1,7 +1,7 @@
 /** A test fixture: a real cluster, and helpers that run CLI commands against it. */
 import { onTestFinished } from "vitest";
 import { Cluster, type ClusterOptions } from "../support/cluster.ts";
-import { PATIENT, steadyCluster } from "../support/steady.ts";
+import { LONG_TIMEOUTS, stableCluster } from "../support/stable-leader.ts";
 import { inProcess } from "./in-process.ts";
 import { type RunOptions, quorate, type Result, CliProcess } from "./run.ts";
 
@@ -16,14 +16,14 @@ export class CliFixture {
 
   /** Starts a cluster, by default with one node. */
   static async start(
-    options: ClusterOptions = { size: 1, settings: PATIENT },
+    options: ClusterOptions = { size: 1, settings: LONG_TIMEOUTS },
   ): Promise<CliFixture> {
     return new CliFixture(await Cluster.start(options));
   }
 
   /** Three nodes, led by n1 until the test changes that. */
   static async steady(): Promise<CliFixture> {
-    return new CliFixture(await steadyCluster());
+    return new CliFixture(await stableCluster());
   }
 
   get endpoints(): string {

@@ -62,7 +62,7 @@ test("member list, add, promote, demote, move and remove report their results", 
 test("replace waits for the new member to catch up, and prints its progress", async () => {
   const fixture = await start(1);
   const { cluster } = fixture;
-  const n4 = await cluster.newcomer("n4");
+  const n4 = await cluster.createJoiner("n4");
   const unknown = await fixture.call(["member", "replace", "n1", "n4"]);
   expect(unknown).toMatchObject({ code: 1, stdout: "" });
   expect(unknown.stderr).toContain("n4 is not a member: start it with --join");

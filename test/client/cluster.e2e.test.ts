@@ -2,14 +2,14 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import type { Cluster } from "../support/cluster.ts";
-import { steadyCluster } from "../support/steady.ts";
+import { stableCluster } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 import { clientOf, deadUrls, failureOf, LONG_TIMEOUT, urlsOf } from "./fixtures.ts";
 
 let fixture: { cluster: Cluster; client: QuorateClient };
 
 beforeAll(async () => {
-  const cluster = await steadyCluster();
+  const cluster = await stableCluster();
   // n1 leads, so requests go through a follower.
   const endpoints = urlsOf(cluster).toReversed();
   fixture = { cluster, client: new QuorateClient({ ...LONG_TIMEOUT, endpoints }) };

@@ -74,7 +74,7 @@ test("a partitioned leader's signal aborts before another candidate leads", asyn
     .campaign("alice", { ttlMs: 2_000 });
   const aborted = abortTimeOf(alice);
   const waiting = fixture.client.election(name).campaign("bob");
-  proxy.loseRequests("");
+  proxy.dropRequests("");
   await waiting;
   const ledAt = await nowAfterDueTimers();
   expect(await aborted).toBeLessThan(ledAt);

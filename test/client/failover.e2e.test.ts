@@ -77,7 +77,7 @@ test("a write whose response is lost is retried, and applied once", async () => 
   const { proxy, endpoint } = await behindProxy(first);
   const client = clientOf({ endpoints: [endpoint, other?.url ?? ""] });
   expect(await client.increment("lossy")).toMatchObject({ value: 1 });
-  proxy.loseAnswers("");
+  proxy.dropResponses("");
   const second = client.increment("lossy");
   await until("it is applied", async () => (await fixture.client.get("lossy"))?.value === "2");
   proxy.close();

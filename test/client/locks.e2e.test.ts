@@ -92,7 +92,7 @@ describe("leases", () => {
     const cutOff = clientOf({ endpoints: [endpoint], timeoutMs: 10_000 });
     const granted = await client.leases.grant(TTL_MS);
     const lease = await cutOff.leases.find(granted.id);
-    proxy.loseRequests("");
+    proxy.dropRequests("");
     const never = new AbortController().signal;
     expect(await failureOf(lease.keepAlive(never))).toMatchObject({ code: "LEASE_LOST" });
   });
@@ -106,7 +106,7 @@ describe("leases", () => {
     await client.put(name, "v", { lease: lease.id });
     const expiredAt = take(events, 1).then(nowAfterDueTimers);
     const lost = failureOf(lease.keepAlive(new AbortController().signal));
-    proxy.loseRequests("");
+    proxy.dropRequests("");
     expect(await lost).toMatchObject({ code: "LEASE_LOST" });
     const lostAt = performance.now();
     expect(await expiredAt).toBeGreaterThan(lostAt);
@@ -246,7 +246,7 @@ test("a lock whose response was lost is released, even with a very long name", a
   const lossy = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 });
   const long = `${name}${"é".repeat(400)}`;
   expect(await lossy.get(name, LONG_TIMEOUT)).toBeNull();
-  proxy.loseAnswers("");
+  proxy.dropResponses("");
   const lost = await failureOf(lossy.lock(long, { ttlMs: 60_000 }));
   expect(lost).toMatchObject({ code: "NO_ANSWER", outcome: "unknown" });
   const next = await client.lock(long, { waitMs: 10_000 });
@@ -256,7 +256,7 @@ test("a lock whose response was lost is released, even with a very long name", a
 test("a client deletes the key of its lost request before it waits again", async () => {
   const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
   const waiter = clientOf({ endpoints: [endpoint] });
-  proxy.loseAnswers("");
+  proxy.dropResponses("");
   const waiting = waiter.lock(name, { ttlMs: 600_000, waitMs: 600_000 });
   await until("it holds the lock unknowingly", async () => {
     const { items } = await client.list({ prefix: `locks/${name}/` });
@@ -301,7 +301,7 @@ describe("lock loss", () => {
   test("is signaled before the next holder acquires the lock when renewals are lost", async () => {
     const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const holder = clientOf({ endpoints: [endpoint] });
-    await expectLossBeforeHandover(holder, client, () => proxy.loseRequests(""));
+    await expectLossBeforeHandover(holder, client, () => proxy.dropRequests(""));
   });
 
   test("is signaled before the next holder acquires it when the leader is paused", async () => {
@@ -348,7 +348,7 @@ describe("lock loss", () => {
     const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const holder = clientOf({ endpoints: [endpoint] });
     const work = async (lock: Lock) => {
-      proxy.loseRequests("");
+      proxy.dropRequests("");
       await abortTimeOf(lock);
     };
     const error = await failureOf(holder.withLock(name, { ttlMs: 1_500 }, work));

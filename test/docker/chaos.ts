@@ -46,7 +46,7 @@ const faults: Readonly<Record<string, Fault>> = {
 };
 
 /** Injects faults under load, and fails if any checker rejects the history. */
-export async function endureChaos(cluster: DockerCluster): Promise<void> {
+export async function runChaos(cluster: DockerCluster): Promise<void> {
   const random = new Prng("containers");
   const urls = cluster.nodes.map(({ url }) => url);
   const load = new Load({ urls, clients: CLIENTS, rate: RATE, random });
@@ -54,10 +54,10 @@ export async function endureChaos(cluster: DockerCluster): Promise<void> {
   const share = new CpuShare();
   const end = performance.now() + SECONDS * 1_000;
   for (let round = 0; performance.now() < end; round++) {
-    const [, strike] = Object.entries(faults)[round % 3] ?? [];
+    const [, inject] = Object.entries(faults)[round % 3] ?? [];
     // Target the leader in every other round, because losing a follower has little effect.
     const node = round % 2 === 0 ? await cluster.leader() : random.pick(cluster.nodes);
-    await strike?.(cluster, node);
+    await inject?.(cluster, node);
     await sleep(1_000);
   }
   await cluster.healthy();
@@ -69,9 +69,9 @@ export async function endureChaos(cluster: DockerCluster): Promise<void> {
   const { revision } = await waitForConvergence(cluster.nodes);
   await workloads.finishWatches(revision);
   const { operations, tally, acknowledged } = load.recorder;
-  const told = { onDisk: null, acknowledged, seconds: SECONDS, share: share.now };
-  expect(workloads.problems(told)).toEqual([]);
+  const context = { onDisk: null, acknowledged, seconds: SECONDS, share: share.now };
+  expect(workloads.problems(context)).toEqual([]);
   const verdicts = runCheckers(operations, operations);
   expect(new Set(Object.values(verdicts)), JSON.stringify(verdicts)).toEqual(new Set(["ok"]));
-  expect(tally.ok).toBeGreaterThan(OPERATIONS_MIN * told.share);
+  expect(tally.ok).toBeGreaterThan(OPERATIONS_MIN * context.share);
 }

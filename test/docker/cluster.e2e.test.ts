@@ -1,7 +1,7 @@
 /** Three containers of the image, which are killed, partitioned and replaced. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { stallsOf } from "../support/steady.ts";
+import { countStalls } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 import { DockerCluster, type DockerNode } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
@@ -22,7 +22,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
       const found = await node.status();
       return found.leader !== null && found;
     });
-    if (status.leader !== next.name && (await stallsOf(cluster.others(node))) > stalls) return;
+    if (status.leader !== next.name && (await countStalls(cluster.others(node))) > stalls) return;
     expect(status).toMatchObject({ role: "follower", leader: next.name });
   }
 
@@ -54,7 +54,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     const old = await cluster.leader();
     await old.put("k", "before");
     await old.kill();
-    const stalls = await stallsOf(cluster.others(old));
+    const stalls = await countStalls(cluster.others(old));
     const next = await cluster.leader(cluster.others(old));
     expect(await next.get("k")).toBe("before");
     await next.put("k", "after");
@@ -68,7 +68,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
   test("a partitioned leader is replaced, and rejoins as a follower", async () => {
     const old = await cluster.leader();
     await cluster.unplug(old);
-    const stalls = await stallsOf(cluster.others(old));
+    const stalls = await countStalls(cluster.others(old));
     const next = await cluster.leader(cluster.others(old));
     await next.put("k", "while it was away");
     const hasSteppedDown = async () => (await old.status()).role !== "leader";

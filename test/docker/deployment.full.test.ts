@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
 import { parseJsonLines } from "../cli/run.ts";
-import { endureChaos } from "./chaos.ts";
+import { runChaos } from "./chaos.ts";
 import { DockerCluster, type DockerNode, IMAGE } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
 import { compose, Hosts } from "./hosts.ts";
@@ -15,18 +15,18 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
   afterAll(() => cluster[Symbol.asyncDispose]());
 
   test("stay linearizable while they are killed, paused and partitioned", async () => {
-    await endureChaos(cluster);
+    await runChaos(cluster);
   });
 
   test("the image has a default client URL, and requires TLS or --insecure", async () => {
-    const container = await cluster.alone({});
+    const container = await cluster.startStandalone({});
     expect(await container.wait()).toEqual(expect.objectContaining({ StatusCode: 2 }));
     const logs = await container.logs({ stderr: true });
     expect(logs.toString()).toMatch(/--client-listen 0\.0\.0\.0 has no TLS/);
   });
 
   test("the image runs as any user, on another port and a read-only file system", async () => {
-    const container = await cluster.alone({
+    const container = await cluster.startStandalone({
       User: "12345",
       Env: [
         "QUORATE_CLIENT_URL=http://127.0.0.1:6001",
@@ -71,8 +71,8 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     const [stays = old] = joined;
     expect(await stays.quorate("member", "remove", old.name)).toMatchObject({ code: 0 });
     for (const node of cluster.others(old)) await votersAre(node, names);
-    const isTold = async () => (await old.quorate("get", "k")).code !== 0;
-    await until("the removed one is told so, and answers no more", isTold);
+    const knowsRemoval = async () => (await old.quorate("get", "k")).code !== 0;
+    await until("the removed one is told so, and answers no more", knowsRemoval);
     await cluster.remove(old);
     expect(await stays.quorate("member", "remove", "n5")).toMatchObject({ code: 0 });
     await votersAre(

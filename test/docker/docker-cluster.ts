@@ -24,7 +24,7 @@ const NAMES = ["n1", "n2", "n3"];
 const CLUSTER = NAMES.map((name) => `${name}=http://${name}:5001`).join(",");
 
 /** A node's name and host port, which persist when its container is replaced. */
-interface Seat {
+interface NodeSlot {
   readonly name: string;
   readonly port: number;
 }
@@ -48,7 +48,11 @@ export class DockerNode {
   readonly container: Container;
   readonly #started: StartedTestContainer;
 
-  constructor({ name, port }: Seat, started: StartedTestContainer, client: ContainerRuntimeClient) {
+  constructor(
+    { name, port }: NodeSlot,
+    started: StartedTestContainer,
+    client: ContainerRuntimeClient,
+  ) {
     this.name = name;
     this.url = `http://127.0.0.1:${port}`;
     this.#started = started;
@@ -117,7 +121,7 @@ export class DockerCluster {
   readonly #network: StartedNetwork;
   /** The name prefix of all containers and volumes. */
   readonly #prefix: string;
-  readonly #seats: readonly Seat[];
+  readonly #slots: readonly NodeSlot[];
 
   private constructor(
     client: ContainerRuntimeClient,
@@ -127,7 +131,7 @@ export class DockerCluster {
     this.#client = client;
     this.#network = network;
     this.#prefix = `quorate-test-${randomBytes(4).toString("hex")}`;
-    this.#seats = NAMES.map((name, at) => ({ name, port: ports[at] ?? 0 }));
+    this.#slots = NAMES.map((name, at) => ({ name, port: ports[at] ?? 0 }));
   }
 
   /** Builds the image, and starts three containers of it. */
@@ -136,7 +140,7 @@ export class DockerCluster {
     const network = await new Network().start();
     const cluster = new DockerCluster(client, network, await freePorts(NAMES.length));
     try {
-      await cluster.#forgetImage();
+      await cluster.#removeOldImage();
       await GenericContainer.fromDockerfile(ROOT).build(IMAGE, { deleteOnExit: false });
       await cluster.startContainers();
     } catch (error) {
@@ -147,7 +151,7 @@ export class DockerCluster {
   }
 
   /** Removes the old image. A failed build is silent, so the tests would otherwise use it. */
-  async #forgetImage(): Promise<void> {
+  async #removeOldImage(): Promise<void> {
     const { dockerode } = this.#client.container;
     const found = await dockerode.listImages({ filters: { reference: [IMAGE] } });
     if (found.length > 0) await dockerode.getImage(IMAGE).remove({ force: true, noprune: true });
@@ -159,7 +163,7 @@ export class DockerCluster {
 
   /** Starts new containers on the existing volumes. */
   async startContainers(): Promise<void> {
-    const starting = this.#seats.map((seat) => this.#startContainer(seat, FOUNDER));
+    const starting = this.#slots.map((seat) => this.#startContainer(seat, FOUNDER));
     this.nodes = await Promise.all(starting);
   }
 
@@ -179,7 +183,7 @@ export class DockerCluster {
   }
 
   /** Starts a standalone container, which is removed with the cluster. */
-  async alone(options: Omit<ContainerCreateOptions, "Image">): Promise<Container> {
+  async startStandalone(options: Omit<ContainerCreateOptions, "Image">): Promise<Container> {
     const { dockerode } = this.#client.container;
     const name = `${this.#prefix}-alone-${randomBytes(4).toString("hex")}`;
     const container = await dockerode.createContainer({ ...options, Image: IMAGE, name });
@@ -238,7 +242,7 @@ export class DockerCluster {
   }
 
   async #startContainer(
-    seat: Seat,
+    seat: NodeSlot,
     environment: Readonly<Record<string, string>>,
   ): Promise<DockerNode> {
     const { name, port } = seat;

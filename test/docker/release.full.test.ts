@@ -75,7 +75,7 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
   afterAll(() => machine?.stop());
 
   /** Runs a script in the container, and returns its output. Fails if the script fails. */
-  async function there(script: string): Promise<string> {
+  async function runInContainer(script: string): Promise<string> {
     const { exitCode, output } = await machine.exec(["bash", "-ec", script]);
     expect(exitCode, `${script}: ${output}`).toBe(0);
     return output.trim();
@@ -94,46 +94,48 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
     const begun = await until("systemd has started, or ended", state);
     skip(!/^(running|degraded)$/.test(begun), `systemd does not run in a container: ${begun}`);
 
-    await there("dpkg -i /quorate.deb");
+    await runInContainer("dpkg -i /quorate.deb");
     expect((await machine.exec(["systemctl", "is-active", "quorate"])).output).toMatch("inactive");
-    await there("install -d -o quorate /mnt/backups");
-    await there("echo QUORATE_BACKUP_TO=/mnt/backups >> /etc/quorate/quorate.conf");
-    await there("echo QUORATE_BACKUP_EVERY=2s >> /etc/quorate/quorate.conf");
-    await there("systemctl enable --now quorate");
+    await runInContainer("install -d -o quorate /mnt/backups");
+    await runInContainer("echo QUORATE_BACKUP_TO=/mnt/backups >> /etc/quorate/quorate.conf");
+    await runInContainer("echo QUORATE_BACKUP_EVERY=2s >> /etc/quorate/quorate.conf");
+    await runInContainer("systemctl enable --now quorate");
     const isWritten = async () => {
       return (await machine.exec(["quorate", "put", "greeting", "hello"])).exitCode === 0;
     };
     await until("the service takes writes", isWritten);
     await until("there is a backup", async () =>
-      (await there("ls /mnt/backups")).endsWith("backup"),
+      (await runInContainer("ls /mnt/backups")).endsWith("backup"),
     );
-    await there("test $(stat --format %U /run/quorate) = quorate");
+    await runInContainer("test $(stat --format %U /run/quorate) = quorate");
     const processId = "systemctl show --property MainPID --value quorate";
-    const first = await there(processId);
-    await there("systemctl reload quorate");
-    await there("echo QUORATE_VALUE_BYTES=2048 >> /etc/quorate/quorate.conf");
-    expect(await there(processId)).toBe(first);
+    const first = await runInContainer(processId);
+    await runInContainer("systemctl reload quorate");
+    await runInContainer("echo QUORATE_VALUE_BYTES=2048 >> /etc/quorate/quorate.conf");
+    expect(await runInContainer(processId)).toBe(first);
 
     // Reinstalling acts as an upgrade: settings and data stay, and the service restarts.
-    await there("dpkg -i /quorate.deb");
-    expect(await there(processId)).not.toBe(first);
+    await runInContainer("dpkg -i /quorate.deb");
+    expect(await runInContainer(processId)).not.toBe(first);
     await until("the data is there after the upgrade", () => reads("hello"));
-    await there("journalctl --unit quorate | grep --quiet 'value-bytes 2048'");
+    await runInContainer("journalctl --unit quorate | grep --quiet 'value-bytes 2048'");
 
-    await there(`kill -9 $(${processId})`);
+    await runInContainer(`kill -9 $(${processId})`);
     await until("the service is back after a crash", () => reads("hello"));
 
     const traces = "find / -xdev -name '*quorate*' ! -path '/proc/*' ! -path '/var/lib/dpkg/*'";
-    await there("dpkg --remove quorate && dpkg -i /quorate.deb");
+    await runInContainer("dpkg --remove quorate && dpkg -i /quorate.deb");
     await until("the service is back after a new installation", () => reads("hello"));
 
-    await there("dpkg --remove quorate && rm -r /mnt/backups");
+    await runInContainer("dpkg --remove quorate && rm -r /mnt/backups");
     const enabled = "/etc/systemd/system/multi-user.target.wants/quorate.service";
     const kept = ["/etc/quorate", "/etc/quorate/quorate.conf", enabled, "/var/lib/quorate"];
-    const left = (await there(traces)).split("\n").filter((path) => path !== "/quorate.deb");
+    const left = (await runInContainer(traces))
+      .split("\n")
+      .filter((path) => path !== "/quorate.deb");
     expect(left.sort()).toEqual([...kept, "/var/log/quorate"]);
-    await there("dpkg --purge quorate");
-    expect(await there(traces)).toBe("/quorate.deb");
+    await runInContainer("dpkg --purge quorate");
+    expect(await runInContainer(traces)).toBe("/quorate.deb");
     expect((await machine.exec(["getent", "passwd", "quorate"])).exitCode).toBe(2);
   });
 });

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { Cluster } from "../support/cluster.ts";
-import { startSteady } from "../support/steady.ts";
+import { startWithStableLeader } from "../support/stable-leader.ts";
 
 const isMissing = spawnSync("etcdctl", ["version"]).error !== undefined;
 
@@ -15,7 +15,7 @@ describe.skipIf(isMissing)(`etcdctl${isMissing ? ": it is missing" : ""}`, () =>
   beforeAll(async () => {
     cluster = await Cluster.start({ stopped: true });
     // etcdctl does not retry a write that fails during an election.
-    await startSteady(cluster);
+    await startWithStableLeader(cluster);
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 

@@ -18,7 +18,7 @@ import type { Disk } from "../../src/storage/disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { StorageError } from "../../src/storage/storage-error.ts";
 import { call } from "../support/client.ts";
-import { settled } from "../support/retry.ts";
+import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 import { contentsOf, type Expected, readExpected, REPEATED } from "./contents.ts";
 import { clientUrl, GoldenNodes, KEPT } from "./nodes.ts";
@@ -141,14 +141,14 @@ describe.each(versions)("U3: the data directories of %s", (version) => {
       expect({ ...found, version: expected.version }).toEqual(expected);
     }
     // An election may interrupt a write. With its idempotency key, it is still applied only once.
-    const again = await settled([{ url: clientUrl("n4") }], REPEATED.path, {
+    const again = await callWithRetry([{ url: clientUrl("n4") }], REPEATED.path, {
       method: "POST",
       body: { by: REPEATED.by },
       headers: { "idempotency-key": REPEATED.key },
     });
     expect(again.headers["idempotency-replayed"]).toBe("true");
     expect(again.body["value"]).toBe(REPEATED.by);
-    const written = await settled([{ url: clientUrl("n1") }], "/v1/kv/new", {
+    const written = await callWithRetry([{ url: clientUrl("n1") }], "/v1/kv/new", {
       method: "PUT",
       body: { value: "v" },
       headers: { "idempotency-key": "new" },

@@ -1,7 +1,7 @@
 /** The simple value API at `/keys/<key>/`. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { SAVED_AS } from "../support/saved-as.ts";
+import { SAVED_AS } from "../support/text-encodings.ts";
 import type { Lab } from "../service/lab.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
 

@@ -5,14 +5,14 @@ import { sized } from "../support/sized.ts";
 import { call, get, keyUrl, put } from "../support/client.ts";
 import { Cluster, ELECTION_MAX_MS, serve } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";
-import { PATIENT, stallsOf, startSteady } from "../support/steady.ts";
+import { LONG_TIMEOUTS, countStalls, startWithStableLeader } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 import { Writers } from "../support/writers.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
   cluster = await Cluster.start({ stopped: true });
-  await startSteady(cluster);
+  await startWithStableLeader(cluster);
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 
@@ -75,7 +75,7 @@ test("a follower that is paused for a second does not start an election", async 
   };
   // If the leader stalls too, the follower is right to campaign, and the pause proves nothing.
   const campaigns = await until("a pause during which the leader runs", async () => {
-    const stalls = await stallsOf([leader]);
+    const stalls = await countStalls([leader]);
     const earlier = candidacies().length;
     follower.process.signal("SIGSTOP");
     await sleep(ELECTION_MAX_MS);
@@ -84,7 +84,7 @@ test("a follower that is paused for a second does not start an election", async 
     // Wait for any election timeout that began before the pause.
     await sleep(ELECTION_MAX_MS);
     const found = candidacies().slice(earlier);
-    return (found.length === 0 || (await stallsOf([leader])) === stalls) && found;
+    return (found.length === 0 || (await countStalls([leader])) === stalls) && found;
   });
   expect(campaigns).toEqual([]);
   expect(await leader.status()).toMatchObject({ role: "leader", term: before?.term });
@@ -93,11 +93,11 @@ test("a follower that is paused for a second does not start an election", async 
 test("a write through any node is seen by a read through any other, under load", async () => {
   // With the usual timeouts, a follower fails its forwarded writes if the leader stalls.
   await cluster.member("n1").kill();
-  cluster.member("n1").start(PATIENT);
+  cluster.member("n1").start(LONG_TIMEOUTS);
   await cluster.ready();
   const writers = new Writers(cluster.members, 8);
   onTestFinished(() => writers.stop());
-  writers.hurry(Infinity);
+  writers.runAtFullSpeed(Infinity);
   const stale: string[] = [];
   for (let round = 1; round <= sized(5, 20); round++) {
     for (const from of cluster.members) {

@@ -61,10 +61,10 @@ test("the audit log records user, action, result and revision, and no secrets", 
     const all = wholeLines(path).map((line) => JSON.parse(line) as Record<string, string>);
     return all.at(-1)?.["result"] === "AUTH_REQUIRED" ? all : null;
   });
-  const told = lines.map(({ user, action, key, about, result }) => {
+  const summaries = lines.map(({ user, action, key, about, result }) => {
     return [user, action, about, key, result].filter((word) => word !== undefined).join(" ");
   });
-  expect(told).toEqual([
+  expect(summaries).toEqual([
     " put before ok",
     " enable authentication ok",
     "root sign in ok",
@@ -104,8 +104,8 @@ test("lines for unauthenticated requests are rate limited, and omissions counted
     const found = all.map((line) => JSON.parse(line) as Line);
     return found.at(-1)?.user === "root" ? found : null;
   });
-  const ofStrangers = lines.filter(({ user }) => user === null).length;
-  expect(lines.reduce((sum, { omitted = 0 }) => sum + omitted, ofStrangers)).toBe(200);
+  const unauthenticatedLines = lines.filter(({ user }) => user === null).length;
+  expect(lines.reduce((sum, { omitted = 0 }) => sum + omitted, unauthenticatedLines)).toBe(200);
   expect(lines.length).toBeLessThan(200);
 });
 

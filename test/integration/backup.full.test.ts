@@ -7,7 +7,7 @@ import { printed, quorate } from "../cli/run.ts";
 import { contentOf } from "../service/backup-helpers.ts";
 import { call, get, put } from "../support/client.ts";
 import { Cluster, ELECTION_MS, type Member, serve } from "../support/cluster.ts";
-import { KnownWriters } from "./known-writers.ts";
+import { RecordingWriters } from "./recording-writers.ts";
 import { until } from "../support/until.ts";
 
 const LOSS = "--i-accept-data-loss";
@@ -87,7 +87,7 @@ test("a backup taken under load restores to a new cluster, and old watches reset
   onTestFinished(() => client.close());
   const watch = client.watch({ prefix: "w/" });
   expect((await watch.next()).value).toMatchObject({ type: "progress" });
-  const writers = new KnownWriters(old.members, 6);
+  const writers = new RecordingWriters(old.members, 6);
   await writers.more(300);
   const file = join(old.folder, "backup");
   const { revision } = await backUp(second, file);
@@ -209,7 +209,7 @@ test("new nodes can join a recovered member that was not a founder", async () =>
   const cluster = await start({ size: 1 });
   const [founder] = cluster.members;
   if (founder === undefined) throw new Error("none");
-  const survivor = await cluster.newcomer("n2");
+  const survivor = await cluster.createJoiner("n2");
   survivor.start();
   await until("it is ready", () => survivor.isReady());
   // More than one append holds, so the joining node sees the old configuration first.
@@ -219,7 +219,7 @@ test("new nodes can join a recovered member that was not a founder", async () =>
   expect((await quorate(["recover", ...flags, LOSS])).code).toBe(0);
   survivor.start({}, ["join"]);
   await until("it leads alone", () => survivor.isReady());
-  const joiner = await cluster.newcomer("n3");
+  const joiner = await cluster.createJoiner("n3");
   joiner.start();
   await until("the other one is ready", () => joiner.isReady());
   await put(joiner, "after", "all");

@@ -11,7 +11,7 @@ const MIB = 1024 * 1024;
 
 let cluster: Cluster;
 
-async function aFollower(): Promise<Member> {
+async function anyFollower(): Promise<Member> {
   const [follower] = await cluster.followers();
   if (follower === undefined) throw new Error("no follower");
   return follower;
@@ -38,8 +38,10 @@ describe("three nodes", () => {
   afterEach(() => cluster[Symbol.asyncDispose]());
 
   /** Waits for recovery, and checks that the member forms a quorum with one other node. */
-  async function isWhole(member: Member): Promise<void> {
-    await member.process.said(/^recovery is complete, up to entry \d+: this node votes and counts/);
+  async function expectRecovered(member: Member): Promise<void> {
+    await member.process.waitForLog(
+      /^recovery is complete, up to entry \d+: this node votes and counts/,
+    );
     await until("it is ready", () => member.isReady());
     const [gone] = cluster.members.filter((other) => other !== member);
     await gone?.kill();
@@ -53,12 +55,12 @@ describe("three nodes", () => {
   test("a node that lost its data recovers it from its peers", async () => {
     const writers = new Writers(cluster.members, 8);
     await writers.more(300);
-    const wiped = await aFollower();
+    const wiped = await anyFollower();
     await wiped.kill();
     wiped.wipe();
     const process = wiped.start();
-    await process.said(/^the data directory is empty, but this node has run before/);
-    await isWhole(wiped);
+    await process.waitForLog(/^the data directory is empty, but this node has run before/);
+    await expectRecovered(wiped);
     await writers.stop();
     for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
 
@@ -70,7 +72,7 @@ describe("three nodes", () => {
   });
 
   test("a data directory rollback is detected, survives a restart, and is repaired", async () => {
-    const follower = await aFollower();
+    const follower = await anyFollower();
     const copy = `${follower.dataDir}.old`;
     await follower.stop();
     cpSync(follower.dataDir, copy, { recursive: true });
@@ -83,10 +85,10 @@ describe("three nodes", () => {
     // Just before the kill, the follower may have contacted this peer without hearing from it.
     const [witness] = cluster.members.filter((member) => member !== follower);
     witness?.start({ "election-ms": 20_000 });
-    await follower.start().said(/^the data directory was replaced by an older copy/);
+    await follower.start().waitForLog(/^the data directory was replaced by an older copy/);
     await Promise.all([follower.kill(), witness?.kill()]);
     for (const member of cluster.members) member.start();
-    await isWhole(follower);
+    await expectRecovered(follower);
     expect(await get(follower, "k9")).toBe("after the copy");
   });
 
@@ -99,27 +101,27 @@ describe("three nodes", () => {
     wiped.wipe();
     const process = wiped.start();
     leader.start();
-    await process.said(/^the data directory is empty, but this node has run before/);
+    await process.waitForLog(/^the data directory is empty, but this node has run before/);
     const end = performance.now() + 4 * ELECTION_MAX_MS;
     await until("there could have been an election", () => performance.now() > end);
     expect((await leader.status())?.role).not.toBe("leader");
     stopped.start();
-    await isWhole(wiped);
+    await expectRecovered(wiped);
     expect(await get(wiped, "k")).toBe("v");
   });
 
   test("a node recovers from a flipped bit at the start, middle or end of its WAL", async () => {
     for (let i = 1; i <= 40; i++) await put(cluster.members[0] as Member, `k${i}`, String(i));
     for (const place of [0.02, 0.5, 0.999]) {
-      const damaged = await aFollower();
+      const damaged = await anyFollower();
       await damaged.kill();
       const [log] = filesOf(damaged, /^wal-\d+\.log$/).slice(-1);
       flip(log as string, place);
       const process = damaged.start();
-      await process.said(
+      await process.waitForLog(
         /^the log is damaged: wal-\d+\.log, byte \d+: .*; set aside as \*\.damaged/,
       );
-      await isWhole(damaged);
+      await expectRecovered(damaged);
       for (let i = 1; i <= 40; i++) expect(await get(damaged, `k${i}`)).toBe(String(i));
     }
   });
@@ -128,7 +130,7 @@ describe("three nodes", () => {
     const leader = await cluster.leader();
     const value = (i: number) => String(i).padStart(20_000, "0");
     for (let i = 1; i <= 250; i++) await put(leader, `key/${i % 20}`, value(i));
-    const damaged = await aFollower();
+    const damaged = await anyFollower();
     // Once the first segment is deleted, the log cannot replace the lost snapshots.
     const hasOldLog = () => filesOf(damaged, /^wal-0+1\.log$/).length > 0;
     await until("there are snapshots", () => filesOf(damaged, /\.snap$/).length > 1);
@@ -138,14 +140,14 @@ describe("three nodes", () => {
     flip(snapshots.pop() as string, 0.5);
     for (const older of snapshots) rmSync(older);
     damaged.start();
-    await isWhole(damaged);
+    await expectRecovered(damaged);
     for (let i = 231; i <= 250; i++) expect(await get(damaged, `key/${i % 20}`)).toBe(value(i));
   });
 
   test("the scrub finds and replaces a damaged snapshot that startup does not read", async () => {
     const leader = await cluster.leader();
     for (let i = 1; i <= 300; i++) await put(leader, `key/${i % 20}`, String(i));
-    const node = await aFollower();
+    const node = await anyFollower();
     const snapshots = () => filesOf(node, /\.snap$/);
     await until("there are snapshots", () => snapshots().length > 1);
     await node.kill();
@@ -155,10 +157,10 @@ describe("three nodes", () => {
     flip(older as string, 0.5);
     // A new snapshot at startup would delete the damaged one before the scrub reads it.
     const process = node.start({ "snapshot-entries": 100_000 });
-    await process.said(
+    await process.waitForLog(
       /^snapshot-\S+ is damaged on disk \(.*\): it is being rewritten from memory/,
     );
-    await process.said(/^snapshot-\S+ was replaced: nothing was lost/);
+    await process.waitForLog(/^snapshot-\S+ was replaced: nothing was lost/);
     await until("the damaged one is gone", () => !snapshots().includes(older as string));
     await until("it is ready", () => node.isReady());
     expect(process.warnings()).toEqual([]);
@@ -167,12 +169,12 @@ describe("three nodes", () => {
   });
 
   test("a node that is far behind catches up from a snapshot", async () => {
-    const late = await aFollower();
+    const late = await anyFollower();
     await late.kill();
     const leader = await cluster.leader();
     for (let i = 1; i <= 300; i++) await put(leader, `key/${i % 20}`, String(i));
     const process = late.start();
-    await process.said(/^snapshot \d+ installed/);
+    await process.waitForLog(/^snapshot \d+ installed/);
     await until("it is ready", () => late.isReady());
     for (let i = 281; i <= 300; i++) expect(await get(late, `key/${i % 20}`)).toBe(String(i));
 
@@ -184,7 +186,7 @@ describe("three nodes", () => {
   });
 
   test("another node's data directory is refused", async () => {
-    const [first, second] = [await aFollower(), await cluster.leader()];
+    const [first, second] = [await anyFollower(), await cluster.leader()];
     await Promise.all([first.kill(), second.kill()]);
     const process = first.start({ "data-dir": second.dataDir });
     expect(await process.exited).toEqual({ code: 1, signal: null });
@@ -195,7 +197,7 @@ describe("three nodes", () => {
   });
 
   test("a data directory in use is refused", async () => {
-    const [first, second] = [await aFollower(), await cluster.leader()];
+    const [first, second] = [await anyFollower(), await cluster.leader()];
     await first.kill();
     const process = first.start({ "data-dir": second.dataDir });
     expect(await process.exited).toEqual({ code: 1, signal: null });

@@ -21,12 +21,12 @@ describe.skipIf(!canInject())("with strace", () => {
     await cluster[Symbol.asyncDispose]();
   });
 
-  async function nothingIsMissing(): Promise<void> {
+  async function expectNoLostWrites(): Promise<void> {
     await writers.stop();
     for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
   }
 
-  async function failsAndComesBack(member: Member): Promise<void> {
+  async function expectExitAndRecovery(member: Member): Promise<void> {
     const injector = await FaultInjector.attach(member.process.pid, "error=EIO");
     const exit = await member.process.exited;
     await injector.detach();
@@ -37,17 +37,17 @@ describe.skipIf(!canInject())("with strace", () => {
     member.start();
     await until(`${member.name} is ready`, () => member.isReady());
     await writers.more(100);
-    await nothingIsMissing();
+    await expectNoLostWrites();
   }
 
   test("a leader exits on a failed fsync, and no acknowledged write is lost", async () => {
-    await failsAndComesBack(await cluster.leader());
+    await expectExitAndRecovery(await cluster.leader());
   });
 
   test("a follower exits on a failed fsync, and the others keep serving", async () => {
     const [follower] = await cluster.followers();
     if (follower === undefined) throw new Error("no follower");
-    await failsAndComesBack(follower);
+    await expectExitAndRecovery(follower);
   });
 
   test("a leader steps down and stays a follower while its fsync hangs", async () => {
@@ -72,7 +72,7 @@ describe.skipIf(!canInject())("with strace", () => {
     }
     await until("the disk works again, and so does the node", () => leader.isReady());
     await writers.more(100);
-    await nothingIsMissing();
+    await expectNoLostWrites();
   });
 
   async function now(members: readonly Member[]): Promise<{ term: number }> {

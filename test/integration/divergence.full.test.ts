@@ -23,7 +23,7 @@ async function staleRead(member: Member): Promise<{ status: number; code: unknow
 }
 
 /** Waits until the node refuses to serve. */
-async function foundOut(member: Member): Promise<void> {
+async function waitForQuarantine(member: Member): Promise<void> {
   // The port is closed while the node starts.
   const isCorrupt = async () => {
     const answer = await staleRead(member).catch(() => null);
@@ -66,7 +66,7 @@ test("a follower with a corrupted value is quarantined without any further write
   expect(await get(victim, VALUE)).toBe("a");
 
   victim.process.signal("SIGUSR2");
-  await foundOut(victim);
+  await waitForQuarantine(victim);
   await expectQuarantined(victim);
   await expectServing(othersThan(victim));
   expect(await get(other, VALUE)).toBe("a");
@@ -77,7 +77,7 @@ test("a corrupted leader steps down and is quarantined, and the others serve", a
   await put(victim, VALUE, "a");
 
   victim.process.signal("SIGUSR2");
-  await foundOut(victim);
+  await waitForQuarantine(victim);
   await expectQuarantined(victim);
   const others = othersThan(victim);
   await expectServing(others);
@@ -97,7 +97,7 @@ test("a divergent write result is detected under load", async () => {
 
   victim.process.signal("SIGUSR2");
   await put(other, VERSION, "b");
-  await foundOut(victim);
+  await waitForQuarantine(victim);
   isOver = true;
   await load;
   await expectQuarantined(victim);
@@ -110,19 +110,19 @@ test("quarantine survives a restart, and ends when the data directory is wiped",
   await put(other, VALUE, "a");
   await get(victim, VALUE);
   victim.process.signal("SIGUSR2");
-  await foundOut(victim);
-  await victim.process.said(/the quarantine is saved on disk/);
+  await waitForQuarantine(victim);
+  await victim.process.waitForLog(/the quarantine is saved on disk/);
 
   await victim.kill();
   victim.start();
-  await foundOut(victim);
+  await waitForQuarantine(victim);
   await expectQuarantined(victim);
   await victim.stop();
 
   // The quarantine holds even if its file is damaged.
   appendFileSync(join(victim.dataDir, "quarantine.txt"), new Uint8Array([0, 255, 10]));
   victim.start();
-  await foundOut(victim);
+  await waitForQuarantine(victim);
   await victim.kill();
 
   victim.wipe();
@@ -141,11 +141,11 @@ test("without a majority digest, divergence is logged but no node is quarantined
   await third.kill();
 
   victim.process.signal("SIGUSR2");
-  await leader.process.said(/the members' states differ, and none has a majority/);
+  await leader.process.waitForLog(/the members' states differ, and none has a majority/);
   for (const member of [leader, victim]) expect((await staleRead(member)).status).toBe(200);
 
   third.start();
-  await foundOut(victim);
+  await waitForQuarantine(victim);
   await until("the third is ready", () => third.isReady());
   expect((await staleRead(leader)).status).toBe(200);
 });

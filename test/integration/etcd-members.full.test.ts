@@ -7,7 +7,7 @@ import { NodeProcess } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 
-async function seats(count: number) {
+async function createMembers(count: number) {
   const folder = temporaryDirectory();
   const started: NodeProcess[] = [];
   onTestFinished(async () => {
@@ -54,7 +54,7 @@ async function post(url: string, path: string, body: object = {}, authorization 
 }
 
 test("a cluster grows from one member to three, heals, moves a member and shrinks", async () => {
-  const [a, b, c] = await seats(3);
+  const [a, b, c] = await createMembers(3);
   a.start("a", { "initial-cluster": `a=${a.peerUrl}` });
   await a.ready();
   await post(a.url, "auth/user/add", { name: "root", password: "secret" });
@@ -80,7 +80,7 @@ test("a cluster grows from one member to three, heals, moves a member and shrink
   await until("the learner listens", async () => (await b.readiness()) > 0);
   await until("the learner serves", async () => (await member("list", {}, b)).ok);
   expect(await b.readiness()).toBe(503);
-  await second.said(/established TCP streaming connection with remote peer/);
+  await second.waitForLog(/established TCP streaming connection with remote peer/);
   await until("it is promoted", async () => (await member("promote", { ID })).ok);
   await b.ready();
 
@@ -89,11 +89,11 @@ test("a cluster grows from one member to three, heals, moves a member and shrink
   const forC = existing(`x=${a.peerUrl},y=${b.peerUrl},a=${c.peerUrl}`);
   let third = c.start("a", forC);
   await c.ready();
-  await third.said(/^members \{[^|+]*\} by entry \d+: committed/);
+  await third.waitForLog(/^members \{[^|+]*\} by entry \d+: committed/);
   await third.kill();
   rmSync(c.dataDir, { recursive: true });
   third = c.start("a", forC);
-  await third.said(/this node is recovering/);
+  await third.waitForLog(/this node is recovering/);
   await c.ready();
 
   await second.kill();
@@ -115,10 +115,10 @@ test("a cluster grows from one member to three, heals, moves a member and shrink
 }, 120_000);
 
 test("founders with different tokens do not form a cluster", async () => {
-  const [a, b] = await seats(2);
+  const [a, b] = await createMembers(2);
   const list = { "initial-cluster": `a=${a.peerUrl},b=${b.peerUrl}` };
   const first = a.start("a", { ...list, "initial-cluster-token": "one" });
   b.start("b", { ...list, "initial-cluster-token": "two" });
-  await first.said(/belongs to another cluster/);
+  await first.waitForLog(/belongs to another cluster/);
   expect(await a.readiness()).toBe(503);
 });

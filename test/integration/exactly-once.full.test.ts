@@ -3,7 +3,7 @@ import { readdirSync } from "node:fs";
 import { afterEach, expect, test } from "vitest";
 import { call } from "../support/client.ts";
 import { Cluster, type ClusterOptions, type Member } from "../support/cluster.ts";
-import { settled } from "../support/retry.ts";
+import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 
 const COUNTER = "/v1/kv/counter";
@@ -20,14 +20,14 @@ async function start(options: ClusterOptions = {}): Promise<void> {
 
 function increment(nodes: readonly Member[], key: string, by = 1) {
   const headers = { "idempotency-key": key };
-  return settled(nodes, `${COUNTER}/increment`, { method: "POST", body: { by }, headers });
+  return callWithRetry(nodes, `${COUNTER}/increment`, { method: "POST", body: { by }, headers });
 }
 
 /** The first response for each idempotency key. */
-type Answers = Map<string, unknown>;
+type Responses = Map<string, unknown>;
 
 /** Retries each increment until it succeeds. Each increment starts at a different node. */
-async function count(task: number, answers: Answers): Promise<void> {
+async function count(task: number, responses: Responses): Promise<void> {
   for (let i = 0; i < INCREMENTS; i++) {
     const key = `task-${task}-${i}`;
     const from = (task + i) % cluster.members.length;
@@ -36,18 +36,18 @@ async function count(task: number, answers: Answers): Promise<void> {
     expect(status).toBe(200);
     // A first attempt is never a replay.
     if (attempts === 1) expect(headers["idempotency-replayed"]).toBeUndefined();
-    answers.set(key, body["value"]);
+    responses.set(key, body["value"]);
   }
 }
 
 /** Repeats the requests on one node. Each gets its first response, and the counter stays. */
-async function expectReplays(node: Member, answers: Answers): Promise<void> {
-  for (const [key, value] of answers) {
+async function expectReplays(node: Member, responses: Responses): Promise<void> {
+  for (const [key, value] of responses) {
     const { status, headers, body } = await increment([node], key);
     expect({ key, status, value: body["value"] }).toEqual({ key, status: 200, value });
     expect(headers["idempotency-replayed"]).toBe("true");
   }
-  expect((await settled([node], COUNTER)).body).toMatchObject({ value: String(TOTAL) });
+  expect((await callWithRetry([node], COUNTER)).body).toMatchObject({ value: String(TOTAL) });
 }
 
 /** Every node refuses a different request with the same idempotency key. */
@@ -63,16 +63,16 @@ function hasSnapshots(member: Member): boolean {
 }
 
 /** Every `step`-th response. */
-function someOf(answers: Answers, step: number): Answers {
-  return new Map([...answers].filter((_, at) => at % step === 0));
+function someOf(responses: Responses, step: number): Responses {
+  return new Map([...responses].filter((_, at) => at % step === 0));
 }
 
 test("600 increments apply exactly once across three leader kills and a restart", async () => {
   await start();
-  const answers: Answers = new Map();
-  const tasks = Array.from({ length: TASKS }, (_, task) => count(task, answers));
+  const responses: Responses = new Map();
+  const tasks = Array.from({ length: TASKS }, (_, task) => count(task, responses));
   for (const killAt of [100, 250, 400]) {
-    await until(`${killAt} are counted`, () => answers.size >= killAt);
+    await until(`${killAt} are counted`, () => responses.size >= killAt);
     const leader = await cluster.leader();
     await leader.kill();
     leader.start();
@@ -80,17 +80,17 @@ test("600 increments apply exactly once across three leader kills and a restart"
   }
   await Promise.all(tasks);
   // The results are exactly 1 to TOTAL, so no increment ran twice or got another's response.
-  const told = [...answers.values()].map(Number).sort((a, b) => a - b);
-  expect(told).toEqual(Array.from({ length: TOTAL }, (_, at) => at + 1));
+  const results = [...responses.values()].map(Number).sort((a, b) => a - b);
+  expect(results).toEqual(Array.from({ length: TOTAL }, (_, at) => at + 1));
   const [first] = cluster.members as [Member];
-  await expectReplays(first, someOf(answers, 5));
+  await expectReplays(first, someOf(responses, 5));
   await expectConflicts("task-0-0");
 
   await until("the counting is in snapshots", () => cluster.members.every(hasSnapshots));
   await Promise.all(cluster.members.map((member) => member.kill()));
   for (const member of cluster.members) member.start();
   await cluster.ready();
-  for (const member of cluster.members) await expectReplays(member, someOf(answers, 20));
+  for (const member of cluster.members) await expectReplays(member, someOf(responses, 20));
   await expectConflicts("task-0-0");
 });
 
@@ -99,21 +99,21 @@ test("a node that catches up from a snapshot replays the responses that it misse
   const [late] = (await cluster.followers()) as [Member];
   await late.kill();
   const others = cluster.running;
-  const answers: Answers = new Map();
+  const responses: Responses = new Map();
   for (let i = 1; i <= TOTAL; i++) {
     const key = `missed-${i}`;
-    answers.set(key, (await increment(others, key)).body["value"]);
+    responses.set(key, (await increment(others, key)).body["value"]);
   }
   const process = late.start();
-  await process.said(/^snapshot \d+ installed/);
+  await process.waitForLog(/^snapshot \d+ installed/);
   await until("it is ready", () => late.isReady());
-  await expectReplays(late, someOf(answers, 20));
+  await expectReplays(late, someOf(responses, 20));
   await expectConflicts("missed-1");
 
   // The node still replays them after the leader is killed.
   const leader = await cluster.leader();
   await leader.kill();
-  await expectReplays(late, someOf(answers, 50));
+  await expectReplays(late, someOf(responses, 50));
   await expectConflicts("missed-1");
 });
 
@@ -121,7 +121,7 @@ test("a retry returns the response that was lost between the nodes", async () =>
   await start({ partitionable: true });
   const leader = await cluster.leader();
   const [asked, other] = (await cluster.followers()) as [Member, Member];
-  leader.proxy?.loseAnswers(asked.name);
+  leader.proxy?.dropResponses(asked.name);
   const request = {
     method: "POST",
     body: { by: 1 },
@@ -136,5 +136,5 @@ test("a retry returns the response that was lost between the nodes", async () =>
   const again = await increment([asked], "lost");
   expect(again).toMatchObject({ status: 200, body: { value: 1 } });
   expect(again.headers["idempotency-replayed"]).toBe("true");
-  expect((await settled([asked], COUNTER)).body).toMatchObject({ value: "1" });
+  expect((await callWithRetry([asked], COUNTER)).body).toMatchObject({ value: "1" });
 });

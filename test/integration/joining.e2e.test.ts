@@ -27,7 +27,7 @@ test("a --peer-listen port in use is detected before the node becomes a member",
   onTestFinished(() => void taken.close());
   await once(taken, "listening");
   const { port } = taken.address() as AddressInfo;
-  const n2 = await cluster.newcomer("n2", { "peer-listen": `127.0.0.1:${port}` });
+  const n2 = await cluster.createJoiner("n2", { "peer-listen": `127.0.0.1:${port}` });
   const process = n2.start();
   expect(await process.exited).toEqual({ code: 1, signal: null });
   expect(process.messages("fatal")).toEqual([
@@ -41,7 +41,7 @@ test("a node that no member accepts explains why in its log and responses", asyn
   const { cluster, n1 } = await alone();
   const [free = 0] = await freePorts(1);
   const nobody = `http://127.0.0.1:${free}`;
-  const n2 = await cluster.newcomer("n2");
+  const n2 = await cluster.createJoiner("n2");
   const process = n2.start({ join: [nobody, n1.peerUrl, n2.url].join(",") });
   const isAsked = () => process.messages("info").some((line) => line.includes("this node itself"));
   await until("it has asked all of them", isAsked);
@@ -51,7 +51,7 @@ test("a node that no member accepts explains why in its log and responses", asyn
   expect(reply.body).toMatchObject({ code: "NOT_READY", error: waiting });
   const ready = await fetch(`${n2.url}/readyz?verbose`);
   expect(await ready.text()).toContain(`[-] started: ${waiting}\n`);
-  const warning = await process.said(/^no member has accepted this node: /);
+  const warning = await process.waitForLog(/^no member has accepted this node: /);
   expect(warning).toContain(`${nobody}: it does not respond`);
   expect(warning).toContain(
     `${n1.peerUrl}: it responds with 404; ` +
@@ -65,10 +65,10 @@ test("both the leader and an unreachable new member log a warning", async () => 
   const { cluster, n1 } = await alone();
   const [free = 0] = await freePorts(1);
   const peerUrl = `http://127.0.0.1:${free}`;
-  const n2 = await cluster.newcomer("n2", { "peer-url": peerUrl });
+  const n2 = await cluster.createJoiner("n2", { "peer-url": peerUrl });
   n2.start();
-  await n2.process.said(/^no leader has reached this node: can the others reach /);
-  await n1.process.said(/^n2 has been silent for 10 s/);
+  await n2.process.waitForLog(/^no leader has reached this node: can the others reach /);
+  await n1.process.waitForLog(/^n2 has been silent for 10 s/);
   const toldAt = performance.now();
   await until("two more seconds go by", () => performance.now() > toldAt + 2_000);
   expect(n2.process.warnings()).toEqual([
@@ -89,7 +89,7 @@ test("joining a cluster with authentication requires an operator's token", async
   await client.users.put("joiner", { roles: ["ops"] });
   const { token } = await client.users.createToken({ user: "joiner" });
 
-  const stranger = await cluster.newcomer("n2");
+  const stranger = await cluster.createJoiner("n2");
   expect((await stranger.start().exited).code).toBe(1);
   expect(stranger.process.messages("fatal").at(-1)).toContain("with --join-token");
   const node = stranger.start({ "join-token": token });
@@ -108,7 +108,7 @@ test("a joining node serves no data before it has received the users", async () 
   await call(`${n1.url}/v1/auth`, { method: "PUT", body: users });
   const headers = { authorization: `Basic ${Buffer.from("root:of root").toString("base64")}` };
   const made = await call(`${n1.url}/v1/tokens`, { method: "POST", body: {}, headers });
-  const n2 = await cluster.newcomer("n2", { "join-token": String(made.body["token"]) });
+  const n2 = await cluster.createJoiner("n2", { "join-token": String(made.body["token"]) });
   n2.start();
   const seen = new Set<number>();
   await until("a stranger is refused", async () => {

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { call, type Reply } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
-import { settled } from "../support/retry.ts";
+import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 
 const URL = "/v1/locks/job";
@@ -23,26 +23,26 @@ interface Held {
   readonly key: string;
 }
 
-interface Wish {
+interface LockRequest {
   readonly owner: string;
   readonly ttl: number;
   readonly wait?: number;
 }
 
 /** Acquires the lock, retrying across nodes. A retry keeps its place in the queue. */
-async function take(nodes: readonly Member[], wish: Wish): Promise<Held> {
+async function take(nodes: readonly Member[], lockRequest: LockRequest): Promise<Held> {
   const timeoutMs = LONG_S * 1_000;
-  const reply = await settled(nodes, URL, { method: "POST", body: wish, timeoutMs });
-  expect(reply).toMatchObject({ status: 200, body: { owner: wish.owner } });
+  const reply = await callWithRetry(nodes, URL, { method: "POST", body: lockRequest, timeoutMs });
+  expect(reply).toMatchObject({ status: 200, body: { owner: lockRequest.owner } });
   return { token: Number(reply.body["token"]), key: String(reply.body["key"]) };
 }
 
 function release(nodes: readonly Member[], token: number): Promise<Reply> {
-  return settled(nodes, `${URL}?token=${token}`, { method: "DELETE" });
+  return callWithRetry(nodes, `${URL}?token=${token}`, { method: "DELETE" });
 }
 
 async function lockState(): Promise<Reply["body"]> {
-  return (await settled(cluster.running, URL)).body;
+  return (await callWithRetry(cluster.running, URL)).body;
 }
 
 /** A write that is fenced by the lock's token, as in the documentation. */
@@ -121,7 +121,7 @@ test("waiters acquire the lock in arrival order across a leader failure", async 
   expect(tokens).toEqual([...tokens].sort((a, b) => a - b));
   expect(new Set(tokens).size).toBe(6);
   expect(await lockState()).toMatchObject({ holder: null, waiting: 0 });
-  const guarded = await settled(survivors, GUARDED);
+  const guarded = await callWithRetry(survivors, GUARDED);
   expect(guarded.body).toMatchObject({ value: "charlie", version: 5 });
 });
 
@@ -131,14 +131,14 @@ test("waiters at a stopping node get 503 and leave the queue", async () => {
   const lock = `${follower.url}/v3/lock/lock`;
   await take([follower], { owner: "a", ttl: LONG_S });
   await call(lock, { method: "POST", body: { name } });
-  const wish = { owner: "b", ttl: LONG_S, wait: LONG_S };
+  const lockRequest = { owner: "b", ttl: LONG_S, wait: LONG_S };
   const waiting = [
-    call(follower.url + URL, { method: "POST", body: wish }),
+    call(follower.url + URL, { method: "POST", body: lockRequest }),
     call(lock, { method: "POST", body: { name } }),
     call(`${follower.url}/v3/election/campaign`, { method: "POST", body: { name } }),
   ];
   const keysIn = async (prefix: string) => {
-    return (await settled(cluster.running, `/v1/kv?prefix=${prefix}&count_only=true`)).body[
+    return (await callWithRetry(cluster.running, `/v1/kv?prefix=${prefix}&count_only=true`)).body[
       "count"
     ];
   };

@@ -33,17 +33,17 @@ async function membersAt(node: { url: string }): Promise<readonly MemberBody[]> 
 }
 
 /** Formats the members as `n1 n2 +n4`, where a plus marks a learner. */
-async function seats(node: { url: string }): Promise<string> {
+async function formatMembers(node: { url: string }): Promise<string> {
   const members = await membersAt(node);
   return members.map(({ name, role }) => (role === "learner" ? `+${name}` : name)).join(" ");
 }
 
-async function seated(node: { url: string }, expected: string): Promise<void> {
-  await until(`the members are ${expected}`, async () => (await seats(node)) === expected);
+async function waitForMembers(node: { url: string }, expected: string): Promise<void> {
+  await until(`the members are ${expected}`, async () => (await formatMembers(node)) === expected);
 }
 
 /** Whether the node responds with 410 because it knows that it was removed. */
-async function isGone(node: { url: string }): Promise<boolean> {
+async function isRemoved(node: { url: string }): Promise<boolean> {
   return (await call(keyUrl(node, "k"))).status === 410;
 }
 
@@ -65,11 +65,11 @@ test("a fourth node joins under load, and is promoted automatically", async () =
   const cluster = await start();
   const writers = new Writers([...cluster.members], 8);
   await writers.more(200);
-  const n4 = await cluster.newcomer("n4");
+  const n4 = await cluster.createJoiner("n4");
   n4.start();
   await until("n4 is ready", () => n4.isReady());
-  await seated(first(cluster.members), "n1 n2 n3 n4");
-  await seated(n4, "n1 n2 n3 n4");
+  await waitForMembers(first(cluster.members), "n1 n2 n3 n4");
+  await waitForMembers(n4, "n1 n2 n3 n4");
   await writers.more(100);
   await writers.stop();
   expect([...writers.failures]).toEqual([]);
@@ -78,11 +78,11 @@ test("a fourth node joins under load, and is promoted automatically", async () =
 
 test("two nodes join at once, and the cluster then survives two failures", async () => {
   const cluster = await start();
-  const young = [await cluster.newcomer("n4"), await cluster.newcomer("n5")];
-  for (const member of young) member.start();
+  const joiners = [await cluster.createJoiner("n4"), await cluster.createJoiner("n5")];
+  for (const member of joiners) member.start();
   await cluster.ready();
-  for (const member of young) await seated(member, "n1 n2 n3 n4 n5");
-  await put(first(young), "k", "v");
+  for (const member of joiners) await waitForMembers(member, "n1 n2 n3 n4 n5");
+  await put(first(joiners), "k", "v");
   const leader = await cluster.leader();
   const [other] = await cluster.followers();
   await Promise.all([leader.kill(), other?.kill()]);
@@ -92,7 +92,7 @@ test("two nodes join at once, and the cluster then survives two failures", async
 
 test("a node killed during its first start resumes joining, and becomes a voter", async () => {
   const cluster = await start();
-  const n4 = await cluster.newcomer("n4");
+  const n4 = await cluster.createJoiner("n4");
   // Kill it after each stage: it stored its incarnation, became a member, and met its peers.
   for (const file of ["joining.txt", "identity.json", "peers.json"]) {
     n4.start();
@@ -101,7 +101,7 @@ test("a node killed during its first start resumes joining, and becomes a voter"
   }
   n4.start();
   await until("n4 is ready", () => n4.isReady());
-  await seated(n4, "n1 n2 n3 n4");
+  await waitForMembers(n4, "n1 n2 n3 n4");
   const own = (await membersAt(n4)).filter(({ name }) => name === "n4");
   expect(own).toMatchObject([{ role: "voter", outgoing: false, joining: false }]);
 });
@@ -112,7 +112,7 @@ test("a member is replaced in one step under load", async () => {
   const [old, other] = await cluster.followers();
   if (old === undefined || other === undefined) throw new Error("no followers");
   const writers = new Writers([leader, other], 8);
-  const n4 = await cluster.newcomer("n4");
+  const n4 = await cluster.createJoiner("n4");
   const announced = await call(`${other.url}/v1/cluster/members`, {
     method: "POST",
     body: { name: "n4", peer_url: n4.peerUrl, role: "learner" },
@@ -122,7 +122,7 @@ test("a member is replaced in one step under load", async () => {
   await until("n4 keeps up", async () =>
     (await membersAt(leader)).some(({ name, keeps_up }) => name === "n4" && keeps_up),
   );
-  expect(await seats(leader)).toBe("n1 n2 n3 +n4");
+  expect(await formatMembers(leader)).toBe("n1 n2 n3 +n4");
   const replaced = await call(`${other.url}/v1/cluster/members`, {
     method: "PATCH",
     body: { promote: ["n4"], remove: [old.name] },
@@ -130,8 +130,8 @@ test("a member is replaced in one step under load", async () => {
   expect(replaced.status).toBe(200);
   expect(replaced.body).toMatchObject({ changing: false });
   const names = [leader.name, other.name, "n4"].sort().join(" ");
-  await seated(n4, names);
-  await until("it is told that it was removed", () => isGone(old));
+  await waitForMembers(n4, names);
+  await until("it is told that it was removed", () => isRemoved(old));
   await writers.more(200);
   await writers.stop();
   expect([...writers.failures]).toEqual([]);
@@ -152,7 +152,7 @@ test("removing the leader fails no request elsewhere, and causes no later electi
   });
   expect(removed.status).toBe(200);
   await writers.more(200);
-  await until("it is told that it was removed", () => isGone(leader));
+  await until("it is told that it was removed", () => isRemoved(leader));
   const reply = await call(keyUrl(leader, "k"));
   expect(reply.status).toBe(410);
   expect(reply.body).toMatchObject({ code: "MEMBER_REMOVED", outcome: "not_applied" });
@@ -179,18 +179,20 @@ test("a removed member's name can be reused only with a new data directory", asy
   expect(removed.status).toBe(200);
   const left = removed.body["members"] as readonly MemberBody[];
   expect(left.map(({ name }) => name)).toEqual(rest.map(({ name }) => name));
-  await until("it is told that it was removed", () => isGone(gone));
+  await until("it is told that it was removed", () => isRemoved(gone));
   expect((await gone.stop()).code).toBe(0);
 
-  const again = await cluster.newcomer(gone.name, { "data-dir": gone.dataDir });
+  const again = await cluster.createJoiner(gone.name, { "data-dir": gone.dataDir });
   again.start();
-  await again.process.said(/was removed from the cluster: stop it, and move its data directory/);
-  expect(await seats(first(rest))).toBe(rest.map(({ name }) => name).join(" "));
+  await again.process.waitForLog(
+    /was removed from the cluster: stop it, and move its data directory/,
+  );
+  expect(await formatMembers(first(rest))).toBe(rest.map(({ name }) => name).join(" "));
   await again.kill();
 
   again.wipe();
   again.start();
-  await seated(first(rest), "n1 n2 n3");
+  await waitForMembers(first(rest), "n1 n2 n3");
   await until(`${gone.name} is ready`, () => again.isReady());
   await put(again, "k", "v");
 });
@@ -247,18 +249,18 @@ test("a member that removes itself through the etcd API responds with success", 
 
 test("a member that lost its data rejoins with --join, and counts toward the quorum", async () => {
   const cluster = await start();
-  const n4 = await cluster.newcomer("n4");
+  const n4 = await cluster.createJoiner("n4");
   n4.start();
   await until("n4 is ready", () => n4.isReady());
-  await seated(n4, "n1 n2 n3 n4");
+  await waitForMembers(n4, "n1 n2 n3 n4");
   await put(n4, "k", "v");
   await n4.kill();
   n4.wipe();
   n4.start();
-  await n4.process.said(/this node is recovering/);
-  await n4.process.said(/recovery is complete/);
+  await n4.process.waitForLog(/this node is recovering/);
+  await n4.process.waitForLog(/recovery is complete/);
   expect(await get(n4, "k")).toBe("v");
-  await seated(n4, "n1 n2 n3 n4");
+  await waitForMembers(n4, "n1 n2 n3 n4");
   // The quorum is three of four, so it needs the recovered member.
   await (await cluster.leader()).kill();
   await cluster.leader();
@@ -271,10 +273,10 @@ test("a member that lost its data rejoins with --join, and counts toward the quo
 test("a wiped sole founder starts a separate cluster, and can rejoin with --join", async () => {
   const cluster = await start({ size: 1 });
   const founder = first(cluster.members);
-  const [n2, n3] = [await cluster.newcomer("n2"), await cluster.newcomer("n3")];
+  const [n2, n3] = [await cluster.createJoiner("n2"), await cluster.createJoiner("n3")];
   for (const member of [n2, n3]) member.start();
   await cluster.ready();
-  await seated(n3, "n1 n2 n3");
+  await waitForMembers(n3, "n1 n2 n3");
   await put(founder, "k", "v");
   await Promise.all(cluster.members.map((member) => member.kill()));
   founder.wipe();
@@ -289,14 +291,16 @@ test("a wiped sole founder starts a separate cluster, and can rejoin with --join
   const said = n2.process.messages("error").join("\n");
   expect(said).toMatch(/refused: n1 at http:\S+ belongs to another cluster/);
 
-  await founder.process.said(/nodes of another cluster \(\w+\) treat this node as their member n1/);
+  await founder.process.waitForLog(
+    /nodes of another cluster \(\w+\) treat this node as their member n1/,
+  );
 
   await founder.kill();
   founder.wipe();
   founder.start({ join: n2.url }, ["initial-cluster"]);
-  await founder.process.said(/recovery is complete/);
+  await founder.process.waitForLog(/recovery is complete/);
   expect(await get(founder, "k")).toBe("v");
-  expect(await seats(founder)).toBe("n1 n2 n3");
+  expect(await formatMembers(founder)).toBe("n1 n2 n3");
 });
 
 test("a founder rolled back to its one-member state accepts no writes", async () => {
@@ -306,15 +310,18 @@ test("a founder rolled back to its one-member state accepts no writes", async ()
   await founder.stop();
   cpSync(founder.dataDir, copy, { recursive: true, filter: (path) => !path.endsWith(".sock") });
   founder.start();
-  const [n2, n3] = [await cluster.newcomer("n2"), await cluster.newcomer("n3")];
+  const [n2, n3] = [await cluster.createJoiner("n2"), await cluster.createJoiner("n3")];
   for (const member of [n2, n3]) member.start();
   await cluster.ready();
-  await seated(n3, "n1 n2 n3");
+  await waitForMembers(n3, "n1 n2 n3");
   await founder.stop();
   founder.wipe();
   cpSync(copy, founder.dataDir, { recursive: true });
   founder.start();
-  await founder.process.said(/put back to an older copy.*move its data directory aside/, 30_000);
+  await founder.process.waitForLog(
+    /put back to an older copy.*move its data directory aside/,
+    30_000,
+  );
   const refused = await call(keyUrl(founder, "k"), { method: "PUT", body: { value: "lost" } });
   expect(refused.body).toMatchObject({ code: "CORRUPT", outcome: "not_applied" });
   await put(n2, "k", "v");
@@ -327,7 +334,7 @@ test("--join with the data directory of another cluster is ignored and logged", 
   const used = first(other.members);
   await used.kill();
   used.start({ join: first(cluster.members).url }, ["initial-cluster"]);
-  await used.process.said(
+  await used.process.waitForLog(
     /--join names nodes of another cluster \(\w+\), but this --data-dir belongs/,
   );
   await until("it is what it was", () => used.isReady());

@@ -31,7 +31,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster[Symbol.asyncDispose]());
 
-async function look(at: { readonly url: string }): Promise<Overview> {
+async function overviewAt(at: { readonly url: string }): Promise<Overview> {
   return (await call(`${at.url}/v1/overview`)).body as unknown as Overview;
 }
 
@@ -91,7 +91,7 @@ test("the overview shows the write rate, and the new leader after a failover", a
   // Rates cover only the last seconds, so a stall could hide a single write.
   await until("writes are seen", async () => {
     await put(cluster.member("n1"), "k", "v");
-    return (await look(cluster.member("n2"))).rates.writes_per_s > 0;
+    return (await overviewAt(cluster.member("n2"))).rates.writes_per_s > 0;
   });
   const leader = await cluster.leader();
   const [witness = leader] = cluster.members.filter((member) => member !== leader);
@@ -102,7 +102,7 @@ test("the overview shows the write rate, and the new leader after a failover", a
   await leader.kill();
   // An overview may be from the middle of an election, or lack the report of a busy node.
   await eventually(async () => {
-    const after = await look(witness);
+    const after = await overviewAt(witness);
     expect([null, leader.name]).not.toContain(after.cluster.leader);
     expect(after.health).toEqual({
       state: "degraded",
@@ -118,10 +118,13 @@ test("the overview shows the write rate, and the new leader after a failover", a
   });
   leader.start();
   await cluster.ready();
-  await until("all is well", async () => (await look(witness)).health.state === "healthy");
+  await until("all is well", async () => (await overviewAt(witness)).health.state === "healthy");
   // A leader also reports that a member is back, unless it was elected in the meantime.
-  const isTold = ({ text }: { readonly text: string }) => text === `${leader.name} has started`;
-  await until("its start is told", async () => (await look(witness)).events.some(isTold));
+  const isStartEvent = ({ text }: { readonly text: string }) =>
+    text === `${leader.name} has started`;
+  await until("its start is told", async () =>
+    (await overviewAt(witness)).events.some(isStartEvent),
+  );
 });
 
 const toolMissing = ["prometheus", "promtool"].find((tool) => {

@@ -70,25 +70,28 @@ const withFiles: Step = ({ name }) => {
 };
 
 /** The `--initial-cluster` flag with this URL scheme. */
-function places(scheme: "http" | "https"): Settings {
+function initialClusterFlag(scheme: "http" | "https"): Settings {
   return { "initial-cluster": cluster.initialCluster.replaceAll("http:", `${scheme}:`) };
 }
 
 /** Restarts one node after the other with these flags. */
-async function roll(step: Step, nodes: readonly Member[] = cluster.members): Promise<void> {
+async function rollingRestart(
+  step: Step,
+  nodes: readonly Member[] = cluster.members,
+): Promise<void> {
   for (const node of nodes) {
     expect(await node.stop()).toEqual({ code: 0, signal: null });
     const settings = step(node);
     const process = node.start(settings);
     await until(`${node.name} is ready`, () => node.isReady());
     const { "initial-cluster": list } = settings;
-    if (list !== undefined) await isKnown(node, String(list));
+    if (list !== undefined) await waitForPeerUrl(node, String(list));
     expect(process.messages("fatal")).toEqual([]);
   }
 }
 
 /** Waits until the configuration has the URL of the node. */
-async function isKnown(node: Member, list: string): Promise<void> {
+async function waitForPeerUrl(node: Member, list: string): Promise<void> {
   const url = list.split(",").find((part) => part.startsWith(`${node.name}=`));
   const endpoints = [secured(node.url)];
   const client = new QuorateClient({ endpoints, ...certificates.identity("alice") });
@@ -110,9 +113,13 @@ async function asRoot(work: (client: QuorateClient) => Promise<unknown>): Promis
 
 test("no request fails while TLS and authentication are enabled and disabled", async () => {
   const plain = new Load("http");
-  await roll((node) => ({ ...withFiles(node), ...ALLOW_PLAIN }));
+  await rollingRestart((node) => ({ ...withFiles(node), ...ALLOW_PLAIN }));
   const secure = new Load("https");
-  await roll((node) => ({ ...withFiles(node), ...ALLOW_PLAIN, ...places("https") }));
+  await rollingRestart((node) => ({
+    ...withFiles(node),
+    ...ALLOW_PLAIN,
+    ...initialClusterFlag("https"),
+  }));
   await plain.stop();
   // The writer always presents Alice's certificate, which authenticates it from now on.
   await asRoot(async ({ users }) => {
@@ -122,17 +129,21 @@ test("no request fails while TLS and authentication are enabled and disabled", a
   });
   // Restarting one node is enough to test the last step.
   const first = cluster.member("n1");
-  await roll((node) => ({ ...withFiles(node), ...places("https") }), [first]);
+  await rollingRestart((node) => ({ ...withFiles(node), ...initialClusterFlag("https") }), [first]);
   const refused = await fetch(`${first.url}/version`);
   expect(await refused.json()).toMatchObject({ code: "TLS_REQUIRED" });
 
   const anonymous = await call(`${cluster.member("n2").url}/keys/https/`);
   expect(anonymous.body).toMatchObject({ code: "AUTH_REQUIRED" });
   await asRoot(({ users }) => users.disable());
-  await roll((node) => ({ ...withFiles(node), ...ALLOW_PLAIN, ...places("http") }));
+  await rollingRestart((node) => ({
+    ...withFiles(node),
+    ...ALLOW_PLAIN,
+    ...initialClusterFlag("http"),
+  }));
   await secure.stop();
   const again = new Load("http");
-  await roll(() => ({}));
+  await rollingRestart(() => ({}));
   await again.stop();
   for (const { written } of [plain, secure, again]) expect(written).toBeGreaterThan(10);
 });

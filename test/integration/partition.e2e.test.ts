@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { call, get, keyUrl, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
-import { startSteady } from "../support/steady.ts";
+import { startWithStableLeader } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 
 let cluster: Cluster;
@@ -54,7 +54,7 @@ test("an isolated leader steps down, and serves neither writes nor reads", async
 });
 
 test("an isolated follower rejoins without an election", async () => {
-  const leader = await startSteady(cluster);
+  const leader = await startWithStableLeader(cluster);
   const follower = cluster.member("n1");
   const term = (await leader.status())?.term;
   cluster.isolate(follower);

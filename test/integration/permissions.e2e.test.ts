@@ -28,10 +28,10 @@ const methods = etcdApi(new Backend({ gate: new Gate(), cluster: () => null }), 
   progressMs: 1,
   stableLeaderMs: 0,
 });
-type Asker = User | "anonymous";
-const ASKERS: readonly Asker[] = ["anonymous", ...USERS];
+type Caller = User | "anonymous";
+const CALLERS: readonly Caller[] = ["anonymous", ...USERS];
 
-interface Answer {
+interface RawResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, unknown>>;
   /** The body, or the first chunk of a stream. */
@@ -44,16 +44,16 @@ let url: string;
 /** The values of the placeholders in the rows. */
 const made: Record<string, string> = {};
 
-function headersOf(asker: Asker): Record<string, string> {
-  return asker === "anonymous" ? {} : basic(asker, asker);
+function headersOf(caller: Caller): Record<string, string> {
+  return caller === "anonymous" ? {} : basic(caller, caller);
 }
 
 /** Sends the path without normalizing it. Reads only the first chunk of a stream. */
-function ask(
+function sendRaw(
   [method, path]: readonly [string, string],
   body: unknown,
   headers: Record<string, string | string[]>,
-): Promise<Answer> {
+): Promise<RawResponse> {
   const type = body === undefined ? {} : { "content-type": "application/json" };
   return new Promise((resolve, reject) => {
     const { hostname, port } = new URL(url);
@@ -81,7 +81,7 @@ function ask(
 const LONG_TIMEOUT = { "quorate-timeout-ms": "60000" };
 
 async function asRoot(method: string, path: string, body?: unknown): Promise<string> {
-  const { status, text } = await ask([method, path], body, {
+  const { status, text } = await sendRaw([method, path], body, {
     ...LONG_TIMEOUT,
     ...headersOf("root"),
   });
@@ -93,7 +93,7 @@ beforeAll(async () => {
   cluster = await Cluster.start({ size: 1 });
   url = must(cluster.members[0], "a member").url;
   client = new RpcClient(url);
-  await ask(["PUT", "/v1/auth"], { enabled: true, password: "root" }, LONG_TIMEOUT);
+  await sendRaw(["PUT", "/v1/auth"], { enabled: true, password: "root" }, LONG_TIMEOUT);
   const permissions = (right: string) => PREFIXES.map((prefix) => ({ right, prefix }));
   await asRoot("PUT", "/v1/roles/reading", { permissions: permissions("read") });
   await asRoot("PUT", "/v1/roles/writing", { permissions: permissions("write") });
@@ -119,8 +119,8 @@ afterAll(async () => {
 });
 
 /** Fails if the client learns what only readers may know. */
-function keepsSecrets(asker: Asker, text: string, what: string): void {
-  if (asker === "reader" || asker === "root") return;
+function expectNoSecret(caller: Caller, text: string, what: string): void {
+  if (caller === "reader" || caller === "root") return;
   expect(text, what).not.toContain(SECRET);
   expect(text, what).not.toContain(Buffer.from(SECRET).toString("base64").slice(0, -4));
 }
@@ -142,25 +142,25 @@ const PLAIN_HEADERS = `
   request-id quorate-node quorate-leader quorate-term
 `.split(/\s+/);
 
-function checkHttp(asker: Asker, isAllowed: boolean, answer: Answer, what: string): void {
+function checkHttp(caller: Caller, isAllowed: boolean, answer: RawResponse, what: string): void {
   const { status, headers, text } = answer;
-  keepsSecrets(asker, `${text} ${JSON.stringify(headers)}`, what);
-  const refused = asker === "anonymous" ? 401 : 403;
+  expectNoSecret(caller, `${text} ${JSON.stringify(headers)}`, what);
+  const refused = caller === "anonymous" ? 401 : 403;
   if (isAllowed) return expect([401, 403], `${what}: ${text}`).not.toContain(status);
   expect(status, `${what}: ${text}`).toBe(refused);
-  const told = Object.keys(headers).filter((name) => !PLAIN_HEADERS.includes(name));
-  expect(told, what).toEqual([]);
+  const extraHeaders = Object.keys(headers).filter((name) => !PLAIN_HEADERS.includes(name));
+  expect(extraHeaders, what).toEqual([]);
   if (text === "") return;
   expect(JSON.parse(text), what).toMatchObject({ code: REFUSALS[refused], details: {} });
 }
 
 /** Denied users go first, because allowed users may delete the target of the request. */
-function inTurn(who: typeof OPEN | readonly User[]): readonly Asker[] {
-  return ASKERS.toSorted((a, b) => Number(mayBe(who, a)) - Number(mayBe(who, b)));
+function deniedFirst(who: typeof OPEN | readonly User[]): readonly Caller[] {
+  return CALLERS.toSorted((a, b) => Number(isPermitted(who, a)) - Number(isPermitted(who, b)));
 }
 
-function mayBe(who: typeof OPEN | readonly User[], asker: Asker): boolean {
-  return who === OPEN || (asker !== "anonymous" && who.includes(asker));
+function isPermitted(who: typeof OPEN | readonly User[], caller: Caller): boolean {
+  return who === OPEN || (caller !== "anonymous" && who.includes(caller));
 }
 
 test("every operation and gateway route has a row in the permission matrix", () => {
@@ -179,19 +179,19 @@ test.each(OPERATIONS.map((each) => [each.id, each] as const))("%s", async (id, o
   for (const [who, path, body] of httpRows[id] ?? []) {
     const heads = operation.methods.includes("get") && operation.isStream === undefined;
     for (const method of [...(heads ? ["head"] : []), ...operation.methods]) {
-      for (const asker of inTurn(who)) {
+      for (const caller of deniedFirst(who)) {
         const line = [method.toUpperCase(), filled(path)] as const;
-        const answer = await ask(line, filled(body), headersOf(asker));
-        checkHttp(asker, mayBe(who, asker), answer, `${asker}: ${line.join(" ")}`);
+        const answer = await sendRaw(line, filled(body), headersOf(caller));
+        checkHttp(caller, isPermitted(who, caller), answer, `${caller}: ${line.join(" ")}`);
       }
     }
   }
 });
 
 test.each(Object.entries(plainRows))("%s", async (path, who) => {
-  for (const asker of ASKERS) {
-    const { status } = await ask(["GET", path], undefined, headersOf(asker));
-    expect(status === 200, asker).toBe(mayBe(who, asker));
+  for (const caller of CALLERS) {
+    const { status } = await sendRaw(["GET", path], undefined, headersOf(caller));
+    expect(status === 200, caller).toBe(isPermitted(who, caller));
   }
 });
 
@@ -201,17 +201,17 @@ const DENIED = {
   user: "etcdserver: permission denied",
 };
 
-function checkRpc(asker: Asker, isAllowed: boolean, text: string, what: string): void {
-  keepsSecrets(asker, text, what);
-  const denied = DENIED[asker === "anonymous" ? asker : "user"];
+function checkRpc(caller: Caller, isAllowed: boolean, text: string, what: string): void {
+  expectNoSecret(caller, text, what);
+  const denied = DENIED[caller === "anonymous" ? caller : "user"];
   if (isAllowed) for (const each of Object.values(DENIED)) expect(text, what).not.toContain(each);
   else expect(text, what).toContain(denied);
 }
 
 /** The first response of a call and its status, as text. */
-async function firstOf(name: string, request: unknown, asker: Asker): Promise<string> {
+async function firstOf(name: string, request: unknown, caller: Caller): Promise<string> {
   const { method } = must(methods.get(`/${name}`), `no ${name}`);
-  const call = client.open<DescMessage, DescMessage>(method as never, headersOf(asker));
+  const call = client.open<DescMessage, DescMessage>(method as never, headersOf(caller));
   call.send(fromJson(method.input, request as JsonValue) as never);
   if (/^(unary|server_streaming)$/.test(method.methodKind)) call.stream.end();
   await new Promise((resolve) => call.stream.once("data", resolve).once("end", resolve));
@@ -224,14 +224,14 @@ async function firstOf(name: string, request: unknown, asker: Asker): Promise<st
 test.each(Object.entries(rpcRows))("%s", async (name, rows) => {
   const [service = "", method = ""] = name.split("/");
   for (const [who, request] of rows) {
-    for (const asker of inTurn(who)) {
-      if (name.endsWith("AuthDisable") && asker === "root") continue;
-      const isAllowed = mayBe(who, asker);
-      const what = `${asker}: ${name} ${JSON.stringify(request)}`;
-      checkRpc(asker, isAllowed, await firstOf(name, request, asker), what);
+    for (const caller of deniedFirst(who)) {
+      if (name.endsWith("AuthDisable") && caller === "root") continue;
+      const isAllowed = isPermitted(who, caller);
+      const what = `${caller}: ${name} ${JSON.stringify(request)}`;
+      checkRpc(caller, isAllowed, await firstOf(name, request, caller), what);
       for (const path of GATEWAY_PATHS[service]?.[method] ?? []) {
-        const { text } = await ask(["POST", `/v3/${path}`], request, headersOf(asker));
-        checkRpc(asker, isAllowed, text, `${what} as JSON`);
+        const { text } = await sendRaw(["POST", `/v3/${path}`], request, headersOf(caller));
+        checkRpc(caller, isAllowed, text, `${what} as JSON`);
       }
     }
   }

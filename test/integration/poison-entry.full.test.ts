@@ -56,7 +56,7 @@ test("a cluster that crashes on a committed entry recovers all earlier writes", 
   expect(recovered.stderr).toContain(`after entry ${index - 1} of term ${term}`);
   leader.start({}, ["initial-cluster"]);
   await until("it leads alone", () => leader.isReady());
-  const joiner = await cluster.newcomer("n4", { join: leader.url });
+  const joiner = await cluster.createJoiner("n4", { join: leader.url });
   joiner.start();
   await until("the new member is ready", () => joiner.isReady());
   expect(await statusOf(joiner, "after", "PUT")).toBeLessThan(300);

@@ -39,7 +39,7 @@ test("a restarted node serves its old state, and is ready only once caught up", 
   expect(await watchStart(node)).toEqual(before);
   const backup = await fetch(`${node.url}/v1/admin/backup?consistency=stale`);
   expect(Buffer.from(await backup.arrayBuffer()).includes("served")).toBe(true);
-  await restarted.said(/^a backup at revision \d+ may lack acknowledged writes/);
+  await restarted.waitForLog(/^a backup at revision \d+ may lack acknowledged writes/);
 
   // The node receives the leader's messages, but its own requests are dropped.
   node.proxy.heal();
@@ -48,7 +48,7 @@ test("a restarted node serves its old state, and is ready only once caught up", 
   expect(linearizable.status).not.toBe(200);
   expect(restarted.messages("info")).not.toContain(READY);
   cluster.heal();
-  await restarted.said(new RegExp(READY));
+  await restarted.waitForLog(new RegExp(READY));
   expect((await firstStaleRead(node)).body["value"]).toBe("missed");
   expect(await eventually(() => get(node, "k"))).toBe("missed");
 });

@@ -38,7 +38,7 @@ afterAll(async () => {
 });
 
 /** Opens a connection that sends `text` and never reads. */
-async function deaf(text: string, localAddress = "127.0.0.2"): Promise<Socket> {
+async function connectWithoutReading(text: string, localAddress = "127.0.0.2"): Promise<Socket> {
   const { port } = new URL(node.url);
   const socket = connect({ host: "127.0.0.1", port: Number(port), localAddress });
   socket.on("error", () => {}); // Resets are expected.
@@ -91,7 +91,7 @@ describe("clients that never read", () => {
     // Each watch has a different filter, so that none shares encoded events with another.
     for (const prefix of ["b", "bu", "bus", "busy", "busy/"]) {
       for (const events of ["put", "put,delete", "put,expire"]) {
-        await deaf(get(`/v1/watch?prefix=${prefix}&events=${events}`));
+        await connectWithoutReading(get(`/v1/watch?prefix=${prefix}&events=${events}`));
       }
     }
     const before = memory();
@@ -116,7 +116,7 @@ describe("clients that never read", () => {
     // Each byte takes six bytes in JSON, which makes 900 MiB for all watches.
     const value = "\u0001".repeat(MIB);
     for (let at = 1; at <= name.length; at++) {
-      await deaf(get(`/v1/watch?prefix=${name.slice(0, at)}`));
+      await connectWithoutReading(get(`/v1/watch?prefix=${name.slice(0, at)}`));
     }
     const before = memory();
     // This response contains no value, so it does not wait for memory behind the events.
@@ -140,7 +140,7 @@ describe("clients that never read", () => {
     const before = memory();
     const asked = [get("/v1/kv?prefix=large/"), get("/v1/kv/large/0?raw")];
     for (const each of asked) {
-      for (let at = 0; at < 4; at++) await deaf(each.repeat(100));
+      for (let at = 0; at < 4; at++) await connectWithoutReading(each.repeat(100));
     }
     let most = 0;
     for (let round = 0; round < 20; round++) {
@@ -158,7 +158,7 @@ test("abandoned long polls release their connections", async () => {
   const since = String(headers["quorate-revision"]);
   expect(since).toMatch(/^\d+$/);
   const poll = get(`/v1/kv/polled?since=${since}&wait=60s`);
-  for (let at = 0; at < 200; at++) await deaf(poll);
+  for (let at = 0; at < 200; at++) await connectWithoutReading(poll);
   await until("all have arrived", () => connections() === 200);
   for (const socket of sockets.splice(0)) socket.destroy();
   await until("their connections are closed", () => connections() === 0);
@@ -188,7 +188,7 @@ async function hold(count: number, localAddress: string): Promise<() => number> 
   let ended = 0;
   for (let at = 0; at < count; at += 100) {
     const batch = Array.from({ length: Math.min(100, count - at) }, async () => {
-      const socket = await deaf(get("/livez"), localAddress);
+      const socket = await connectWithoutReading(get("/livez"), localAddress);
       socket.once("close", () => {
         ended += 1;
       });

@@ -73,7 +73,7 @@ test("a data directory that cannot be created is fatal", async () => {
 
 test("the effective configuration is logged as flags", async () => {
   const process = node.start();
-  const line = await process.said(/^quorate .* starts:/);
+  const line = await process.waitForLog(/^quorate .* starts:/);
   expect(line).toContain(`--name n1 --data-dir ${node.dataDir} --client-listen 127.0.0.1:`);
   expect(line).toContain("--heartbeat-ms 100 --election-ms 500 ");
 });
@@ -82,7 +82,7 @@ test("HTTP responds with NOT_READY before there is a leader", async () => {
   await using three = await Cluster.start({ stopped: true });
   const lonely = three.members[0] as Member;
   const process = lonely.start();
-  await process.said(/waiting for the other members/);
+  await process.waitForLog(/waiting for the other members/);
   const reply = await call(keyUrl(lonely, "k"));
   expect(reply).toMatchObject({
     status: 503,

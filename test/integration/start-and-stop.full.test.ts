@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { call, keyUrl, put } from "../support/client.ts";
 import { Cluster, type ClusterOptions, type Member, serve } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";
-import { startSteady } from "../support/steady.ts";
+import { startWithStableLeader } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 
 /** Starts a cluster that is disposed of when the test ends. */
@@ -16,7 +16,7 @@ async function clusterOfThree(options: ClusterOptions = {}): Promise<Cluster> {
 /** A cluster whose leader survives stalls, and is slow to step down without followers. */
 async function steadyThree() {
   const three = await clusterOfThree({ stopped: true });
-  const leader = await startSteady(three);
+  const leader = await startWithStableLeader(three);
   return { three, leader, followers: three.members.filter((member) => member !== leader) };
 }
 
@@ -52,7 +52,9 @@ test("a node of another cluster is refused, and causes no election", async () =>
     "peer-listen": `127.0.0.1:${peerPort}`,
     "initial-cluster": urls,
   });
-  await process.said(/^refused: n2 .* belongs to another cluster.* recreated without the other/);
+  await process.waitForLog(
+    /^refused: n2 .* belongs to another cluster.* recreated without the other/,
+  );
   await process.kill();
   expect(await leader.status()).toMatchObject({ role: "leader", term: before?.term });
   expect(stranger?.isRunning).toBe(true);
@@ -73,7 +75,7 @@ async function leaderWithWrite() {
 test("on SIGTERM, in-flight requests complete and the exit code is 0", async () => {
   const { leader, followers, write } = await leaderWithWrite();
   const stopping = leader.stop();
-  await leader.process.said(/^SIGTERM/);
+  await leader.process.waitForLog(/^SIGTERM/);
   for (const follower of followers) follower.process.signal("SIGCONT");
   expect(await write).toMatchObject({ status: 200, body: { value: "v" } });
   expect(await stopping).toEqual({ code: 0, signal: null });
@@ -84,7 +86,7 @@ test("a second signal forces an immediate exit", async () => {
   const { leader, write } = await leaderWithWrite();
   const failed = write.catch(() => "cut off");
   leader.process.signal("SIGTERM");
-  await leader.process.said(/^SIGTERM/);
+  await leader.process.waitForLog(/^SIGTERM/);
   leader.process.signal("SIGTERM");
   expect(await leader.process.exited).toEqual({ code: 143, signal: null });
   expect(await failed).toBe("cut off");

@@ -27,7 +27,7 @@ const OUTPUTS = {
 } as const;
 
 /** Starts a single-node cluster, and waits until it has accepted a write. */
-async function lonelyNode(
+async function startSingleNode(
   output: keyof typeof OUTPUTS,
   name: string,
   onSpawn = (_pid: number) => {},
@@ -64,7 +64,7 @@ test("a node serves and stops cleanly when its log output is blocked or closed",
     ["nothing at all", "SIGTERM"],
   ] as const;
   const nodes = ends.map(async ([output, signal], at) => {
-    const { child, exited } = await lonelyNode(output, `told-${at}`);
+    const { child, exited } = await startSingleNode(output, `told-${at}`);
     child.kill(signal);
     expect([output, ...(await exited)]).toEqual([output, 0, null]);
   });
@@ -72,7 +72,7 @@ test("a node serves and stops cleanly when its log output is blocked or closed",
 });
 
 test("under systemd, SIGHUP does not stop a node without certificates", async () => {
-  const { child, exited } = await lonelyNode("the journal of systemd", "service");
+  const { child, exited } = await startSingleNode("the journal of systemd", "service");
   child.kill("SIGHUP");
   const journal = () => readFileSync(join(folder, "journal"), "utf8");
   await until("it has heard that", () => journal().includes("no certificates to reload"));
@@ -86,7 +86,7 @@ test("the unit's reload command does not end a node that is still starting", asy
   expect(script).toContain("kill -HUP");
   const loop = `for _ in $(seq 100); do ${script.replaceAll("$$", "$$")}; sleep 0.01; done`;
   let reloads = Promise.resolve<unknown>(null);
-  const { child, exited } = await lonelyNode("the journal of systemd", "reloaded", (pid) => {
+  const { child, exited } = await startSingleNode("the journal of systemd", "reloaded", (pid) => {
     reloads = once(
       spawn("sh", ["-c", loop], { env: { ...process.env, MAINPID: `${pid}` } }),
       "exit",
@@ -99,7 +99,7 @@ test("the unit's reload command does not end a node that is still starting", asy
 
 test("a node whose data directory is removed acknowledges no write, and exits", async () => {
   rmSync(join(folder, "full"), { force: true });
-  const { url, dataDir, exited } = await lonelyNode("a full pipe", "removed");
+  const { url, dataDir, exited } = await startSingleNode("a full pipe", "removed");
   rmSync(dataDir, { recursive: true });
   const write = await call(keyUrl({ url }, "k"), { method: "POST", body: { value: "lost" } }).catch(
     () => null,
@@ -116,9 +116,9 @@ test("a second signal forces an exit while the disk hangs", async () => {
   // Opening a FIFO blocks until its other end is opened.
   execFileSync("mkfifo", [join(node.dataDir, "wal-0000000000000001.log")]);
   const process = node.start();
-  await process.said(/^quorate .* starts: /);
+  await process.waitForLog(/^quorate .* starts: /);
   process.signal("SIGTERM");
-  await process.said(/^SIGTERM/);
+  await process.waitForLog(/^SIGTERM/);
   process.signal("SIGHUP");
   expect(await process.exited).toEqual({ code: 129, signal: null });
 });

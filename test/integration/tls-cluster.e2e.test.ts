@@ -20,8 +20,8 @@ let ports: readonly number[];
 
 beforeAll(async () => {
   certificates = await Certificates.make(join(folder, "certs"), ["n1", "n2", "n9"]);
-  await certificates.shifted("expired", -100, ["localhost"]);
-  await certificates.shifted("early", 100, ["localhost"]);
+  await certificates.issueWithOffset("expired", -100, ["localhost"]);
+  await certificates.issueWithOffset("early", 100, ["localhost"]);
   ports = await freePorts(8);
   start(0, { "client-cert-auth": "true" });
   await isReady(ports[0]);
@@ -51,7 +51,7 @@ async function isReady(port: number | undefined): Promise<void> {
 }
 
 /** The flags of a client that presents this certificate. */
-function shown(name: string): string[] {
+function clientFlags(name: string): string[] {
   const file = (ending: string) => certificates.file(`${name}.${ending}`);
   return ["--cacert", certificates.file("ca.crt"), "--cert", file("crt"), "--key", file("key")];
 }
@@ -59,15 +59,17 @@ function shown(name: string): string[] {
 test("a node joins over https only with a certificate for its own name", async () => {
   const settings = { join: `https://localhost:${ports[0]}` };
   const wrong = start(1, settings, "n9");
-  await wrong.said(
+  await wrong.waitForLog(
     /^refused: n1 at https:.* received a certificate that is for neither n2 nor 127/,
   );
-  await nodes[0]?.said(/^cannot reach n2 at https:.*certificate is not valid for 127\.0\.0\.1/);
+  await nodes[0]?.waitForLog(
+    /^cannot reach n2 at https:.*certificate is not valid for 127\.0\.0\.1/,
+  );
   await wrong.kill();
   start(1, settings);
   await isReady(ports[2]);
   const all = ["--endpoints", `https://localhost:${ports[0]},https://localhost:${ports[2]}`];
-  const { code, stdout } = await quorate(["status", ...all, ...shown("alice")]);
+  const { code, stdout } = await quorate(["status", ...all, ...clientFlags("alice")]);
   expect([code, stdout.trim().split("\n").length]).toEqual([0, 2]);
 });
 
@@ -116,13 +118,13 @@ test("each TLS mistake of a client gives a one-line error", async () => {
     const files = certificates.forClients(name);
     return start(2 + i, { ...files, "peer-listen": `127.0.0.1:${ports[5 + 2 * i]}` }, name);
   });
-  await Promise.all(bad.map((node) => node.said(/^clients: https:/)));
+  await Promise.all(bad.map((node) => node.waitForLog(/^clients: https:/)));
   const [plainPort = 0, peerPort = 0] = await freePorts(2);
   const plain = { name: "p", "data-dir": join(folder, "p") };
   const listen = { "client-listen": `127.0.0.1:${plainPort}`, "peer-listen": `[::1]:${peerPort}` };
   nodes.push(serve({ ...plain, ...listen }));
-  await nodes.at(-1)?.said(/^clients: http:/);
-  const alice = shown("alice");
+  await nodes.at(-1)?.waitForLog(/^clients: http:/);
+  const alice = clientFlags("alice");
   const mistakes: readonly [string, readonly string[], RegExp][] = [
     [https.replace("localhost", "127.0.0.1"), alice, /cert.* is not valid for 127\.0\.0\.1: use/],
     [https.replace("https", "http"), [], /TLS_REQUIRED: this port requires TLS: use https:/],
@@ -147,7 +149,7 @@ test("each TLS mistake of a client gives a one-line error", async () => {
 });
 
 /** Acts as a fake node, and resolves to the first bytes that it receives. */
-async function overheard(lure: (address: string) => unknown): Promise<string> {
+async function firstBytesSent(connectTo: (address: string) => unknown): Promise<string> {
   const first = Promise.withResolvers<Buffer>();
   const server = createServer((socket) => {
     socket
@@ -159,7 +161,7 @@ async function overheard(lure: (address: string) => unknown): Promise<string> {
   });
   onTestFinished(() => void server.close());
   await once(server.listen(0, "127.0.0.1"), "listening");
-  await lure(`127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await connectTo(`127.0.0.1:${(server.address() as AddressInfo).port}`);
   return (await first.promise).toString("latin1");
 }
 
@@ -168,7 +170,7 @@ const HANDSHAKE = "\x16\x03";
 
 test.each(["initial-cluster", "join"])("http:// in --%s still uses TLS", async (flag) => {
   const [clientPort, peerPort] = await freePorts(2);
-  const heard = await overheard((address) => {
+  const heard = await firstBytesSent((address) => {
     const founders = `n1=https://127.0.0.1:${peerPort},n2=http://${address}`;
     start(0, {
       "data-dir": join(folder, flag),
@@ -183,6 +185,6 @@ test.each(["initial-cluster", "join"])("http:// in --%s still uses TLS", async (
 
 test("with --cacert, an endpoint without a scheme gets no password in plain text", async () => {
   const flags = ["--cacert", certificates.file("ca.crt"), "--user", "root:secret"];
-  const heard = await overheard((address) => quorate(["status", "-e", address, ...flags]));
+  const heard = await firstBytesSent((address) => quorate(["status", "-e", address, ...flags]));
   expect(heard.slice(0, 2), heard).toBe(HANDSHAKE);
 });

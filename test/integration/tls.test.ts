@@ -48,8 +48,8 @@ beforeAll(async () => {
   own = await Certificates.make(join(folder, "own"), ["n1", "n2", "n3"]);
   foreign = await Certificates.make(join(folder, "foreign"), ["n2"]);
   for (const [name, hosts] of Object.entries({ user: [], node: ["n2"] })) {
-    await own.shifted(`expired-${name}`, -100, hosts);
-    await own.shifted(`early-${name}`, 100, hosts);
+    await own.issueWithOffset(`expired-${name}`, -100, hosts);
+    await own.issueWithOffset(`early-${name}`, 100, hosts);
     await own.folder.certify({ name: `revoked-${name}`, hosts });
     await own.folder.revoke(`revoked-${name}`);
   }
@@ -74,7 +74,7 @@ beforeAll(async () => {
     "client-crl-file": at("ca.crl"),
     "peer-crl-file": at("ca.crl"),
   });
-  await node.said(/^waiting for the other members/);
+  await node.waitForLog(/^waiting for the other members/);
 });
 
 afterAll(() => node.kill());
@@ -236,9 +236,11 @@ test("new connections use a renewed certificate, and open connections stay", asy
   await until("new connections get the new certificate", async () => (await serial()) !== before);
 
   writeFileSync(join(mounted, "..data", "tls.key"), "no key");
-  await node.said(/tls\.key is not PEM.*; the old files stay in use/);
+  await node.waitForLog(/tls\.key is not PEM.*; the old files stay in use/);
   mountNode("3", "n2");
-  await node.said(/tls\.key does not belong to the certificate .*; the old files stay in use/);
+  await node.waitForLog(
+    /tls\.key does not belong to the certificate .*; the old files stay in use/,
+  );
   expect(await serial()).not.toBe(before);
   mountNode("4");
 

@@ -98,7 +98,7 @@ test("a node of 0.1 that joins a newer cluster is refused until it is upgraded",
   for (let left = 40; left > 0; left--) {
     await call(keyUrl(leader, "k"), { method: "POST", body: { value: "v" } });
   }
-  const late = await cluster.newcomer("n2");
+  const late = await cluster.createJoiner("n2");
   late.program = join(old.folder, "main.js");
   late.start();
   const hasLogged = ({ process }: Member, text: string) =>

@@ -3,8 +3,8 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { validateStream } from "../watch/validate.ts";
 import { call, type Reply } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
-import { KnownWriters } from "./known-writers.ts";
-import { settled } from "../support/retry.ts";
+import { RecordingWriters } from "./recording-writers.ts";
+import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 import { WatchClient } from "../support/watch-client.ts";
 
@@ -25,9 +25,13 @@ function watchFrom(nodes: readonly Member[], since: number): WatchClient {
 }
 
 /** Waits for the last change, and compares the received events with the writers' history. */
-async function expectTruth(
+async function expectEventsMatchHistory(
   watch: WatchClient,
-  { writers, since, compacted = 0 }: { writers: KnownWriters; since: number; compacted?: number },
+  {
+    writers,
+    since,
+    compacted = 0,
+  }: { writers: RecordingWriters; since: number; compacted?: number },
 ): Promise<void> {
   const { history } = writers;
   const completeTo = history.at(-1)?.revision ?? 0;
@@ -41,16 +45,16 @@ async function expectTruth(
 }
 
 /** Checks that every node can replay all events from its history. */
-async function expectReplays(writers: KnownWriters, since: number): Promise<void> {
+async function expectReplays(writers: RecordingWriters, since: number): Promise<void> {
   for (const member of cluster.members) {
-    await expectTruth(watchFrom([member], since), { writers, since });
+    await expectEventsMatchHistory(watchFrom([member], since), { writers, since });
   }
 }
 
 test("no event is lost or duplicated when the leader and the serving node die", async () => {
   const leader = await cluster.leader();
   const [serving, other] = (await cluster.followers()) as [Member, Member];
-  const writers = new KnownWriters(cluster.members, WRITERS);
+  const writers = new RecordingWriters(cluster.members, WRITERS);
   const watch = watchFrom([serving, other, leader], 0);
   await writers.more(100);
   for (const victim of [leader, serving]) {
@@ -63,7 +67,7 @@ test("no event is lost or duplicated when the leader and the serving node die", 
   await (await cluster.leader()).kill();
   await writers.more(100);
   await writers.stop();
-  await expectTruth(watch, { writers, since: 0 });
+  await expectEventsMatchHistory(watch, { writers, since: 0 });
   for (const member of cluster.members) if (!member.isRunning) member.start();
   await cluster.ready();
   await expectReplays(writers, 0);
@@ -72,37 +76,37 @@ test("no event is lost or duplicated when the leader and the serving node die", 
 test("events stay complete and ordered when the serving node installs a snapshot", async () => {
   const leader = await cluster.leader();
   const [serving, other] = (await cluster.followers()) as [Member, Member];
-  const writers = new KnownWriters([other, leader], WRITERS);
+  const writers = new RecordingWriters([other, leader], WRITERS);
   const watch = watchFrom([serving], 0);
   await writers.more(50);
   await until("it is told of changes", () => watch.revision > 10);
   serving.process.signal("SIGSTOP");
   await writers.more(1_000);
   serving.process.signal("SIGCONT");
-  await serving.process.said(/^snapshot \d+ installed/);
+  await serving.process.waitForLog(/^snapshot \d+ installed/);
   await writers.more(100);
   await writers.stop();
-  await expectTruth(watch, { writers, since: 0 });
+  await expectEventsMatchHistory(watch, { writers, since: 0 });
   await expectReplays(writers, 0);
 });
 
 test("an open watch survives compaction, and a late one gets REVISION_COMPACTED", async () => {
   const [serving] = (await cluster.followers()) as [Member];
-  const writers = new KnownWriters(cluster.members, WRITERS);
+  const writers = new RecordingWriters(cluster.members, WRITERS);
   const watch = watchFrom([serving], 0);
   await writers.more(50);
   await fillHistory();
   await writers.more(50);
   await writers.stop();
   const compacted = await endOfCompaction();
-  await expectTruth(watch, { writers, since: 0, compacted });
+  await expectEventsMatchHistory(watch, { writers, since: 0, compacted });
   expect(watch.streams).toBe(1);
 
   for (const member of cluster.members) {
     const late = await call(`${member.url}/v1/watch?prefix=w/&since=${compacted - 2}`);
     expect(late).toMatchObject({ status: 410, body: { code: "REVISION_COMPACTED" } });
     const since = compacted - 1;
-    await expectTruth(watchFrom([member], since), { writers, since, compacted });
+    await expectEventsMatchHistory(watchFrom([member], since), { writers, since, compacted });
   }
 });
 
@@ -110,7 +114,7 @@ test("an open watch survives compaction, and a late one gets REVISION_COMPACTED"
 async function fillHistory(): Promise<void> {
   const body = { value: "x".repeat(MIB - 100) };
   const isForgotten = async () => {
-    await settled(cluster.members, "/v1/kv/ballast", { method: "PUT", body });
+    await callWithRetry(cluster.members, "/v1/kv/ballast", { method: "PUT", body });
     const [status] = await storeStatuses();
     return Number(status?.["compact_revision"]) > 1;
   };
@@ -121,7 +125,7 @@ async function fillHistory(): Promise<void> {
 async function endOfCompaction(): Promise<number> {
   const revisionAtEnd = async () => {
     // Compacted versions are freed by later commands.
-    await settled(cluster.members, "/v1/kv/follows", { method: "PUT", body: { value: "v" } });
+    await callWithRetry(cluster.members, "/v1/kv/follows", { method: "PUT", body: { value: "v" } });
     const statuses = await storeStatuses();
     const isSmall = statuses.every((status) => Number(status["history_bytes"]) <= HISTORY_BYTES);
     const [revision, ...others] = new Set(statuses.map((status) => status["compact_revision"]));

@@ -5,7 +5,7 @@ import { must } from "../../src/lib/assert.ts";
 import { browserPath, FOREIGN_HOST, launchBrowser, PAGE, servePage } from "../support/browser.ts";
 import { call, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
-import { startSteady } from "../support/steady.ts";
+import { startWithStableLeader } from "../support/stable-leader.ts";
 
 describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a page", () => {
   let browser: Browser;
@@ -21,7 +21,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
     cluster = await Cluster.start({ size: 2, stopped: true });
     strict = cluster.member("n1");
     [friendly, browser] = await Promise.all([
-      startSteady(cluster, { "allow-origin": `http://127.0.0.1:${site.port}` }),
+      startWithStableLeader(cluster, { "allow-origin": `http://127.0.0.1:${site.port}` }),
       launchBrowser(must(browserPath, "skipped without")),
     ]);
     page = await browser.newPage();

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { decodeText, parseJson } from "../../src/lib/node-text.ts";
 import { withScheme } from "../../src/lib/node-url.ts";
 import { parseBoolean, parseDuration, parseList, parseSize } from "../../src/lib/parse.ts";
-import { SAVED_AS } from "../support/saved-as.ts";
+import { SAVED_AS } from "../support/text-encodings.ts";
 
 test.each([
   [parseSize, { 4096: 4096, "2GB": 2e9, "2G": 2e9, "2Gi": 2 ** 31, "1.5 MiB": 1_572_864 }],

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { type CommandResult, run } from "./command.ts";
 import { filesOf, type Mutation } from "./mutation.ts";
-import { reachOf } from "../support/reach.ts";
+import { transitiveImports } from "../support/import-graph.ts";
 
 /** Ordered from cheapest to most expensive. */
 export const LAYERS = ["script", "unit", "storage", "simulator", "integration"] as const;
@@ -56,7 +56,7 @@ const EVERYWHERE: Partial<Record<Layer, string>> = {
 export function filesFor(layer: Layer, mutation: Mutation): readonly string[] | null {
   const test = EVERYWHERE[layer];
   if (test !== undefined) {
-    const reach = reachOf(ROOT, test);
+    const reach = transitiveImports(ROOT, test);
     return filesOf(mutation).some((file) => reach.has(file)) ? [test] : null;
   }
   const isIntegration = (file: string) => file.startsWith("test/integration/");

@@ -41,7 +41,7 @@ export function launchBrowser(executablePath: string): Promise<Browser> {
 }
 
 /** A page that makes cross-origin requests. Tests call its functions by name. */
-export const PAGE = readFileSync(join(import.meta.dirname, "stranger.html"), "utf8");
+export const PAGE = readFileSync(join(import.meta.dirname, "cross-origin.html"), "utf8");
 
 /** Serves the page. Returns the port and a function that stops the server. */
 export async function servePage() {

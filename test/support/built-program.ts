@@ -3,12 +3,12 @@ import { rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join, relative } from "node:path";
 import type { TestProject } from "vitest/node";
-import { reachOf } from "./reach.ts";
+import { transitiveImports } from "./import-graph.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 
 function startsProgram(testFile: string): boolean {
-  return reachOf(ROOT, relative(ROOT, testFile)).has("test/support/node-process.ts");
+  return transitiveImports(ROOT, relative(ROOT, testFile)).has("test/support/node-process.ts");
 }
 
 /** Vitest calls this before the tests. Their processes inherit the environment. */

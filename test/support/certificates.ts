@@ -39,7 +39,7 @@ export class Certificates {
   }
 
   /** Issues a certificate whose validity starts `days` days from now. */
-  async shifted(name: string, days: number, hosts: readonly string[] = []): Promise<void> {
+  async issueWithOffset(name: string, days: number, hosts: readonly string[] = []): Promise<void> {
     const folder = new CertsFolder(this.path, DAYS, Date.now() + days * DAY_MS);
     await folder.certify({ name, hosts });
   }

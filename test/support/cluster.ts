@@ -208,7 +208,7 @@ export class Cluster {
   }
 
   /** Creates a member that joins through the running nodes when it is started. */
-  async newcomer(name: string, settings: Settings = {}): Promise<Member> {
+  async createJoiner(name: string, settings: Settings = {}): Promise<Member> {
     const [clientPort = 0, peerPort = 0] = await freePorts(2);
     const dataDir = String(settings["data-dir"] ?? join(this.folder, `${name}-new`));
     const own: Settings = {

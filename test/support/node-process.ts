@@ -12,13 +12,13 @@ const SOURCE = join(ROOT, "src", "main.ts");
 export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 
 /** A performance warning. A busy machine can cause one at any time. */
-const LONG_TURN = /^the event loop was blocked for/;
+const EVENT_LOOP_WARNING = /^the event loop was blocked for/;
 
 /** Also a performance warning, which a busy disk can cause at any time. */
 const SLOW_DISK = /^the disk or the machine is slow/;
 
 /** Throws if a node has logged a contained exception. In a listener, that fails the whole run. */
-export function refuseInternalError(line: string): void {
+export function throwOnInternalError(line: string): void {
   if (line.includes("internal error in ")) throw new Error(`a node has a bug: ${line}`);
 }
 
@@ -66,7 +66,7 @@ export class NodeProcess {
     createInterface(child.stdout).on("line", (line) => {
       const parsed = JSON.parse(line) as LogLine;
       this.lines.push(parsed);
-      refuseInternalError(line);
+      throwOnInternalError(line);
     });
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
       this.stderr += text;
@@ -94,7 +94,9 @@ export class NodeProcess {
 
   /** The messages of one log level, except warnings about a blocked event loop. */
   messages(level: string): string[] {
-    const lines = this.lines.filter((line) => line.level === level && !LONG_TURN.test(line.msg));
+    const lines = this.lines.filter(
+      (line) => line.level === level && !EVENT_LOOP_WARNING.test(line.msg),
+    );
     return lines.map(({ msg }) => msg);
   }
 
@@ -105,11 +107,11 @@ export class NodeProcess {
 
   /** The warnings about a blocked event loop. They are for reports: no test fails on them. */
   longTurns(): string[] {
-    return this.lines.map(({ msg }) => msg).filter((msg) => LONG_TURN.test(msg));
+    return this.lines.map(({ msg }) => msg).filter((msg) => EVENT_LOOP_WARNING.test(msg));
   }
 
   /** Waits for a log message that matches, and returns it. */
-  async said(pattern: RegExp, timeoutMs?: number): Promise<string> {
+  async waitForLog(pattern: RegExp, timeoutMs?: number): Promise<string> {
     const find = () => this.lines.find(({ msg }) => pattern.test(msg))?.msg ?? null;
     return until(`a line like ${String(pattern)}`, find, timeoutMs);
   }

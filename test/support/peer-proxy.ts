@@ -26,8 +26,8 @@ export class PeerProxy {
   readonly #server: Server;
   readonly #connections = new Map<Socket, Connection>();
   /** The nodes whose requests are dropped, and the nodes whose responses are dropped. */
-  readonly #mute = new Set<string>();
-  readonly #deaf = new Set<string>();
+  readonly #droppingRequests = new Set<string>();
+  readonly #droppingResponses = new Set<string>();
   #delay: Delay | null = null;
   #newTap: () => Tap = () => () => {};
 
@@ -49,22 +49,22 @@ export class PeerProxy {
 
   /** Drops all requests from this node, and all responses to it. */
   cut(from: string): void {
-    this.loseRequests(from);
-    this.loseAnswers(from);
+    this.dropRequests(from);
+    this.dropResponses(from);
   }
 
-  loseRequests(from: string): void {
-    this.#mute.add(from);
+  dropRequests(from: string): void {
+    this.#droppingRequests.add(from);
   }
 
   /** Delivers this node's requests, but drops the responses. */
-  loseAnswers(from: string): void {
-    this.#deaf.add(from);
+  dropResponses(from: string): void {
+    this.#droppingResponses.add(from);
   }
 
   /** Whether this node's requests get through. */
-  hears(from: string): boolean {
-    return !this.#mute.has(from);
+  deliversFrom(from: string): boolean {
+    return !this.#droppingRequests.has(from);
   }
 
   /** Delays all further traffic. Null removes the delay. */
@@ -82,12 +82,12 @@ export class PeerProxy {
 
   heal(): void {
     for (const [near, { from, far }] of this.#connections) {
-      if (!this.#mute.has(from) && !this.#deaf.has(from)) continue;
+      if (!this.#droppingRequests.has(from) && !this.#droppingResponses.has(from)) continue;
       near.destroy();
       far.destroy();
     }
-    this.#mute.clear();
-    this.#deaf.clear();
+    this.#droppingRequests.clear();
+    this.#droppingResponses.clear();
     this.#delay = null;
   }
 
@@ -110,8 +110,8 @@ export class PeerProxy {
       this.#connections.delete(near);
     };
     for (const socket of [near, far]) socket.on("error", end).on("close", end);
-    const toFar = this.#pipe(far, () => this.#mute.has(connection.from));
-    const toNear = this.#pipe(near, () => this.#deaf.has(connection.from));
+    const toFar = this.#pipe(far, () => this.#droppingRequests.has(connection.from));
+    const toNear = this.#pipe(near, () => this.#droppingResponses.has(connection.from));
     near.on("data", (chunk: Buffer) => {
       const [, from] = /^quorate-from: (\S+)/im.exec(chunk.toString("latin1")) ?? [];
       if (from !== undefined) connection.from = from;

@@ -7,29 +7,29 @@ interface Node {
 }
 
 /** A response, and the number of attempts that it took. */
-export interface Settled extends Reply {
+export interface RetriedReply extends Reply {
   readonly attempts: number;
 }
 
 /** Long enough for several elections on a busy machine. */
-const SETTLED_MS = 30_000;
+const RETRY_TIMEOUT_MS = 30_000;
 
 /**
  * Sends the request to each node in order until one responds with a status below 500. A request
  * without an idempotency key may be applied more than once. Fails after 30 seconds.
  */
-export function settled(
+export function callWithRetry(
   nodes: readonly Node[],
   path: string,
   options: CallOptions = {},
-): Promise<Settled> {
+): Promise<RetriedReply> {
   let attempts = 0;
-  const ask = async () => {
+  const attempt = async () => {
     const node = nodes[attempts++ % nodes.length];
     if (node === undefined) throw new Error("no nodes");
     // A network error is retried, although the request may have been applied.
     const reply = await call(`${node.url}${path}`, options).catch(() => null);
     return reply !== null && reply.status < 500 && { ...reply, attempts };
   };
-  return until(`an answer to ${options.method ?? "GET"} ${path}`, ask, SETTLED_MS);
+  return until(`an answer to ${options.method ?? "GET"} ${path}`, attempt, RETRY_TIMEOUT_MS);
 }

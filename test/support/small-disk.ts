@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { temporaryDirectory } from "./cluster.ts";
 
 const MIB = 1024 * 1024;
-const FOREIGN = "something-else";
+const FILLER_FILE = "something-else";
 
 /** Whether this process can mount a file system, which requires root on Linux. */
 export function canMount(): boolean {
@@ -39,7 +39,7 @@ export class SmallDisk {
 
   /** Fills all free space with an unrelated file. */
   fill(): void {
-    const file = join(this.#path, FOREIGN);
+    const file = join(this.#path, FILLER_FILE);
     for (let size = MIB; size >= 4096; size /= 2) {
       while (this.freeBytes >= size) writeFileSync(file, new Uint8Array(size), { flag: "a" });
     }
@@ -47,7 +47,7 @@ export class SmallDisk {
 
   /** Removes the file that `fill` created. */
   clear(): void {
-    rmSync(join(this.#path, FOREIGN), { force: true });
+    rmSync(join(this.#path, FILLER_FILE), { force: true });
   }
 
   [Symbol.dispose](): void {

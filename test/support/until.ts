@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 /** The interval grows with the wait, because polling takes CPU time from the nodes. */
 const POLL = { minMs: 10, maxMs: 100, shareOfWait: 1 / 10 } as const;
 /** Long enough for a heavily loaded machine. Only failing tests wait this long. */
-const PATIENCE_MS = 120_000;
+const DEFAULT_TIMEOUT_MS = 120_000;
 
 /**
  * Polls until `check` returns neither null nor false, and returns that result. After `timeoutMs`,
@@ -13,7 +13,7 @@ const PATIENCE_MS = 120_000;
 export async function until<T>(
   what: string,
   check: () => Promise<T | null | false> | T | null | false,
-  timeoutMs = PATIENCE_MS,
+  timeoutMs = DEFAULT_TIMEOUT_MS,
 ): Promise<T> {
   const startedAt = performance.now();
   for (;;) {

@@ -49,8 +49,8 @@ export class WatchClient {
     for (let at = 0; !this.#abort.signal.aborted; at++) {
       const node = this.#nodes[at % this.#nodes.length];
       if (node === undefined) throw new Error("no nodes");
-      await this.#stream(node).catch(passOverCuts);
-      this.#keepWhole();
+      await this.#stream(node).catch(ignoreConnectionError);
+      this.#dropPartialTransaction();
       await sleep(PAUSE_MS);
     }
   }
@@ -74,7 +74,7 @@ export class WatchClient {
   }
 
   /** Drops the messages after the last id. They are a partial transaction, and are resent. */
-  #keepWhole(): void {
+  #dropPartialTransaction(): void {
     const { messages } = this.#reader;
     const end = messages.findLastIndex(({ id }) => id !== null) + 1;
     this.#before.push(...messages.slice(0, end));
@@ -83,7 +83,7 @@ export class WatchClient {
 }
 
 /** Ignores connection errors, which are expected while a node is down. */
-function passOverCuts(error: unknown): void {
+function ignoreConnectionError(error: unknown): void {
   const isOfConnection = error instanceof Error && "code" in error;
   if (!isOfConnection) throw error;
 }

@@ -54,12 +54,12 @@ export class Writers {
   async more(count: number): Promise<void> {
     const target = this.count + count;
     // Overshoot, so that writes are still in flight during the test's next step.
-    this.hurry(count + 2 * this.#running.length);
+    this.runAtFullSpeed(count + 2 * this.#running.length);
     await until(`${count} more writes`, () => this.count >= target);
   }
 
   /** Runs at full speed for this many more writes. */
-  hurry(count: number): void {
+  runAtFullSpeed(count: number): void {
     this.#target = this.count + count;
   }
 

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { CertsFolder } from "../../src/tls/certs/folder.ts";
 import { readTlsFiles } from "../../src/cli/tls-flags.ts";
 import { readCredentials } from "../../src/tls/credentials.ts";
-import { SAVED_AS } from "../support/saved-as.ts";
+import { SAVED_AS } from "../support/text-encodings.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 const BRAINPOOL = `-----BEGIN CERTIFICATE-----

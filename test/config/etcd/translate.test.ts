@@ -8,7 +8,7 @@ import { etcdArguments } from "../../../src/cli/etcd-command.ts";
 import { etcdFlags } from "../../../src/config/etcd/flags.ts";
 import { ignoredVariableWarnings, parseArguments } from "../../../src/config/etcd/sources.ts";
 import { translate } from "../../../src/config/etcd/translate.ts";
-import { SAVED_AS } from "../../support/saved-as.ts";
+import { SAVED_AS } from "../../support/text-encodings.ts";
 import { temporaryFolder } from "../../bootstrap/data-dirs.ts";
 
 type Env = Record<string, string>;

@@ -1,12 +1,12 @@
 /** A client that keeps a lease alive, and records the time of its last renewal. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { settled } from "../support/retry.ts";
+import { callWithRetry } from "../support/retry.ts";
 
 interface Node {
   readonly url: string;
 }
 
-export interface KeeperOptions {
+export interface LeaseRenewerOptions {
   /** The nodes to try, in order. */
   readonly nodes: readonly Node[];
   /** The key to attach to the lease. */
@@ -18,7 +18,7 @@ export interface KeeperOptions {
 const PAUSE_MS = 150;
 
 /** Renews through nodes that may die, until it is stopped or the lease is gone. */
-export class Keeper {
+export class LeaseRenewer {
   /** How many renewals were confirmed. */
   renewals = 0;
   /** The time at which a node reported that the lease does not exist, or null. */
@@ -26,29 +26,29 @@ export class Keeper {
   /** The last confirmed renewal took effect between these two times. */
   sentAt = 0;
   confirmedAt = 0;
-  readonly #options: KeeperOptions;
+  readonly #options: LeaseRenewerOptions;
   readonly #path: string;
   readonly #running: Promise<void>;
   #isStopping = false;
 
-  private constructor(options: KeeperOptions, path: string) {
+  private constructor(options: LeaseRenewerOptions, path: string) {
     this.#options = options;
     this.#path = path;
     this.#running = this.#run();
   }
 
   /** Grants a lease, attaches the key, and starts renewing. */
-  static async start(options: KeeperOptions): Promise<Keeper> {
+  static async start(options: LeaseRenewerOptions): Promise<LeaseRenewer> {
     const { nodes, key, ttlMs } = options;
     const body = { ttl: ttlMs / 1_000 };
-    const granted = await settled(nodes, "/v1/leases", { method: "POST", body });
+    const granted = await callWithRetry(nodes, "/v1/leases", { method: "POST", body });
     const id = String(granted.body["id"]);
-    const put = await settled(nodes, `/v1/kv/${key}?lease=${id}`, {
+    const put = await callWithRetry(nodes, `/v1/kv/${key}?lease=${id}`, {
       method: "PUT",
       body: { value: "kept" },
     });
     if (put.status !== 201) throw new Error(`put ${key}: ${JSON.stringify(put.body)}`);
-    return new Keeper(options, `/v1/leases/${id}`);
+    return new LeaseRenewer(options, `/v1/leases/${id}`);
   }
 
   /** Stops renewing. No renewal is in flight when this resolves. */
@@ -63,7 +63,7 @@ export class Keeper {
     const options = { method: "PUT", timeoutMs: ttlMs / 4 } as const;
     while (!this.#isStopping && this.lostAt === null) {
       const sentAt = performance.now();
-      const reply = await settled(nodes, this.#path, options);
+      const reply = await callWithRetry(nodes, this.#path, options);
       if (reply.status === 200) {
         // The send time is known only if the request was not retried.
         this.sentAt = reply.attempts === 1 ? sentAt : this.sentAt;

@@ -39,7 +39,7 @@ test("a recreated cluster has a new id, resets old watches, and accepts a new no
   expect((await listed.next()).value).toMatchObject({ type: "reset" });
   await Promise.all([events.return?.(), listed.return?.()]);
 
-  const n3 = await cluster.newcomer("n3");
+  const n3 = await cluster.createJoiner("n3");
   n3.start();
   await cluster.ready();
   expect(await get(n3, "c")).toBe("v");

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import { call } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
-import { names, Regrowth } from "./regrowth.ts";
+import { names, NodeReplacement } from "./replace-nodes.ts";
 
 async function hashesOf(members: readonly Member[], revision: unknown): Promise<unknown[]> {
   const path = `/v1/admin/hash?revision=${String(revision)}`;
@@ -15,7 +15,7 @@ test("replacing every node under 64 writers fails no request and loses no write"
 }, async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster[Symbol.asyncDispose]());
-  const growth = new Regrowth(cluster);
+  const growth = new NodeReplacement(cluster);
   const { writers } = growth;
   await growth.replaceAll();
   await writers.stop();

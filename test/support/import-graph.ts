@@ -7,7 +7,7 @@ const IMPORT = /^(?:import|export)\s(?!type\b)[^;"]*?from "(\.[^"]+)";/gms;
 const imports = new Map<string, readonly string[]>();
 
 /** The transitive imports of a test file or of a folder of tests, relative to `root`. */
-export function reachOf(root: string, test: string): ReadonlySet<string> {
+export function transitiveImports(root: string, test: string): ReadonlySet<string> {
   const found = new Set<string>();
   const waiting = [...testsIn(root, test)];
   for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {

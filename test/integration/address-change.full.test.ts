@@ -20,13 +20,13 @@ beforeAll(async () => {
 afterAll(() => cluster[Symbol.asyncDispose]());
 
 /** Returns the member with new ports, without starting it. */
-async function elsewhere(name: string, host = "127.0.0.1"): Promise<Member> {
+async function withNewPorts(name: string, host = "127.0.0.1"): Promise<Member> {
   const [clientPort, peerPort] = await freePorts(2);
-  return placeAt(name, `127.0.0.1:${clientPort}`, { "peer-url": `http://${host}:${peerPort}` });
+  return withAddress(name, `127.0.0.1:${clientPort}`, { "peer-url": `http://${host}:${peerPort}` });
 }
 
 /** Returns the member with this client address and the peer URL in `settings`. */
-function placeAt(name: string, clientListen: string, settings: Settings): Member {
+function withAddress(name: string, clientListen: string, settings: Settings): Member {
   const { port } = new URL(String(settings["peer-url"]));
   const all: Settings = {
     name,
@@ -56,7 +56,7 @@ function three(): readonly Member[] {
 }
 
 /** Checks that all nodes are ready and agree on addresses and data, and writes a new value. */
-async function isWhole(): Promise<void> {
+async function expectConverged(): Promise<void> {
   await cluster.ready();
   const places = three();
   const leader = await cluster.leader();
@@ -81,7 +81,7 @@ async function isWhole(): Promise<void> {
 
 test("all members move at once, with the new addresses in --initial-cluster", async () => {
   await stopAll();
-  const places = await Promise.all(["n1", "n2", "n3"].map((name) => elsewhere(name)));
+  const places = await Promise.all(["n1", "n2", "n3"].map((name) => withNewPorts(name)));
   const [n1] = places;
   const refused = n1?.start({ "initial-cluster": `n1=${n1.peerUrl},n8=http://h:1,n9=http://h:2` });
   expect((await refused?.exited)?.code).toBe(1);
@@ -90,7 +90,7 @@ test("all members move at once, with the new addresses in --initial-cluster", as
   ]);
   firstList = listOf(places);
   for (const place of places) place.start({ "initial-cluster": firstList });
-  await isWhole();
+  await expectConverged();
 });
 
 /** Transfers leadership to this member. */
@@ -107,20 +107,20 @@ async function lead(place: Member): Promise<void> {
 /** Moves n1, makes it the leader, and runs `work`. Then starts n2 at a new address too. */
 async function moveTwo(work: (leader: Member) => Promise<unknown>): Promise<Member> {
   await Promise.all(["n1", "n2"].map((name) => cluster.member(name).stop()));
-  const n1 = await elsewhere("n1");
+  const n1 = await withNewPorts("n1");
   n1.start();
   await until("n1 is ready", () => n1.isReady());
   // With n1 as the leader, n2 can become ready only by finding n1's new address.
   await lead(n1);
   await work(n1);
-  const n2 = await elsewhere("n2");
+  const n2 = await withNewPorts("n2");
   n2.start();
   return n2;
 }
 
 test("two members move at once, and find each other through the third", async () => {
   await moveTwo(async () => {});
-  await isWhole();
+  await expectConverged();
 });
 
 test("an outdated --initial-cluster does not override newer addresses", async () => {
@@ -130,45 +130,47 @@ test("an outdated --initial-cluster does not override newer addresses", async ()
     const list = firstList.replace(new RegExp(`${place.name}=[^,]+`), own);
     place.start({ "initial-cluster": list });
   }
-  await isWhole();
+  await expectConverged();
 });
 
 test("two members swap their addresses", async () => {
   const [n1, n2, n3] = three();
   if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("not three");
   await stopAll();
-  const first = placeAt("n1", new URL(n2.url).host, { "peer-url": n2.peerUrl });
-  const second = placeAt("n2", new URL(n1.url).host, { "peer-url": n1.peerUrl });
+  const first = withAddress("n1", new URL(n2.url).host, { "peer-url": n2.peerUrl });
+  const second = withAddress("n2", new URL(n1.url).host, { "peer-url": n1.peerUrl });
   first.start();
   n3.start();
   // n1 and n3 elect a leader before both know each other's current address.
   await until("n3 is ready", () => n3.isReady());
   await lead(n3);
   second.start();
-  await isWhole();
+  await expectConverged();
 });
 
 test("all members move at once, and --join names one of them", async () => {
   await stopAll();
-  const places = await Promise.all(["n1", "n2", "n3"].map((name) => elsewhere(name)));
+  const places = await Promise.all(["n1", "n2", "n3"].map((name) => withNewPorts(name)));
   const [first] = places;
   first?.start();
   for (const place of places.slice(1)) place.start({ join: first?.url ?? "" });
-  await isWhole();
+  await expectConverged();
 });
 
 test("members move one by one from IP addresses to host names, under load", async () => {
   const writers = new Writers(three(), 4);
   for (const name of ["n1", "n2", "n3"]) {
     await cluster.member(name).stop();
-    const place = await elsewhere(name, "localhost");
+    const place = await withNewPorts(name, "localhost");
     place.start();
     await until(`${name} is ready`, () => place.isReady());
-    await place.process.said(/the cluster has recorded that this node is at http:\/\/localhost/);
+    await place.process.waitForLog(
+      /the cluster has recorded that this node is at http:\/\/localhost/,
+    );
   }
   await writers.stop();
   for (const place of three()) expect(await writers.missing(place)).toEqual([]);
-  await isWhole();
+  await expectConverged();
 });
 
 test("members without tokens find each other when authentication is enabled", async () => {

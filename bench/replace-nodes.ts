@@ -1,7 +1,7 @@
-/** `node bench/regrow.ts`: measures write latency while every node of a cluster is replaced. */
+/** `node bench/replace-nodes.ts`: write latency while every node of a cluster is replaced. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cluster } from "../test/support/cluster.ts";
-import { Regrowth } from "../test/integration/regrowth.ts";
+import { NodeReplacement } from "../test/integration/replace-nodes.ts";
 import { median } from "./median.ts";
 
 const WINDOW_MS = 1_000;
@@ -11,7 +11,7 @@ const BEFORE_MS = 10_000;
 
 const cluster = await Cluster.start();
 try {
-  const growth = new Regrowth(cluster);
+  const growth = new NodeReplacement(cluster);
   const { writers } = growth;
   await sleep(WARM_MS);
   const from = performance.now();

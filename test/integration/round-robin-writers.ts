@@ -33,11 +33,11 @@ const PAUSE_MS = 5;
  * write was not applied, so it is retried on the next node and counts as one write. Any other error
  * is a failure.
  */
-export class WanderingWriters {
+export class RoundRobinWriters {
   readonly written: Written[] = [];
   readonly failures: Failure[] = [];
   /** The number of `MEMBER_REMOVED` responses. */
-  sentOn = 0;
+  removedResponses = 0;
   #known: readonly Node[];
   readonly #agent: Agent;
   readonly #running: readonly Promise<void>[];
@@ -51,7 +51,7 @@ export class WanderingWriters {
   }
 
   /** Replaces the list of nodes. */
-  know(nodes: readonly Node[]): void {
+  setNodes(nodes: readonly Node[]): void {
     this.#known = nodes;
   }
 
@@ -88,10 +88,10 @@ export class WanderingWriters {
     for (let count = 0; !this.#isStopping; count++) {
       const key = `w/${writer}/${count}`;
       const from = performance.now();
-      let answer: "written" | "failed" | "removed";
-      do answer = await this.#write(key, at++);
-      while (answer === "removed");
-      if (answer === "written") this.written.push({ key, from, to: performance.now() });
+      let result: "written" | "failed" | "removed";
+      do result = await this.#write(key, at++);
+      while (result === "removed");
+      if (result === "written") this.written.push({ key, from, to: performance.now() });
       else await sleep(PAUSE_MS);
     }
   }
@@ -105,7 +105,7 @@ export class WanderingWriters {
       if (reply.status === 201) return "written";
       const { code, outcome } = reply.body;
       if (code === "MEMBER_REMOVED" && outcome === "not_applied") {
-        this.sentOn += 1;
+        this.removedResponses += 1;
         return "removed";
       }
       this.#failed(node, `${reply.status} ${String(code)}`);

@@ -10,7 +10,7 @@ import { Prng } from "../support/prng.ts";
 import { call, keyUrl } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
-import { WanderingWriters } from "./wandering-writers.ts";
+import { RoundRobinWriters } from "./round-robin-writers.ts";
 
 const KILLS = Number(process.env["KILLS"] ?? 5);
 const SEED = process.env["SEED"] ?? randomUUID();
@@ -26,18 +26,18 @@ const MORE = 50;
 const TEST_MS = 30_000 + KILLS * 2 * SETTLED_MS;
 const MEMBERS = "/v1/cluster/members";
 
-type Seats = Readonly<Record<string, string>>;
+type Roles = Readonly<Record<string, string>>;
 
 /** A membership change request, and the members that result from it. */
-interface Wish {
+interface MemberChange {
   readonly method: "POST" | "PATCH" | "DELETE";
   readonly path: string;
   readonly body?: unknown;
-  readonly after: Seats;
+  readonly after: Roles;
 }
 
 /** The outcome that the API reported to the client. */
-type Told = "done" | "not_applied" | "unknown";
+type Outcome = "done" | "not_applied" | "unknown";
 
 interface ClusterBody {
   readonly changing: boolean;
@@ -52,12 +52,12 @@ interface ClusterBody {
 const random = new Prng(SEED);
 const counts = new Map<string, number>();
 let cluster: Cluster;
-let writers: WanderingWriters;
+let writers: RoundRobinWriters;
 let names: number;
 
 beforeEach(async () => {
   cluster = await Cluster.start();
-  writers = new WanderingWriters(cluster.running, WRITERS);
+  writers = new RoundRobinWriters(cluster.running, WRITERS);
   names = cluster.members.length;
 });
 afterEach(async () => {
@@ -71,49 +71,49 @@ async function clusterAt(node: Member): Promise<ClusterBody> {
   return reply.body as unknown as ClusterBody;
 }
 
-function seatsIn({ members }: ClusterBody): Seats {
+function rolesIn({ members }: ClusterBody): Roles {
   return Object.fromEntries(
     members.map(({ name, role, joining }) => [name, joining ? "joining" : role]),
   );
 }
 
-function without(seats: Seats, name: string): Seats {
-  return Object.fromEntries(Object.entries(seats).filter(([other]) => other !== name));
+function without(roles: Roles, name: string): Roles {
+  return Object.fromEntries(Object.entries(roles).filter(([other]) => other !== name));
 }
 
 /** Picks a valid change. All currently possible kinds are equally likely. */
-async function draw(before: Seats): Promise<Wish> {
+async function pickChange(before: Roles): Promise<MemberChange> {
   const all = Object.keys(before);
   const voters = all.filter((name) => before[name] === "voter");
   const learners = all.filter((name) => before[name] === "learner");
-  const wishes: (() => Wish | Promise<Wish>)[] = [];
-  if (all.length < MEMBERS_MAX) wishes.push(() => addition(before));
+  const candidates: (() => MemberChange | Promise<MemberChange>)[] = [];
+  if (all.length < MEMBERS_MAX) candidates.push(() => addition(before));
   if (learners.length > 0) {
     const learner = random.pick(learners);
     const voter = random.pick(voters);
     const after = { ...before, [learner]: "voter" };
-    wishes.push(() => ({ method: "POST", path: `${MEMBERS}/${learner}/promote`, after }));
+    candidates.push(() => ({ method: "POST", path: `${MEMBERS}/${learner}/promote`, after }));
     const body = { promote: [learner], remove: [voter] };
-    wishes.push(() => ({ method: "PATCH", path: MEMBERS, body, after: without(after, voter) }));
+    candidates.push(() => ({ method: "PATCH", path: MEMBERS, body, after: without(after, voter) }));
   }
   if (voters.length > VOTERS_MIN) {
     const voter = random.pick(voters);
     const after = { ...before, [voter]: "learner" };
-    wishes.push(() => ({ method: "POST", path: `${MEMBERS}/${voter}/demote`, after }));
+    candidates.push(() => ({ method: "POST", path: `${MEMBERS}/${voter}/demote`, after }));
   }
   const removable = voters.length > VOTERS_MIN ? all : learners;
   if (removable.length > 0) {
     const name = random.pick(removable);
     const after = without(before, name);
-    wishes.push(() => ({ method: "DELETE", path: `${MEMBERS}/${name}`, after }));
+    candidates.push(() => ({ method: "DELETE", path: `${MEMBERS}/${name}`, after }));
   }
-  return random.pick(wishes)();
+  return random.pick(candidates)();
 }
 
 /** Adds a member with a new name, as a learner or as a voter once it has caught up. */
-async function addition(before: Seats): Promise<Wish> {
+async function addition(before: Roles): Promise<MemberChange> {
   const name = `n${++names}`;
-  const { peerUrl } = await cluster.newcomer(name);
+  const { peerUrl } = await cluster.createJoiner(name);
   const role = random.pick(["voter", "learner"]);
   const body = { name, peer_url: peerUrl, role };
   const after = { ...before, [name]: role === "voter" ? "joining" : role };
@@ -121,7 +121,7 @@ async function addition(before: Seats): Promise<Wish> {
 }
 
 /** Sends the change to a node. Rejects if there is no response. */
-async function ask(node: Member, { method, path, body }: Wish): Promise<Told> {
+async function sendChange(node: Member, { method, path, body }: MemberChange): Promise<Outcome> {
   const { status, body: answer } = await call(`${node.url}${path}`, { method, body });
   if (status < 300) return "done";
   const { outcome } = answer;
@@ -130,9 +130,9 @@ async function ask(node: Member, { method, path, body }: Wish): Promise<Told> {
 }
 
 /** Sends the change to the node that is about to be killed. */
-async function askTheDying(node: Member, wish: Wish): Promise<Told> {
+async function sendToVictim(node: Member, change: MemberChange): Promise<Outcome> {
   try {
-    return await ask(node, wish);
+    return await sendChange(node, change);
   } catch (error) {
     if ((await node.process.exited).signal === "SIGKILL") return "unknown";
     throw error;
@@ -140,34 +140,35 @@ async function askTheDying(node: Member, wish: Wish): Promise<Told> {
 }
 
 /** Waits until all nodes agree on the members and no change is in progress. */
-async function settledSeats(what: string): Promise<Seats> {
+async function agreedRoles(what: string): Promise<Roles> {
   const agreed = async () => {
     const leader = await cluster.leader();
     const { changing, members } = await clusterAt(leader);
-    const seats = seatsIn({ changing, members });
+    const roles = rolesIn({ changing, members });
     if (changing) return null;
     const running = members.map(({ name }) => cluster.member(name)).filter((one) => one.isRunning);
-    const all = await Promise.all(running.map(async (one) => seatsIn(await clusterAt(one))));
-    return all.every((one) => textOf(one) === textOf(seats)) ? seats : null;
+    const all = await Promise.all(running.map(async (one) => rolesIn(await clusterAt(one))));
+    return all.every((one) => textOf(one) === textOf(roles)) ? roles : null;
   };
   // A node that has just started may not respond yet.
   return until(`${what}: all agree on the members`, () => agreed().catch(() => null), SETTLED_MS);
 }
 
-function textOf(seats: Seats): string {
-  return Object.entries(seats)
+function textOf(roles: Roles): string {
+  return Object.entries(roles)
     .map(([name, role]) => `${name}=${role}`)
     .sort()
     .join(" ");
 }
 
 /** Starts added members, stops removed ones, and waits until all have caught up. */
-async function follow(before: Seats, now: Seats): Promise<void> {
+async function syncProcesses(before: Roles, now: Roles): Promise<void> {
   for (const name of Object.keys(before).filter((one) => now[one] === undefined)) {
     const gone = cluster.member(name);
     // The node may have just been restarted, and may not be listening yet.
-    const isTold = async () => (await call(keyUrl(gone, "any")).catch(() => null))?.status === 410;
-    await until(`${name} is told that it was removed`, isTold, SETTLED_MS);
+    const knowsRemoval = async () =>
+      (await call(keyUrl(gone, "any")).catch(() => null))?.status === 410;
+    await until(`${name} is told that it was removed`, knowsRemoval, SETTLED_MS);
     await gone.kill();
   }
   for (const name of Object.keys(now)) {
@@ -179,32 +180,33 @@ async function follow(before: Seats, now: Seats): Promise<void> {
     return members.every(({ joining, keeps_up }) => !joining && keeps_up !== false);
   };
   await until("all keep up", areAllThere, SETTLED_MS);
-  writers.know(cluster.running);
+  writers.setNodes(cluster.running);
 }
 
 /** One change, and one kill. */
 async function round(number: number): Promise<void> {
-  const before = await settledSeats(`before kill ${number}`);
+  const before = await agreedRoles(`before kill ${number}`);
   const leader = await cluster.leader();
-  const wish = await draw(before);
+  const change = await pickChange(before);
   const node = random.pick([leader, random.pick(await cluster.followers())]);
   const killMs = random.below(KILL_MS_MAX + 1);
   const through = node === leader ? "the leader" : node.name;
   const what =
-    `kill ${number} of seed ${SEED}: ${wish.method} ${wish.path} ` +
-    `${JSON.stringify(wish.body ?? {})} through ${through}, ${leader.name} killed in ${killMs} ms`;
-  const asked = node === leader ? askTheDying(node, wish) : ask(node, wish);
+    `kill ${number} of seed ${SEED}: ${change.method} ${change.path} ` +
+    `${JSON.stringify(change.body ?? {})} via ${through}, ${leader.name} killed in ${killMs} ms`;
+  const asked = node === leader ? sendToVictim(node, change) : sendChange(node, change);
   const killed = sleep(killMs).then(() => leader.kill());
-  const [told] = await Promise.all([asked, killed]);
+  const [reported] = await Promise.all([asked, killed]);
   leader.start();
-  const now = await settledSeats(what);
+  const now = await agreedRoles(what);
 
-  const isThere = textOf(now) === textOf(wish.after);
-  if (!isThere) expect(textOf(now), `${what}: not at all`).toBe(textOf(before));
-  if (told === "done") expect(isThere, `${what}: the asker was told that it is done`).toBe(true);
-  if (told === "not_applied") expect(isThere, `${what}: told that it is not`).toBe(false);
-  count(`told ${told}, ${isThere ? "there" : "not there"}`);
-  await follow(before, now);
+  const isApplied = textOf(now) === textOf(change.after);
+  if (!isApplied) expect(textOf(now), `${what}: not at all`).toBe(textOf(before));
+  if (reported === "done")
+    expect(isApplied, `${what}: the asker was told that it is done`).toBe(true);
+  if (reported === "not_applied") expect(isApplied, `${what}: told that it is not`).toBe(false);
+  count(`told ${reported}, ${isApplied ? "there" : "not there"}`);
+  await syncProcesses(before, now);
   const target = writers.written.length + MORE;
   await until(`${what}: writes go on`, () => writers.written.length >= target, SETTLED_MS);
 }

@@ -1,6 +1,6 @@
 /** Clients that write continuously, and record every change with its revision. */
 import type { Change, EventKeyValue } from "../watch/validate.ts";
-import { settled } from "../support/retry.ts";
+import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 
 interface Node {
@@ -11,7 +11,7 @@ interface Node {
 type Step = readonly { readonly key: string; readonly kind: "put" | "delete" }[];
 
 /** Each writer has its own keys and one transaction in flight, so the history is exact. */
-export class KnownWriters {
+export class RecordingWriters {
   readonly #nodes: readonly Node[];
   readonly #changes: Change[] = [];
   readonly #running: readonly Promise<void>[];
@@ -57,7 +57,7 @@ export class KnownWriters {
     for (let count = 0; !this.#isStopping; count++) {
       const step = steps[count % steps.length] ?? [];
       const value = `${writer} ${count}`;
-      const revision = await carryOut(step, { nodes, value });
+      const revision = await applyOnce(step, { nodes, value });
       for (const { key, kind } of step) {
         const before = known.get(key) ?? null;
         const now = kind === "put" ? next({ key, value, revision }, before) : null;
@@ -70,7 +70,7 @@ export class KnownWriters {
 }
 
 /** Applies the transaction exactly once, even if nodes fail. Returns its revision. */
-async function carryOut(
+async function applyOnce(
   step: Step,
   { nodes, value }: { readonly nodes: readonly Node[]; readonly value: string },
 ): Promise<number> {
@@ -78,7 +78,11 @@ async function carryOut(
     kind === "put" ? { put: { key, value } } : { delete: { key } },
   );
   const headers = { "idempotency-key": value.replace(" ", "-") };
-  const reply = await settled(nodes, "/v1/txn", { method: "POST", body: { success }, headers });
+  const reply = await callWithRetry(nodes, "/v1/txn", {
+    method: "POST",
+    body: { success },
+    headers,
+  });
   if (reply.status !== 200) throw new Error(`txn: ${JSON.stringify(reply.body)}`);
   return Number(reply.body["revision"]);
 }

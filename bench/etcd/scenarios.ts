@@ -10,7 +10,7 @@ export const UNITS = { rate: "/s", cpu: "µs", p99: "ms", time: "ms", memory: "M
 export type Figure = keyof typeof UNITS;
 export type Figures = Partial<Record<Figure, number>>;
 
-export interface Line {
+export interface Scenario {
   readonly name: string;
   readonly measure: (cluster: ServerCluster) => Promise<Figures>;
   /** The figures to print, each with its goal as a multiple of etcd's figure, or null. */
@@ -22,7 +22,7 @@ export interface Line {
 /** Scenarios that share a pair of clusters. */
 export interface Stage {
   readonly hasTls: boolean;
-  readonly lines: readonly Line[];
+  readonly lines: readonly Scenario[];
 }
 
 const NO_GOALS = { rate: null, cpu: null };
@@ -43,11 +43,15 @@ function load(work: Load["work"], clients: number, ...more: readonly string[]) {
 
 const createObjects = load("create", 64);
 
-function kubernetes(name: string, measure: Line["measure"], goals: Line["goals"]): Line {
+function kubernetes(
+  name: string,
+  measure: Scenario["measure"],
+  goals: Scenario["goals"],
+): Scenario {
   return { name: `Kubernetes: ${name}`, measure, goals, prepare: createObjects };
 }
 
-const PLAIN: readonly Line[] = [
+const PLAIN: readonly Scenario[] = [
   { ...benchmark("put", 1, 700), goals: { rate: 1, cpu: 1 } },
   { ...benchmark("put", 64, 7_000), goals: { rate: 1.4, cpu: 0.65 } },
   { ...benchmark("put", 1_000, 10_000), goals: { rate: 1.4, cpu: 0.65 } },
@@ -72,14 +76,14 @@ const PLAIN: readonly Line[] = [
   }),
 ];
 
-const MUTUAL_TLS: readonly Line[] = [
+const MUTUAL_TLS: readonly Scenario[] = [
   { ...benchmark("put", 64, 6_000), goals: { rate: 1.3, cpu: null } },
   { ...benchmark("range", 64, 12_000), goals: { rate: 1.3, cpu: null } },
   { name: "HTTP/1.1 get", measure: load("read", 64), goals: NO_GOALS },
   { name: "HTTP/2 get", measure: load("read", 64, "--http2"), goals: NO_GOALS },
 ].map((line) => ({ ...line, name: `mutual TLS: ${line.name}` }));
 
-const EMPTY: readonly Line[] = [
+const EMPTY: readonly Scenario[] = [
   {
     name: "an idle node",
     measure: async (cluster) => ({ idle: await idlePercent(cluster, SECONDS) }),

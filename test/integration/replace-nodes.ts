@@ -2,7 +2,7 @@
 import { call, keyUrl } from "../support/client.ts";
 import type { Cluster, Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
-import { WanderingWriters } from "./wandering-writers.ts";
+import { RoundRobinWriters } from "./round-robin-writers.ts";
 
 const WRITERS = 64;
 const CHANGE_MS = 60_000;
@@ -19,16 +19,16 @@ async function clusterAt(node: Member): Promise<ClusterBody | null> {
 }
 
 /** Waits until the node reports exactly these voters and no change in progress. */
-async function settled(node: Member, voters: readonly Member[]): Promise<void> {
+async function waitForVoters(node: Member, voters: readonly Member[]): Promise<void> {
   const expected = names(voters);
-  const isSo = async () => {
+  const hasVoters = async () => {
     const found = await clusterAt(node);
     if (found === null) return false;
     const { changing, members } = found;
     const isVoter = members.every(({ role }) => role === "voter");
     return !changing && isVoter && names(members) === expected;
   };
-  await until(`the voters at ${node.name} are ${expected}`, isSo, CHANGE_MS);
+  await until(`the voters at ${node.name} are ${expected}`, hasVoters, CHANGE_MS);
 }
 
 export function names(members: readonly { readonly name: string }[]): string {
@@ -39,9 +39,9 @@ export function names(members: readonly { readonly name: string }[]): string {
 }
 
 /** A cluster under 64 writers, whose nodes are replaced one after the other. */
-export class Regrowth {
+export class NodeReplacement {
   readonly cluster: Cluster;
-  readonly writers: WanderingWriters;
+  readonly writers: RoundRobinWriters;
   /** The time at which each removed node was sent SIGTERM. */
   readonly endedAt = new Map<string, number>();
   members: readonly Member[];
@@ -49,17 +49,17 @@ export class Regrowth {
   constructor(cluster: Cluster) {
     this.cluster = cluster;
     this.members = cluster.members.slice();
-    this.writers = new WanderingWriters(this.members, WRITERS);
+    this.writers = new RoundRobinWriters(this.members, WRITERS);
   }
 
   /** Adds nodes concurrently, waits until they are voters, and adds them to the writers. */
   async grow(...added: readonly string[]): Promise<void> {
-    const young = await Promise.all(added.map((name) => this.cluster.newcomer(name)));
-    for (const member of young) member.start();
-    this.members = [...this.members, ...young];
-    for (const member of this.members) await settled(member, this.members);
-    for (const member of young) await until("it is ready", () => member.isReady(), CHANGE_MS);
-    this.writers.know(this.members);
+    const joiners = await Promise.all(added.map((name) => this.cluster.createJoiner(name)));
+    for (const member of joiners) member.start();
+    this.members = [...this.members, ...joiners];
+    for (const member of this.members) await waitForVoters(member, this.members);
+    for (const member of joiners) await until("it is ready", () => member.isReady(), CHANGE_MS);
+    this.writers.setNodes(this.members);
   }
 
   /** Removes the member through another node, and stops its process. */
@@ -70,13 +70,13 @@ export class Regrowth {
     const path = `${asked.url}/v1/cluster/members/${member.name}`;
     const { status, body } = await call(path, { method: "DELETE", timeoutMs: CHANGE_MS });
     if (status !== 200) throw new Error(`${member.name} stays: ${String(body["error"])}`);
-    const isTold = async () => (await call(keyUrl(member, "any"))).status === 410;
-    await until("it is told that it was removed", isTold);
-    this.writers.know(this.members);
+    const knowsRemoval = async () => (await call(keyUrl(member, "any"))).status === 410;
+    await until("it is told that it was removed", knowsRemoval);
+    this.writers.setNodes(this.members);
     this.endedAt.set(member.name, performance.now());
     const { code } = await member.stop();
     if (code !== 0) throw new Error(`${member.name} ended with ${code}`);
-    for (const other of this.members) await settled(other, this.members);
+    for (const other of this.members) await waitForVoters(other, this.members);
   }
 
   /** Replaces all three original nodes, growing to five on the way. Removes the leader last. */

@@ -6,7 +6,7 @@ import { Pool } from "undici";
 import { monotonicMs } from "./clock.ts";
 import { percentile } from "./median.ts";
 
-export interface PaceOptions {
+export interface FixedRateOptions {
   readonly url: string;
   readonly key: string;
   readonly perSecond: number;
@@ -14,7 +14,7 @@ export interface PaceOptions {
 }
 
 /** Times in milliseconds. */
-export interface PaceResult {
+export interface FixedRateResult {
   /** The rate of successful writes. */
   readonly perSecond: number;
   readonly p50: number;
@@ -22,17 +22,17 @@ export interface PaceResult {
   readonly longest: number;
   readonly errors: number;
   /** Maps the revision of each write to the `monotonicMs` time of its response. */
-  readonly answeredAt: ReadonlyMap<number, number>;
+  readonly respondedAt: ReadonlyMap<number, number>;
 }
 
 /** The maximum number of writes in flight. */
 const CONNECTIONS = 128;
 
 /** Writes for `seconds`, and waits for all responses. Each value is its scheduled send time. */
-export async function writeAtPace(options: PaceOptions): Promise<PaceResult> {
+export async function writeAtFixedRate(options: FixedRateOptions): Promise<FixedRateResult> {
   const { url, key, perSecond, seconds } = options;
   const pool = new Pool(url, { connections: CONNECTIONS });
-  const answeredAt = new Map<number, number>();
+  const respondedAt = new Map<number, number>();
   const times: number[] = [];
   let errors = 0;
   const write = async (dueAt: number): Promise<void> => {
@@ -45,7 +45,7 @@ export async function writeAtPace(options: PaceOptions): Promise<PaceResult> {
     const now = monotonicMs();
     await body.dump();
     if (statusCode >= 300) errors += 1;
-    else answeredAt.set(Number(headers["quorate-revision"]), now);
+    else respondedAt.set(Number(headers["quorate-revision"]), now);
     times.push(now - dueAt);
   };
   const startedAt = monotonicMs();
@@ -60,11 +60,11 @@ export async function writeAtPace(options: PaceOptions): Promise<PaceResult> {
   const elapsed = (monotonicMs() - startedAt) / 1_000;
   await pool.close();
   return {
-    perSecond: Math.round(answeredAt.size / elapsed),
+    perSecond: Math.round(respondedAt.size / elapsed),
     p50: percentile(times, 50),
     p99: percentile(times, 99),
     longest: Math.max(...times),
     errors,
-    answeredAt,
+    respondedAt,
   };
 }
