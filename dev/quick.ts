@@ -14,7 +14,7 @@ const TYPES = "node_modules/.cache/quick.tsbuildinfo";
  * Selects the changed test files, and the test folders of the changed `src` folders. Of these,
  * vitest runs only the tests that import a changed file.
  */
-export function placesOfTests(changed: readonly string[]): readonly string[] {
+export function testPathsFor(changed: readonly string[]): readonly string[] {
   const places = changed.flatMap((path) => {
     if (path.startsWith("test/")) return path.endsWith(".test.ts") ? [path] : [];
     const [, folder] = /^src\/(\w+)\//.exec(path) ?? [];
@@ -31,10 +31,10 @@ function git(...args: readonly string[]): string {
 async function passes(tool: string, args: readonly string[]): Promise<boolean> {
   const path = join(ROOT, "node_modules/.bin", tool);
   const child = spawn(path, args, { cwd: ROOT, stdio: ["ignore", "pipe", "inherit"] });
-  const said: string[] = [];
-  child.stdout.setEncoding("utf8").on("data", (text: string) => said.push(text));
+  const output: string[] = [];
+  child.stdout.setEncoding("utf8").on("data", (text: string) => output.push(text));
   const [code] = (await once(child, "close")) as [number | null];
-  process.stdout.write(said.join(""));
+  process.stdout.write(output.join(""));
   return code === 0;
 }
 
@@ -46,7 +46,7 @@ async function main(): Promise<void> {
   const changed = names.filter((name) => existsSync(join(ROOT, name)));
   const sources = changed.filter((name) => name.endsWith(".ts"));
   const incremental = ["--incremental", "--tsBuildInfoFile", TYPES];
-  const tests = ["run", "--project", "fast*", "--changed", since, ...placesOfTests(changed)];
+  const tests = ["run", "--project", "fast*", "--changed", since, ...testPathsFor(changed)];
   const all = await Promise.all([
     passes("tsc", ["-p", "tsconfig.source.json", ...incremental]),
     sources.length === 0 || passes("oxlint", ["--type-aware", ...sources]),

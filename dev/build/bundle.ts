@@ -12,7 +12,7 @@ const ASSET = "asset:";
  * Embeds each file of `/docs` and `/ui` as a lazily loaded module, so that the program needs no
  * asset files at run time.
  */
-const assetsInside: Plugin = {
+const embedAssets: Plugin = {
   name: "assets-inside",
   resolveId: (id) => (id.startsWith(ASSET) ? id : null),
   async load(id) {
@@ -32,7 +32,7 @@ const assetsInside: Plugin = {
   },
 };
 /** Embeds the bcrypt library as source text for the hashing worker thread. */
-const bcryptInside: Plugin = {
+const embedBcrypt: Plugin = {
   name: "bcrypt-inside",
   load(id) {
     if (!id.endsWith("/src/service/auth/node-bcrypt-source.ts")) return null;
@@ -43,7 +43,7 @@ const common: BuildOptions = {
   cwd: ROOT,
   platform: "node",
   logLevel: "warn",
-  plugins: [assetsInside, bcryptInside],
+  plugins: [embedAssets, embedBcrypt],
 };
 
 /** Writes the program and the client into `folder`. Returns the file to run. */
@@ -63,7 +63,7 @@ export async function bundle(folder: string): Promise<string> {
 }
 
 /** Writes the whole program into one self-contained file. */
-export async function bundleInOne(file: string): Promise<void> {
+export async function bundleSingleFile(file: string): Promise<void> {
   const output = { file, format: "esm", codeSplitting: false } as const;
   await build({ ...common, input: "src/main.ts", output });
 }

@@ -11,7 +11,7 @@ const FOUNDERS = ["n1", "n2", "n3"];
 /** The number of node names, each with its own ports. */
 const NODES_MAX = 9;
 /** The timeout for a membership change or an election. */
-const CHANGE_MS = 10_000;
+const CHANGE_TIMEOUT_MS = 10_000;
 const POLL_MS = 100;
 /** The TTL of a join token. */
 const JOIN_SECONDS = 60;
@@ -20,7 +20,7 @@ const USERS_WITHOUT_CERTS =
   "this cluster has users: start it with CERTS=certs, as described in docs/SECURITY.md";
 
 /** The body of an error response. */
-interface Refusal {
+interface ErrorBody {
   readonly code: string;
   readonly error: string;
   readonly retryable: boolean;
@@ -72,15 +72,17 @@ export class DevCluster {
   }
 
   async areAllReady(): Promise<boolean> {
-    const answers = await Promise.all(this.nodes.map(({ url }) => this.#ask(`${url}/readyz`)));
-    return answers.every((response) => response?.ok === true);
+    const responses = await Promise.all(
+      this.nodes.map(({ url }) => this.#request(`${url}/readyz`)),
+    );
+    return responses.every((response) => response?.ok === true);
   }
 
   /** The running leader, or null. Throws if the status endpoint requires authentication. */
   async leader(): Promise<DevNode | null> {
     for (const node of this.nodes) {
       if (!node.isRunning) continue;
-      const response = await this.#ask(`${node.url}/v1/status`);
+      const response = await this.#request(`${node.url}/v1/status`);
       if (response?.status === 401) throw new Error(USERS_WITHOUT_CERTS);
       const status = (await response?.json()) as { role?: string } | undefined;
       if (status?.role === "leader") return node;
@@ -90,7 +92,7 @@ export class DevCluster {
 
   /** Waits for an election, or for a leader that is slow to respond. */
   async #awaitLeader(): Promise<DevNode | null> {
-    const giveUpAt = performance.now() + CHANGE_MS;
+    const giveUpAt = performance.now() + CHANGE_TIMEOUT_MS;
     for (;;) {
       const leader = await this.leader();
       const hasQuorum = 2 * this.nodes.filter((node) => node.isRunning).length > this.#nodes.size;
@@ -108,7 +110,7 @@ export class DevCluster {
   }
 
   /** Restarts the named node, or all stopped nodes if the name is empty. */
-  async startAgain(name: string): Promise<string> {
+  async restart(name: string): Promise<string> {
     const named = this.#nodes.get(name);
     if (name !== "" && named === undefined) return this.#noSuchNode();
     const ended = (named === undefined ? this.nodes : [named]).filter((node) => !node.isRunning);
@@ -142,15 +144,15 @@ export class DevCluster {
   async #joinToken(): Promise<string | undefined> {
     const leader = await this.#awaitLeader();
     const body = { purpose: "join", ttl: JOIN_SECONDS };
-    const response = leader && (await this.#ask(`${leader.url}/v1/tokens`, "POST", body));
+    const response = leader && (await this.#request(`${leader.url}/v1/tokens`, "POST", body));
     return response?.ok === true ? ((await response.json()) as { token: string }).token : undefined;
   }
 
   /** Waits until the node is ready. Returns false if it exits first. */
   async #hasJoined(node: DevNode): Promise<boolean> {
-    const giveUpAt = performance.now() + CHANGE_MS;
+    const giveUpAt = performance.now() + CHANGE_TIMEOUT_MS;
     while (node.isRunning && performance.now() < giveUpAt) {
-      if ((await this.#ask(`${node.url}/readyz`))?.ok === true) return true;
+      if ((await this.#request(`${node.url}/readyz`))?.ok === true) return true;
       await sleep(POLL_MS);
     }
     return node.isRunning;
@@ -160,8 +162,8 @@ export class DevCluster {
   async remove(name: string): Promise<string> {
     const node = this.#nodes.get(name);
     if (node === undefined) return this.#noSuchNode();
-    const complaint = await this.#takeOut(node);
-    if (complaint !== null) return `error: ${complaint}`;
+    const errorMessage = await this.#removeMember(node);
+    if (errorMessage !== null) return `error: ${errorMessage}`;
     await node.stop();
     this.#nodes.delete(name);
     rmSync(join(this.#options.folder, name), { recursive: true, force: true });
@@ -169,29 +171,29 @@ export class DevCluster {
   }
 
   /** Tries each other node, since some may be joining or down. Returns an error text or null. */
-  async #takeOut(node: DevNode): Promise<string | null> {
+  async #removeMember(node: DevNode): Promise<string | null> {
     const others = this.nodes.filter((other) => other !== node && other.isRunning);
-    let complaint = "no other node is running";
+    let errorMessage = "no other node is running";
     for (const { name, url } of others) {
       const refusal = await this.#delete(`${url}/v1/cluster/members/${node.name}`);
       if (refusal === null) return null;
-      complaint = refusal?.error ?? `${name} does not respond`;
+      errorMessage = refusal?.error ?? `${name} does not respond`;
       if (refusal?.retryable === false && refusal.outcome !== "unknown") break;
     }
-    return complaint;
+    return errorMessage;
   }
 
   /**
    * Waits for other changes, such as the promotion of a node that was just added. Null: the member
    * is gone. Undefined: there was no response.
    */
-  async #delete(memberUrl: string): Promise<Refusal | null | undefined> {
-    const giveUpAt = performance.now() + CHANGE_MS;
+  async #delete(memberUrl: string): Promise<ErrorBody | null | undefined> {
+    const giveUpAt = performance.now() + CHANGE_TIMEOUT_MS;
     for (;;) {
-      const response = await this.#ask(memberUrl, "DELETE");
+      const response = await this.#request(memberUrl, "DELETE");
       // A 404 means that an earlier attempt may have succeeded without a response.
       if (response?.ok === true || response?.status === 404) return null;
-      const refusal = (await response?.json()) as Refusal | undefined;
+      const refusal = (await response?.json()) as ErrorBody | undefined;
       const isBusy = refusal?.code === "CONFIG_CHANGE_IN_PROGRESS";
       if (!isBusy || performance.now() > giveUpAt) return refusal;
       await sleep(POLL_MS);
@@ -232,12 +234,12 @@ export class DevCluster {
   }
 
   /** Returns null if there is no response. */
-  #ask(
+  #request(
     url: string,
     method: "GET" | "POST" | "DELETE" = "GET",
     sent: object = {},
   ): Promise<Response | null> {
-    const signal = AbortSignal.timeout(method === "GET" ? 1_000 : CHANGE_MS);
+    const signal = AbortSignal.timeout(method === "GET" ? 1_000 : CHANGE_TIMEOUT_MS);
     const { certs } = this.#options;
     const dispatcher = certs?.agent;
     const body = method === "POST" && {

@@ -10,18 +10,18 @@ import { createInterface } from "node:readline";
  */
 export async function serveControl(
   folder: string,
-  answer: (line: string) => Promise<string>,
+  handle: (line: string) => Promise<string>,
 ): Promise<Server> {
-  if ((await tell(folder, "hello")) !== null) {
+  if ((await sendCommand(folder, "hello")) !== null) {
     throw new Error("the cluster is already running in another terminal");
   }
   rmSync(socketIn(folder), { force: true });
   const server = createServer((socket) => {
     socket.on("error", () => socket.destroy()); // The client has disconnected.
     createInterface(socket).once("line", (line) => {
-      void answer(line)
+      void handle(line)
         .catch((error: Error) => `error: ${error.message}`)
-        .then((said) => socket.end(`${said}\n`));
+        .then((response) => socket.end(`${response}\n`));
     });
   });
   return new Promise((resolve, reject) => {
@@ -31,17 +31,17 @@ export async function serveControl(
 }
 
 /** Sends a command and returns the response, or null if no server is listening. */
-export function tell(folder: string, line: string): Promise<string | null> {
+export function sendCommand(folder: string, line: string): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = connect(socketIn(folder));
-    let said = "";
+    let response = "";
     socket.setEncoding("utf8");
     socket.on("data", (text: string) => {
-      said += text;
+      response += text;
     });
     socket.once("connect", () => socket.write(`${line}\n`));
     socket.once("error", () => resolve(null));
-    socket.once("end", () => resolve(said.trim()));
+    socket.once("end", () => resolve(response.trim()));
   });
 }
 

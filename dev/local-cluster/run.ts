@@ -31,7 +31,7 @@ process.on("SIGINT", () => void end());
 process.on("SIGTERM", () => void end());
 process.on("SIGHUP", () => void end());
 try {
-  const control = await serveControl(folder, answer);
+  const control = await serveControl(folder, handleCommand);
   control.unref();
   await cluster.start();
   await ready();
@@ -43,19 +43,19 @@ function openCerts(): DevCerts | null {
   try {
     return certs === undefined ? null : new DevCerts(certs);
   } catch (error) {
-    return giveUp((error as Error).message);
+    return exitWithError((error as Error).message);
   }
 }
 
 function readPort(variable: string, text = ""): number {
   const port = Number(text);
   if (Number.isInteger(port) && port > 0 && port <= PORT_MAX) return port;
-  return giveUp(`${variable} must be a port number such as 6001, not ${text}`);
+  return exitWithError(`${variable} must be a port number such as 6001, not ${text}`);
 }
 
 /** Exits with an error. Use this only before any node has started. */
-function giveUp(complaint: string): never {
-  console.error(colors.red(`make run: ${complaint}`));
+function exitWithError(errorMessage: string): never {
+  console.error(colors.red(`make run: ${errorMessage}`));
   process.exit(1);
 }
 
@@ -65,12 +65,12 @@ function print(name: string, line: string): void {
 }
 
 /** Stops all nodes and exits, with code 1 if an error message is given. */
-async function end(complaint?: string): Promise<void> {
+async function end(errorMessage?: string): Promise<void> {
   if (isEnding) return;
   isEnding = true;
   await cluster.stop();
-  if (complaint !== undefined) console.error(colors.red(`make run: ${complaint}`));
-  process.exit(complaint === undefined ? 0 : 1);
+  if (errorMessage !== undefined) console.error(colors.red(`make run: ${errorMessage}`));
+  process.exit(errorMessage === undefined ? 0 : 1);
 }
 
 async function ready(): Promise<void> {
@@ -103,13 +103,13 @@ Press Ctrl-C to stop the cluster.
 }
 
 /** Handles a command from `make kill-leader` or another control target. */
-async function answer(line: string): Promise<string> {
+async function handleCommand(line: string): Promise<string> {
   const [command = "", name = ""] = line.split(" ");
   switch (command) {
     case "kill-leader":
       return cluster.killLeader();
     case "start":
-      return cluster.startAgain(name);
+      return cluster.restart(name);
     case "add-node":
       return cluster.add();
     case "remove-node":

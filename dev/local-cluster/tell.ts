@@ -1,8 +1,8 @@
 /** Sends a command to a running `make run`: `kill-leader`, `start n1` or `add-node`. */
-import { tell } from "./control.ts";
+import { sendCommand } from "./control.ts";
 
 const [folder = "", ...words] = process.argv.slice(2);
-const said = await tell(folder, words.join(" "));
-const nobody = `no cluster is running in ${folder}: start make run in another terminal, or set DIR`;
-console.log(said ?? nobody);
-process.exitCode = said === null || said.startsWith("error: ") ? 1 : 0;
+const response = await sendCommand(folder, words.join(" "));
+const hint = `no cluster is running in ${folder}: start make run in another terminal, or set DIR`;
+console.log(response ?? hint);
+process.exitCode = response === null || response.startsWith("error: ") ? 1 : 0;

@@ -13,7 +13,7 @@ import { errorBody } from "../../src/http/openapi/status-responses.ts";
 import { routesOf } from "../../src/http/server.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { bodyOf, curlOf, headerParameters, type Operation, parametersOf } from "./requests.ts";
-import { answerHeaders, responsesOf } from "./responses.ts";
+import { responseHeaders, responsesOf } from "./responses.ts";
 import { Histogram } from "../../src/lib/histogram.ts";
 
 const { serviceRoutes, nodeRoutes } = routesOf(new Gate(), {
@@ -71,7 +71,7 @@ export function openApiDocument(version: string): ReturnType<typeof createDocume
     components: {
       schemas: { Error: errorBody, WatchEvent: watchEvent },
       parameters: headerParameters(),
-      headers: answerHeaders(),
+      headers: responseHeaders(),
       securitySchemes: SECURITY_SCHEMES,
     },
   });

@@ -11,7 +11,7 @@ import type { Operation } from "./requests.ts";
 const JSON_TYPE = "application/json";
 
 /** The errors that are stored under an idempotency key, and replayed on a retry. */
-const REMEMBERED: ReadonlySet<Code> = new Set(
+const REPLAYED_ERRORS: ReadonlySet<Code> = new Set(
   REFUSALS.map((code) =>
     refusalError({ ok: false, code, revision: 0, current: null, isReplay: true }),
   )
@@ -20,7 +20,7 @@ const REMEMBERED: ReadonlySet<Code> = new Set(
 );
 
 /** One possible response of an operation. */
-export interface DescribedAnswer {
+export interface DescribedResponse {
   readonly status: number;
   readonly description: string;
   readonly headers: readonly ResponseHeader[];
@@ -31,7 +31,7 @@ export interface DescribedAnswer {
 }
 
 /** All possible responses of the operation, sorted by status. */
-export function answersOf(operation: Operation): readonly DescribedAnswer[] {
+export function describeResponses(operation: Operation): readonly DescribedResponse[] {
   const successes = Object.entries(operation.successes).map(([status, success]) => {
     const headers = [...NODE_HEADERS, ...success.headers];
     if (operation.headers.includes("Idempotency-Key")) headers.push("Idempotency-Replayed");
@@ -44,7 +44,7 @@ export function answersOf(operation: Operation): readonly DescribedAnswer[] {
 }
 
 /** The response headers, as shared components. */
-export function answerHeaders() {
+export function responseHeaders() {
   const described = Object.entries(RESPONSE_HEADERS).map(([name, description]) => {
     return [name, { description, schema: { type: "string" as const } }] as const;
   });
@@ -54,14 +54,14 @@ export function answerHeaders() {
 /** The OpenAPI `responses` object of an operation. */
 export function responsesOf(operation: Operation): ZodOpenApiResponsesObject {
   const responses: Record<string, ZodOpenApiResponseObject> = {};
-  for (const answer of answersOf(operation)) {
-    const { status, description, headers } = answer;
+  for (const response of describeResponses(operation)) {
+    const { status, description, headers } = response;
     responses[status] = {
       description,
       headers: Object.fromEntries(
         headers.map((name) => [name, { $ref: `#/components/headers/${name}` }]),
       ),
-      content: contentOf(answer),
+      content: contentOf(response),
     };
   }
   return responses as ZodOpenApiResponsesObject;
@@ -83,20 +83,21 @@ function failure(
   { headers: asked, errorHeaders = {} }: Operation,
   status: number,
   codes: readonly Code[],
-): DescribedAnswer {
-  const told = new Set<ResponseHeader>(NODE_HEADERS);
-  if (status === 307) told.add("Location");
-  if (status === 429 || status === 503) told.add("Retry-After");
+): DescribedResponse {
+  const headerNames = new Set<ResponseHeader>(NODE_HEADERS);
+  if (status === 307) headerNames.add("Location");
+  if (status === 429 || status === 503) headerNames.add("Retry-After");
   const isNamed = asked.includes("Idempotency-Key");
-  if (isNamed && codes.some((code) => REMEMBERED.has(code))) told.add("Idempotency-Replayed");
-  for (const code of codes) for (const name of errorHeaders[code] ?? []) told.add(name);
-  const headers = [...told];
+  if (isNamed && codes.some((code) => REPLAYED_ERRORS.has(code)))
+    headerNames.add("Idempotency-Replayed");
+  for (const code of codes) for (const name of errorHeaders[code] ?? []) headerNames.add(name);
+  const headers = [...headerNames];
   const content = { [JSON_TYPE]: errorOf(codes) };
   return { status, description: codes.join(", "), headers, content, codes };
 }
 
 /** Errors refer to one shared schema, because generating hundreds of separate ones is slow. */
-function contentOf({ content, codes }: DescribedAnswer) {
+function contentOf({ content, codes }: DescribedResponse) {
   if (codes.length === 0) {
     const described = Object.entries(content).map(([type, schema]) => [type, { schema }]);
     return Object.fromEntries(described);

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { bundleInOne } from "../build/bundle.ts";
+import { bundleSingleFile } from "../build/bundle.ts";
 
 export type Architecture = "x64" | "arm64";
 
@@ -19,7 +19,7 @@ export async function buildExecutable(
 ): Promise<string> {
   const parts = join(folder, "parts");
   const main = join(parts, "main.mjs");
-  await bundleInOne(main);
+  await bundleSingleFile(main);
   const output = join(folder, "quorate");
   const config = {
     main,

@@ -3,12 +3,12 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { placesOfTests } from "../../dev/quick.ts";
+import { testPathsFor } from "../../dev/quick.ts";
 import { ROOT, toolMissing } from "./make-run.ts";
 
 test("selects changed tests, and the tests of changed source folders", () => {
   const changed = ["README.md", "src/kv/mvcc/key.ts", "src/kv/store.ts", "test/http/keys.test.ts"];
-  const places = placesOfTests([...changed, "test/http/site.ts", "src/main.ts"]);
+  const places = testPathsFor([...changed, "test/http/site.ts", "src/main.ts"]);
   expect(places).toEqual(["test/tidy.test.ts", "test/kv/", "test/http/keys.test.ts"]);
   expect(places.filter((place) => !existsSync(join(ROOT, place)))).toEqual([]);
 });

@@ -5,7 +5,7 @@
 import { create, type DescMessage, ScalarType, toJsonString } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test } from "vitest";
 import { GATEWAY_PATHS } from "../../src/etcd/gateway.ts";
-import { answerOrWait, ROUNDS, SEED } from "../fuzz/strange.ts";
+import { finishOrCancel, ROUNDS, SEED } from "../fuzz/strange.ts";
 import { Prng } from "../support/prng.ts";
 import { startEtcdSite } from "./etcd-site.ts";
 import { RpcStream } from "./rpc-client.ts";
@@ -75,7 +75,7 @@ test("no field value crashes the node", async () => {
       const body = some().map((each) => toJsonString(input, each));
       return [byGrpc, site.request("POST", `/v3/${route}`).end(body.join(""))];
     });
-    await answerOrWait(calls, site);
+    await finishOrCancel(calls, site);
     expect(site.fatal.mock.calls.splice(0), `round ${round}`).toEqual([]);
   }
   expect(site.service.revision).toBeGreaterThan(ROUNDS);

@@ -9,15 +9,19 @@ import { configWith } from "../config/configuration.ts";
 import { sized } from "../support/sized.ts";
 
 const flags = [...settingsByFlag.keys()];
-const sound = [
+const validValues = [
   ["n1", "127.0.0.1:4001", "[::1]:5001", "0.0.0.0:1", "http://a.test:1", "500", "50", "10"],
   ["n1=http://127.0.0.1:5001", "n1=http://a.test:1,n2=http://b.test:2", "info", "json", "/tmp/x"],
 ].flat();
-const strange = [
+const unusualValues = [
   ["", " ", "\0", "n1=", "=,=", "n1=http://a,n1=http://a", "http://u:p@a.test/", "http://a/b?c#d"],
   ["1e3", "-1", "0x10", "9".repeat(400), "[::", "::1:1", ":1", "a:65536", "__proto__", "\ud800"],
 ].flat();
-const value = fc.oneof(fc.constantFrom(...sound), fc.constantFrom(...strange), fc.string());
+const value = fc.oneof(
+  fc.constantFrom(...validValues),
+  fc.constantFrom(...unusualValues),
+  fc.string(),
+);
 const known = (keys: readonly string[]) =>
   fc.dictionary(fc.constantFrom(...keys), value, { maxKeys: 4 });
 const dictionary = (keys: readonly string[]) =>

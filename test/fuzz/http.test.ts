@@ -13,11 +13,11 @@ import { Site } from "../http/site.ts";
 import { sized } from "../support/sized.ts";
 import { Mutator } from "./mutator.ts";
 import { type RandomRequest, randomRequest, rawRequest } from "./requests.ts";
-import { assertPrototypesAreClean, HeapWatch } from "./runner.ts";
+import { assertPrototypesAreClean, LeakDetector } from "./runner.ts";
 
 const SEED = process.env["FUZZ_SEED"] ?? "ci";
-const REFUSALS: ReadonlySet<number> = new Set(Object.values(STATUS_CODES));
-const ANSWERS: ReadonlySet<number> = new Set([200, 201, 204, 304]);
+const ERROR_STATUSES: ReadonlySet<number> = new Set(Object.values(STATUS_CODES));
+const SUCCESS_STATUSES: ReadonlySet<number> = new Set([200, 201, 204, 304]);
 /** Only 500 indicates a bug. A 503 is possible, as a slow disk can depose even a single node. */
 const BUG = 500;
 const SOCKETS = 16;
@@ -44,7 +44,7 @@ afterAll(async () => {
 });
 
 function assertStatus(status: number, what: string): void {
-  const isKnown = ANSWERS.has(status) || (REFUSALS.has(status) && status !== BUG);
+  const isKnown = SUCCESS_STATUSES.has(status) || (ERROR_STATUSES.has(status) && status !== BUG);
   assert(isKnown, () => `status ${status}: ${what}`);
 }
 
@@ -58,22 +58,22 @@ function assertError(payload: string, what: string): { code: string; outcome: st
 }
 
 /** A response's status, and a suspected bug (or null) that a concurrent change might explain. */
-interface Asked {
+interface CheckedResponse {
   readonly status: number;
   readonly suspicion: string | null;
 }
 
 /** Retries a request whose result looks wrong, because a lease may have expired meanwhile. */
-async function askAgain(request: RandomRequest): Promise<number> {
+async function sendWithRetries(request: RandomRequest): Promise<number> {
   for (let left = TRIES; ; left--) {
-    const { status, suspicion } = await ask(request);
+    const { status, suspicion } = await sendAndCheck(request);
     if (suspicion === null) return status;
     assert(left > 0, () => `${suspicion}: ${JSON.stringify(request).slice(0, 2_000)}`);
   }
 }
 
 /** Injects a request without a socket, and checks the response and the store. */
-async function ask(request: RandomRequest): Promise<Asked> {
+async function sendAndCheck(request: RandomRequest): Promise<CheckedResponse> {
   const { method, path: url, body: payload } = request;
   const headers = Object.fromEntries(request.headers);
   const what = JSON.stringify(request).slice(0, 2_000);
@@ -84,32 +84,32 @@ async function ask(request: RandomRequest): Promise<Asked> {
   if (status < 400) return { status, suspicion: null };
   assert(reply.payload !== "" || method === "HEAD", () => `a refusal without a word: ${what}`);
   // These responses have no JSON error body: /readyz responds in plain text.
-  const isTold = reply.payload === "" || (status === 503 && url.startsWith("/readyz"));
-  if (isTold) return { status, suspicion: null };
+  const isPlainText = reply.payload === "" || (status === 503 && url.startsWith("/readyz"));
+  if (isPlainText) return { status, suspicion: null };
   const { code, outcome } = assertError(reply.payload, what);
   // A failed lock request changes the store, because it joins the queue and leaves it again.
   if (outcome !== "not_applied" || code === "LOCK_HELD") return { status, suspicion: null };
   if (node.store.revision !== revision) return { status, suspicion: "refused, and yet applied" };
   // A failed condition goes through the log, but a malformed request must not.
-  const isJudged = [404, 409, 412].includes(status);
-  const isInLog = !isJudged && node.store.digest !== digest;
+  const isConditionFailure = [404, 409, 412].includes(status);
+  const isInLog = !isConditionFailure && node.store.digest !== digest;
   return { status, suspicion: isInLog ? "refused, yet in the log" : null };
 }
 
 async function sendRequests(total: number): Promise<void> {
   const mutator = new Mutator(new Prng(`${SEED}/inject`));
-  const heap = new HeapWatch();
+  const heap = new LeakDetector();
   const counts = new Map<number, number>();
   for (let sent = 0; sent < total; sent += 50) {
     for (let left = 50; left > 0; left--) {
-      const status = await askAgain(randomRequest(mutator)).catch((cause: unknown) => {
-        if (isOfTheClient(cause)) return 0;
+      const status = await sendWithRetries(randomRequest(mutator)).catch((cause: unknown) => {
+        if (isInjectorError(cause)) return 0;
         throw cause;
       });
       counts.set(status, (counts.get(status) ?? 0) + 1);
     }
     assertPrototypesAreClean();
-    heap.look();
+    heap.tick();
   }
   heap.end();
   expect(counts.get(200)).toBeGreaterThan(0);
@@ -119,7 +119,7 @@ async function sendRequests(total: number): Promise<void> {
 }
 
 /** Whether the injector refused to send the request, so that the server never saw it. */
-function isOfTheClient(error: unknown): boolean {
+function isInjectorError(error: unknown): boolean {
   const { code, name } = error as { code?: unknown; name?: unknown };
   return name === "TypeError" && typeof code === "string" && /^ERR_(HTTP|INVALID)/.test(code);
 }
@@ -144,7 +144,7 @@ async function exchange(port: number, bytes: Uint8Array, isEnded: boolean): Prom
 }
 
 /** Checks that every response on a connection has a documented status, and counts them. */
-function assertAnswers(text: string, request: string): number {
+function assertResponses(text: string, request: string): number {
   if (text === "") return 0;
   assert(/^HTTP\/1\.1 \d{3} /.test(text), () => `not an answer: ${text.slice(0, 200)}`);
   const statuses = [...text.matchAll(/(?:^|\r\n\r\n|[}\n]|)HTTP\/1\.1 (\d{3}) /g)].map(([, s]) =>
@@ -157,26 +157,26 @@ function assertAnswers(text: string, request: string): number {
 async function sendBytes(total: number): Promise<void> {
   const mutator = new Mutator(new Prng(`${SEED}/raw`));
   const port = await site.listen();
-  const heap = new HeapWatch();
+  const heap = new LeakDetector();
   let connections = 0;
-  let answers = 0;
+  let responses = 0;
   const client = async () => {
     while (connections < total) {
       connections += 1;
-      if (connections % 25 === 0) heap.look();
+      if (connections % 25 === 0) heap.tick();
       const count = mutator.random.between(1, 3);
       const requests = Array.from({ length: count }, () => {
         return Buffer.from(rawRequest(mutator, randomRequest(mutator, "some")));
       });
       const bytes = Buffer.concat(requests);
       const text = await exchange(port, bytes, mutator.random.chance(30));
-      answers += assertAnswers(text, bytes.toString("latin1").slice(0, 2_000));
+      responses += assertResponses(text, bytes.toString("latin1").slice(0, 2_000));
     }
   };
   await Promise.all(Array.from({ length: SOCKETS }, client));
   heap.end();
   assertPrototypesAreClean();
-  expect(answers).toBeGreaterThan(connections / 2);
+  expect(responses).toBeGreaterThan(connections / 2);
   expect(site.fatal).not.toHaveBeenCalled();
   const reply = await site.sendOverTcp("/livez");
   expect(reply.status).toBe(200);

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { startEtcdSite } from "../etcd/etcd-site.ts";
 import { Prng } from "../support/prng.ts";
-import { answerOrWait, ROUNDS, SEED } from "./strange.ts";
+import { finishOrCancel, ROUNDS, SEED } from "./strange.ts";
 
 /** A schema, a parameter or a reference to one. */
 interface Part {
@@ -47,7 +47,7 @@ const LONG = [128, 256, 257, 1_024, 1_025, 4_096, 4_097].flatMap((length) => {
   return ["k".repeat(length), "é".repeat(length)];
 });
 /** Plausible values, by parameter or property name. */
-const FITTING: readonly (readonly [RegExp, readonly string[]])[] = [
+const PLAUSIBLE_VALUES: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^(timeout|wait|max_stale|ttl)$/, TIMES],
   [/^(id|lease|version|Last-Event-ID|Quorate-Timeout-Ms)$/, DIGITS],
   [/^cursor$/, [...DIGITS, "YQ", "eno", "bG9ja3Mv", "bG9ja3MvYS8x"]],
@@ -56,7 +56,7 @@ const FITTING: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^Quorate-Forward$/, ["true", "false"]],
 ];
 /** Skipped routes: they would break the single-node cluster, enable auth, or only serve files. */
-const LEFT_OUT = /^(post|patch) \/v1\/cluster\/members$|^put \/v1\/auth|\/docs|openapi/;
+const SKIPPED_ROUTES = /^(post|patch) \/v1\/cluster\/members$|^put \/v1\/auth|\/docs|openapi/;
 
 function resolved(part: Part): Part {
   const [, , kind = "", name = ""] = part.$ref?.split("/") ?? [];
@@ -83,7 +83,7 @@ function valueOf(random: Prng, part: Part, name = ""): unknown {
     return Object.fromEntries(some.map(([key, each]) => [key, valueOf(random, each, key)]));
   }
   if (random.chance(15)) return random.pick(random.pick([ODD, LONG]));
-  const fitting = FITTING.find(([names]) => names.test(name))?.[1];
+  const fitting = PLAUSIBLE_VALUES.find(([names]) => names.test(name))?.[1];
   return random.pick(fitting ?? (schema.pattern?.startsWith("^\\d") ? DIGITS : NAMES));
 }
 
@@ -116,7 +116,7 @@ test("no parameter or property value crashes the node", async () => {
   const random = new Prng(SEED);
   const routes = Object.entries(paths)
     .flatMap(([path, methods]) => Object.entries(methods).map((each) => [path, ...each] as const))
-    .filter(([path, method]) => !LEFT_OUT.test(`${method} ${path}`));
+    .filter(([path, method]) => !SKIPPED_ROUTES.test(`${method} ${path}`));
   // These have the most parameters and properties.
   const rich = routes.filter(([path]) => /^\/v1\/(txn|kv|locks)/.test(path));
   for (let round = 0; round < ROUNDS; round++) {
@@ -125,7 +125,7 @@ test("no parameter or property value crashes the node", async () => {
       const verb = method === "get" && random.chance(15) ? "head" : method;
       return site.request(verb, url, headers).end(body);
     });
-    await answerOrWait(calls, site);
+    await finishOrCancel(calls, site);
     expect(site.fatal.mock.calls.splice(0), `round ${round}`).toEqual([]);
   }
   expect(site.service.revision).toBeGreaterThan(ROUNDS);

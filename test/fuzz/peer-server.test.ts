@@ -15,7 +15,7 @@ import { identityOf, Lab, type RunningServer } from "../transport/peers.ts";
 import { sized } from "../support/sized.ts";
 import { Mutator } from "./mutator.ts";
 import { peerTargets } from "./peer-targets.ts";
-import { assertPrototypesAreClean, HeapWatch } from "./runner.ts";
+import { assertPrototypesAreClean, LeakDetector } from "./runner.ts";
 import { assertSafeNumbers } from "./target.ts";
 
 const SEED = process.env["FUZZ_SEED"] ?? "ci";
@@ -26,8 +26,8 @@ const SOCKETS = 8;
 
 const lab = new Lab();
 let server: RunningServer;
-const sound = [STREAM_PATH, ...ALL_CALLS.map(([, { path }]) => path)];
-const paths = [...sound, "/raft/v1/", "/", "//raft/v1/messages", "/raft/v2/hello"];
+const validPaths = [STREAM_PATH, ...ALL_CALLS.map(([, { path }]) => path)];
+const paths = [...validPaths, "/raft/v1/", "/", "//raft/v1/messages", "/raft/v2/hello"];
 const bodies = new Map(
   ALL_CALLS.map(([name, { path }]) => {
     return [path, peerTargets.find((target) => target.name === `${name} request`)];
@@ -56,9 +56,9 @@ function headersOf(mutator: Mutator): Record<string, string> {
 }
 
 /** A path, and a body that is usually of the type for that path. */
-function questionOf(mutator: Mutator): { readonly path: string; readonly body: Uint8Array } {
+function randomPeerRequest(mutator: Mutator): { readonly path: string; readonly body: Uint8Array } {
   const { random } = mutator;
-  const path = random.pick(random.chance(90) ? sound : paths);
+  const path = random.pick(random.chance(90) ? validPaths : paths);
   const target = (random.chance(80) && bodies.get(path)) || random.pick([...bodies.values()]);
   return { path, body: target.next(mutator) };
 }
@@ -73,11 +73,11 @@ function checkReceived(): void {
 
 async function sendRequests(total: number): Promise<void> {
   const mutator = new Mutator(new Prng(`${SEED}/peer`));
-  const heap = new HeapWatch();
+  const heap = new LeakDetector();
   const counts = new Map<number, number>();
   for (let sent = 0; sent < total; sent += 50) {
     for (let left = 50; left > 0; left--) {
-      const { path: url, body } = questionOf(mutator);
+      const { path: url, body } = randomPeerRequest(mutator);
       const payload = Buffer.from(body);
       const reply = await server.app.inject({
         method: mutator.random.pick(["POST", "POST", "POST", "POST", "PUT", "GET"]),
@@ -91,7 +91,7 @@ async function sendRequests(total: number): Promise<void> {
     }
     checkReceived();
     assertPrototypesAreClean();
-    heap.look();
+    heap.tick();
   }
   heap.end();
   for (const status of [200, 204, 400, 404, 412]) expect(counts.get(status)).toBeGreaterThan(0);
@@ -99,7 +99,7 @@ async function sendRequests(total: number): Promise<void> {
 
 function rawRequest(mutator: Mutator): Uint8Array {
   const { random } = mutator;
-  const { path, body } = questionOf(mutator);
+  const { path, body } = randomPeerRequest(mutator);
   const length = random.chance(90) ? body.length : random.pick([0, 1, 2 ** 31, 2 ** 53]);
   const lines = Object.entries(headersOf(mutator)).map(([name, value]) => `${name}: ${value}`);
   const first = `POST ${path} HTTP/1.1`;
@@ -122,17 +122,17 @@ async function exchange(bytes: Uint8Array): Promise<string> {
 
 async function sendBytes(total: number): Promise<void> {
   const mutator = new Mutator(new Prng(`${SEED}/peer-raw`));
-  const heap = new HeapWatch();
+  const heap = new LeakDetector();
   let connections = 0;
-  let answers = 0;
+  let responses = 0;
   const client = async () => {
     while (connections < total) {
       connections += 1;
-      if (connections % 25 === 0) heap.look();
+      if (connections % 25 === 0) heap.tick();
       const bytes = Buffer.from(rawRequest(mutator));
       const text = await exchange(bytes);
       if (text === "") continue;
-      answers += 1;
+      responses += 1;
       const status = Number(/^HTTP\/1\.1 (\d{3}) /.exec(text)?.[1]);
       assert(KNOWN.has(status), () => `status ${status}: ${bytes.toString("latin1")}`);
     }
@@ -141,7 +141,7 @@ async function sendBytes(total: number): Promise<void> {
   heap.end();
   checkReceived();
   assertPrototypesAreClean();
-  expect(answers).toBeGreaterThan(connections / 2);
+  expect(responses).toBeGreaterThan(connections / 2);
   const { transport } = lab.transport();
   transport.setPeers(new Map([[n2, server.url]]));
   expect((await transport.calls.hello(n2, null, 60_000)).name).toBe(n2);

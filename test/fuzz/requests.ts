@@ -119,7 +119,7 @@ const VALUES = [
   ["k", "a", "%2F", "put,delete", "expire", "keep", "0.1", "409", "AQAAAAAA", "%ED%A0%80"],
 ].flat();
 /** Valid values per parameter, so that some requests pass validation. */
-const FITTING: Readonly<Record<string, readonly string[]>> = {
+const VALID_VALUES: Readonly<Record<string, readonly string[]>> = {
   consistency: ["stale", "linearizable"],
   max_stale: ["20ms", "1h"],
   timeout: ["20ms", "1s"],
@@ -181,7 +181,7 @@ function randomParam(random: Prng, params: readonly string[]): string {
     return `${random.pick(["x", "", "__proto__", "constructor", "Version"])}=1`;
   }
   const name = random.pick(params);
-  const values = random.chance(70) ? FITTING[name] : undefined;
+  const values = random.chance(70) ? VALID_VALUES[name] : undefined;
   return `${name}=${random.pick(values ?? VALUES)}`;
 }
 

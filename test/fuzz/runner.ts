@@ -98,11 +98,11 @@ export function fuzzAll(
 ): readonly Tally[] {
   const endsAt = performance.now() + seconds * 1_000;
   const runs = targets.map((target) => new Fuzz(target, seed));
-  const heap = new HeapWatch();
+  const heap = new LeakDetector();
   const tallies = () => runs.map(({ tally }) => tally);
   for (let turn = 0; turn < turns && performance.now() < endsAt; turn++) {
     for (const run of runs) run.batch();
-    heap.look();
+    heap.tick();
     onTurn(tallies());
   }
   heap.end();
@@ -135,23 +135,23 @@ export function assertPrototypesAreClean(): void {
 }
 
 /** Detects leaks by comparing memory use after garbage collection with a warmed-up baseline. */
-export class HeapWatch {
+export class LeakDetector {
   private static readonly growthMaxBytes = 24 * MIB;
   private static readonly warmUpTurns = 5;
   private turns = 0;
   private baseline = 0;
 
-  look(): void {
+  tick(): void {
     this.turns += 1;
-    if (this.turns === HeapWatch.warmUpTurns) this.baseline = heapInUse();
+    if (this.turns === LeakDetector.warmUpTurns) this.baseline = heapInUse();
   }
 
   /** Throws AssertionError if memory use has grown too far above the baseline. */
   end(): void {
-    if (this.turns <= HeapWatch.warmUpTurns) return;
+    if (this.turns <= LeakDetector.warmUpTurns) return;
     const growth = heapInUse() - this.baseline;
     const mib = () => `${(growth / MIB).toFixed(1)} MiB more are in use than before`;
-    assert(growth < HeapWatch.growthMaxBytes, mib);
+    assert(growth < LeakDetector.growthMaxBytes, mib);
   }
 }
 

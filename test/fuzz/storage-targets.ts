@@ -148,7 +148,7 @@ function segmentOf(list: readonly Batch[]): Uint8Array {
 }
 
 /** A segment of well-formed batches with inconsistent content. */
-function senselessSegment(mutator: Mutator): Uint8Array {
+function inconsistentSegment(mutator: Mutator): Uint8Array {
   const { random } = mutator;
   const small = () => random.pick([0, 1, 2, 3, 4, 5, 7, 20, 21, 2 ** 53 - 1]);
   const list = Array.from({ length: random.between(1, 4) }, (): Batch => {
@@ -174,7 +174,7 @@ const log: Target = {
   name: "log",
   next(mutator) {
     const { random } = mutator;
-    if (random.chance(40)) return senselessSegment(mutator);
+    if (random.chance(40)) return inconsistentSegment(mutator);
     const damaged = mutator.bytes(segment, otherSegment);
     if (random.chance(30)) return damaged;
     // Recovery rejects a file with a partial sector before it decodes anything.

@@ -12,7 +12,7 @@ export const SEED = process.env["STRANGE_SEED"] ?? "1";
  * Waits until five writes in a row pass without any call ending, then cancels the remaining calls,
  * since many would block forever. A few random calls are cancelled earlier.
  */
-export async function answerOrWait(calls: readonly Writable[], { service }: EtcdSite) {
+export async function finishOrCancel(calls: readonly Writable[], { service }: EtcdSite) {
   let open = calls.length;
   for (const call of calls) {
     call.once("close", () => open--);

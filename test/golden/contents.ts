@@ -50,28 +50,28 @@ export function readExpected(text: string): Expected {
 
 /** Reads the contents and the digest of an idle node. */
 export async function expectedOf(url: string, past: Contents["past"]): Promise<Expected> {
-  const { digest } = await ask(url, "/v1/status");
+  const { digest } = await getJson(url, "/v1/status");
   return expected.parse({ ...(await contentsOf(url, past)), digest });
 }
 
 /** Reads the contents of the node at `url`, which must be idle. */
 export async function contentsOf(url: string, past: Contents["past"]): Promise<Contents> {
-  const status = await ask(url, "/v1/status");
-  const { hash, revision } = await ask(url, "/v1/admin/hash?consistency=stale");
+  const status = await getJson(url, "/v1/status");
+  const { hash, revision } = await getJson(url, "/v1/admin/hash?consistency=stale");
   // The hash covers the values.
-  const list = await ask(url, "/v1/kv?prefix=&consistency=stale&keys_only");
+  const list = await getJson(url, "/v1/kv?prefix=&consistency=stale&keys_only");
   const keys = (list["items"] as Contents["keys"]).map(({ ttl_ms: ttlMs, ...known }) => {
     return ttlMs === undefined ? known : { ...known, ends: true };
   });
-  const earlier = await ask(url, `/v1/kv/${past.key}?revision=${past.revision}`);
+  const earlier = await getJson(url, `/v1/kv/${past.key}?revision=${past.revision}`);
   const ids = new Set(keys.flatMap(({ lease }) => (typeof lease === "number" ? [lease] : [])));
   const leases = await Promise.all(
     [...ids].map(async (id) => {
-      const { ttl_ms, keys: names } = await ask(url, `/v1/leases/${id}?keys`);
+      const { ttl_ms, keys: names } = await getJson(url, `/v1/leases/${id}?keys`);
       return { id, ttl_ms, keys: names };
     }),
   );
-  const { members } = await ask(url, "/v1/cluster");
+  const { members } = await getJson(url, "/v1/cluster");
   return contents.parse({
     version: status["version"],
     revision,
@@ -87,7 +87,7 @@ export async function contentsOf(url: string, past: Contents["past"]): Promise<C
   });
 }
 
-async function ask(url: string, path: string): Promise<Readonly<Record<string, unknown>>> {
+async function getJson(url: string, path: string): Promise<Readonly<Record<string, unknown>>> {
   const { status, body } = await call(url + path);
   if (status !== 200) throw new Error(`${path}: ${status} ${JSON.stringify(body)}`);
   return body;

@@ -157,7 +157,7 @@ describe.each(versions)("U3: the data directories of %s", (version) => {
     const at = `/v1/admin/hash?consistency=stale&min_revision=${expected.revision + 1}`;
     const hashes = await Promise.all(KEPT.map((name) => call(clientUrl(name) + at)));
     expect(new Set(hashes.map(({ body }) => body["hash"])).size).toBe(1);
-    expect(nodes.complaints()).toEqual([]);
+    expect(nodes.errorMessages()).toEqual([]);
     await nodes.stop(...KEPT);
   });
 });

@@ -76,7 +76,7 @@ function increment(headers: Record<string, string>): Step {
 }
 
 /** Sends the requests one at a time, in order. */
-async function carryOut(steps: readonly Step[]): Promise<void> {
+async function runSteps(steps: readonly Step[]): Promise<void> {
   for (const { path, ...request } of steps) await write("n1", path, request);
 }
 
@@ -119,14 +119,14 @@ async function make(folder: string, target: string): Promise<void> {
     const founders = FOUNDERS.map((name) => `${name}=${peerUrl(name)}`).join(",");
     for (const name of FOUNDERS) nodes.start(name, { "initial-cluster": founders });
     await nodes.ready();
-    await carryOut(EARLIER);
+    await runSteps(EARLIER);
     await replaceMember(nodes);
     for (const name of KEPT) await write(name, "/v1/admin/snapshot", { method: "POST" });
-    await carryOut(LATER);
+    await runSteps(LATER);
     await until("a key has ended by itself", async () => {
       return (await call(`${clientUrl("n1")}/v1/kv/expired`)).status === 404;
     });
-    await carryOut([put("last", "of all")]);
+    await runSteps([put("last", "of all")]);
     await settled();
     const expected = await expectedOf(clientUrl("n1"), PAST);
     await nodes.stop(...KEPT);

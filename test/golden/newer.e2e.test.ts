@@ -44,7 +44,7 @@ import { appendOf, n1, n2 } from "../transport/arbitrary.ts";
 import { configWith } from "../config/configuration.ts";
 
 const UPGRADE = /^[\x20-\x7e]+ is from a newer version of Quorate: upgrade this node$/;
-const COMMAND_OF_THE_FUTURE = Uint8Array.of(1, 99);
+const NEWER_COMMAND = Uint8Array.of(1, 99);
 const configuration = foundingConfiguration(
   new Map(["n1", "n2", "n3"].map((id) => [id as NodeId, `http://${id}.test`])),
 );
@@ -189,7 +189,7 @@ async function stateOfFormat7(disk: Disk): Promise<void> {
 }
 
 /** Opens the directory as the server does, and returns the resulting error. */
-function whyNot(folder: string): Promise<Error> {
+function openError(folder: string): Promise<Error> {
   return withDisk(folder, async (disk) => {
     const config = configWith({ name: n1 });
     const opened = await new Promise((resolve) => {
@@ -250,7 +250,7 @@ describe("U4: a data directory from a newer version is rejected and left unchang
     await memberIn(folder, write);
     change(folder);
     const before = filesIn(folder);
-    const why = await whyNot(folder);
+    const why = await openError(folder);
     expect(why).toBeInstanceOf(StorageError);
     expect(why).not.toBeInstanceOf(DamageError);
     expect(why.message).toMatch(UPGRADE);
@@ -263,7 +263,7 @@ describe("U4: a data directory from a newer version is rejected and left unchang
 describe("U4: a committed command from a newer version", () => {
   test("throws instead of being skipped", () => {
     const store = new KvStore();
-    const apply = () => store.apply(COMMAND_OF_THE_FUTURE, 1);
+    const apply = () => store.apply(NEWER_COMMAND, 1);
     expect(apply).toThrow(AssertionError);
     expect(apply).toThrow(
       "a command of op 99 is from a newer version of Quorate: upgrade this node",
@@ -273,7 +273,7 @@ describe("U4: a committed command from a newer version", () => {
 
   test("stops the node with a one-line upgrade error", async () => {
     const folder = temporaryFolder();
-    await memberIn(folder, append(entryOf("command", COMMAND_OF_THE_FUTURE)));
+    await memberIn(folder, append(entryOf("command", NEWER_COMMAND)));
     // As the only member, the node commits the command immediately.
     await recover({ name: n1, dataDir: folder });
     const [clients, peers] = await freePorts(2);

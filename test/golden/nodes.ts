@@ -61,7 +61,7 @@ export class GoldenNodes {
   }
 
   /** All error and fatal log messages. */
-  complaints(): readonly string[] {
+  errorMessages(): readonly string[] {
     return [...this.#processes.values()].flatMap((node) => {
       return [...node.messages("error"), ...node.messages("fatal")];
     });

@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { OPERATIONS } from "../../dev/openapi/document.ts";
 import type { Operation } from "../../dev/openapi/requests.ts";
-import { answersOf } from "../../dev/openapi/responses.ts";
+import { describeResponses } from "../../dev/openapi/responses.ts";
 import type { Method as DescribedMethod } from "../../src/http/route.ts";
 import type { RequestOptions, Reply, Site } from "./site.ts";
 
@@ -57,7 +57,7 @@ export async function callOperation(
 export function expectDocumented(target: Operation, method: Method, reply: Reply): void {
   const { status, headers, text } = reply;
   const where = `${nameOf(target, method)} ${status} ${text.slice(0, 300)}`;
-  const response = answersOf(target).find((one) => one.status === status);
+  const response = describeResponses(target).find((one) => one.status === status);
   expect(response, `status of ${where}`).toBeDefined();
   const documented = (response?.headers ?? []).map((name) => name.toLowerCase());
   const more = Object.keys(headers).filter((name) => !documented.includes(name));

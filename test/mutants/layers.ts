@@ -43,10 +43,10 @@ const TIMEOUT_MS = 120_000;
 /** Many bugs make a test wait for something that never happens. */
 const TEST_TIMEOUT_MS = 45_000;
 /** Errors that indicate an invalid mutant, which any test would detect. */
-const SENSELESS = /^(SyntaxError|ReferenceError|TypeError)\b/;
+const INVALID_MUTANT_ERROR = /^(SyntaxError|ReferenceError|TypeError)\b/;
 
 /** These tests run against every mutant in the source files that they import. */
-const EVERYWHERE: Partial<Record<Layer, string>> = {
+const DEFAULT_TESTS: Partial<Record<Layer, string>> = {
   script: "test/raft",
   storage: "test/storage",
   simulator: SIMULATOR,
@@ -54,7 +54,7 @@ const EVERYWHERE: Partial<Record<Layer, string>> = {
 
 /** The layer's test files for a mutant, or null if the layer does not cover the mutated code. */
 export function filesFor(layer: Layer, mutation: Mutation): readonly string[] | null {
-  const test = EVERYWHERE[layer];
+  const test = DEFAULT_TESTS[layer];
   if (test !== undefined) {
     const reach = transitiveImports(ROOT, test);
     return filesOf(mutation).some((file) => reach.has(file)) ? [test] : null;
@@ -80,7 +80,8 @@ async function runSimulator({ cwd, titles, simulatorSeconds }: LayerRun): Promis
   const seed = /^seed (\S+) failed/m.exec(output)?.[1];
   const error = /^(?:\[?(\w*Error)\b[^:\n]*): (.*)$/m.exec(output);
   const what = error === null ? "no error" : `${error[1]}: ${error[2]}`;
-  if (code === null || error === null || SENSELESS.test(what)) return broken(result, what);
+  if (code === null || error === null || INVALID_MUTANT_ERROR.test(what))
+    return broken(result, what);
   // An error in a simulated client aborts the whole run without naming a seed.
   const by = `seed ${seed ?? "unknown"}: ${error[2]}`;
   return { kind: "killed", by, file: SIMULATOR, seconds };
@@ -120,7 +121,7 @@ async function runVitest({ cwd, files, titles }: LayerRun): Promise<Verdict> {
   for (const { name: file, assertionResults } of testResults) {
     for (const { status, fullName, failureMessages } of assertionResults) {
       const message = failureMessages?.[0] ?? "";
-      if (status !== "failed" || SENSELESS.test(message)) continue;
+      if (status !== "failed" || INVALID_MUTANT_ERROR.test(message)) continue;
       return { kind: "killed", by: fullName.trim(), file: file.slice(cwd.length + 1), seconds };
     }
   }

@@ -43,7 +43,7 @@ const chosen = catalogue
   .filter(({ id }) => prefixes.some((prefix) => id.startsWith(prefix)))
   .filter((mutation) => layers.some((layer) => filesFor(layer, mutation) !== null));
 if (chosen.length === 0) {
-  say(`no planted bug matches "${values.only}" in the layers ${layers.join(", ")}`);
+  log(`no planted bug matches "${values.only}" in the layers ${layers.join(", ")}`);
   process.exit(2);
 }
 
@@ -62,7 +62,7 @@ async function examine(mutation: Mutation, cwd: string): Promise<Result> {
   let isFound = false;
   for (const layer of new Set([...killers, ...layers])) {
     if (isFound && !values.record && !isRequired(layer)) continue;
-    const verdict = await ask(layer, mutation, cwd);
+    const verdict = await runLayerOn(layer, mutation, cwd);
     if (verdict === null) continue;
     verdicts.push({ layer, verdict });
     isFound ||= verdict.kind === "killed";
@@ -72,7 +72,7 @@ async function examine(mutation: Mutation, cwd: string): Promise<Result> {
 }
 
 /** Runs one layer, starting with its recorded test. Null if it does not cover the mutated code. */
-async function ask(layer: Layer, mutation: Mutation, cwd: string): Promise<Verdict | null> {
+async function runLayerOn(layer: Layer, mutation: Mutation, cwd: string): Promise<Verdict | null> {
   const { by, file = "" } = known[mutation.id]?.[layer] ?? {};
   if (typeof by === "string" && by !== NEVER_ENDS) {
     const verdict = await runLayer(layer, { cwd, files: [file], titles: [by], simulatorSeconds });
@@ -83,7 +83,7 @@ async function ask(layer: Layer, mutation: Mutation, cwd: string): Promise<Verdi
 }
 
 /** Checks that the tests that killed mutants pass on the unmodified source. */
-async function checkSound({ path: cwd }: Scratch): Promise<void> {
+async function checkBaseline({ path: cwd }: Scratch): Promise<void> {
   for (const layer of layers) {
     const kills = results
       .flatMap(({ verdicts }) => verdicts.filter((each) => each.layer === layer))
@@ -95,9 +95,9 @@ async function checkSound({ path: cwd }: Scratch): Promise<void> {
     const verdict = await runLayer(layer, { cwd, files, ...only, simulatorSeconds: 5 });
     if (verdict.kind !== "survived") {
       const why = verdict.kind === "killed" ? verdict.by : verdict.why;
-      say(`the ${layer} layer fails without any bug: ${why}`);
+      log(`the ${layer} layer fails without any bug: ${why}`);
       process.exitCode = 1;
-    } else say(`sound: ${layer}, ${verdict.seconds.toFixed(1)} s`);
+    } else log(`sound: ${layer}, ${verdict.seconds.toFixed(1)} s`);
   }
 }
 
@@ -107,7 +107,7 @@ async function work(scratch: Scratch, queue: Mutation[]): Promise<void> {
     const result = await scratch.with(mutation, () => examine(mutation, scratch.path));
     results.push(result);
     if (result.isFound) keep(result);
-    say(`${results.length}/${chosen.length} ${line(result)}`);
+    log(`${results.length}/${chosen.length} ${line(result)}`);
   }
 }
 
@@ -135,7 +135,7 @@ function line({ id, verdicts }: Result): string {
   return `${id}\n    ${texts.join("\n    ")}`;
 }
 
-function say(text: string): void {
+function log(text: string): void {
   process.stderr.write(`${text}\n`);
 }
 
@@ -151,7 +151,7 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
 const scratches = Array.from({ length: jobs }, () => new Scratch(root));
 try {
   await Promise.all(scratches.map((scratch) => work(scratch, queue)));
-  for (const scratch of scratches.slice(0, 1)) await checkSound(scratch);
+  for (const scratch of scratches.slice(0, 1)) await checkBaseline(scratch);
 } finally {
   for (const scratch of scratches) scratch.remove();
 }
@@ -164,9 +164,9 @@ writeTable(root, chosen, { known, survivors });
 if (!process.stdout.isTTY) {
   process.stdout.write(`${JSON.stringify({ seconds, survivors, results }, null, 2)}\n`);
 }
-say(`${chosen.length - survivors.length} of ${chosen.length} bugs found in ${seconds} s`);
-say(`${results.filter(isFoundByMakeTest).length} of them by tests of make test`);
+log(`${chosen.length - survivors.length} of ${chosen.length} bugs found in ${seconds} s`);
+log(`${results.filter(isFoundByMakeTest).length} of them by tests of make test`);
 if (survivors.length > 0) {
-  say(`not found: ${survivors.join(", ")}`);
+  log(`not found: ${survivors.join(", ")}`);
   process.exitCode = 1;
 }

@@ -50,7 +50,7 @@ test("a clean shutdown keeps an entry that was applied before it was on disk", (
   node.hangDisk();
   write("new");
   expect(coreOf(node).log.durable).toBeLessThan(coreOf(node).log.applied);
-  node.diskTroubles.release();
+  node.diskFaults.release();
   shutDown();
   expect(restart()).toBe("new");
 });

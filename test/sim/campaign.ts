@@ -1,7 +1,7 @@
 /** Runs many seeds on worker threads for a fixed time, and returns totals or the first failure. */
 import { Worker } from "node:worker_threads";
 import type { Failure } from "./run.ts";
-import { type Rare, Sometimes } from "./sometimes.ts";
+import { type RareState, RareStateCounter } from "./rare-state-counter.ts";
 
 export interface CampaignOptions {
   readonly jobs: number;
@@ -25,7 +25,7 @@ export interface Totals {
 }
 
 /** A worker's share of the seeds: every `step`-th one. */
-export interface Share {
+export interface SeedShare {
   readonly base: string;
   readonly from: number;
   readonly step: number;
@@ -37,11 +37,11 @@ export interface Share {
 export type Report =
   | { readonly kind: "progress"; readonly totals: Totals; readonly rare: readonly RareCount[] }
   | Failure;
-export type RareCount = readonly [Rare, number];
+export type RareCount = readonly [RareState, number];
 
 export interface CampaignResult {
   readonly totals: Totals;
-  readonly sometimes: Sometimes;
+  readonly sometimes: RareStateCounter;
   readonly failure: Failure | null;
 }
 
@@ -58,11 +58,11 @@ export const NO_TOTALS: Totals = {
 /** Ends at the first failure. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignResult> {
   const { jobs, seconds, base, from, onProgress } = options;
-  const sometimes = new Sometimes();
+  const sometimes = new RareStateCounter();
   let totals = NO_TOTALS;
   let failure: Failure | null = null;
   const workers = Array.from({ length: jobs }, (_, at) => {
-    const workerData: Share = { base, from: from + at, step: jobs, seconds };
+    const workerData: SeedShare = { base, from: from + at, step: jobs, seconds };
     return new Worker(new URL("./campaign-thread.ts", import.meta.url), { workerData });
   });
   const stop = () => Promise.all(workers.map((worker) => worker.terminate()));

@@ -8,12 +8,12 @@ import type { Core } from "../../src/raft/core.ts";
 import type { Entry } from "../../src/raft/entry.ts";
 import { configurationOf, decodeConfiguration } from "../../src/raft/membership.ts";
 import type { Configuration, Index, NodeId, SnapshotMeta, Term } from "../../src/raft/types.ts";
-import { Configurations, isQuorum, whoIs } from "./configurations.ts";
-import { NodeWatch } from "./node-watch.ts";
+import { Configurations, isQuorum, machineId } from "./configurations.ts";
+import { NodeInvariants } from "./node-invariants.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
 
 /** The last observed state of one machine, kept across restarts. */
-interface Seen {
+interface ObservedState {
   generation: number;
   committed: number;
   lastIndex: number;
@@ -37,7 +37,7 @@ export class Checker {
   committed = 0;
   leaders = 0;
   readonly configurations: Configurations;
-  private readonly watch = new NodeWatch();
+  private readonly watch = new NodeInvariants();
   /** The latest process of each node that has started. */
   private readonly processes = new Map<NodeId, SimNode>();
   private readonly leaderOf = new Map<number, string>();
@@ -45,7 +45,7 @@ export class Checker {
   private readonly entries = new Map<string, { prevTerm: number | null; crc: number }>();
   private readonly digests = new Map<number, string>();
   /** Keyed by machine id. */
-  private readonly seen = new Map<string, Seen>();
+  private readonly seen = new Map<string, ObservedState>();
 
   /** Uncommitted entries that were durable on a quorum until one of its nodes truncated them. */
   private readonly undecided = new Map<number, Term>();
@@ -65,9 +65,9 @@ export class Checker {
     this.watch.check(node);
     this.processes.set(node.id, node);
     const core = coreOf(node);
-    const seen = this.seenOf(node);
-    const counted = countedBy(core, seen);
-    this.checkMonotony(node, core, seen);
+    const seen = this.observedStateOf(node);
+    const counted = commitConfiguration(core, seen);
+    this.checkCommitMonotonic(node, core, seen);
     this.checkElection(node, core, seen);
     this.checkLog(node, core, seen);
     // After data loss, keep counting the entries that the node acknowledged until it has recovered.
@@ -82,12 +82,12 @@ export class Checker {
   /**
    * I2: the commit index never decreases within one process. Term and vote are checked separately.
    */
-  private checkMonotony(node: SimNode, core: Core, seen: Seen): void {
+  private checkCommitMonotonic(node: SimNode, core: Core, seen: ObservedState): void {
     assert(core.log.committed >= seen.committed, () => `${node.id}: the commit index went back`);
   }
 
   /** I1, I4: each term has at most one leader, which has all entries committed in earlier terms. */
-  private checkElection(node: SimNode, core: Core, seen: Seen): void {
+  private checkElection(node: SimNode, core: Core, seen: ObservedState): void {
     const leads = core.role.kind === "leader";
     if (leads && !seen.wasLeader) {
       this.leaders += 1;
@@ -123,7 +123,7 @@ export class Checker {
   }
 
   /** I3: entries with the same index and term are identical, and so are all earlier entries. */
-  private checkLog(node: SimNode, core: Core, seen: Seen): void {
+  private checkLog(node: SimNode, core: Core, seen: ObservedState): void {
     const { log } = core;
     if (log.lastIndex === seen.lastIndex && log.lastTerm === seen.lastTerm) return;
     const intact = log.termAt(seen.lastIndex) === seen.lastTerm;
@@ -151,7 +151,7 @@ export class Checker {
     this.configurations.appended({ index, configuration: decodeConfiguration(data) });
   }
 
-  private checkDurable({ log, configuration }: Core, seen: Seen): void {
+  private checkDurable({ log, configuration }: Core, seen: ObservedState): void {
     // Truncated entries no longer count as durable, even if no entry has replaced them.
     while (seen.durableIndex > log.durable) {
       this.replaced(seen, seen.durableIndex--, configuration);
@@ -165,16 +165,20 @@ export class Checker {
     }
   }
 
-  private replaced({ durable }: Seen, index: number, config: Configuration): void {
+  private replaced({ durable }: ObservedState, index: number, config: Configuration): void {
     const term = durable.get(index);
-    if (term !== undefined && index > this.committed && this.isHeld(index, term, config)) {
+    if (
+      term !== undefined &&
+      index > this.committed &&
+      this.isDurableOnQuorum(index, term, config)
+    ) {
       this.undecided.set(index, term);
     }
     durable.delete(index);
   }
 
   /** I5, I6: a committed entry never changes, and is durable on a quorum when it commits. */
-  private checkCommitted(node: SimNode, seen: Seen, counted: Configuration): void {
+  private checkCommitted(node: SimNode, seen: ObservedState, counted: Configuration): void {
     const core = coreOf(node);
     const { log } = core;
     if (core.role.kind === "leader" && log.committed > seen.committed) {
@@ -202,8 +206,8 @@ export class Checker {
   }
 
   private firstCommit({ index, term, kind, data }: Entry, counted: Configuration): void {
-    const isHeld = this.isHeld(index, term, counted);
-    assert(isHeld, () => `${index}@${term} is committed, and no quorum has it on disk`);
+    const isDurableOnQuorum = this.isDurableOnQuorum(index, term, counted);
+    assert(isDurableOnQuorum, () => `${index}@${term} is committed, and no quorum has it on disk`);
     if (kind === "config") {
       this.configurations.committed({ index, configuration: decodeConfiguration(data) });
     }
@@ -217,11 +221,11 @@ export class Checker {
   }
 
   /** Whether the entry is durable on a quorum. */
-  private isHeld(index: number, term: Term, config: Configuration): boolean {
+  private isDurableOnQuorum(index: number, term: Term, config: Configuration): boolean {
     return isQuorum(config, (who) => this.seen.get(who)?.durable.get(index) === term);
   }
 
-  private checkSnapshot({ snapshot }: Core, seen: Seen): void {
+  private checkSnapshot({ snapshot }: Core, seen: ObservedState): void {
     if (snapshot === null || snapshot === seen.snapshot) return;
     seen.snapshot = snapshot;
     this.configurations.checkSnapshot(snapshot);
@@ -236,8 +240,8 @@ export class Checker {
     this.digests.set(applied, digest);
   }
 
-  private seenOf(node: SimNode): Seen {
-    const who = whoIs(node);
+  private observedStateOf(node: SimNode): ObservedState {
+    const who = machineId(node);
     let seen = this.seen.get(who);
     if (seen === undefined) {
       seen = {
@@ -269,7 +273,10 @@ export class Checker {
  * The configuration that the leader used to advance the commit index in its last turn. That commit
  * may have let the leader append a newer configuration in the same turn.
  */
-function countedBy({ configurations, log }: Core, { lastIndex }: Seen): Configuration {
+function commitConfiguration(
+  { configurations, log }: Core,
+  { lastIndex }: ObservedState,
+): Configuration {
   return configurations.index > lastIndex
     ? configurations.at(log.committed).configuration
     : configurations.current;
@@ -282,7 +289,7 @@ function checkMemory({ log, options }: Core): void {
 }
 
 /** I11: durable entries survive a restart, unless the disk was lost. */
-function checkRecovered(node: SimNode, { durable, durableIndex }: Seen): void {
+function checkRecovered(node: SimNode, { durable, durableIndex }: ObservedState): void {
   const { log } = coreOf(node);
   assert(log.lastIndex >= durableIndex, () => `${node.id}: lost what was durable before`);
   for (let index = log.base.index + 1; index <= durableIndex; index++) {

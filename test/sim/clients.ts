@@ -2,18 +2,18 @@
 import type { Prng } from "../support/prng.ts";
 import type { AnyOperation, ExpireOperation } from "../checker/history.ts";
 import { callWithin } from "../../src/request/call.ts";
-import { isKnownToEtcd, requestByEtcd } from "./etcd-requests.ts";
+import { isSupportedByEtcd, sendEtcdRequest } from "./etcd-requests.ts";
 import type { EventQueue } from "./events.ts";
 import type { SwarmOptions } from "./options.ts";
-import { type Ending, request } from "./requests.ts";
+import { type RequestResult, sendRequest } from "./requests.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { SimServices } from "./sim-service.ts";
-import type { Sometimes } from "./sometimes.ts";
-import { ttlOf, type UsedKeys, type Wish, Wishes } from "./wishes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
+import { ttlOf, type KeyGroup, type ClientRequest, Workload } from "./workload.ts";
 
 /** Request timeouts for the service. The client's own timeout, below, covers a dead node. */
 const TIMEOUTS_MS = [200, 1_000, 2_000];
-const PATIENCE_MS = 2_500;
+const CLIENT_TIMEOUT_MS = 2_500;
 /** Linearizability checking gets slower with more operations and unknown outcomes per key. */
 const KEY_OPERATIONS_MAX = 150;
 const KEY_UNKNOWN_MAX = 5;
@@ -29,15 +29,15 @@ export interface ClientsDeps {
   readonly nodes: readonly SimNode[];
   readonly services: SimServices;
   readonly options: SwarmOptions;
-  readonly sometimes: Sometimes;
+  readonly sometimes: RareStateCounter;
   readonly trace: (line: string) => void;
 }
 
 /** A request with its client, target node and optional idempotency key. */
-interface Asking {
+interface ClientCall {
   readonly client: string;
   readonly node: SimNode;
-  readonly wish: Wish;
+  readonly request: ClientRequest;
   readonly idempotencyKey: string | null;
 }
 
@@ -46,10 +46,10 @@ export class Clients {
   /** In-flight operations, which may still take effect. */
   private readonly open = new Set<AnyOperation>();
   private readonly deps: ClientsDeps;
-  private readonly wishes: Wishes;
+  private readonly workload: Workload;
   /** The key groups in use. `used` also includes retired groups. */
-  private readonly keys: UsedKeys[];
-  private readonly used: UsedKeys[] = [];
+  private readonly keys: KeyGroup[];
+  private readonly used: KeyGroup[] = [];
   private clients = 0;
   private requests = 0;
   /** The highest revision in any response. */
@@ -58,7 +58,7 @@ export class Clients {
 
   constructor(deps: ClientsDeps) {
     this.deps = deps;
-    this.wishes = new Wishes(deps.random);
+    this.workload = new Workload(deps.random);
     this.keys = Array.from({ length: deps.options.keys }, () => this.newKeys());
     for (let i = 0; i < deps.options.clients; i++) this.later(this.newClient());
   }
@@ -77,24 +77,27 @@ export class Clients {
   flood(node: SimNode, count: number): void {
     for (let i = 0; i < count; i++) {
       const { names, prefix } = this.newKeys();
-      const wish: Wish = { op: "put", key: names[0] ?? prefix, in: { value: "flood" } };
-      this.ask({ client: this.newClient(), node, wish, idempotencyKey: null }, (ending) => {
-        this.note(wish, ending, false);
-      });
+      const request: ClientRequest = { op: "put", key: names[0] ?? prefix, in: { value: "flood" } };
+      this.sendAndRecord(
+        { client: this.newClient(), node, request, idempotencyKey: null },
+        (ending) => {
+          this.recordRareStates(request, ending, false);
+        },
+      );
     }
   }
 
   /** Reads every key ever used from this node, and retries each read until it succeeds. */
   readAll(node: SimNode, done: () => void): void {
-    const left = this.used.map(({ names, prefix, counter }): Wish => {
+    const left = this.used.map(({ names, prefix, counter }): ClientRequest => {
       if (counter === null) return { op: "get", key: names[0] ?? prefix, in: {} };
       return { op: "range", in: { prefix } };
     });
     const client = this.newClient();
     const next = () => {
-      const wish = left[0];
-      if (wish === undefined) return done();
-      this.ask({ client, node, wish, idempotencyKey: null }, ({ outcome }) => {
+      const request = left[0];
+      if (request === undefined) return done();
+      this.sendAndRecord({ client, node, request, idempotencyKey: null }, ({ outcome }) => {
         if (outcome === "ok") left.shift();
         next();
       });
@@ -107,11 +110,11 @@ export class Clients {
     return String(this.clients);
   }
 
-  private newKeys(): UsedKeys {
+  private newKeys(): KeyGroup {
     const name = `key${this.used.length}`;
     const isPlain = this.deps.options.wholeApiPercent === 0;
     const counts = { told: new Map(), operations: 0, unknown: 0 };
-    const keys: UsedKeys = isPlain
+    const keys: KeyGroup = isPlain
       ? { names: [name], counter: null, prefix: name, ...counts }
       : {
           names: [`${name}/a`, `${name}/b`],
@@ -135,22 +138,26 @@ export class Clients {
     const keys = this.nextKeys();
     const { wholeApiPercent } = options;
     const isPlain = wholeApiPercent === 0 || !random.chance(wholeApiPercent);
-    const wish = isPlain ? this.wishes.plain(keys) : this.wishes.other(keys, this.newest);
+    const request = isPlain ? this.workload.plain(keys) : this.workload.other(keys, this.newest);
     const idempotencyKey = isPlain || !random.chance(40) ? null : `client-${++this.requests}`;
     const termBefore = this.newestTerm();
-    this.ask({ client, node: random.pick(nodes), wish, idempotencyKey }, (ending) => {
-      this.learn(keys, wish, ending);
-      this.note(wish, ending, this.newestTerm() > termBefore);
+    this.sendAndRecord({ client, node: random.pick(nodes), request, idempotencyKey }, (ending) => {
+      this.recordResponse(keys, request, ending);
+      this.recordRareStates(request, ending, this.newestTerm() > termBefore);
       // A request with an unknown outcome may still be in flight, so continue as a new client.
       this.later(ending.outcome === "unknown" ? this.newClient() : client);
     });
   }
 
-  private learn(keys: UsedKeys, wish: Wish, { outcome, out }: Ending): void {
+  private recordResponse(
+    keys: KeyGroup,
+    request: ClientRequest,
+    { outcome, out }: RequestResult,
+  ): void {
     if (outcome === "unknown") keys.unknown += 1;
     if (out === undefined) return;
     if ("version" in out) {
-      if ("key" in wish) keys.told.set(wish.key, { value: wish.in.value, ...out });
+      if ("key" in request) keys.told.set(request.key, { value: request.in.value, ...out });
       this.newest = Math.max(this.newest, out.storeRevision ?? 0);
     } else if ("succeeded" in out) {
       this.newest = Math.max(this.newest, out.revision ?? 0);
@@ -160,13 +167,17 @@ export class Clients {
     }
   }
 
-  private note(wish: Wish, { outcome, code }: Ending, isOtherTerm: boolean): void {
+  private recordRareStates(
+    request: ClientRequest,
+    { outcome, code }: RequestResult,
+    isOtherTerm: boolean,
+  ): void {
     const { sometimes } = this.deps;
-    const isPast = wish.op === "range" && wish.in.at !== undefined;
+    const isPast = request.op === "range" && request.in.at !== undefined;
     if (isPast && outcome === "ok") sometimes.saw("a list of the past was read");
     if (code === "REVISION_COMPACTED") sometimes.saw("a list of a forgotten past was refused");
     if (outcome === "refused") sometimes.saw("a condition was refused");
-    const kind = isRead(wish) ? "read" : "write";
+    const kind = isRead(request) ? "read" : "write";
     if (outcome === "ok" && isOtherTerm) {
       sometimes.saw(`a ${kind} outlived the leader that it began under`);
     }
@@ -179,9 +190,9 @@ export class Clients {
     return Math.max(...this.deps.nodes.map(({ life }) => life?.raft.core.term ?? 0));
   }
 
-  private nextKeys(): UsedKeys {
+  private nextKeys(): KeyGroup {
     const at = this.deps.random.below(this.keys.length);
-    let keys = this.keys[at] as UsedKeys;
+    let keys = this.keys[at] as KeyGroup;
     if (keys.operations >= KEY_OPERATIONS_MAX || keys.unknown >= KEY_UNKNOWN_MAX) {
       keys = this.newKeys();
       this.keys[at] = keys;
@@ -191,37 +202,41 @@ export class Clients {
   }
 
   /** Calls `done` exactly once, on a response or on the client's timeout. */
-  private ask(asking: Asking, done: (ending: Ending) => void): void {
+  private sendAndRecord(clientCall: ClientCall, done: (ending: RequestResult) => void): void {
     const { events, trace, sometimes } = this.deps;
-    const { client, node, wish } = asking;
+    const { client, node, request } = clientCall;
     const call = events.now;
-    const asked: AnyOperation = { client, ...wish, call, return: null, outcome: "unknown" };
+    const asked: AnyOperation = { client, ...request, call, return: null, outcome: "unknown" };
     this.open.add(asked);
-    this.expireLater(wish);
-    this.attempt(asking, ATTEMPTS_MAX, (ending) => {
+    this.expireLater(request);
+    this.attempt(clientCall, ATTEMPTS_MAX, (ending) => {
       this.open.delete(asked);
       const { outcome, out, code } = ending;
       // With an idempotency key, OVERLOADED can also mean that the response cache is full.
-      if (code === "OVERLOADED" && asking.idempotencyKey === null) {
+      if (code === "OVERLOADED" && clientCall.idempotencyKey === null) {
         sometimes.saw("a write was refused as others were under way");
       }
       const told = out === undefined ? { outcome } : { outcome, out };
       const end = outcome === "unknown" ? null : events.now;
       this.ended.push({ ...asked, ...told, return: end } as AnyOperation);
-      trace(`client ${client} ${describe(wish)} at ${node.id}: ${JSON.stringify(told)}`);
+      trace(`client ${client} ${describe(request)} at ${node.id}: ${JSON.stringify(told)}`);
       done(ending);
     });
   }
 
   /** Retries an unknown outcome on a random node if the request has an idempotency key. */
-  private attempt(asking: Asking, attempts: number, done: (ending: Ending) => void): void {
+  private attempt(
+    clientCall: ClientCall,
+    attempts: number,
+    done: (ending: RequestResult) => void,
+  ): void {
     const { events, random, nodes } = this.deps;
-    this.askOnce(asking, (ending) => {
+    this.sendOnce(clientCall, (ending) => {
       const { outcome } = ending;
-      const isOpen = outcome === "unknown" && asking.idempotencyKey !== null;
+      const isOpen = outcome === "unknown" && clientCall.idempotencyKey !== null;
       if (!isOpen || attempts <= 1) return done(ending);
       events.after(random.between(1, 200), () => {
-        this.attempt({ ...asking, node: random.pick(nodes) }, attempts - 1, (later) => {
+        this.attempt({ ...clientCall, node: random.pick(nodes) }, attempts - 1, (later) => {
           // A failed retry does not prove that the earlier attempt failed.
           done(later.outcome === "failed" ? { outcome: "unknown" } : later);
         });
@@ -229,16 +244,16 @@ export class Clients {
     });
   }
 
-  private askOnce(asking: Asking, done: (ending: Ending) => void): void {
-    const { client, node, wish, idempotencyKey } = asking;
+  private sendOnce(clientCall: ClientCall, done: (ending: RequestResult) => void): void {
+    const { client, node, request, idempotencyKey } = clientCall;
     const { events, services, random, options } = this.deps;
     let isOver = false;
-    const end = (ending: Ending) => {
+    const end = (ending: RequestResult) => {
       if (isOver) return;
       isOver = true;
       done(ending);
     };
-    events.after(PATIENCE_MS, () => end({ outcome: isRead(wish) ? "failed" : "unknown" }));
+    events.after(CLIENT_TIMEOUT_MS, () => end({ outcome: isRead(request) ? "failed" : "unknown" }));
     if (!node.isUp) return events.after(1, () => end({ outcome: "failed" }));
     node.run(node.generation, () => {
       const service = services.serviceOf(node);
@@ -251,15 +266,15 @@ export class Clients {
       const reading = { consistency, maxStaleMs: null, minRevision: null } as const;
       // Even-numbered clients use the etcd API when it supports the request.
       const isPlain = idempotencyKey === null && !isLeased;
-      if (isPlain && Number(client) % 2 === 0 && isKnownToEtcd(wish)) {
-        void requestByEtcd(service, wish, call).then(end);
-      } else void request(service, wish, { ...call, ...reading }).then(end);
+      if (isPlain && Number(client) % 2 === 0 && isSupportedByEtcd(request)) {
+        void sendEtcdRequest(service, request, call).then(end);
+      } else void sendRequest(service, request, { ...call, ...reading }).then(end);
     });
   }
 
   /** Records that a key with a TTL may expire at any time after its TTL has elapsed. */
-  private expireLater(wish: Wish): void {
-    const lease = wish.op === "put" ? wish.in.lease : undefined;
+  private expireLater(request: ClientRequest): void {
+    const lease = request.op === "put" ? request.in.lease : undefined;
     if (lease === undefined) return;
     const call = this.deps.events.now + ttlOf(lease) / RATE_MAX - CLOCK_STEP_MS;
     const client = `lease ${lease}`;
@@ -268,13 +283,14 @@ export class Clients {
   }
 }
 
-function isRead({ op }: Wish): boolean {
+function isRead({ op }: ClientRequest): boolean {
   return op === "get" || op === "range";
 }
 
-function describe(wish: Wish): string {
-  if (wish.op === "txn" || wish.op === "range") return `${wish.op} ${JSON.stringify(wish.in)}`;
-  const { op, key, in: input } = wish;
+function describe(request: ClientRequest): string {
+  if (request.op === "txn" || request.op === "range")
+    return `${request.op} ${JSON.stringify(request.in)}`;
+  const { op, key, in: input } = request;
   const what = input.value === undefined ? "" : ` ${input.value.replace(/x+$/, "…")}`;
   return `${op} ${key}${what}${input.ifVersion === undefined ? "" : ` if ${input.ifVersion}`}`;
 }

@@ -9,32 +9,38 @@ import { drawChanges } from "./change-schedule.ts";
 import { Checker } from "./checker.ts";
 import { Clients } from "./clients.ts";
 import { EventQueue } from "./events.ts";
-import { isCalm, isEqual } from "./ending.ts";
+import { hasProgressed, hasConverged } from "./convergence.ts";
 import { startFloods } from "./floods.ts";
 import { Joining } from "./joining.ts";
-import { Liar } from "./liar.ts";
+import { Forger } from "./forger.ts";
 import { MemberStates } from "./member-states.ts";
 import { SimNetwork } from "./network.ts";
 import { drawOptions, ELECTION_MS, type SwarmOptions } from "./options.ts";
 import { Operators } from "./operators.ts";
-import { Promises } from "./promises.ts";
+import { DurabilityChecker } from "./durability-checker.ts";
 import { watchRaft } from "./raft-watch.ts";
 import { RareStates } from "./rare-states.ts";
 import { Restarts } from "./restarts.ts";
-import { roomAt } from "./room.ts";
-import { drawFills, drawSchedule, drawShutdowns, namesOf, type Scheduled } from "./schedule.ts";
+import { quotaAt } from "./quota.ts";
+import {
+  drawFills,
+  drawSchedule,
+  drawShutdowns,
+  nameCount,
+  type ScheduledFault,
+} from "./schedule.ts";
 import { leaderOf, SimNode } from "./sim-node.ts";
 import { Sessions } from "./sessions.ts";
 import { SimServices } from "./sim-service.ts";
-import { type Rare, Sometimes } from "./sometimes.ts";
-import { Troubles } from "./troubles.ts";
+import { type RareState, RareStateCounter } from "./rare-state-counter.ts";
+import { FaultInjector } from "./fault-injector.ts";
 import { Watchers } from "./watchers.ts";
 
 /** All inputs of a run. The same scenario always produces the same history. */
 export interface Scenario {
   readonly seed: string;
   readonly options: SwarmOptions;
-  readonly schedule: readonly Scheduled[];
+  readonly schedule: readonly ScheduledFault[];
 }
 
 /** The statistics of a run. */
@@ -46,13 +52,13 @@ export interface SimResult {
   readonly answered: number;
   readonly leaders: number;
   readonly committed: number;
-  readonly rare: readonly (readonly [Rare, number])[];
+  readonly rare: readonly (readonly [RareState, number])[];
 }
 
 const TRACE_LINES = 50;
 /** The percentage of runs in which an unauthenticated peer sends forged messages. */
-const LIARS_PERCENT = 30;
-const PEACE_MS = 60_000;
+const FORGERY_PERCENT = 30;
+const RECOVERY_TIMEOUT_MS = 60_000;
 const QUIET_MS = 2_000;
 const EVENTS_MAX = 5_000_000;
 /** The step limit of the linearizability search, far above what any history has needed. */
@@ -77,7 +83,7 @@ export class SimCluster {
   /** The nodes that currently have a machine. Clients send requests only to these. */
   private readonly present: SimNode[] = [];
   private readonly checker: Checker;
-  private readonly promises: Promises;
+  private readonly promises: DurabilityChecker;
   private readonly rareStates: RareStates;
   private readonly memberStates: MemberStates;
   private readonly operators: Operators;
@@ -85,8 +91,8 @@ export class SimCluster {
   private readonly clients: Clients;
   private readonly sessions: Sessions;
   private readonly watchers: Watchers;
-  private readonly troubles: Troubles;
-  private readonly sometimes = new Sometimes();
+  private readonly troubles: FaultInjector;
+  private readonly sometimes = new RareStateCounter();
   private readonly restarts = new Restarts(this.sometimes);
   private readonly keepTrace: boolean;
 
@@ -105,15 +111,15 @@ export class SimCluster {
     this.checker = new Checker(options.nodes, () =>
       sometimes.saw("an entry that a majority had on disk was replaced"),
     );
-    this.promises = new Promises();
+    this.promises = new DurabilityChecker();
     this.services = new SimServices({
       events,
       network,
       electionMs: ELECTION_MS,
-      capacity: () => roomAt(events.now, options),
+      capacity: () => quotaAt(events.now, options),
     });
     this.nodes = this.makeNodes(network, trace);
-    this.notePresent();
+    this.updatePresent();
     const { present } = this;
     const { nodes, checker, services } = this;
     const { configurations } = checker;
@@ -125,12 +131,12 @@ export class SimCluster {
       nodes,
       configurations,
       sometimes,
-      onPresent: () => this.notePresent(),
+      onPresent: () => this.updatePresent(),
     });
     const operators = new Operators({ nodes, checker, network, joining, sometimes, trace });
     this.operators = operators;
     const troubled = { schedule, events, network, nodes, configurations, operators };
-    this.troubles = new Troubles({ ...troubled, restarts: this.restarts, sometimes, trace });
+    this.troubles = new FaultInjector({ ...troubled, restarts: this.restarts, sometimes, trace });
     const told = { events, nodes: present, services, sometimes };
     const randomOf = (what: string) => new Prng(`${seed}/${what}`);
     this.clients = new Clients({ ...told, random: randomOf("clients"), options, trace });
@@ -140,14 +146,14 @@ export class SimCluster {
     this.watchers = new Watchers({ ...told, random: randomOf("watchers") });
     for (const node of present) node.start();
     const lies = randomOf("lies");
-    if (lies.chance(LIARS_PERCENT)) new Liar({ events, random: lies, network, nodes }).start();
+    if (lies.chance(FORGERY_PERCENT)) new Forger({ events, random: lies, network, nodes }).start();
   }
 
   private makeNodes(network: SimNetwork, trace: (line: string) => void): readonly SimNode[] {
     const { events, sometimes } = this;
     const { seed, options } = this.scenario;
     const { configurations } = this.checker;
-    const names = Array.from({ length: namesOf(options) }, (_, i) => `n${i + 1}` as NodeId);
+    const names = Array.from({ length: nameCount(options) }, (_, i) => `n${i + 1}` as NodeId);
     const ids = names.slice(0, options.nodes);
     const { leaseMs } = options;
     const shared = { ids, leaseMs, seed, options, events, network, sometimes, trace };
@@ -156,7 +162,7 @@ export class SimCluster {
         new SimNode({
           ...shared,
           id,
-          onEvent: (node) => this.look(node),
+          onEvent: (node) => this.checkNode(node),
           onStart: (node, life) => {
             this.promises.start(node, life);
             watchRaft(life.raft, configurations, sometimes);
@@ -175,17 +181,17 @@ export class SimCluster {
   }
 
   /** Runs all checks after an event that may have changed the node. */
-  private look(node: SimNode): void {
+  private checkNode(node: SimNode): void {
     this.checker.check(node);
     this.promises.afterEvent(node);
     this.restarts.afterEvent(node);
-    this.rareStates.look(node);
-    this.memberStates.look(node);
+    this.rareStates.observe(node);
+    this.memberStates.observe(node);
     this.operators.afterEvent();
     this.troubles.afterEvent(node);
   }
 
-  private notePresent(): void {
+  private updatePresent(): void {
     const present = this.nodes.filter(({ isPresent }) => isPresent);
     this.present.splice(0, this.present.length, ...present);
   }
@@ -194,9 +200,9 @@ export class SimCluster {
   async run(): Promise<SimResult> {
     await this.runWhile(() => this.events.now < this.scenario.options.trouble.lastsMs);
     this.troubles.end();
-    await this.runUntilCalm();
+    await this.runUntilProgress();
     await this.readAll();
-    await this.runUntilEqual();
+    await this.runUntilConverged();
     await this.checkWatches();
     this.checkHistory();
     const { operations } = this.clients;
@@ -212,8 +218,8 @@ export class SimCluster {
     };
   }
 
-  private async runWhile(goesOn: () => boolean): Promise<void> {
-    while (goesOn()) {
+  private async runWhile(shouldContinue: () => boolean): Promise<void> {
+    while (shouldContinue()) {
       assert(this.events.step(), "nothing happens any more");
       assert(this.events.count < EVENTS_MAX, "the events never end");
       if (!this.services.hasSettled) continue;
@@ -226,24 +232,24 @@ export class SimCluster {
   }
 
   /** Liveness: all voters must apply new writes after the fault phase. */
-  private async runUntilCalm(): Promise<void> {
-    const deadline = this.events.now + PEACE_MS;
+  private async runUntilProgress(): Promise<void> {
+    const deadline = this.events.now + RECOVERY_TIMEOUT_MS;
     const target = this.checker.committed + 5;
-    await this.runWhile(() => !isCalm(this.nodes, target) && this.events.now <= deadline);
-    const timeouts = PEACE_MS / ELECTION_MS;
-    const isReached = isCalm(this.nodes, target);
+    await this.runWhile(() => !hasProgressed(this.nodes, target) && this.events.now <= deadline);
+    const timeouts = RECOVERY_TIMEOUT_MS / ELECTION_MS;
+    const isReached = hasProgressed(this.nodes, target);
     assert(isReached, () => `no progress ${timeouts} election timeouts after the trouble`);
   }
 
-  private async runUntilEqual(): Promise<void> {
-    const deadline = this.events.now + PEACE_MS;
-    await this.runWhile(() => !isEqual(this.nodes) && this.events.now <= deadline);
-    assert(isEqual(this.nodes), "members do not come to the same state");
+  private async runUntilConverged(): Promise<void> {
+    const deadline = this.events.now + RECOVERY_TIMEOUT_MS;
+    await this.runWhile(() => !hasConverged(this.nodes) && this.events.now <= deadline);
+    assert(hasConverged(this.nodes), "members do not come to the same state");
   }
 
   /** Ends the history with a read of every key, which exposes lost acknowledged writes. */
   private async readAll(): Promise<void> {
-    const deadline = this.events.now + PEACE_MS;
+    const deadline = this.events.now + RECOVERY_TIMEOUT_MS;
     let hasRead = false;
     this.clients.stop();
     this.sessions.stop();

@@ -8,7 +8,7 @@ import {
 } from "../../src/raft/change.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
-import { Configurations, couldGoOn, isQuorum } from "./configurations.ts";
+import { Configurations, hasIntactQuorum, isQuorum } from "./configurations.ts";
 
 const [n1, n2, n3, n4] = ["n1", "n2", "n3", "n4"] as [NodeId, NodeId, NodeId, NodeId];
 const addition = {
@@ -93,7 +93,7 @@ test("a joint quorum needs both majorities, and identifies voters by machine", (
 
 test("a joining learner with data loss counts as a future voter", () => {
   const joining = after(configurationOf({ voters: [n1] }), [addition], 5);
-  expect(couldGoOn(joining, () => false)).toBe(true);
-  expect(couldGoOn(joining, (id) => id === n4)).toBe(false);
-  expect(couldGoOn(after(three, [addition], 5), (id) => id === n4)).toBe(true);
+  expect(hasIntactQuorum(joining, () => false)).toBe(true);
+  expect(hasIntactQuorum(joining, (id) => id === n4)).toBe(false);
+  expect(hasIntactQuorum(after(three, [addition], 5), (id) => id === n4)).toBe(true);
 });

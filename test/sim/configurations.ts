@@ -9,18 +9,20 @@ import { tally } from "../../src/raft/quorum.ts";
 import type { Configuration, VoterSets, Index, Member, NodeId } from "../../src/raft/types.ts";
 
 /** The machine's id, which is unique even if its name is reused. */
-export function whoIs({ id, epoch }: Pick<Member, "id" | "epoch">): string {
+export function machineId({ id, epoch }: Pick<Member, "id" | "epoch">): string {
   return epoch === 0 ? id : `${id}@${epoch}`;
 }
 
 /** Whether the machines that satisfy `has` form a quorum. */
 export function isQuorum(config: Configuration, has: (who: string) => boolean): boolean {
-  const votes = new Map(deciders(config).map((id) => [id, has(whoIs(memberNamed(config, id)))]));
+  const votes = new Map(
+    allVoters(config).map((id) => [id, has(machineId(memberNamed(config, id)))]),
+  );
   return tally(config, votes) === "won";
 }
 
 /** Whether the nodes without data loss form a quorum, even if joining nodes are promoted. */
-export function couldGoOn(config: Configuration, hasLost: (id: NodeId) => boolean): boolean {
+export function hasIntactQuorum(config: Configuration, hasLost: (id: NodeId) => boolean): boolean {
   const joining = config.members.filter(({ id, isJoining }) => isJoining && hasLost(id));
   const voters = [...config.voters, ...joining.map(({ id }) => id)];
   const halves: VoterSets[] = [
@@ -33,27 +35,27 @@ export function couldGoOn(config: Configuration, hasLost: (id: NodeId) => boolea
   });
 }
 
-interface Placed {
+interface IndexedConfiguration {
   readonly index: Index;
   readonly configuration: Configuration;
 }
 
 export class Configurations {
-  private readonly committedOnes: Placed[];
+  private readonly committedHistory: IndexedConfiguration[];
   /** Configurations that were appended to some log after the latest committed one. */
-  private open: Placed[] = [];
+  private open: IndexedConfiguration[] = [];
 
   constructor(founding: Configuration) {
-    this.committedOnes = [{ index: 0 as Index, configuration: founding }];
+    this.committedHistory = [{ index: 0 as Index, configuration: founding }];
   }
 
   get founding(): Configuration {
-    return must(this.committedOnes[0], "the first one").configuration;
+    return must(this.committedHistory[0], "the first one").configuration;
   }
 
   /** The latest configuration that any node knows to be committed. */
-  get newest(): Placed {
-    return must(this.committedOnes.at(-1), "the first one at least");
+  get newest(): IndexedConfiguration {
+    return must(this.committedHistory.at(-1), "the first one at least");
   }
 
   /** All configurations that are, or may still become, active on some node. */
@@ -62,8 +64,8 @@ export class Configurations {
   }
 
   /** M6: a snapshot carries the configuration that was active at its last index. */
-  checkSnapshot({ index, configuration }: Placed): void {
-    const known = this.committedOnes.findLast((each) => each.index <= index);
+  checkSnapshot({ index, configuration }: IndexedConfiguration): void {
+    const known = this.committedHistory.findLast((each) => each.index <= index);
     const isSame = toHex(must(known, "the first one").configuration) === toHex(configuration);
     assert(isSame, () => `a snapshot at ${index} carries a configuration that was not in force`);
   }
@@ -76,16 +78,16 @@ export class Configurations {
   }
 
   /** Records a configuration entry when it first appears in any log. */
-  appended(placed: Placed): void {
+  appended(placed: IndexedConfiguration): void {
     if (placed.index > this.newest.index) this.open.push(placed);
   }
 
   /** Records a commit. Calls must be in log order. */
-  committed(placed: Placed): void {
+  committed(placed: IndexedConfiguration): void {
     const before = this.newest;
     assert(placed.index > before.index, "configurations are committed in order");
     checkStep(before.configuration, placed.configuration);
-    this.committedOnes.push(placed);
+    this.committedHistory.push(placed);
     this.open = this.open.filter(({ index }) => index > placed.index);
   }
 }
@@ -114,7 +116,7 @@ function same(one: readonly NodeId[], other: readonly NodeId[]): boolean {
 
 /** Tries every subset of machines as a quorum of `one`, and its complement for `other`. */
 function haveDisjointQuorums(one: Configuration, other: Configuration): boolean {
-  const machines = [...new Set([one, other].flatMap(whoDecides))];
+  const machines = [...new Set([one, other].flatMap(voterMachineIds))];
   for (let set = 0; set < 2 ** machines.length; set++) {
     const isIn = (who: string) => (set & (1 << machines.indexOf(who))) !== 0;
     if (isQuorum(one, isIn) && isQuorum(other, (who) => !isIn(who))) return true;
@@ -122,11 +124,11 @@ function haveDisjointQuorums(one: Configuration, other: Configuration): boolean 
   return false;
 }
 
-function whoDecides(config: Configuration): readonly string[] {
-  return deciders(config).map((id) => whoIs(memberNamed(config, id)));
+function voterMachineIds(config: Configuration): readonly string[] {
+  return allVoters(config).map((id) => machineId(memberNamed(config, id)));
 }
 
-function deciders({ voters, outgoing }: VoterSets): readonly NodeId[] {
+function allVoters({ voters, outgoing }: VoterSets): readonly NodeId[] {
   return [...new Set([...voters, ...outgoing])];
 }
 

@@ -47,19 +47,19 @@ export type Schedule = (operation: Operation, complete: Complete) => void;
 export type Complete = (how?: "failed") => void;
 
 /** A started operation: its completion step, and the file that it changes. */
-interface Begun {
+interface StartedOperation {
   readonly end: () => void;
   readonly inode: Inode | null;
 }
 
 /** A queue that serializes the operations on one file. */
-interface Lane {
+interface FileQueue {
   busy: boolean;
   readonly waiting: (() => void)[];
 }
 
 /** The space that an unlimited disk reports. The small total keeps the reserve file small. */
-const ROOMY = {
+const UNLIMITED_SPACE = {
   free: Number.MAX_SAFE_INTEGER,
   freeOnDisk: Number.MAX_SAFE_INTEGER,
   total: 100_000,
@@ -68,9 +68,9 @@ const ROOMY = {
 export class SimDisk implements Disk {
   private readonly schedule: Schedule;
   private directory = new Directory();
-  private lanes = new Map<string, Lane>();
+  private lanes = new Map<string, FileQueue>();
   /** Files whose directory entry this process has synced. */
-  private entered = new Set<string>();
+  private syncedNames = new Set<string>();
   /** Incremented on restart, so that operations of a dead process never call back. */
   private life = 0;
   /** The capacity in bytes, or null for no limit. */
@@ -152,7 +152,7 @@ export class SimDisk implements Disk {
 
   space(): DiskSpace {
     const { capacity } = this;
-    if (capacity === null) return ROOMY;
+    if (capacity === null) return UNLIMITED_SPACE;
     const free = this.freeBytes();
     return { free, freeOnDisk: free, total: capacity };
   }
@@ -160,7 +160,7 @@ export class SimDisk implements Disk {
   /** Sets the capacity, to simulate other programs that use or free space. */
   resize(capacity: number | null): void {
     this.capacity = capacity;
-    this.unstick();
+    this.retryBlockedWrites();
   }
 
   /** Leaves only `free` bytes available. Null removes the limit. */
@@ -177,9 +177,9 @@ export class SimDisk implements Disk {
     this.run({ kind: "rename", name: from, bytes: 0 }, () => {
       const inode = must(this.directory.get(from), "no such file");
       this.directory.change({ kind: "rename", name: from, to, inode });
-      this.entered.delete(from);
-      this.entered.delete(to);
-      this.unstick();
+      this.syncedNames.delete(from);
+      this.syncedNames.delete(to);
+      this.retryBlockedWrites();
       const end = () => {
         this.directory.sync();
         done();
@@ -191,8 +191,8 @@ export class SimDisk implements Disk {
   remove(name: string): void {
     this.enqueue(name, (next) => {
       if (this.directory.get(name)) this.directory.change({ kind: "remove", name });
-      this.entered.delete(name);
-      this.unstick();
+      this.syncedNames.delete(name);
+      this.retryBlockedWrites();
       next();
     });
   }
@@ -242,7 +242,7 @@ export class SimDisk implements Disk {
   }
 
   /** Durably replaces the whole disk with these files. The node must be stopped. */
-  putBack(files: ReadonlyMap<string, Uint8Array>): void {
+  restoreFiles(files: ReadonlyMap<string, Uint8Array>): void {
     this.wipe();
     for (const [name, bytes] of files) this.corrupt(name, bytes.slice());
   }
@@ -262,7 +262,7 @@ export class SimDisk implements Disk {
   }
 
   /** Returns the start step of an append, which syncs when it completes. */
-  private adding(name: string, bytes: Uint8Array, done: Done): () => Begun {
+  private adding(name: string, bytes: Uint8Array, done: Done): () => StartedOperation {
     return () => {
       const inode = this.directory.get(name) ?? this.create(name);
       if (bytes.length > 0) {
@@ -270,8 +270,8 @@ export class SimDisk implements Disk {
       }
       const end = () => {
         sync(inode);
-        if (!this.entered.has(name)) this.directory.sync();
-        this.entered.add(name);
+        if (!this.syncedNames.has(name)) this.directory.sync();
+        this.syncedNames.add(name);
         done();
       };
       return { end, inode };
@@ -292,7 +292,7 @@ export class SimDisk implements Disk {
     return length;
   }
 
-  private unstick(): void {
+  private retryBlockedWrites(): void {
     for (const again of this.stuck.splice(0)) again();
   }
 
@@ -308,17 +308,17 @@ export class SimDisk implements Disk {
 
   private restart(): void {
     this.lanes = new Map();
-    this.entered = new Set();
+    this.syncedNames = new Set();
     this.stuck = [];
     this.life++;
   }
 
   /** Queues an operation on its file. `begin` starts it and returns its completion step. */
-  private run(operation: Operation, begin: () => Begun): void {
+  private run(operation: Operation, begin: () => StartedOperation): void {
     this.enqueue(operation.name, (next) => this.start(operation, begin, next));
   }
 
-  private start(operation: Operation, begin: () => Begun, next: Done): void {
+  private start(operation: Operation, begin: () => StartedOperation, next: Done): void {
     const { life } = this;
     const { end, inode } = begin();
     this.schedule(operation, (how) => {

@@ -44,31 +44,35 @@ import type {
   TxnOperation,
   TxnStep,
 } from "../checker/history.ts";
-import type { Ending } from "./requests.ts";
-import type { Wish } from "./wishes.ts";
+import type { RequestResult } from "./requests.ts";
+import type { ClientRequest } from "./workload.ts";
 import { bytesOfEncoding } from "../etcd/encodings.ts";
 
 /** Whether one etcd request can express this. etcd has no increment and no put with a TTL. */
-export function isKnownToEtcd(wish: Wish): boolean {
-  switch (wish.op) {
+export function isSupportedByEtcd(request: ClientRequest): boolean {
+  switch (request.op) {
     case "get":
     case "delete":
       return true;
     case "put":
-      return wish.in.lease === undefined;
+      return request.in.lease === undefined;
     case "range":
-      return wish.in.prefix !== undefined;
+      return request.in.prefix !== undefined;
     case "txn":
-      return [...wish.in.success, ...wish.in.failure].every(({ op }) => op !== "increment");
+      return [...request.in.success, ...request.in.failure].every(({ op }) => op !== "increment");
     case "increment":
       return false;
   }
 }
 
 /** Resolves with the outcome, even if the request fails. */
-export async function requestByEtcd(service: KvService, wish: Wish, call: Call): Promise<Ending> {
+export async function sendEtcdRequest(
+  service: KvService,
+  request: ClientRequest,
+  call: Call,
+): Promise<RequestResult> {
   try {
-    return await new EtcdClient(service, call).ask(wish);
+    return await new EtcdClient(service, call).send(request);
   } catch (error) {
     const { code, message } = must(asRpcError(error), String(error));
     // Every other error means that the request was not applied.
@@ -88,26 +92,29 @@ class EtcdClient {
     this.#context = { call } as CallContext;
   }
 
-  ask(wish: Wish): Promise<Ending> {
-    switch (wish.op) {
+  send(request: ClientRequest): Promise<RequestResult> {
+    switch (request.op) {
       case "get":
-        return this.#get(wish.key);
+        return this.#get(request.key);
       case "range":
-        return this.#range(wish.in);
+        return this.#range(request.in);
       case "txn":
-        return this.#txn(wish.in);
+        return this.#txn(request.in);
       case "put":
       case "delete":
       case "increment":
-        return wish.in.ifVersion === undefined
-          ? this.#write(wish.op, wish.key, wish.in.value)
-          : this.#writeIf(wish.op, wish.key, wish.in);
+        return request.in.ifVersion === undefined
+          ? this.#write(request.op, request.key, request.in.value)
+          : this.#writeIf(request.op, request.key, request.in);
     }
   }
 
-  async #get(key: string): Promise<Ending> {
+  async #get(key: string): Promise<RequestResult> {
     const { header, kvs } = await this.#read({ key: bytesOf(key) });
-    return { outcome: "ok", out: { ...toldOf(kvs[0]), storeRevision: Number(header?.revision) } };
+    return {
+      outcome: "ok",
+      out: { ...keyStateOf(kvs[0]), storeRevision: Number(header?.revision) },
+    };
   }
 
   async #range({ prefix = "", limit, at = 0 }: RangeOperation["in"]) {
@@ -119,7 +126,7 @@ class EtcdClient {
     return { outcome: "ok", out: { items, count: Number(count), storeRevision } } as const;
   }
 
-  async #write(op: KeyOperation["op"], key: string, value = ""): Promise<Ending> {
+  async #write(op: KeyOperation["op"], key: string, value = ""): Promise<RequestResult> {
     if (op === "delete") {
       const request = { key: bytesOf(key) };
       const { header, deleted } = await this.#delete(request);
@@ -139,7 +146,7 @@ class EtcdClient {
     op: "put" | "delete" | "increment",
     key: string,
     wanted: KeyOperation["in"],
-  ): Promise<Ending> {
+  ): Promise<RequestResult> {
     const { ifVersion = 0, value = "" } = wanted;
     const step: TxnStep = op === "delete" ? { op, key } : { op: "put", key, value };
     const compare = [{ key, target: "version", relation: "=", to: ifVersion }] as const;
@@ -244,12 +251,12 @@ function operationOf(step: TxnStep): MessageInitShape<typeof RequestOpSchema> {
 }
 
 function stepOut({ response }: ResponseOp): StepResult {
-  if (response.case === "responseRange") return toldOf(response.value.kvs[0]);
+  if (response.case === "responseRange") return keyStateOf(response.value.kvs[0]);
   if (response.case !== "responseDeleteRange") return {};
   return { deleted: Number(response.value.deleted) };
 }
 
-function toldOf(found: KeyValue | undefined) {
+function keyStateOf(found: KeyValue | undefined) {
   if (found === undefined) return { version: 0, value: null };
   const { version, revision, value } = itemOf(found);
   return { version, revision, value };

@@ -10,7 +10,7 @@ import type { Configuration } from "../../src/raft/types.ts";
 import type { Configurations } from "./configurations.ts";
 import type { EventQueue } from "./events.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 export type Addition = Extract<MemberChange, { type: "add" }>;
 
@@ -20,16 +20,16 @@ export interface JoiningDeps {
   /** One per node name. */
   readonly nodes: readonly SimNode[];
   readonly configurations: Configurations;
-  readonly sometimes: Sometimes;
+  readonly sometimes: RareStateCounter;
   /** Called when a machine joins or leaves. */
   readonly onPresent: () => void;
 }
 
-const LOOK_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /** The maximum number of join attempts per machine. */
-const ASKS_MAX = 20;
+const JOIN_ATTEMPTS_MAX = 20;
 /** The maximum delay between a machine's removal and its shutdown. */
-const FAREWELL_MS = 4_000;
+const SHUTDOWN_DELAY_MS_MAX = 4_000;
 
 export class Joining {
   private readonly deps: JoiningDeps;
@@ -38,7 +38,7 @@ export class Joining {
 
   constructor(deps: JoiningDeps) {
     this.deps = deps;
-    this.lookLater();
+    this.schedulePoll();
   }
 
   /** The change that adds the next machine of this name, sometimes without an incarnation. */
@@ -53,28 +53,32 @@ export class Joining {
     const node = this.deps.nodes.find(({ id }) => id === addition.id);
     if (node === undefined || node.isPresent || this.coming.has(node)) return;
     this.coming.add(node);
-    this.askLater(node, { ...addition, incarnation: node.incarnation }, ASKS_MAX);
+    this.scheduleJoinAttempt(
+      node,
+      { ...addition, incarnation: node.incarnation },
+      JOIN_ATTEMPTS_MAX,
+    );
   }
 
-  private askLater(node: SimNode, addition: Addition, asks: number): void {
-    this.deps.events.after(LOOK_MS, () => {
-      const told = this.toldBySomebody();
+  private scheduleJoinAttempt(node: SimNode, addition: Addition, attemptsLeft: number): void {
+    this.deps.events.after(POLL_INTERVAL_MS, () => {
+      const told = this.configurationFromAnyMember();
       const member = told === null ? undefined : memberOf(told, node.id);
       if (told !== null && member?.incarnation === addition.incarnation) {
-        return this.come(node, told);
+        return this.startMachine(node, told);
       }
-      if (asks === 0) return void this.coming.delete(node);
-      if (asks < ASKS_MAX) this.ask(addition);
-      this.askLater(node, addition, asks - 1);
+      if (attemptsLeft === 0) return void this.coming.delete(node);
+      if (attemptsLeft < JOIN_ATTEMPTS_MAX) this.requestAddition(addition);
+      this.scheduleJoinAttempt(node, addition, attemptsLeft - 1);
     });
   }
 
-  private ask(addition: Addition): void {
+  private requestAddition(addition: Addition): void {
     const leader = leaderOf(this.deps.nodes);
     leader?.run(leader.generation, () => leader.life?.node.change([addition], () => {}));
   }
 
-  private come(node: SimNode, bootstrap: Configuration): void {
+  private startMachine(node: SimNode, bootstrap: Configuration): void {
     const { sometimes, onPresent } = this.deps;
     this.coming.delete(node);
     if (node.machine > 0) sometimes.saw("a name came back with another machine");
@@ -83,26 +87,26 @@ export class Joining {
   }
 
   /** The committed configuration of a random running member. It may be stale. */
-  private toldBySomebody(): Configuration | null {
+  private configurationFromAnyMember(): Configuration | null {
     const { random, nodes, configurations } = this.deps;
     const members = nodes.filter((node) => node.isUp && !configurations.hasLeft(node));
     if (members.length === 0) return null;
     return random.pick(members).life?.node.committedMembers().configuration ?? null;
   }
 
-  private lookLater(): void {
-    this.deps.events.after(LOOK_MS, () => {
-      this.lookForRemoved();
-      this.lookLater();
+  private schedulePoll(): void {
+    this.deps.events.after(POLL_INTERVAL_MS, () => {
+      this.shutDownRemoved();
+      this.schedulePoll();
     });
   }
 
-  private lookForRemoved(): void {
+  private shutDownRemoved(): void {
     const { nodes, configurations, events, random, onPresent } = this.deps;
     for (const node of nodes) {
       if (!node.isPresent || this.leaving.has(node) || !configurations.hasLeft(node)) continue;
       this.leaving.add(node);
-      events.after(random.between(0, FAREWELL_MS), () => {
+      events.after(random.between(0, SHUTDOWN_DELAY_MS_MAX), () => {
         this.leaving.delete(node);
         node.leave();
         onPresent();

@@ -53,7 +53,7 @@ function printFailure({ scenario, error, lines }: Failure): void {
   process.exitCode = 1;
 }
 
-function inWords({ seeds, events, simulatedMs, operations }: Totals, seconds: number): string {
+function formatTotals({ seeds, events, simulatedMs, operations }: Totals, seconds: number): string {
   const hours = (simulatedMs / 3_600_000).toFixed(2);
   const rate = Math.round(events / seconds);
   return (
@@ -65,11 +65,11 @@ function inWords({ seeds, events, simulatedMs, operations }: Totals, seconds: nu
 async function campaign(): Promise<void> {
   const startedAt = performance.now();
   const elapsed = () => (performance.now() - startedAt) / 1_000;
-  let toldAt = startedAt;
+  let reportedAt = startedAt;
   const onProgress = (totals: Totals) => {
-    if (!process.stdout.isTTY || performance.now() - toldAt < PROGRESS_MS) return;
-    toldAt = performance.now();
-    print(inWords(totals, elapsed()));
+    if (!process.stdout.isTTY || performance.now() - reportedAt < PROGRESS_MS) return;
+    reportedAt = performance.now();
+    print(formatTotals(totals, elapsed()));
   };
   const seconds = Number(values.seconds);
   const { totals, sometimes, failure } = await runCampaign({
@@ -84,7 +84,7 @@ async function campaign(): Promise<void> {
   const isComplete = missing.length === 0 || seconds < LONG_SECONDS;
   if (!isComplete) process.exitCode = 1;
   if (process.stdout.isTTY) {
-    print(inWords(totals, elapsed()));
+    print(formatTotals(totals, elapsed()));
     print(`${totals.twice} seeds were run twice, and were the same`);
     if (missing.length > 0) print(`never seen: ${missing.join("; ")}`);
     return;
@@ -102,7 +102,7 @@ async function single(scenario: Scenario): Promise<void> {
   print(JSON.stringify(run.result));
 }
 
-async function simplest(scenario: Scenario): Promise<void> {
+async function runMinimizer(scenario: Scenario): Promise<void> {
   const simple = await minimize(scenario, {
     failureOf,
     runsMax: MINIMIZE_RUNS_MAX,
@@ -114,14 +114,14 @@ async function simplest(scenario: Scenario): Promise<void> {
   if (run.kind === "failure") printFailure(run);
 }
 
-function asked(): Scenario | null {
+function scenarioFromArgs(): Scenario | null {
   if (values.scenario !== undefined) {
     return JSON.parse(readFileSync(values.scenario, "utf8")) as Scenario;
   }
   return values.seed === undefined ? null : scenarioOf(values.seed);
 }
 
-const scenario = asked();
+const scenario = scenarioFromArgs();
 if (scenario === null) await campaign();
-else if (values.minimize) await simplest(scenario);
+else if (values.minimize) await runMinimizer(scenario);
 else await single(scenario);

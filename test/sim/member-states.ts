@@ -2,12 +2,12 @@
 import type { Core } from "../../src/raft/core.ts";
 import { isJoint, isVoter, memberOf } from "../../src/raft/membership.ts";
 import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts";
-import { type Configurations, whoIs } from "./configurations.ts";
+import { type Configurations, machineId } from "./configurations.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 /** A node's state after its previous event. */
-interface Before {
+interface PreviousState {
   readonly generation: number;
   readonly role: string;
   readonly term: Term;
@@ -17,7 +17,7 @@ interface Before {
 }
 
 /** The last observed state of the latest leader. */
-interface Leading {
+interface LeaderSnapshot {
   readonly node: SimNode;
   readonly generation: number;
   readonly term: Term;
@@ -27,20 +27,20 @@ interface Leading {
 
 export class MemberStates {
   private readonly configurations: Configurations;
-  private readonly sometimes: Sometimes;
-  private readonly before = new Map<NodeId, Before>();
-  private leading: Leading | null = null;
+  private readonly sometimes: RareStateCounter;
+  private readonly before = new Map<NodeId, PreviousState>();
+  private leading: LeaderSnapshot | null = null;
   /** Set when a new leader inherits a joint configuration from a crashed leader. */
   private inherited: { readonly term: Term; readonly joint: Index } | null = null;
   /** The target and term of the latest leadership transfer. */
   private handedOver: { readonly to: NodeId; readonly term: Term } | null = null;
 
-  constructor(configurations: Configurations, sometimes: Sometimes) {
+  constructor(configurations: Configurations, sometimes: RareStateCounter) {
     this.configurations = configurations;
     this.sometimes = sometimes;
   }
 
-  look(node: SimNode): void {
+  observe(node: SimNode): void {
     const core = coreOf(node);
     const { configurations, role, term } = core;
     const { generation } = node;
@@ -49,11 +49,11 @@ export class MemberStates {
     const { current: configuration, index } = configurations;
     const now = { generation, role: role.kind, term, configuration, index, transferTo };
     if (before?.generation === generation) this.compare(core, before, now);
-    if (role.kind === "leader") this.lookAtLeader(node, core);
+    if (role.kind === "leader") this.observeLeader(node, core);
     this.before.set(node.id, now);
   }
 
-  private compare(core: Core, before: Before, now: Before): void {
+  private compare(core: Core, before: PreviousState, now: PreviousState): void {
     const { sometimes } = this;
     if (now.index < before.index && isJoint(before.configuration)) {
       sometimes.saw("a joint configuration was rolled back");
@@ -64,11 +64,11 @@ export class MemberStates {
       if (joined.some(({ id }) => now.configuration.voters.includes(id))) {
         sometimes.saw("a joining node was promoted");
       }
-      this.lookForNewVoters(now.configuration);
+      this.checkAllVotersReplaced(now.configuration);
     }
   }
 
-  private compareLeader(core: Core, before: Before, now: Before): void {
+  private compareLeader(core: Core, before: PreviousState, now: PreviousState): void {
     const { sometimes } = this;
     if (now.role === "leader") {
       if (before.transferTo !== null && now.transferTo === null) {
@@ -81,7 +81,7 @@ export class MemberStates {
     if (isDone && !isVoter(now.configuration, core.id)) sometimes.saw("a leader removed itself");
   }
 
-  private lookAtLeader(node: SimNode, core: Core): void {
+  private observeLeader(node: SimNode, core: Core): void {
     const { term, configuration, configurations, log } = core;
     const { sometimes, leading } = this;
     if (leading !== null && term < leading.term) return;
@@ -102,11 +102,11 @@ export class MemberStates {
     sometimes.saw("a leader died in a joint configuration, and another one left it");
   }
 
-  private lookForNewVoters(configuration: Configuration): void {
+  private checkAllVotersReplaced(configuration: Configuration): void {
     const { founding } = this.configurations;
     const isFounder = (id: NodeId) => {
       const member = memberOf(configuration, id);
-      return member !== undefined && founding.voters.includes(id) && whoIs(member) === id;
+      return member !== undefined && founding.voters.includes(id) && machineId(member) === id;
     };
     if (isJoint(configuration) || configuration.voters.some(isFounder)) return;
     this.sometimes.saw("all voters were replaced");

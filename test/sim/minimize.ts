@@ -2,7 +2,7 @@
 import type { Scenario } from "./cluster.ts";
 import type { SwarmOptions } from "./options.ts";
 import { runScenario } from "./run.ts";
-import type { Scheduled } from "./schedule.ts";
+import type { ScheduledFault } from "./schedule.ts";
 
 export interface MinimizeOptions {
   /** Returns the scenario's failure signature, or null if it passes. */
@@ -68,7 +68,7 @@ async function leaveOut(best: () => Scenario, attempt: Attempt): Promise<void> {
   for (let size = Math.ceil(best().schedule.length / 2); size >= 1; size = Math.floor(size / 2)) {
     for (let at = 0; at < best().schedule.length; ) {
       const { schedule } = best();
-      const rest: Scheduled[] = [...schedule.slice(0, at), ...schedule.slice(at + size)];
+      const rest: ScheduledFault[] = [...schedule.slice(0, at), ...schedule.slice(at + size)];
       if (!(await attempt({ ...best(), schedule: rest }))) at += size;
     }
   }

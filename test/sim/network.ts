@@ -11,7 +11,7 @@ import type { Sender } from "../../src/transport/identity.ts";
 import type { Prng } from "../support/prng.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimOptions } from "./options.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 /** A node's handlers for incoming messages. */
 export interface Receiver {
@@ -49,7 +49,7 @@ export class SimNetwork {
   private readonly events: EventQueue;
   private readonly random: Prng;
   private readonly options: SimOptions;
-  private readonly sometimes: Sometimes | null;
+  private readonly sometimes: RareStateCounter | null;
   private readonly receivers = new Map<NodeId, Receiver>();
   /** The number of machines that have used each name. */
   private readonly machines = new Map<NodeId, number>();
@@ -57,7 +57,7 @@ export class SimNetwork {
   /** The time until which each stalled link delays its messages. */
   private clogs = new Map<string, number>();
   /** The number of in-flight messages on each link. */
-  private readonly underWay = new Map<string, number>();
+  private readonly inFlight = new Map<string, number>();
   private isHealed = false;
   /** The names and incarnations that real nodes have used, as opposed to forged ones. */
   private readonly presented = new Set<string>();
@@ -65,7 +65,7 @@ export class SimNetwork {
   constructor(
     events: EventQueue,
     random: Prng,
-    { options, sometimes = null }: { options: SimOptions; sometimes?: Sometimes | null },
+    { options, sometimes = null }: { options: SimOptions; sometimes?: RareStateCounter | null },
   ) {
     this.events = events;
     this.random = random;
@@ -162,20 +162,20 @@ export class SimNetwork {
     this.carry(way, random.between(1, options.repeatDelayMaxMs));
   }
 
-  private carry({ from, to, arrive }: Way, delayMs: number): void {
+  private carry({ from, to, arrive }: Delivery, delayMs: number): void {
     const link = `${from}>${to}`;
-    const load = this.underWay.get(link) ?? 0;
+    const load = this.inFlight.get(link) ?? 0;
     if (!this.isHealed && load >= this.options.linkMessagesMax) {
       this.sometimes?.saw("a link was full");
       return;
     }
     // A long-delayed duplicate sits in a buffer, so it does not use link capacity.
     const takesRoom = delayMs <= this.options.delayMaxMs;
-    if (takesRoom) this.underWay.set(link, load + 1);
+    if (takesRoom) this.inFlight.set(link, load + 1);
     const machine = this.machineOf(to);
     const clogged = Math.max(0, (this.clogs.get(link) ?? 0) - this.events.now);
     this.events.after(delayMs + clogged, () => {
-      if (takesRoom) this.underWay.set(link, (this.underWay.get(link) ?? 1) - 1);
+      if (takesRoom) this.inFlight.set(link, (this.inFlight.get(link) ?? 1) - 1);
       const receiver = this.receivers.get(to);
       if (receiver === undefined || this.cut.has(link)) return;
       if (this.machineOf(to) !== machine) return;
@@ -184,14 +184,14 @@ export class SimNetwork {
     });
   }
 
-  private sendChunk(transfer: Transfer, at: Part): void {
+  private sendChunk(transfer: Transfer, at: ChunkAttempt): void {
     const { source, to, name, bytes, term } = transfer;
     if (at.triesLeft === 0 || transfer.repeats > SNAPSHOT_REPEATS_MAX) transfer.end(false);
     if (transfer.isOver) return;
     const length = Math.min(this.options.snapshotChunkBytes, bytes - at.offset);
     source.readAt(name, { offset: at.offset, length }, (data) => {
       let answered = false;
-      const onAnswer = (answer: ChunkResponse) => {
+      const onResponse = (answer: ChunkResponse) => {
         if (answered) return;
         answered = true;
         if (answer.type === "refused") return transfer.end(false);
@@ -208,7 +208,7 @@ export class SimNetwork {
       const presented = source.presents();
       this.deliver(source.id, to, (receiver) =>
         receiver.receiveSnapshot(chunk, presented, (answer) =>
-          this.deliver(to, source.id, () => onAnswer(answer)),
+          this.deliver(to, source.id, () => onResponse(answer)),
         ),
       );
     });
@@ -220,14 +220,14 @@ export class SimNetwork {
 }
 
 /** A message in flight. */
-interface Way {
+interface Delivery {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly arrive: (receiver: Receiver) => void;
 }
 
 /** The offset of the next chunk, and its remaining attempts. */
-interface Part {
+interface ChunkAttempt {
   readonly offset: number;
   readonly triesLeft: number;
 }

@@ -6,12 +6,12 @@ import { configurationAfter, type MemberChange } from "../../src/raft/change.ts"
 import type { ChangeRefusal, ChangeAccepted } from "../../src/raft/reconfigure.ts";
 import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts";
 import type { Checker } from "./checker.ts";
-import { couldGoOn } from "./configurations.ts";
+import { hasIntactQuorum } from "./configurations.ts";
 import type { Joining } from "./joining.ts";
 import type { SimNetwork } from "./network.ts";
-import type { AskedChange, AskedTransfer, MemberWish } from "./schedule.ts";
+import type { ChangeRequest, TransferRequest, MemberAction } from "./schedule.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 export interface OperatorsDeps {
   /** One per node name. */
@@ -19,12 +19,12 @@ export interface OperatorsDeps {
   readonly checker: Checker;
   readonly network: SimNetwork;
   readonly joining: Joining;
-  readonly sometimes: Sometimes;
+  readonly sometimes: RareStateCounter;
   readonly trace: (line: string) => void;
 }
 
 /** A membership change that a leader has accepted. */
-interface Begun {
+interface AcceptedChange {
   readonly index: Index;
   readonly term: Term;
   /** The change started during a partition. */
@@ -34,37 +34,37 @@ interface Begun {
 export class Operators {
   private readonly deps: OperatorsDeps;
   /** The nodes with a pending change request, and their generations. */
-  private readonly asking = new Map<SimNode, number>();
-  private begun: Begun[] = [];
+  private readonly pendingChanges = new Map<SimNode, number>();
+  private begun: AcceptedChange[] = [];
 
   constructor(deps: OperatorsDeps) {
     this.deps = deps;
   }
 
   /** Whether a change request is pending, so that a change may start at any moment. */
-  get isAsking(): boolean {
-    return [...this.asking].some(([node, generation]) => node.generation === generation);
+  get hasPendingChange(): boolean {
+    return [...this.pendingChanges].some(([node, generation]) => node.generation === generation);
   }
 
   /** Calls `then` with the node that accepted the change. */
-  change({ asked, wishes }: AskedChange, then: (node: SimNode) => void): void {
-    const node = this.nodeAsked(asked);
+  change({ asked, wishes }: ChangeRequest, then: (node: SimNode) => void): void {
+    const node = this.targetNode(asked);
     if (node !== null) this.changeAt(node, wishes, then);
   }
 
   /** Requests the change from this node only. */
-  changeAt(node: SimNode, wishes: readonly MemberWish[], then: (node: SimNode) => void): void {
+  changeAt(node: SimNode, wishes: readonly MemberAction[], then: (node: SimNode) => void): void {
     const { generation } = node;
     node.run(generation, () => {
       const { life } = node;
       if (life === null) return;
       const config = life.raft.core.configuration;
       const changes = wishes.flatMap((wish) => this.changesFor(wish, config));
-      if (changes.length === 0 || !this.isSensible(config, changes)) return;
-      this.asking.set(node, generation);
+      if (changes.length === 0 || !this.keepsIntactQuorum(config, changes)) return;
+      this.pendingChanges.set(node, generation);
       const { term } = life.raft.core;
       life.node.change(changes, (result) => {
-        this.asking.delete(node);
+        this.pendingChanges.delete(node);
         this.deps.trace(`${node.id} ${JSON.stringify(changes)}: ${JSON.stringify(result)}`);
         this.note(result, term);
         if ("index" in result) then(node);
@@ -74,8 +74,8 @@ export class Operators {
   }
 
   /** Calls `then` with the leader that started the transfer. */
-  transfer({ asked, to }: AskedTransfer, then: (node: SimNode) => void): void {
-    const node = this.nodeAsked(asked);
+  transfer({ asked, to }: TransferRequest, then: (node: SimNode) => void): void {
+    const node = this.targetNode(asked);
     if (node === null) return;
     const target = to === null ? null : (this.deps.nodes[to]?.id ?? null);
     node.run(node.generation, () => {
@@ -103,7 +103,7 @@ export class Operators {
     });
   }
 
-  private nodeAsked(asked: number | null): SimNode | null {
+  private targetNode(asked: number | null): SimNode | null {
     const { nodes } = this.deps;
     const node = asked === null ? leaderOf(nodes) : (nodes[asked] ?? null);
     return node?.isUp === true ? node : null;
@@ -113,15 +113,15 @@ export class Operators {
    * Excludes changes that leave no quorum of nodes without data loss. The cluster could never
    * recover from them, which is a known limit.
    */
-  private isSensible(config: Configuration, changes: readonly MemberChange[]): boolean {
+  private keepsIntactQuorum(config: Configuration, changes: readonly MemberChange[]): boolean {
     const target = configurationAfter(config, changes, 1 as Index);
     if ("problem" in target) return true;
     const { nodes } = this.deps;
-    return couldGoOn(target, (id) => nodes.some((node) => node.id === id && node.hasLost));
+    return hasIntactQuorum(target, (id) => nodes.some((node) => node.id === id && node.hasLost));
   }
 
   /** Targets a node that suits the type of change, or any node if none does. */
-  private changesFor({ type, pick }: MemberWish, config: Configuration): MemberChange[] {
+  private changesFor({ type, pick }: MemberAction, config: Configuration): MemberChange[] {
     const names = this.deps.nodes.map(({ id }) => id);
     const chosen = (suitable: readonly NodeId[]) => {
       const among = suitable.length > 0 ? suitable : names;

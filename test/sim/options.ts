@@ -29,7 +29,7 @@ export interface SimOptions {
 }
 
 /** The faults to inject. */
-export interface TroubleOptions {
+export interface FaultOptions {
   /** The duration of the fault phase, after which the cluster must recover. */
   readonly lastsMs: number;
   /** The mean interval between faults. 0 disables them. */
@@ -69,12 +69,12 @@ export interface SwarmOptions extends SimOptions {
   readonly roomMs: number;
   /** Each node's clock runs at one of these rates. */
   readonly clockRates: readonly number[];
-  readonly trouble: TroubleOptions;
+  readonly trouble: FaultOptions;
 }
 
 /** These options are drawn first, so that adding others does not change existing seeds. */
 type FixedOptions = Omit<SwarmOptions, "spares" | "leaseMs" | "roomMs" | "trouble"> & {
-  readonly trouble: Omit<TroubleOptions, "changeEveryMs" | "transferEveryMs">;
+  readonly trouble: Omit<FaultOptions, "changeEveryMs" | "transferEveryMs">;
 };
 
 const BUSY_TRANSFER_MS = 300;

@@ -7,17 +7,21 @@ import { memberOf } from "../../src/raft/membership.ts";
 import type { Input } from "../../src/raft/message.ts";
 import type { Raft } from "../../src/raft/raft.ts";
 import type { Configurations } from "./configurations.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 /** Call this at startup, before the core receives any input. */
-export function watchRaft(raft: Raft, configurations: Configurations, sometimes: Sometimes): void {
+export function watchRaft(
+  raft: Raft,
+  configurations: Configurations,
+  sometimes: RareStateCounter,
+): void {
   watchChanges(raft, sometimes);
   watchReads(raft, sometimes);
   watchVotes(raft, configurations, sometimes);
 }
 
 /** A rejected change has no effect, and starting a transfer ends the leader's lease (R7). */
-function watchChanges(raft: Raft, sometimes: Sometimes): void {
+function watchChanges(raft: Raft, sometimes: RareStateCounter): void {
   const { core } = raft;
   const change = raft.change.bind(raft);
   raft.change = (changes, now) => {
@@ -40,7 +44,7 @@ function watchChanges(raft: Raft, sometimes: Sometimes): void {
   };
 }
 
-function watchReads(raft: Raft, sometimes: Sometimes): void {
+function watchReads(raft: Raft, sometimes: RareStateCounter): void {
   const drain = raft.drain.bind(raft);
   raft.drain = () => {
     const ready = drain();
@@ -50,11 +54,11 @@ function watchReads(raft: Raft, sometimes: Sometimes): void {
 }
 
 /** E8: a removed node's vote requests must not depose a leader. */
-function watchVotes(raft: Raft, configurations: Configurations, sometimes: Sometimes): void {
+function watchVotes(raft: Raft, configurations: Configurations, sometimes: RareStateCounter): void {
   const { core } = raft;
   const step = raft.step.bind(raft);
   raft.step = (input, now) => {
-    const from = strangerIn(input, configurations);
+    const from = removedCandidateIn(input, configurations);
     if (from === null) return step(input, now);
     sometimes.saw("a removed node asked for votes");
     core.now = now;
@@ -66,7 +70,7 @@ function watchVotes(raft: Raft, configurations: Configurations, sometimes: Somet
 }
 
 /** The sender of a vote request from a removed node, except in a transfer. Otherwise null. */
-function strangerIn(input: Input, { newest }: Configurations): string | null {
+function removedCandidateIn(input: Input, { newest }: Configurations): string | null {
   if (input.type !== "message") return null;
   const { message } = input;
   const asks = message.type === "preVote" || (message.type === "vote" && !message.isTransfer);

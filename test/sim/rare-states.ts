@@ -1,12 +1,12 @@
 /** Detects the rare states that involve the logs and roles of several nodes. */
 import type { Core } from "../../src/raft/core.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { isQuorum, whoIs } from "./configurations.ts";
+import { isQuorum, machineId } from "./configurations.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 /** A node's state after its previous event. */
-interface Before {
+interface PreviousState {
   readonly generation: number;
   readonly role: string;
   readonly term: number;
@@ -17,17 +17,17 @@ interface Before {
 
 export class RareStates {
   private readonly nodes: readonly SimNode[];
-  private readonly sometimes: Sometimes;
-  private readonly before = new Map<NodeId, Before>();
+  private readonly sometimes: RareStateCounter;
+  private readonly before = new Map<NodeId, PreviousState>();
   private compactRevision = 0;
   private newestCommitted = 0;
 
-  constructor(nodes: readonly SimNode[], sometimes: Sometimes) {
+  constructor(nodes: readonly SimNode[], sometimes: RareStateCounter) {
     this.nodes = nodes;
     this.sometimes = sometimes;
   }
 
-  look(node: SimNode): void {
+  observe(node: SimNode): void {
     const core = coreOf(node);
     const before = this.before.get(node.id);
     if (before?.generation === node.generation) this.compare(core, before);
@@ -36,10 +36,10 @@ export class RareStates {
     const { generation } = node;
     const now = { generation, role: role.kind, term, lastIndex, lastTerm, committed };
     this.before.set(node.id, now);
-    this.lookAtStore(node);
+    this.observeStore(node);
   }
 
-  private compare(core: Core, before: Before): void {
+  private compare(core: Core, before: PreviousState): void {
     const { sometimes } = this;
     const { log, role } = core;
     const wasCandidate = before.role === "candidate";
@@ -75,7 +75,7 @@ export class RareStates {
       const entryTerm = log.termAt(index);
       if (entryTerm === null || entryTerm === term) continue;
       const holding = running.filter((each) => coreOf(each).log.termAt(index) === entryTerm);
-      const holders = new Set(holding.map(whoIs));
+      const holders = new Set(holding.map(machineId));
       if (!isQuorum(core.configuration, (who) => holders.has(who))) return;
       sometimes.saw("an entry of an older term was on a majority, and not committed");
     }
@@ -92,7 +92,7 @@ export class RareStates {
     }
   }
 
-  private lookAtStore({ life }: SimNode): void {
+  private observeStore({ life }: SimNode): void {
     const compactRevision = life?.store.compactRevision ?? 0;
     if (compactRevision <= this.compactRevision) return;
     this.compactRevision = compactRevision;

@@ -5,23 +5,23 @@ import type { KvResult } from "../../src/kv/store.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { admission } from "../../src/cluster/admission.ts";
 import type { Sender } from "../../src/transport/identity.ts";
-import type { Copies } from "./copies.ts";
+import type { DiskCopies } from "./disk-copies.ts";
 import type { Receiver, SimNetwork } from "./network.ts";
 
-export interface Hearing {
+export interface ReceiverDeps {
   readonly id: NodeId;
   readonly node: RaftNode<KvResult>;
   readonly book: PeerRegistry;
   readonly network: SimNetwork;
-  readonly copies: Copies;
+  readonly copies: DiskCopies;
   /** Runs `action` now or after a pause, unless the process has exited by then. */
   readonly run: (action: () => void) => void;
   /** The identity that the node sends. */
   readonly presents: () => Sender;
 }
 
-export function receiverOf(hearing: Hearing): Receiver {
-  const { id, node, book, network, copies, run, presents } = hearing;
+export function receiverOf(deps: ReceiverDeps): Receiver {
+  const { id, node, book, network, copies, run, presents } = deps;
   const isProven = (sender: Sender) => network.isGenuine(sender);
   const admitted = admission({
     node,

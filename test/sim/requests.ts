@@ -22,10 +22,10 @@ import type {
   TxnOperation,
   TxnStep,
 } from "../checker/history.ts";
-import { ttlOf, type Wish } from "./wishes.ts";
+import { ttlOf, type ClientRequest } from "./workload.ts";
 
 /** The result of a request, as the history records it. */
-export interface Ending {
+export interface RequestResult {
   readonly outcome: AnyOperation["outcome"];
   readonly out?: AnyOperation["out"];
   /** The error code of a failed request. */
@@ -35,16 +35,20 @@ export interface Ending {
 const BYTES_MAX = 1_000_000;
 
 /** Resolves with the outcome, even if the request fails. */
-export async function request(service: KvService, wish: Wish, call: ReadCall): Promise<Ending> {
+export async function sendRequest(
+  service: KvService,
+  request: ClientRequest,
+  call: ReadCall,
+): Promise<RequestResult> {
   try {
-    return await ask(service, wish, call);
+    return await dispatch(service, request, call);
   } catch (error) {
     if (!(error instanceof ServiceError)) throw error;
-    return endingOf(error);
+    return resultOfError(error);
   }
 }
 
-function endingOf({ code, outcome, details }: ServiceError): Ending {
+function resultOfError({ code, outcome, details }: ServiceError): RequestResult {
   // Only a failed condition reports the key's current state.
   const { version, mod_revision: modRevision, revision } = details;
   if (version === undefined) return { outcome: outcome === "unknown" ? outcome : "failed", code };
@@ -53,31 +57,35 @@ function endingOf({ code, outcome, details }: ServiceError): Ending {
   return { outcome: "refused", out, code };
 }
 
-function ask(service: KvService, wish: Wish, call: ReadCall): Promise<Ending> {
-  switch (wish.op) {
+function dispatch(
+  service: KvService,
+  request: ClientRequest,
+  call: ReadCall,
+): Promise<RequestResult> {
+  switch (request.op) {
     case "get":
-      return get(service, wish.key, call);
+      return get(service, request.key, call);
     case "range":
-      return range(service, wish.in, call);
+      return range(service, request.in, call);
     case "txn":
-      return txn(service, wish.in, call);
+      return txn(service, request.in, call);
     case "put":
     case "delete":
     case "increment":
-      return write(service, wish, call);
+      return write(service, request, call);
   }
 }
 
-async function get(service: KvService, key: string, call: ReadCall): Promise<Ending> {
+async function get(service: KvService, key: string, call: ReadCall): Promise<RequestResult> {
   const { found, storeRevision } = await service.reads.get(keyNamed(key), null, call);
-  return { outcome: "ok", out: { ...toldOf(found), storeRevision } };
+  return { outcome: "ok", out: { ...keyStateOf(found), storeRevision } };
 }
 
 async function range(
   service: KvService,
   { prefix, keys, limit, at }: RangeOperation["in"],
   call: ReadCall,
-): Promise<Ending> {
+): Promise<RequestResult> {
   const revision = at ?? null;
   if (prefix === undefined) {
     const named = (keys ?? []).map(keyNamed);
@@ -102,10 +110,10 @@ async function range(
 
 async function write(
   service: KvService,
-  wish: Pick<KeyOperation, "key" | "op" | "in">,
+  request: Pick<KeyOperation, "key" | "op" | "in">,
   call: Call,
-): Promise<Ending> {
-  const result = await service.write(commandOf(wish), call);
+): Promise<RequestResult> {
+  const result = await service.write(commandOf(request), call);
   const { current, revision } = result;
   const version = current?.version ?? 0;
   const [counted] = result.txn?.results ?? [];
@@ -114,7 +122,7 @@ async function write(
     const told = { version: counted.current.version, revision, storeRevision: revision, value };
     return { outcome: "ok", out: told };
   }
-  const deleted = wish.op === "delete" ? { deleted: result.deleted } : {};
+  const deleted = request.op === "delete" ? { deleted: result.deleted } : {};
   return { outcome: "ok", out: { version, revision, storeRevision: revision, ...deleted } };
 }
 
@@ -138,7 +146,11 @@ function commandOf({ op, key, in: input }: Pick<KeyOperation, "key" | "op" | "in
   return { type: "put", ...change, value: bytesOf(value), ...life };
 }
 
-async function txn(service: KvService, wanted: TxnOperation["in"], call: Call): Promise<Ending> {
+async function txn(
+  service: KvService,
+  wanted: TxnOperation["in"],
+  call: Call,
+): Promise<RequestResult> {
   const whole: Txn = {
     compares: wanted.compare.map(compareOf),
     success: wanted.success.map(operationOf),
@@ -192,13 +204,13 @@ function stepOut(result: OperationResult): StepResult {
       return { deleted: result.deleted };
     case "get":
       // A replayed response omits the results of reads.
-      return result.more ? {} : toldOf(result.items[0] ?? null);
+      return result.more ? {} : keyStateOf(result.items[0] ?? null);
     case "txn":
       throw new Error("no transaction was in another");
   }
 }
 
-function toldOf(found: KeyValue | null) {
+function keyStateOf(found: KeyValue | null) {
   if (found === null) return { version: 0, value: null };
   const { version, modRevision: revision } = found;
   return { version, revision, value: byteString(found.value) };

@@ -15,11 +15,11 @@ import type { KvService } from "../../src/service/kv-service.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { SimServices } from "./sim-service.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 const TIMEOUT_MS = 700;
 /** The client's own timeout, because a dead node never responds. */
-const PATIENCE_MS = 1_000;
+const CLIENT_TIMEOUT_MS = 1_000;
 const TTL_MS = 1_500;
 const RENEW_MS = 300;
 /** The fastest clock rate of any node. */
@@ -30,10 +30,10 @@ export interface SessionsDeps {
   readonly random: Prng;
   readonly nodes: readonly SimNode[];
   readonly services: SimServices;
-  readonly sometimes: Sometimes;
+  readonly sometimes: RareStateCounter;
 }
 
-type Request<Answer> = (service: KvService, call: Call) => Promise<Answer>;
+type Request<Result> = (service: KvService, call: Call) => Promise<Result>;
 
 /** Runs one counter client and one lease client for the whole simulation. */
 export class Sessions {
@@ -51,7 +51,7 @@ export class Sessions {
     const failed = (error: unknown) => {
       this.failure ??= error as Error;
     };
-    this.countOn().catch(failed);
+    this.runCounter().catch(failed);
     this.holdLease().catch(failed);
   }
 
@@ -67,7 +67,7 @@ export class Sessions {
   /**
    * Increments a counter in a loop. Each result must be the previous one plus 1, despite retries.
    */
-  private async countOn(): Promise<void> {
+  private async runCounter(): Promise<void> {
     const operation = { type: "increment", key: this.counter, by: 1, initial: 0 } as const;
     const command = { type: "txn", compares: [], success: [operation], failure: [] } as const;
     while (!this.isStopped) {
@@ -89,12 +89,12 @@ export class Sessions {
       const granted = await this.write({ type: "grant", id: 0, ttlMs: TTL_MS });
       if (granted === null) return;
       const { id } = must(granted.leases?.[0], "a lease is granted");
-      if (await this.putOn(id)) await this.renewOn(id);
+      if (await this.putWithLease(id)) await this.renewUntilExpired(id);
     }
   }
 
   /** Returns false if the lease has already expired. */
-  private async putOn(id: LeaseId): Promise<boolean> {
+  private async putWithLease(id: LeaseId): Promise<boolean> {
     const put = { type: "put", key: this.leased, value: bytesOf("v") } as const;
     const hangs = { lease: { kind: "lease", id }, conditions: [] } as const;
     try {
@@ -106,26 +106,26 @@ export class Sessions {
   }
 
   /** Renews the lease until it expires. */
-  private async renewOn(id: LeaseId): Promise<void> {
+  private async renewUntilExpired(id: LeaseId): Promise<void> {
     const { events, random, sometimes } = this.deps;
     let safeUntil = Number.NEGATIVE_INFINITY;
     while (!this.isStopped) {
-      const askedAt = events.now;
-      const renewed = await this.ask((service, call) => service.renew(id, call));
+      const sentAt = events.now;
+      const renewed = await this.send((service, call) => service.renew(id, call));
       if (renewed === null) {
         assert(events.now >= safeUntil, "a lease that was renewed ended early");
         return sometimes.saw("a lease ended");
       }
-      if (renewed !== "failed") safeUntil = askedAt + TTL_MS / RATE_MAX;
-      await this.look(() => safeUntil);
+      if (renewed !== "failed") safeUntil = sentAt + TTL_MS / RATE_MAX;
+      await this.checkLeasedKey(() => safeUntil);
       // Sometimes pause for longer than the TTL, so that leases do expire.
       await this.pause(random.chance(5) ? 3 * TTL_MS : random.between(RENEW_MS / 2, RENEW_MS));
     }
   }
 
-  private async look(safeUntil: () => number): Promise<void> {
+  private async checkLeasedKey(safeUntil: () => number): Promise<void> {
     const options = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
-    const reading = await this.ask((service, call) =>
+    const reading = await this.send((service, call) =>
       service.reads.get(this.leased, null, { ...call, ...options }),
     );
     if (reading === "failed" || this.deps.events.now >= safeUntil()) return;
@@ -136,7 +136,7 @@ export class Sessions {
   private async write(command: PlainCommand): Promise<Done | null> {
     const idempotencyKey = `request-${++this.requests}`;
     while (!this.isStopped) {
-      const result = await this.ask((service, call) => {
+      const result = await this.send((service, call) => {
         return service.write(command, { ...call, idempotencyKey });
       });
       if (result !== "failed") {
@@ -150,22 +150,22 @@ export class Sessions {
   }
 
   /** Sends one request to a random node. Rejects if the error is not retryable. */
-  private ask<Answer>(request: Request<Answer>): Promise<Answer | "failed"> {
+  private send<Result>(request: Request<Result>): Promise<Result | "failed"> {
     const { events, random, nodes, services } = this.deps;
     const node = must(nodes[random.below(nodes.length)], "one of them");
     return new Promise((resolve, reject) => {
-      const end = (answer: Answer | "failed") => {
+      const end = (answer: Result | "failed") => {
         services.hasSettled = true;
         resolve(answer);
       };
-      events.after(PATIENCE_MS, () => end("failed"));
+      events.after(CLIENT_TIMEOUT_MS, () => end("failed"));
       node.run(node.generation, () => {
         const service = services.serviceOf(node);
         if (service === null) return;
         services.hasSettled = true;
         const call = callWithin(TIMEOUT_MS, services.clockOf(node));
         request(service, call).then(resolve, (error: Error) => {
-          if (!mayPass(error)) return reject(error);
+          if (!isRetryable(error)) return reject(error);
           if (error.code === "NO_SPACE") this.noteRefused();
           resolve("failed");
         });
@@ -190,7 +190,7 @@ export class Sessions {
 }
 
 /** Whether a retry may succeed. The idempotency key makes a retry safe. */
-function mayPass(error: Error): error is ServiceError {
+function isRetryable(error: Error): error is ServiceError {
   if (!(error instanceof ServiceError)) return false;
   return error.retryable || error.outcome === "unknown" || error.code === "NO_SPACE";
 }

@@ -19,16 +19,16 @@ import { HEADROOM_CHECK_INTERVAL_MS } from "../../src/storage/headroom.ts";
 import { type Scrub, SCRUB_STEP_MS } from "../../src/storage/scrub.ts";
 import type { Wal } from "../../src/storage/wal.ts";
 import type { Sender } from "../../src/transport/identity.ts";
-import { type Age, Copies } from "./copies.ts";
+import { type DiskAge, DiskCopies } from "./disk-copies.ts";
 import { type Complete, SimDisk } from "./disk.ts";
-import { DiskTroubles } from "./disk-troubles.ts";
+import { DiskFaults } from "./disk-faults.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
 import { receiverOf } from "./receiver.ts";
 import { SimClock } from "./sim-clock.ts";
-import { openData } from "./opening.ts";
+import { openData } from "./open-data.ts";
 import { raftOptions, type SimOptions, TICK_MS } from "./options.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 const HELLO_MS = 1_000;
 
@@ -47,17 +47,17 @@ export interface SimNodeDeps {
   /** Called just before the node sends a message. */
   readonly onSend?: (node: SimNode, message: Message) => void;
   /** Called when the process has opened its data directory. */
-  readonly onStart?: (node: SimNode, life: Life) => void;
+  readonly onStart?: (node: SimNode, life: SimProcess) => void;
   /** Called when the role, term or leader changes. */
   readonly onChange?: (node: SimNode, now: RaftStatus) => void;
   /** Called when the process exits because a write, fsync or read failed. */
   readonly onDeath?: (node: SimNode) => void;
-  readonly sometimes?: Sometimes;
+  readonly sometimes?: RareStateCounter;
   readonly trace: (line: string) => void;
 }
 
 /** The components of one running process. */
-export interface Life extends Restarted {
+export interface SimProcess extends Restarted {
   readonly node: RaftNode<KvResult>;
   readonly store: KvStore;
   readonly wal: Wal;
@@ -70,13 +70,13 @@ export class SimNode {
   readonly id: NodeId;
   readonly disk: SimDisk;
   /** Null if the process is down or is still opening its data directory. */
-  life: Life | null = null;
+  life: SimProcess | null = null;
   /** True from process start to exit. */
   isRunning = false;
   /** Changes on every start and stop, so that callbacks of an earlier process are ignored. */
   generation = 0;
   readonly clock: SimClock;
-  readonly diskTroubles: DiskTroubles;
+  readonly diskFaults: DiskFaults;
   /** The node may have lost acknowledged entries or votes, and has not recovered yet. */
   hasLost = false;
   /** A bit flip was injected into the disk. */
@@ -95,7 +95,7 @@ export class SimNode {
   /** The disk was rolled back to an older copy. */
   isRolledBack = false;
   /** An older copy of the disk, and the disk's records of its peers. */
-  copies = new Copies();
+  copies = new DiskCopies();
   /** The number of rollbacks that the node has detected while running. */
   private recoveries = 0;
   readonly trace: (line: string) => void;
@@ -111,8 +111,8 @@ export class SimNode {
     this.bootstrap = configurationOf({ voters: deps.ids });
     this.random = new Prng(`${deps.seed}/node/${deps.id}`);
     this.clock = new SimClock(deps.events, this.random);
-    this.diskTroubles = new DiskTroubles({ ...deps, user: this, random: this.random });
-    this.disk = new SimDisk(this.diskTroubles.schedule);
+    this.diskFaults = new DiskFaults({ ...deps, user: this, random: this.random });
+    this.disk = new SimDisk(this.diskFaults.schedule);
   }
 
   /** Whether the process is running and has opened its data directory. */
@@ -158,8 +158,8 @@ export class SimNode {
     this.hasFlipped = false;
     this.isWiped = false;
     this.isRolledBack = false;
-    this.copies = new Copies();
-    this.diskTroubles.failing = null;
+    this.copies = new DiskCopies();
+    this.diskFaults.failing = null;
   }
 
   start(): void {
@@ -290,7 +290,7 @@ export class SimNode {
 
   private noteDeposed(before: RaftStatus, now: RaftStatus): void {
     const { sometimes, events } = this.deps;
-    if (this.diskTroubles.hangs) sometimes?.saw("a hung disk deposed its leader");
+    if (this.diskFaults.hangs) sometimes?.saw("a hung disk deposed its leader");
     else if (now.term === before.term) sometimes?.saw("a leader without a quorum stepped down");
     if (events.now - this.clock.wokeAt < TICK_MS) sometimes?.saw("a paused leader woke up deposed");
   }
@@ -303,7 +303,7 @@ export class SimNode {
     if (how === "copy") {
       this.isRolledBack = true;
       this.trace(`${this.id} is put back to a copy`);
-      this.copies.putBack(this.disk);
+      this.copies.rollBack(this.disk);
       return;
     }
     if (how === "disk") {
@@ -330,7 +330,7 @@ export class SimNode {
     this.life = null;
     this.isRunning = false;
     this.generation += 1;
-    this.diskTroubles.reset();
+    this.diskFaults.reset();
     this.clock.reset();
     this.deps.network.connect(this.id, null);
     if (how === "power") this.disk.powerCut(this.random);
@@ -338,7 +338,7 @@ export class SimNode {
   }
 
   /** Null if the node is down or recovering. */
-  private get age(): Age | null {
+  private get age(): DiskAge | null {
     const since = this.identity?.since ?? null;
     if (this.life === null || since === null || this.hasLost) return null;
     return { since, start: this.life.start };
@@ -353,7 +353,7 @@ export class SimNode {
 
   hangDisk(): void {
     this.trace(`${this.id} disk hangs`);
-    this.diskTroubles.hangs = true;
+    this.diskFaults.hangs = true;
   }
 
   /** Runs `action` now or after a pause, unless the process has exited by then. */
@@ -388,7 +388,7 @@ export class SimNode {
       this.deps.sometimes?.saw("a write failed on a leader with entries under way");
     }
     complete("failed");
-    this.diskTroubles.failing = null;
+    this.diskFaults.failing = null;
     this.stop("kill");
     this.deps.onDeath?.(this);
   }

@@ -25,7 +25,7 @@ import type { PeerCalls } from "../../src/transport/peer-calls.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
-import type { Life, SimNode } from "./sim-node.ts";
+import type { SimProcess, SimNode } from "./sim-node.ts";
 
 export interface SimServicesDeps {
   readonly events: EventQueue;
@@ -49,7 +49,7 @@ export class SimServices {
   /** Set when a promise may have settled since the simulator last cleared this flag. */
   hasSettled = false;
   /** Reports of divergence. No simulated state diverges, so each is a false positive (D4). */
-  private readonly accusations: string[] = [];
+  private readonly divergenceReports: string[] = [];
   private readonly deps: SimServicesDeps;
   private readonly served = new Map<NodeId, Served>();
   private readonly nodes = new Map<NodeId, SimNode>();
@@ -59,7 +59,7 @@ export class SimServices {
   }
 
   /** Starts the service of a newly started process. */
-  start(node: SimNode, life: Life): void {
+  start(node: SimNode, life: SimProcess): void {
     this.nodes.set(node.id, node);
     const { generation } = node;
     const clock = this.clockOf(node);
@@ -92,7 +92,7 @@ export class SimServices {
     this.served.set(node.id, { generation, service, leaders });
     service.start();
     const { consistencyCheck } = service;
-    consistencyCheck.onCorruption((where) => this.accusations.push(`${node.id} ${where}`));
+    consistencyCheck.onCorruption((where) => this.divergenceReports.push(`${node.id} ${where}`));
     new DivergenceCheck({
       node: watched,
       store,
@@ -102,13 +102,13 @@ export class SimServices {
       consistencyCheck,
       quota: service.quota,
       timeouts: service.timeouts,
-      onStalemate: (answers) => this.accusations.push(JSON.stringify(answers)),
+      onStalemate: (answers) => this.divergenceReports.push(JSON.stringify(answers)),
     }).start();
   }
 
   /** Throws if any node has reported divergence. */
   check(): void {
-    const [first] = this.accusations;
+    const [first] = this.divergenceReports;
     assert(first === undefined, () => `a state that is right is called wrong: ${first}`);
   }
 
@@ -134,7 +134,7 @@ export class SimServices {
     };
   }
 
-  private watched({ node }: Life): ServedNode {
+  private watched({ node }: SimProcess): ServedNode {
     return {
       status: () => node.status(),
       clusterTime: () => node.clusterTime(),

@@ -12,22 +12,22 @@ import { changeOf } from "../watch/change-of.ts";
 import { type Change, validateStream, lastEventId } from "../watch/validate.ts";
 import { FakeWatchClient } from "../watch/fixtures.ts";
 import type { EventQueue } from "./events.ts";
-import type { Life, SimNode } from "./sim-node.ts";
+import type { SimProcess, SimNode } from "./sim-node.ts";
 import type { SimServices } from "./sim-service.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 export interface WatchersDeps {
   readonly events: EventQueue;
   readonly random: Prng;
   readonly nodes: readonly SimNode[];
   readonly services: SimServices;
-  readonly sometimes: Sometimes;
+  readonly sometimes: RareStateCounter;
 }
 
 /** One connection of one watcher. */
 interface Stream {
   readonly node: SimNode;
-  readonly life: Life;
+  readonly life: SimProcess;
   readonly selection: Selection;
   readonly since: number;
   readonly client: FakeWatchClient;
@@ -37,7 +37,7 @@ interface Stream {
 
 const WATCHERS = 3;
 /** The maximum interval at which a client checks its connection, and may switch nodes. */
-const LOOK_MS = 200;
+const POLL_INTERVAL_MS = 200;
 
 export class Watchers {
   private readonly deps: WatchersDeps;
@@ -50,13 +50,13 @@ export class Watchers {
 
   constructor(deps: WatchersDeps) {
     this.deps = deps;
-    for (let at = 0; at < WATCHERS; at++) this.lookLater(at, drawSelection(deps.random));
+    for (let at = 0; at < WATCHERS; at++) this.schedulePoll(at, drawSelection(deps.random));
   }
 
   /** Records the changes of a newly started process. */
-  start({ store }: Life): void {
-    this.note(store);
-    store.listen(() => this.note(store));
+  start({ store }: SimProcess): void {
+    this.recordChanges(store);
+    store.listen(() => this.recordChanges(store));
   }
 
   /**
@@ -65,7 +65,7 @@ export class Watchers {
    */
   check(known: ReadonlyMap<SimNode, number>): void {
     // A compaction alone does not notify store listeners.
-    for (const { life } of this.deps.nodes) if (life !== null) this.note(life.store);
+    for (const { life } of this.deps.nodes) if (life !== null) this.recordChanges(life.store);
     for (const stream of this.streams) {
       const { client, selection, since, life, node } = stream;
       const isOpen = !stream.isClosed && node.life === life;
@@ -80,7 +80,7 @@ export class Watchers {
     }
   }
 
-  private note(store: Life["store"]): void {
+  private recordChanges(store: SimProcess["store"]): void {
     this.compacted = Math.max(this.compacted, store.compactRevision);
     if (store.revision <= this.newest) return;
     for (const version of expandChanges(store.changesFrom(this.newest + 1)))
@@ -88,15 +88,15 @@ export class Watchers {
     this.newest = store.revision;
   }
 
-  private lookLater(at: number, selection: Selection): void {
+  private schedulePoll(at: number, selection: Selection): void {
     const { events, random } = this.deps;
-    events.after(random.between(1, LOOK_MS), () => {
-      this.look(at, selection);
-      this.lookLater(at, selection);
+    events.after(random.between(1, POLL_INTERVAL_MS), () => {
+      this.poll(at, selection);
+      this.schedulePoll(at, selection);
     });
   }
 
-  private look(at: number, selection: Selection): void {
+  private poll(at: number, selection: Selection): void {
     const { random } = this.deps;
     const before = this.present[at];
     const isGone = before === undefined || before.isClosed || before.node.life !== before.life;

@@ -9,7 +9,7 @@ import { forgedMessage, forgedNumber } from "../raft/forged.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
 
-export interface LiarDeps {
+export interface ForgerDeps {
   readonly events: EventQueue;
   readonly random: Prng;
   readonly network: SimNetwork;
@@ -18,10 +18,10 @@ export interface LiarDeps {
 
 const PAUSE_MS_MAX = 100;
 
-export class Liar {
-  private readonly deps: LiarDeps;
+export class Forger {
+  private readonly deps: ForgerDeps;
 
-  constructor(deps: LiarDeps) {
+  constructor(deps: ForgerDeps) {
     this.deps = deps;
   }
 
@@ -29,12 +29,12 @@ export class Liar {
   start(): void {
     const { events, random } = this.deps;
     events.after(random.between(1, PAUSE_MS_MAX), () => {
-      this.lie();
+      this.sendForgery();
       this.start();
     });
   }
 
-  private lie(): void {
+  private sendForgery(): void {
     const { random, network, nodes } = this.deps;
     const from = random.pick(nodes).id;
     const to = random.pick(nodes).id;

@@ -10,13 +10,13 @@ import type {
 } from "../checker/history.ts";
 
 /** A request, as the history records it. */
-export type Wish =
+export type ClientRequest =
   | Pick<Operation, "key" | "op" | "in">
   | Pick<TxnOperation, "op" | "in">
   | Pick<RangeOperation, "op" | "in">;
 
 /** A group of keys that are used together, and their last observed state. */
-export interface UsedKeys {
+export interface KeyGroup {
   readonly names: readonly string[];
   /** A numeric key that is only incremented. Null if the workload has only single-key requests. */
   readonly counter: string | null;
@@ -31,7 +31,7 @@ export interface UsedKeys {
 const TTLS_MS = [300, 1_000, 3_000];
 
 /** Generates random requests. Every written value is unique. */
-export class Wishes {
+export class Workload {
   private readonly random: Prng;
   private values = 0;
   private leases = 0;
@@ -41,7 +41,7 @@ export class Wishes {
   }
 
   /** A get, a put or a delete of one key. */
-  plain(keys: UsedKeys): Wish {
+  plain(keys: KeyGroup): ClientRequest {
     const { random } = this;
     const { names } = keys;
     const key = names.length === 1 ? (names[0] ?? "") : random.pick(names);
@@ -54,7 +54,7 @@ export class Wishes {
   }
 
   /** A range, increment, TTL put or transaction. `newest` is the highest observed revision. */
-  other(keys: UsedKeys, newest: number): Wish {
+  other(keys: KeyGroup, newest: number): ClientRequest {
     const { random } = this;
     const { prefix, counter } = keys;
     const dice = random.below(100);
@@ -74,7 +74,7 @@ export class Wishes {
     return this.txn(keys);
   }
 
-  private range({ prefix, names, counter }: UsedKeys, newest: number): Wish {
+  private range({ prefix, names, counter }: KeyGroup, newest: number): ClientRequest {
     const { random } = this;
     // Usually read the current revision, and sometimes an older one that may be compacted.
     const at = random.chance(25) ? { at: Math.max(1, newest - random.below(30)) } : {};
@@ -86,7 +86,7 @@ export class Wishes {
   }
 
   /** Some of the transactions are read-only. */
-  private txn(keys: UsedKeys): Wish {
+  private txn(keys: KeyGroup): ClientRequest {
     const { random } = this;
     const { names, counter } = keys;
     const compare = Array.from({ length: random.below(3) }, () => this.compare(keys));
@@ -109,7 +109,7 @@ export class Wishes {
   }
 
   /** A comparison that usually holds for the last observed state. */
-  private compare({ names, told }: UsedKeys): Compare {
+  private compare({ names, told }: KeyGroup): Compare {
     const { random } = this;
     const key = random.pick(names);
     const { version = 0, revision = 0, value } = told.get(key) ?? {};

@@ -5,7 +5,7 @@ import type { NodeId } from "../../src/raft/types.ts";
 import type { SimNode } from "./sim-node.ts";
 
 /** Keeps each node's previous state until its process restarts. */
-export class NodeWatch {
+export class NodeInvariants {
   private readonly states = new Map<NodeId, { generation: number; state: NodeState }>();
 
   /** Throws an error that names the node if its Raft core violates an invariant. */

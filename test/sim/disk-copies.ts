@@ -4,21 +4,21 @@ import type { NodeId } from "../../src/raft/types.ts";
 import type { SimDisk } from "./disk.ts";
 
 /** The counters that order the states of a data directory. */
-export interface Age {
+export interface DiskAge {
   readonly since: number;
   readonly start: number;
 }
 
 interface Copy {
   readonly files: ReadonlyMap<string, Uint8Array>;
-  readonly age: Age;
+  readonly age: DiskAge;
 }
 
-export class Copies {
+export class DiskCopies {
   /** The disk's age when the node last stopped. Null if the node was starting or recovering. */
-  age: Age | null = null;
+  age: DiskAge | null = null;
   /** The ages that this disk has recorded for the other nodes. */
-  readonly heard = new Map<NodeId, Age>();
+  readonly heard = new Map<NodeId, DiskAge>();
   #copy: Copy | null = null;
 
   /** Copies the disk of a stopped node, unless a copy already exists. */
@@ -27,13 +27,13 @@ export class Copies {
     if (age !== null && this.#copy === null) this.#copy = { files: disk.copy(), age };
   }
 
-  putBack(disk: SimDisk): void {
-    disk.putBack(must(this.#copy, "there is one").files);
+  rollBack(disk: SimDisk): void {
+    disk.restoreFiles(must(this.#copy, "there is one").files);
     this.#copy = null;
   }
 
   /** Whether all `others` have seen a newer state of node `id` than the copy. */
-  isOutdatedFor(others: readonly Copies[], id: NodeId): boolean {
+  isOutdatedFor(others: readonly DiskCopies[], id: NodeId): boolean {
     const copy = this.#copy;
     if (copy === null) return false;
     return others.every(({ heard }) => {

@@ -14,7 +14,7 @@ import { DamageError, StorageError } from "../../src/storage/storage-error.ts";
 import type { SimDisk } from "./disk.ts";
 
 /** A machine whose process is starting. */
-export interface Starting {
+export interface StartingMachine {
   readonly id: NodeId;
   readonly disk: SimDisk;
   readonly incarnation: string;
@@ -32,7 +32,7 @@ export interface Starting {
 
 /** Calls `done` with the opened node, its identity and its peer registry. */
 export function openData(
-  machine: Starting,
+  machine: StartingMachine,
   options: Omit<RepairOptions<KvResult>, "identity" | "newIncarnation">,
   done: (repaired: Repaired<KvResult>, book: PeerRegistry) => void,
 ): void {
@@ -52,7 +52,7 @@ export function openData(
       assert(damage === null || mayBeDamaged, "a whole disk looks damaged");
       join(disk, identity, () => {
         machine.hasRun = true;
-        openBook(machine, (book) => {
+        openPeerRegistry(machine, (book) => {
           done({ ...repaired, identity: { ...identity, joined: true } }, book);
         });
       });
@@ -60,7 +60,10 @@ export function openData(
   });
 }
 
-function openBook({ disk, hasFlipped }: Starting, done: (book: PeerRegistry) => void): void {
+function openPeerRegistry(
+  { disk, hasFlipped }: StartingMachine,
+  done: (book: PeerRegistry) => void,
+): void {
   try {
     done(new PeerRegistry(disk));
   } catch (error) {

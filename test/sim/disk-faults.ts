@@ -3,10 +3,10 @@ import type { Prng } from "../support/prng.ts";
 import type { Complete, Schedule } from "./disk.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimOptions } from "./options.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
 /** The process that uses the disk. */
-interface User {
+interface DiskUser {
   /** Changes whenever the process starts or stops. */
   readonly generation: number;
   readonly leads: boolean;
@@ -16,22 +16,22 @@ interface User {
   failDisk(complete: Complete): void;
 }
 
-export interface DiskTroublesDeps {
-  readonly user: User;
+export interface DiskFaultsDeps {
+  readonly user: DiskUser;
   readonly random: Prng;
   readonly options: SimOptions;
   readonly events: EventQueue;
-  readonly sometimes?: Sometimes | undefined;
+  readonly sometimes?: RareStateCounter | undefined;
 }
 
-export class DiskTroubles {
+export class DiskFaults {
   hangs = false;
   /** The kind of operation that fails next. "write" includes fsync. */
   failing: "write" | "read" | null = null;
   private readonly held: (() => void)[] = [];
-  private readonly deps: DiskTroublesDeps;
+  private readonly deps: DiskFaultsDeps;
 
-  constructor(deps: DiskTroublesDeps) {
+  constructor(deps: DiskFaultsDeps) {
     this.deps = deps;
   }
 

@@ -1,53 +1,53 @@
 /** Injects the faults of a schedule. */
-import { type Configurations, couldGoOn } from "./configurations.ts";
+import { type Configurations, hasIntactQuorum } from "./configurations.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
 import type { Operators } from "./operators.ts";
 import type { Restarts } from "./restarts.ts";
 import {
-  type Aftermath,
-  type Death,
-  type LeaderTrouble,
+  type FollowUpFault,
+  type Crash,
+  type LeaderFault,
   linksWhere,
-  type Scheduled,
-  type Trouble,
+  type ScheduledFault,
+  type Fault,
 } from "./schedule.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
-import type { Sometimes } from "./sometimes.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
 
-export interface TroublesDeps {
-  readonly schedule: readonly Scheduled[];
+export interface FaultInjectorDeps {
+  readonly schedule: readonly ScheduledFault[];
   readonly events: EventQueue;
   readonly network: SimNetwork;
   readonly nodes: readonly SimNode[];
   readonly configurations: Configurations;
   readonly operators: Operators;
   readonly restarts: Restarts;
-  readonly sometimes: Sometimes;
+  readonly sometimes: RareStateCounter;
   readonly trace: (line: string) => void;
 }
 
 const SLEEP_MS_MIN = 100;
 
-export class Troubles {
-  private readonly deps: TroublesDeps;
-  private readonly ofLeaders = new Map<number, { afterMs: number; trouble: LeaderTrouble }[]>();
+export class FaultInjector {
+  private readonly deps: FaultInjectorDeps;
+  private readonly leaderFaults = new Map<number, { afterMs: number; trouble: LeaderFault }[]>();
   /** The term of the latest observed leader. `leaders` counts the leaders so far. */
   private newestTerm = 0;
   private leaders = 0;
   /** Numbers the partitions, so that a timer does not heal a newer partition. */
   private cuts = 0;
 
-  constructor(deps: TroublesDeps) {
+  constructor(deps: FaultInjectorDeps) {
     this.deps = deps;
     for (const { when, trouble } of deps.schedule) {
       if ("leader" in when) {
-        const planned = this.ofLeaders.get(when.leader) ?? [];
-        this.ofLeaders.set(when.leader, planned);
-        planned.push({ ...when, trouble: trouble as LeaderTrouble });
+        const planned = this.leaderFaults.get(when.leader) ?? [];
+        this.leaderFaults.set(when.leader, planned);
+        planned.push({ ...when, trouble: trouble as LeaderFault });
       } else {
-        deps.events.after(when.at, () => this.unlessPeace(() => this.begin(trouble as Trouble)));
+        deps.events.after(when.at, () => this.unlessHealed(() => this.begin(trouble as Fault)));
       }
     }
   }
@@ -58,9 +58,9 @@ export class Troubles {
     trace("peace");
     network.heal();
     for (const node of nodes) {
-      node.diskTroubles.failing = null;
+      node.diskFaults.failing = null;
       node.disk.limit(null);
-      node.diskTroubles.release();
+      node.diskFaults.release();
     }
   }
 
@@ -70,13 +70,13 @@ export class Troubles {
     if (role.kind !== "leader" || this.newestTerm >= term) return;
     this.newestTerm = term;
     this.leaders += 1;
-    for (const { afterMs, trouble } of this.ofLeaders.get(this.leaders) ?? []) {
-      this.later(afterMs, () => this.befall(node, trouble));
+    for (const { afterMs, trouble } of this.leaderFaults.get(this.leaders) ?? []) {
+      this.later(afterMs, () => this.injectLeaderFault(node, trouble));
     }
   }
 
   private later(afterMs: number, run: () => void): void {
-    this.deps.events.after(afterMs, () => this.unlessPeace(run));
+    this.deps.events.after(afterMs, () => this.unlessHealed(run));
   }
 
   /** Restarts a process that exited on a disk failure, as a supervisor would. */
@@ -92,11 +92,11 @@ export class Troubles {
     });
   }
 
-  private unlessPeace(run: () => void): void {
+  private unlessHealed(run: () => void): void {
     if (!this.deps.network.healed) run();
   }
 
-  private begin(trouble: Trouble): void {
+  private begin(trouble: Fault): void {
     const { nodes, network, events, operators, sometimes, trace } = this.deps;
     const node = nodes["node" in trouble ? trouble.node : 0] as SimNode;
     switch (trouble.kind) {
@@ -117,7 +117,7 @@ export class Troubles {
       case "fail":
         if (!node.isRunning || isFromCopy(node)) return;
         trace(`${node.id} the next ${trouble.of} fails`);
-        node.diskTroubles.failing = trouble.of;
+        node.diskFaults.failing = trouble.of;
         return;
       case "fill":
         return this.fill(node, trouble);
@@ -135,11 +135,12 @@ export class Troubles {
     }
   }
 
-  private follow(leader: SimNode, after: Aftermath | null): void {
-    if (after !== null) this.later(after.afterMs, () => this.befall(leader, after.trouble));
+  private follow(leader: SimNode, after: FollowUpFault | null): void {
+    if (after !== null)
+      this.later(after.afterMs, () => this.injectLeaderFault(leader, after.trouble));
   }
 
-  private befall(node: SimNode, trouble: LeaderTrouble): void {
+  private injectLeaderFault(node: SimNode, trouble: LeaderFault): void {
     if (trouble.kind === "leader dies") return this.crash(node, trouble);
     if (trouble.kind === "leader is cut off") return this.cutOff(node, trouble);
     this.deps.operators.changeAt(node, trouble.wishes, () => {});
@@ -170,7 +171,7 @@ export class Troubles {
     );
   }
 
-  private crash(node: SimNode, { how, downMs, loss }: Death): void {
+  private crash(node: SimNode, { how, downMs, loss }: Crash): void {
     if (!node.isRunning || isFromCopy(node)) return;
     node.stop(how);
     if (loss !== null && this.mayLose(node)) {
@@ -186,10 +187,10 @@ export class Troubles {
    */
   private mayLose(node: SimNode): boolean {
     const { nodes, configurations, operators } = this.deps;
-    if (operators.isAsking || !node.canRecover) return false;
+    if (operators.hasPendingChange || !node.canRecover) return false;
     const hasLost = (id: NodeId) =>
       nodes.some((other) => other.id === id && (other === node || other.hasLost));
-    return configurations.possible.every((config) => couldGoOn(config, hasLost));
+    return configurations.possible.every((config) => hasIntactQuorum(config, hasLost));
   }
 
   /**
@@ -218,7 +219,7 @@ export class Troubles {
     node.hangDisk();
     const { generation } = node;
     this.deps.events.after(ms, () => {
-      if (node.generation === generation) node.diskTroubles.release();
+      if (node.generation === generation) node.diskFaults.release();
     });
   }
 }

@@ -62,24 +62,24 @@ const RARE = [
   "all voters were replaced",
 ] as const;
 
-export type Rare = (typeof RARE)[number];
+export type RareState = (typeof RARE)[number];
 
 /** Counts how often each rare state was reached. */
-export class Sometimes {
-  readonly counts = new Map<Rare, number>();
+export class RareStateCounter {
+  readonly counts = new Map<RareState, number>();
 
-  saw(what: Rare): void {
+  saw(what: RareState): void {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1);
   }
 
   /** Adds the counts of another run. */
-  add(counts: Iterable<readonly [Rare, number]>): void {
+  add(counts: Iterable<readonly [RareState, number]>): void {
     for (const [what, count] of counts) {
       this.counts.set(what, (this.counts.get(what) ?? 0) + count);
     }
   }
 
-  get missing(): readonly Rare[] {
+  get missing(): readonly RareState[] {
     return RARE.filter((what) => !this.counts.has(what));
   }
 }

@@ -1,12 +1,12 @@
 /** The conditions that a cluster must reach after the fault phase. */
 import { isJoint } from "../../src/raft/membership.ts";
 import type { Configuration } from "../../src/raft/types.ts";
-import { whoIs } from "./configurations.ts";
+import { machineId } from "./configurations.ts";
 import { coreOf, leaderOf, type SimNode } from "./sim-node.ts";
 
 /** Whether there is a leader, no change is pending, and all voters have applied `target`. */
-export function isCalm(nodes: readonly SimNode[], target: number): boolean {
-  const config = settled(nodes);
+export function hasProgressed(nodes: readonly SimNode[], target: number): boolean {
+  const config = stableConfiguration(nodes);
   if (config === null) return false;
   const voters = membersAmong(nodes, config).filter(({ id }) => config.voters.includes(id));
   const isFar = (node: SimNode) => node.isUp && coreOf(node).log.applied >= target;
@@ -14,8 +14,8 @@ export function isCalm(nodes: readonly SimNode[], target: number): boolean {
 }
 
 /** Whether all joining nodes have been promoted and all members have the same state. */
-export function isEqual(nodes: readonly SimNode[]): boolean {
-  const config = settled(nodes);
+export function hasConverged(nodes: readonly SimNode[]): boolean {
+  const config = stableConfiguration(nodes);
   if (config === null) return false;
   const members = membersAmong(nodes, config);
   const isJoining = ({ id }: SimNode) =>
@@ -26,7 +26,7 @@ export function isEqual(nodes: readonly SimNode[]): boolean {
 }
 
 /** The leader's committed configuration. Null without a leader or during a change. */
-function settled(nodes: readonly SimNode[]): Configuration | null {
+function stableConfiguration(nodes: readonly SimNode[]): Configuration | null {
   const leader = leaderOf(nodes);
   if (leader === null) return null;
   const { configuration, configurations, log } = coreOf(leader);
@@ -36,6 +36,6 @@ function settled(nodes: readonly SimNode[]): Configuration | null {
 
 /** The machines of the configuration's members. A member that never started has none. */
 function membersAmong(nodes: readonly SimNode[], { members }: Configuration): readonly SimNode[] {
-  const who = new Set(members.map(whoIs));
-  return nodes.filter((node) => node.isPresent && who.has(whoIs(node)));
+  const who = new Set(members.map(machineId));
+  return nodes.filter((node) => node.isPresent && who.has(machineId(node)));
 }

@@ -6,31 +6,31 @@ import { assert } from "../../src/lib/assert.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import type { LogWrite } from "../../src/storage/wal.ts";
-import { isQuorum, whoIs } from "./configurations.ts";
-import { coreOf, type Life, type SimNode } from "./sim-node.ts";
+import { isQuorum, machineId } from "./configurations.ts";
+import { coreOf, type SimProcess, type SimNode } from "./sim-node.ts";
 
 /** The state that a running node's disk has confirmed as durable. */
-interface OnDisk {
+interface DurableState {
   term: number;
   vote: NodeId | null;
   lastIndex: number;
 }
 
-const NOTHING: OnDisk = { term: 0, vote: null, lastIndex: 0 };
+const NOTHING: DurableState = { term: 0, vote: null, lastIndex: 0 };
 
-export class Promises {
+export class DurabilityChecker {
   /** Keyed by machine id. */
-  private readonly disks = new Map<string, OnDisk>();
+  private readonly disks = new Map<string, DurableState>();
   /** The machines that granted their vote, keyed by term and candidate. */
   private readonly votes = new Map<string, Set<string>>();
   private readonly elected = new Set<number>();
 
   /** Called at startup. I2, I8: the term and the vote survive a restart. */
-  start(node: SimNode, { raft, wal }: Life): void {
+  start(node: SimNode, { raft, wal }: SimProcess): void {
     const { id, hasLost } = node;
-    const who = whoIs(node);
+    const who = machineId(node);
     const { term, vote, log } = raft.core;
-    const found: OnDisk = { term, vote, lastIndex: log.lastIndex };
+    const found: DurableState = { term, vote, lastIndex: log.lastIndex };
     const before = this.disks.get(who);
     if (before !== undefined && !hasLost) checkKept(id, before, found);
     const write = wal.write.bind(wal);
@@ -45,7 +45,7 @@ export class Promises {
   /** Checks a message just before the node sends it. */
   sent(node: SimNode, message: Message): void {
     const { id } = node;
-    const who = whoIs(node);
+    const who = machineId(node);
     const disk = this.disks.get(who) ?? NOTHING;
     const { type, term, to } = message;
     assert(
@@ -70,10 +70,10 @@ export class Promises {
     if (role.kind !== "leader" || this.elected.has(term)) return;
     this.elected.add(term);
     const votes = this.votesFor(term, node.id);
-    const disk = this.disks.get(whoIs(node));
+    const disk = this.disks.get(machineId(node));
     const own = disk?.term === term && disk.vote === node.id;
     assert(own, () => `${node.id} leads ${term}, and its own vote is not on disk`);
-    votes.add(whoIs(node));
+    votes.add(machineId(node));
     const isElected = isQuorum(configuration, (who) => votes.has(who));
     assert(isElected, () => `${node.id} leads ${term} by the votes of ${[...votes].join()}`);
   }
@@ -86,14 +86,14 @@ export class Promises {
   }
 }
 
-function checkKept(id: NodeId, before: OnDisk, found: OnDisk): void {
+function checkKept(id: NodeId, before: DurableState, found: DurableState): void {
   assert(found.term >= before.term, () => `${id}: the term went back from ${before.term}`);
   if (found.term > before.term || before.vote === null) return;
   assert(found.vote === before.vote, () => `${id}: forgot whom it voted for in ${before.term}`);
 }
 
 /** Updates the durable state after a completed write. */
-function keep(disk: OnDisk, { hardState, reset, entries }: LogWrite): void {
+function keep(disk: DurableState, { hardState, reset, entries }: LogWrite): void {
   if (hardState !== null) Object.assign(disk, hardState);
   if (reset !== null) disk.lastIndex = reset.index;
   disk.lastIndex = entries.at(-1)?.index ?? disk.lastIndex;
