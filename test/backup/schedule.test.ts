@@ -62,7 +62,7 @@ test("a new cluster makes no backup until its cluster id is set", async () => {
   const target = { text: "there", list: async () => [], write } as unknown as BackupTarget;
   const store = { commands: 0, clusterIds: null };
   const parts = {
-    self: { id: "n1", cluster: "f0f0" },
+    self: { id: "n1", cluster: "f0f0", bootstrap: { members: [{ id: "n1" }, { id: "n2" }] } },
     store,
     leaders: { leader: "n1" },
     opened: {

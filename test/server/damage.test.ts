@@ -50,23 +50,23 @@ function n1(voters: number, names: readonly string[]) {
 }
 
 test("the recovering state is persisted before recovery starts", () => {
-  const { disk, scheduler, self, opened, doubts } = n1(3, ["n1", "n2", "n3"]);
+  const { disk, scheduler, self, opened, recoveries } = n1(3, ["n1", "n2", "n3"]);
   beginRecovery({ disk, self, opened }, log);
-  expect(doubts).toEqual([]);
+  expect(recoveries).toEqual([]);
   scheduler.settle();
-  expect(readIdentity(disk)).toMatchObject({ since: null, incarnation: doubts[0] });
+  expect(readIdentity(disk)).toMatchObject({ since: null, incarnation: recoveries[0] });
   expect(unrecoverableError({ self, opened })).toBe(null);
 });
 
 test("a rolled-back node in a two-voter cluster exits, and refuses to restart", () => {
-  const { disk, scheduler, self, opened, doubts } = n1(2, ["n1", "n2"]);
+  const { disk, scheduler, self, opened, recoveries } = n1(2, ["n1", "n2"]);
   expect(unrecoverableError({ self, opened })).toBe(null);
   beginRecovery({ disk, self, opened }, log);
   expect(() => scheduler.settle()).toThrow("ended");
   expect(logged).toEqual([expect.stringMatching(/^the data directory was replaced .* 2 voters/)]);
   expect(readIdentity(disk)?.since).toBe(null);
   expect(unrecoverableError({ self, opened })).not.toBe(null);
-  expect(doubts).toEqual([]);
+  expect(recoveries).toEqual([]);
 });
 
 test("a rollback during the end of a recovery keeps the node recovering", () => {
@@ -91,10 +91,10 @@ test("recovery starts unless both the identity and the log show two voters", () 
     { voters: 3, names: ["n1", "n2"] },
     { voters: 2, names: ["n2", "n3"] },
   ]) {
-    const { disk, scheduler, self, opened, doubts } = n1(voters, names);
+    const { disk, scheduler, self, opened, recoveries } = n1(voters, names);
     beginRecovery({ disk, self, opened }, log);
     scheduler.settle();
-    expect(doubts).toHaveLength(1);
+    expect(recoveries).toHaveLength(1);
   }
 });
 

@@ -9,7 +9,7 @@ afterEach(() => void vi.useRealTimers());
 
 test("a low disk is logged immediately, even right after a cluster-wide warning", () => {
   const lines: string[] = [];
-  const headroom = { isLow: false, needed: 9, space: { free: 1, total: 10 }, look() {} };
+  const headroom = { isLow: false, needed: 9, space: { free: 1, total: 10 }, check() {} };
   const storeStatus = () => ({ usedBytes: 1, quota: { bytes: 10, isDiskLow: true } });
   watchSpace(
     { opened: { headroom }, service: { storeStatus } } as never,
