@@ -127,7 +127,7 @@ test.each<[Method, string]>([
 ])("%s %s rejects Accept: text/event-stream", async (method, path) => {
   const headers = { accept: "text/event-stream" };
   if (method === "GET") {
-    const says = /GET \/v1\/watch/;
+    const message = /GET \/v1\/watch/;
     return refusals.expect(path, { method, headers }, { code: "NOT_ACCEPTABLE", message });
   }
   expect((await refusals.send(path, { method, headers })).status).toBe(406);
