@@ -41,7 +41,7 @@ function linesOf(path: string, { needs, content, warnings, problem }: EtcdSnapsh
     const { memoryBytes, recommendedMemoryBytes, diskBytes, data } = needs;
     lines.push(
       `Memory:  at least ${size(memoryBytes)}, ${size(recommendedMemoryBytes)} recommended`,
-      `Disk:    ${size(diskBytes)} free, besides etcd's files`,
+      `Disk:    needs ${size(diskBytes)} of free space, besides etcd's files`,
       `Quota:   ${size(data.backendBytes)} of --quota-backend-bytes, or ` +
         `${size(data.memoryBytes)} of --quota-bytes`,
     );

@@ -44,7 +44,7 @@ const REASON_CHARS_MAX = 1_000;
 const WAIT_TEXTS: Readonly<Record<WaitReason, readonly [what: string, advice: string]>> = {
   absent: [
     "to start Quorate on etcd's data",
-    ". No member serves until then. If one is lost, start etcd again and remove that member first",
+    ". Quorate serves once all have. If one is lost, start etcd again and remove that member first",
   ],
   busy: ["to prepare the data from etcd", ""],
   otherData: [
