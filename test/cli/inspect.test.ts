@@ -52,7 +52,7 @@ test("prints the report as text at a terminal", async () => {
     expect.stringMatching(/etcd\.db can be converted\.$/),
     expect.stringMatching(/^Data: +revision \d+, \d+ keys, 2 leases, 3 users$/),
     expect.stringMatching(/^Memory: +at least 42 MB, 512 MB recommended$/),
-    expect.stringMatching(/^Disk: +\d+ MB free/),
+    expect.stringMatching(/^Disk: +needs \d+ MB of free space/),
     expect.stringMatching(/^Quota: +\d+ kB of --quota-backend-bytes, or \d+ kB of --quota-bytes$/),
     "",
   ]);
