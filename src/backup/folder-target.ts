@@ -32,7 +32,7 @@ export class FolderTarget implements BackupTarget {
 
   async write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
     await this.#removeUnfinished(name);
-    // Two nodes may begin in the same second, and must not write to one file.
+    // The name is unique, because two nodes may start a backup in the same second.
     const temporary = this.#pathOf(`${name}-${randomUUID()}${TEMPORARY_SUFFIX}`);
     try {
       // A backup contains all data, so only its owner may read it.

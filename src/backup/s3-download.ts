@@ -5,7 +5,9 @@ import type { GetObjectCommandInput, GetObjectCommandOutput } from "@aws-sdk/cli
 /** Sends a GetObject request. The SDK retries it until a response begins. */
 type Get = (range: Pick<GetObjectCommandInput, "Range">) => Promise<GetObjectCommandOutput>;
 
-/** The stream fails when `attemptsMax` responses in a row break off before their first byte. */
+/**
+ * The stream fails after `attemptsMax` consecutive responses are cut off before their first byte.
+ */
 export async function download(get: Get, attemptsMax: number): Promise<Readable> {
   const first = await get({});
   // Ignore the error event: an error before the first read is thrown by that read.

@@ -31,7 +31,7 @@ export function s3SettingsOf(text: string): S3Settings {
     region: env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || null,
     attemptsMax: Number(env["AWS_MAX_ATTEMPTS"]) || ATTEMPTS_DEFAULT,
   };
-  // The SDK's last resort is EC2's metadata service, which would hide that credentials are missing.
+  // Disables the SDK's fallback to the EC2 metadata service, which would hide missing credentials.
   env["AWS_EC2_METADATA_DISABLED"] ||= "true";
   if (!hasCredentials()) {
     throw new StartError(

@@ -108,7 +108,7 @@ function configuredRegion(): Promise<string> {
   return new S3Client().config.region().catch(() => REGION_DEFAULT);
 }
 
-/** The SDK's timeouts do not cover the body of a response that begins promptly. */
+/** Sets a socket timeout, because the SDK's timeouts do not cover the response body. */
 function withTimeout<Agent extends http.Agent>(agent: Agent, idleTimeoutMs: number): Agent {
   const connect = agent.createConnection.bind(agent);
   agent.createConnection = (...args) => {

@@ -10,7 +10,7 @@ export class CommandWithHints extends Command {
   override error(message: string, options?: ErrorOptions): never {
     const code = options?.code ?? "";
     const hint = this.#hint(message, code);
-    // A hint replaces the suggestion of a similar name, which is in the second line.
+    // The hint replaces commander's "Did you mean" suggestion, which is on the second line.
     const text =
       hint === undefined
         ? `${message}${this.#advice(message, code)}`

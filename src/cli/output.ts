@@ -15,7 +15,9 @@ export interface OutputStream {
 /** A table row, keyed by column name. Null is printed as `-`. */
 export type Row = Readonly<Record<string, string | number | null>>;
 
-/** `table` is for people. `json` is one document per line. `raw` is values, separated by tabs. */
+/**
+ * `table` is human-readable, `json` is one document per line, and `raw` is tab-separated values.
+ */
 export const FORMATS = ["table", "json", "raw"] as const;
 export type Format = (typeof FORMATS)[number];
 

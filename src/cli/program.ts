@@ -87,7 +87,7 @@ export async function runCommandLine(): Promise<void> {
   normalizeVariables(process.env);
   const warnings = variableWarnings(program, process.env);
   program.hook("preAction", (_program, command) => {
-    // `serve` logs the warnings instead, and completion must not print into the line being typed.
+    // Skipped for `serve`, which logs the warnings itself, and for shell completion.
     if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
   });
   try {

@@ -42,7 +42,10 @@ export interface Call extends HttpRequest {
 
 /** The minimum timeout of an attempt. Normally an attempt gets half of the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
-/** A retry with less time would time out, and turn a clear refusal into an unknown outcome. */
+/**
+ * The minimum time left for a retry. A retry that times out would turn a definite rejection into an
+ * unknown outcome.
+ */
 const RETRY_MIN_MS = 100;
 /** The longest timeout that a node accepts. */
 const SERVER_TIMEOUT_MAX_MS = 60_000;

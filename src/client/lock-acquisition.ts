@@ -12,7 +12,7 @@ import { runTxn } from "./txn.ts";
 import { keyOf, pathOf, secondsOf, textOf } from "./values.ts";
 
 export interface AcquireOptions extends LockOptions {
-  /** The cluster has responded before, so unreachable endpoints are an outage, not a mistake. */
+  /** The cluster has responded before, so unreachable endpoints mean an outage, not a wrong URL. */
   readonly isClusterKnown?: boolean;
 }
 
@@ -125,8 +125,9 @@ class Acquisition {
   }
 
   /**
-   * Continues under a new owner, because a node may still release the lock of the old one. The old
-   * key is deleted first, or the client would wait behind itself. Throws `cause` if that fails.
+   * Switches to a new owner ID, because an in-flight request may still release the old owner's
+   * lock. Deletes the old key first, so that the client does not queue behind its own key. Throws
+   * `cause` if the delete fails.
    */
   async #replaceOwner(cause: QuorateError): Promise<void> {
     const failure = await this.#deleteKey({ signal: this.#options.signal });

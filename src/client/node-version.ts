@@ -8,7 +8,7 @@ const [majorMin = 0, minorMin = 0] = OLDEST.split(".").map(Number);
 
 if (major < majorMin || (major === majorMin && minor < minorMin)) {
   const error = new Error(`Quorate needs Node.js ${OLDEST} or later; this is ${major}.${minor}`);
-  // A stack trace would hide the message.
+  // Omits the stack trace, which would distract from the message.
   error.stack = error.message;
   throw error;
 }

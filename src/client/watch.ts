@@ -107,7 +107,7 @@ async function* eventsOf(
     position.cluster = await currentCluster(caller, signal);
     position.revision = await currentRevision(caller, options, signal);
   }
-  // With `initial`, the start is not retried here, as `Caller` already retries list requests.
+  // With `initial`, the first request is a list, which `Caller` already retries.
   const startBy = initial ? 0 : performance.now() + caller.timeoutMs;
   let hasStarted = false;
   let needsKeys = initial;
@@ -226,7 +226,7 @@ function rangeOf({ key, prefix }: WatchOptions) {
 function requestOf(options: WatchOptions, { revision: since, bookmark }: Position): HttpRequest {
   const { key, prefix, events, previous } = options;
   const query = queryOf({ key, prefix, since, events: events?.join(","), prev: previous });
-  // A node waits for a `since` in the near future, but refuses an event id that it never sent.
+  // A node waits if `since` is slightly in the future, but rejects a future Last-Event-ID.
   const isGiven = since === options.since && bookmark < 0;
   const headers = isGiven ? {} : { "last-event-id": String(since) };
   return { method: "GET", path: `/v1/watch${query}`, headers };

@@ -39,9 +39,9 @@ export function formatOf(command: Uint8Array): number {
   return command[0] ?? 0;
 }
 
-/** The first command of a new cluster sets these: src/server/members/cluster-id.ts. */
+/** The cluster's ids, set by its first command. See src/server/members/cluster-id.ts. */
 export interface ClusterIds {
-  /** The id that nodes use among themselves. */
+  /** The id used in the peer protocol. */
   readonly founding: string;
   /** The random id that clients see. */
   readonly drawn: string;

@@ -78,7 +78,7 @@ export class Leases {
   }
 
   freeTtlLeaseId(): number {
-    // The id may belong to a deleted key that has not been detached yet.
+    // The id may still be in use by the lease of a deleted key that is not detached yet.
     if (this.tree.has(TTL_LEASE_ID_MIN + this.nextId)) this.detachPending();
     while (this.tree.has(TTL_LEASE_ID_MIN + this.nextId)) this.nextId += 1;
     return TTL_LEASE_ID_MIN + this.nextId++;

@@ -33,14 +33,15 @@ export interface State extends Keys {
 /** The initial quota, until a leader sets one. */
 export const NO_QUOTA: Quota = { bytes: Number.MAX_SAFE_INTEGER, isDiskLow: false };
 
-/** Whether the first release may be among the members: it knows neither formats nor quotas. */
+/** Whether a member may still run the first release, which supports neither formats nor quotas. */
 export function mayHaveFirstRelease({ format, quota }: Pick<State, "format" | "quota">): boolean {
   return format === 1 && quota === NO_QUOTA;
 }
 
 /**
- * The rules for the next command. The second release applies format 2's rules even before it raises
- * the format. A quota or a bump reveals that release, because the first one can write neither.
+ * Selects the rules for the next command. The second release applies format 2's rules even before
+ * it raises the format. A state with a quota or a bump was written by at least that release,
+ * because the first release supports neither.
  */
 export function rulesOf(state: State): Rules {
   const isFirst = mayHaveFirstRelease(state) && state.keyspace.bumpRevision === 0;

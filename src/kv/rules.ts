@@ -1,11 +1,11 @@
 /**
- * Every limit and size that decides what a command does. They are part of the log format: with
- * another value, the same log replays to another state. So the values of a released format never
- * change, which test/kv/rules.test.ts checks. `apply` reads no setting of a node: the quota and the
- * retention of history arrive as commands.
+ * The limits and sizes that affect the result of a command. They are part of the log format,
+ * because changing one would make the same log replay to a different state. So the values of a
+ * released format never change, which test/kv/rules.test.ts checks. `apply` never reads node
+ * settings: the quota and history retention arrive as commands.
  *
- * To change a rule, make it a field of `Rules` (move it out of `FIXED`), and give the new value to
- * the newest format if that is unreleased, or to a new format otherwise.
+ * To change a rule, move it from `FIXED` to `Rules`. Set the new value in the newest format if that
+ * format is unreleased, or else in a new format.
  */
 import { must } from "../lib/assert.ts";
 
@@ -119,9 +119,11 @@ export const FIXED = {
   /** The overheads of a version and a lease with `countsLikeEtcd`: their minimum in etcd. */
   etcdVersionBytes: 36,
   etcdLeaseBytes: 28,
-  /** A key with a TTL and a value of up to this size can be renewed in a full cluster. */
+  /** A TTL key whose value is at most this size can be renewed even when the quota is full. */
   renewedValueBytesMax: 4 * KIB,
-  /** More than any command adds. With this much free space, the quota check is skipped. */
+  /**
+   * An upper bound on what one command adds. With this much free space, the quota check is skipped.
+   */
   plentyBytes: 32 * MIB,
   /** History and cached responses may each use this share of the unused quota. */
   freeShare: 1 / 2,
@@ -129,7 +131,10 @@ export const FIXED = {
   historyShare: 1 / 8,
   /** History is trimmed to this share of its limit, so that not every command compacts. */
   trimmedShare: 3 / 4,
-  /** Kept history is trimmed at this multiple of the quota, as lock renewals are never refused. */
+  /**
+   * With `keepsHistory`, history is still trimmed at this multiple of the quota, because lock
+   * renewals bypass the quota.
+   */
   keptQuotasMax: 2,
   /** Cached responses get at least this share of the quota. */
   responsesShare: 1 / 4,
@@ -151,7 +156,10 @@ export const FIXED = {
   tokensMax: 10_000,
   /** The limit per user, so that one user cannot exhaust `tokensMax`. */
   userTokensMax: 1_000,
-  /** Sessions may use this share of the quota, even if it is full, clamped to the next two. */
+  /**
+   * The share of the quota that sessions may use, even when the quota is full. It is clamped to the
+   * two limits below.
+   */
   sessionsShare: 1 / 8,
   sessionsMin: 10_000,
   sessionsMax: 200_000,

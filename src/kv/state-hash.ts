@@ -3,7 +3,7 @@ import { ByteWriter } from "../lib/bytes.ts";
 import { Digest, textOf } from "./digest.ts";
 import { encodeResult, type KvResult } from "./commands/result.ts";
 
-/** What a snapshot keeps of the hash. */
+/** The part of the hash that is stored in a snapshot. */
 export interface HashState {
   /** How many commands the hash covers. */
   readonly commands: number;

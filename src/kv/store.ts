@@ -61,7 +61,7 @@ const PURGE_PER_COMMAND = 32;
  * give equal states, results, digests and snapshots on every node.
  */
 export class KvStore {
-  /** Guards the changes that callers make outside the node's turn, and calls to listeners. */
+  /** Handles exceptions from listeners, and from changes made outside the node's turn. */
   readonly guard: Guard;
   private hash = new StateHash({ commands: 0, hash: new Digest() });
   private state: State;
@@ -119,7 +119,7 @@ export class KvStore {
     return this.keyspace.changesFrom(revision);
   }
 
-  /** See `unchangedUntil` in range.ts. `revision` must be one that `changesFrom` can follow. */
+  /** See `unchangedUntil` in range.ts. `revision` must not be compacted. */
   unchangedUntil(range: KeyRange, revision: number): number {
     return unchangedUntil(this.keyspace.index, spanOf(range), revision) ?? this.revision;
   }
@@ -157,7 +157,9 @@ export class KvStore {
     return this.keyspace.historyBytes;
   }
 
-  /** The total size of all replaced and deleted versions. An open `freeze` retains its growth. */
+  /**
+   * The cumulative size of replaced and deleted versions. An open `freeze` pins any that are added.
+   */
   get replacedBytes(): number {
     return this.keyspace.replacedBytes;
   }

@@ -16,7 +16,9 @@ export class CommitRecorder {
   readonly #wal: Pick<Wal, "write" | "commitRecord">;
   #isRecording = false;
   #isWriting = false;
-  /** The saved index that lags behind the commit index, and since when. */
+  /**
+   * The saved commit index, if it lags behind the current one, and the time when it began to lag.
+   */
   #lag: { readonly index: number; readonly since: Millis } | null = null;
 
   constructor(core: Core, wal: Pick<Wal, "write" | "commitRecord">) {

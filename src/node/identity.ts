@@ -1,10 +1,10 @@
 /**
- * The identity of a data directory, by which the cluster notices that a node has lost its own.
+ * Identifies a data directory, so that the cluster can detect when a node has lost its data.
  *
- * A node that has lost its disk has lost its votes with it, and must not vote again in the same
- * term. So every data directory gets a random name, the incarnation. Each node saves the
- * incarnation of a peer before it accepts the peer's first message, and then rejects messages of
- * any other incarnation under the same node name.
+ * A node that loses its disk also loses its votes, and must not vote again in the same term. So
+ * every data directory gets a random id, the incarnation. Each node saves a peer's incarnation
+ * before it accepts that peer's first message, and from then on rejects messages with the same node
+ * name but a different incarnation.
  */
 import { byteString, bytesOf, bytesOfHex, hexOf, NewerFormatError } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
@@ -87,8 +87,8 @@ export function writeIdentity(disk: Disk, identity: NodeIdentity, done: () => vo
 }
 
 /**
- * Marks the node as a part of the cluster, and calls `done` when that is durable. From then on the
- * node does not start without its log, so the log must exist already.
+ * Records that the node has joined the cluster, and calls `done` when that is durable. From then on
+ * the node refuses to start without its log, so the log must already exist.
  */
 export function join(disk: Disk, identity: NodeIdentity, done: () => void): void {
   if (identity.joined) return done();
@@ -123,14 +123,14 @@ export function mayStart(
  */
 const RANDOM_PART = 2 ** 20;
 
-/** A number for the start that has created this segment of the log. */
+/** Returns a start number for the process start that created this log segment. */
 export function startNumber(segment: number, random: Random): number {
   return segment * RANDOM_PART + random.below(RANDOM_PART);
 }
 
 /**
- * Whether the log of this start lacks the segment of the `known` start: then the node runs from an
- * older copy of its directory. Nodes with an older version of Quorate send 0.
+ * Whether the log at this start lacks the segment created by the `known` start, which means that
+ * the data directory was rolled back. Older versions of Quorate send 0.
  */
 export function isOlderCopy(start: number, known: number): boolean {
   if (start === 0 || start === known) return false;
@@ -142,7 +142,7 @@ interface PeerIdentity {
   readonly incarnation: string;
   /** As in NodeIdentity. */
   readonly since: number | null;
-  /** The number of its start. */
+  /** Identifies the peer's current process start. See `startNumber`. */
   readonly start: number;
 }
 
@@ -150,14 +150,14 @@ interface PeerIdentity {
 export interface KnownPeer {
   readonly incarnation: string;
   readonly since: number;
-  /** The number of the peer's newest start; 0: unknown. */
+  /** The latest start number seen from the peer, or 0 if unknown. */
   readonly start: number;
 }
 
 /**
- * The known incarnation of each peer: the first one that this node has met, until another one has
- * recovered and replaces it. The newest start of each peer is kept too, so that an older copy of
- * its data directory is noticed (docs/DESIGN-NOTES.md#older-copies).
+ * Stores the incarnation of each peer. The first one seen is kept until a new incarnation completes
+ * recovery. Also stores each peer's latest start number, to detect a rollback of its data directory
+ * (docs/DESIGN-NOTES.md#older-copies).
  */
 export class PeerRegistry {
   private readonly disk: Disk;

@@ -31,7 +31,7 @@ interface IncomingOptions {
 /** Checks, reads and stores the chunks. The snapshot is not used before all of it was checked. */
 export class IncomingSnapshot {
   readonly fileName: string;
-  /** If the state is loaded later, it gets only the first chunk, which names the format. */
+  /** Builds the state. With `isLoadedLater`, it gets only the first chunk, to check the format. */
   readonly restorer: Restorer;
   readonly isLoadedLater: boolean;
   /** The number of bytes received, which is the offset of the next chunk. */

@@ -22,7 +22,7 @@ import { SuspendDetector } from "./suspend-detector.ts";
 import type { ChunkResponse, SavedSnapshot, Snapshots } from "./snapshots.ts";
 import { type Waiter, Waiters } from "./waiters.ts";
 
-/** A turn applies entries for no longer than this, as heartbeats wait meanwhile. */
+/** The time limit for applying entries in one turn, so that heartbeats are not delayed. */
 const APPLY_MS = 10;
 /**
  * New requests are batched until the previous batch is written and committed, because one large
@@ -72,10 +72,10 @@ export type EntryStatus = "committed" | "lost" | "unknown";
  */
 export type ReadProof = "quorum" | "lease";
 
-/** Gets the read index and its proof; null: this node does not lead. */
+/** Receives the read index and its proof, or null if this node is not the leader. */
 type ReadDone = (index: Index | null, proof: ReadProof) => void;
 
-/** Reads that wait for the next turn, by the weakest proof that they accept. */
+/** Reads queued for the next turn, grouped by the weakest proof that they accept. */
 type QueuedReads = Readonly<Record<ReadProof, ReadDone[]>>;
 
 /**
@@ -98,7 +98,7 @@ export class RaftNode<Result> {
   private isTurnScheduled = false;
   private isTickScheduled = false;
   private isRetired = false;
-  /** The last command, whose postponed work may still fail. */
+  /** The last applied command, for error reports if its deferred work fails. */
   private lastCommand: Entry | null = null;
   private lastStatus: RaftStatus;
   private lastConfiguration: CurrentConfiguration | null = null;
@@ -166,7 +166,7 @@ export class RaftNode<Result> {
     guard.critical(() => snapshots.receive(chunk, raft.core, this.guarded(respond)));
   }
 
-  /** The core gets the input in the next turn. */
+  /** Queues an input for the Raft core's next turn. */
   enqueue(input: Input): void {
     this.inbox.push(input);
     this.wake();
@@ -223,7 +223,9 @@ export class RaftNode<Result> {
     return found === term ? "committed" : "lost";
   }
 
-  /** Sends the peer the commit index as soon as `index` is committed, as clients wait there. */
+  /**
+   * Sends the commit index to the peer as soon as `index` commits, because its clients are waiting.
+   */
   awaitCommit(peer: NodeId, index: Index): void {
     this.deps.guard.critical(() => this.deps.raft.awaitCommit(peer, index));
   }
@@ -240,9 +242,8 @@ export class RaftNode<Result> {
   }
 
   /**
-   * Finds an index such that the state there includes every write that was acknowledged before this
-   * call (§6.4 of the thesis). With the proof `lease`, a quorum is asked only where there is no
-   * lease.
+   * Gets a read index that covers every write acknowledged before this call (§6.4 of the thesis).
+   * With the proof `lease`, a quorum is contacted only if the leader holds no valid lease.
    */
   readIndex(done: ReadDone, proof: ReadProof = "quorum"): void {
     this.reads[proof].push(done);
@@ -332,7 +333,9 @@ export class RaftNode<Result> {
     this.beginReads();
   }
 
-  /** If this node does not lead, the core refuses them. */
+  /**
+   * Passes the queued requests to the Raft core, which rejects them unless this node is the leader.
+   */
   private flushRequests(): void {
     const { requests } = this;
     this.requests = [];
@@ -384,7 +387,7 @@ export class RaftNode<Result> {
     if (ready.tickAt !== null) this.tickAt(ready.tickAt);
   }
 
-  /** The core learns the time only from inputs. */
+  /** The Raft core has no clock, so it needs a tick input at the time that it requested. */
   private tickAt(time: Millis): void {
     if (this.isTickScheduled) return;
     this.isTickScheduled = true;

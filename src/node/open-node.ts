@@ -25,7 +25,7 @@ export interface OpenNodeOptions<Result> {
   readonly snapshots: SnapshotLimits;
   /** When a log file is larger than this, the log continues in a new one. */
   readonly segmentBytesMax: number;
-  /** The incarnation of a recovering node; null: the node has lost nothing. */
+  /** The incarnation under which the node is recovering, or null if it has lost no data. */
   readonly recoveringAs: string | null;
   readonly disk: Disk;
   readonly runtime: Runtime;
@@ -44,11 +44,11 @@ export interface OpenNode<Result> {
   readonly raft: Raft;
   readonly wal: Wal;
   /**
-   * The node replays its log up to this record without a leader. Null if it may have served more
-   * than it can restore by itself.
+   * The commit record up to which the node replays its log without a leader. Null if the node may
+   * have served entries that its own disk cannot restore.
    */
   readonly commit: CommitRecord | null;
-  /** The number of this start, greater than those of all before it on the same disk. */
+  /** The start number, which increases with every start from this data directory. */
   readonly start: number;
   /** Its `step` must be called every SCRUB_STEP_MS. */
   readonly scrub: Scrub;
@@ -67,8 +67,8 @@ export function openNode<Result>(
     if (storage instanceof StorageError) return done(storage);
     const { disk, machine } = options;
     const { wal, snapshots } = storage;
-    // The log that was read may not be durable yet, and the node must not act on it before it is.
-    // Every start creates a new segment of the log, whose number identifies the start.
+    // The recovered log may not be durable yet, so sync it before the node acts on it. This write
+    // also creates a new log segment, whose number identifies this start.
     wal.write(null, () => {
       const { logBytesMax } = options.raft;
       const headroom = new Headroom({ disk, wal, snapshots, state: machine, logBytesMax });

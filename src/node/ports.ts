@@ -38,7 +38,7 @@ export interface StateMachine<Result> {
   resultBytes(result: Result): number;
   /** About how many bytes of memory the state uses; a snapshot is no larger. */
   readonly heldBytes: number;
-  /** The part of `heldBytes` that the last change has deleted, and that only the next one frees. */
+  /** The part of `heldBytes` that was deleted by the last change, and is freed by the next one. */
   readonly lastDeletedBytes: number;
   /** An immutable view of the present state. */
   freeze(): FrozenState;
@@ -51,8 +51,8 @@ export interface StateMachine<Result> {
 /** An immutable view of the state, which is encoded in small steps. */
 export interface FrozenState {
   /**
-   * The encoded state, in chunks of at most about 256 KiB. A chunk may be empty, so that a step
-   * with much work and no output can end: skip it.
+   * The encoded state, in chunks of at most about 256 KiB. Empty chunks are yield points, and must
+   * be skipped.
    */
   chunks(): Iterator<Uint8Array>;
   /** Must be called once when the view is no longer needed. */
@@ -61,7 +61,7 @@ export interface FrozenState {
 
 /** Builds a state from the chunks of a snapshot. */
 export interface Restorer {
-  /** Takes the next chunk as `chunks()` made it, and may keep it. Throws MalformedError. */
+  /** Consumes the next chunk from `chunks()`, and may retain it. Throws MalformedError. */
   feed(chunk: Uint8Array): void;
   /** Replaces the state of the state machine by the one that was read. */
   commit(): void;

@@ -1,10 +1,10 @@
 /**
- * Opens a data directory that may be damaged, if the other members can replace what is lost.
+ * Opens a possibly damaged data directory, if the other members can restore the lost data.
  *
  * The node may have lost votes and acknowledged entries, so it starts as a recovering node
- * (src/raft/recovering.ts). Its identity file says so, with a new incarnation, before any damaged
- * file is renamed. So if the process ends in between, the next start finds the damage again, or
- * knows that the node is recovering.
+ * (src/raft/recovering.ts). That status and a new incarnation are written to the identity file
+ * before any damaged file is renamed. After a crash at any point, the next start therefore either
+ * finds the damage again or resumes recovery.
  */
 import { majority } from "../raft/quorum.ts";
 import type { Disk } from "../storage/disk.ts";
@@ -60,8 +60,8 @@ export function openOrRepair<Result>(
 }
 
 /**
- * The identity of the node after a loss. A node that was recovering already gets a new incarnation
- * too, so that the leader learns that the entries it has sent since are lost.
+ * The node's identity after data loss. A node that was already recovering also gets a new
+ * incarnation, so that the leader knows to resend the entries it had replicated.
  */
 export function recoveringIdentity(identity: NodeIdentity, incarnation: string): NodeIdentity {
   return { ...identity, incarnation, since: null };

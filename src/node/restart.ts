@@ -14,7 +14,7 @@ export function isReplaying({ raft, commit }: Restarted): boolean {
   return commit !== null && raft.core.log.applied < commit.index;
 }
 
-/** Whether the state includes all that the node served before, except just before a crash. */
+/** Whether the state includes everything served before the restart, except just before a crash. */
 export function hasRestoredState(node: Restarted): boolean {
   const { recovering, isRolledBack } = node.raft.core;
   return node.commit !== null && !isReplaying(node) && recovering === null && !isRolledBack;

@@ -77,7 +77,7 @@ export interface SnapshotDeps {
   readonly onSendFailed: (name: string) => void;
 }
 
-/** Damage on disk that the next snapshot repairs. */
+/** Disk damage that the next snapshot will repair. */
 interface Healing {
   readonly damage: Damage;
   readonly done: () => void;
@@ -131,7 +131,7 @@ export class Snapshots {
     if (this.saving !== null || this.compactLargeLog(raft)) return;
     const { headroom, machine, now } = this.deps;
     if (!headroom.canSave || now() < this.pausedUntil) return;
-    // `freeze` would do all postponed work at once. More turns follow until it is done.
+    // Runs deferred work across several turns first, because `freeze` would do it all at once.
     if (!machine.settle()) return;
     if (this.healing !== null) this.heal(raft, this.healing);
     else if (this.requests.length > 0) this.saveRequested(raft);
@@ -147,9 +147,9 @@ export class Snapshots {
   }
 
   /**
-   * Replaces a file that was damaged on disk, as the state and the log in memory are intact: takes
-   * a snapshot and, if the log was damaged, begins a new log after it. Calls `done` when the
-   * damaged file is not needed any more. Must not be called again before that.
+   * Repairs a damaged file from the intact state and log in memory. Takes a snapshot and, if the
+   * log was damaged, starts a new log after it. Calls `done` when the damaged file is obsolete.
+   * Only one call may be in progress.
    */
   healFromMemory(damage: Damage, done: () => void): void {
     assert(this.healing === null, "one damage at a time");
@@ -291,7 +291,8 @@ export class Snapshots {
       return respond({ type: "refused", reason: "not_wanted" });
     }
     if (meta !== null && meta.index <= core.log.committed) {
-      // This node has these entries already. A refusal would make the sender try again.
+      // This node already has these entries. Report success, because the sender would retry a
+      // refusal.
       this.stopReceiving();
       return respond({ type: "want", offset: chunk.bytes });
     }
@@ -328,7 +329,7 @@ export class Snapshots {
     const name = snapshotName(meta);
     const onChunk = (chunk: Uint8Array) => restorer.feed(chunk);
     const problem = catchMalformed(() => verifySnapshot(disk, name, { onChunk }));
-    // There is no state to continue with. The next start finds the damage.
+    // The old state is already freed, so the node must exit. The next start detects the damage.
     assert(problem === null, () => `${name} cannot be read: ${problem?.message}`);
     return restorer;
   }
@@ -382,7 +383,7 @@ export class Snapshots {
         if (damage.name !== snapshotName(meta)) store.discard(damage.name);
         return healed();
       }
-      // These entries were all written to the log before, so this write only repeats them.
+      // These entries are already in the log on disk, and are only written again.
       const entries = core.log.batchFrom((meta.index + 1) as Index, UNLIMITED);
       wal.write({ number: 0, hardState: null, reset: meta, entries }, healed);
     });

@@ -10,7 +10,7 @@ const TOLERANCE_MS = 50;
 export class SuspendDetector {
   private readonly runtime: Pick<Runtime, "now" | "nowWithSuspend">;
   private readonly holdMs: number;
-  /** How far the clock that includes sleep is ahead of the monotonic one. */
+  /** The offset between the suspend-aware clock and the monotonic clock. */
   private aheadMs: number;
   private distrustUntil = Number.NEGATIVE_INFINITY;
 

@@ -38,9 +38,9 @@ interface Applied<Result> {
   readonly bytes: number;
 }
 
-/** Proposals that wait by their position in the log, and reads by the index that they need. */
+/** Tracks waiting proposals by log position, and waiting reads by read index. */
 export class Waiters<Result> {
-  /** The result of each index is at the index modulo RECENT_MAX. */
+  /** A ring buffer of recent results, indexed by log index modulo RECENT_MAX. */
   private readonly recent: (Applied<Result> | undefined)[] = [];
   private recentBytes = 0;
   private readonly bytesOf: (result: Result) => number;
@@ -55,7 +55,10 @@ export class Waiters<Result> {
     this.guard = guard;
   }
 
-  /** Calls `done` at once, for an index that is applied: `unknown` if that was too long ago. */
+  /**
+   * Resolves a waiter whose index is already applied. The outcome is `unknown` if the result was
+   * evicted.
+   */
   resolveApplied(position: Position, done: Waiter<Result>): void {
     const recent = this.recent[position.index % RECENT_MAX];
     if (recent?.position.index !== position.index) done({ kind: "unknown" });

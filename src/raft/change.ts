@@ -23,7 +23,9 @@ import type { Configuration, Index, Member, NodeId, Profile } from "./types.ts";
 export type MemberChange =
   /** Adds a learner, or sets the incarnation of a member that was announced without one. */
   | (NewMember & { readonly type: "add"; readonly isJoining: boolean })
-  /** The member that was announced at `peerUrl` gets this id and this incarnation. */
+  /**
+   * Assigns this id and incarnation to the member that was added at `peerUrl` before it started.
+   */
   | (NewMember & { readonly type: "claim" })
   | (MemberRef & { readonly type: "promote" })
   /** Makes a voter a learner. */
@@ -167,7 +169,7 @@ function isAddedBy(
   { peerUrl, incarnation, isJoining }: Extract<MemberChange, { type: "add" }>,
 ): boolean {
   if (member.peerUrl !== peerUrl || member.incarnation !== incarnation) return false;
-  // Without an incarnation, the change must be the same announcement again.
+  // Without an incarnation, the change is done only if it repeats the existing announcement.
   return incarnation !== "" || (isAnnounced(config, member) && member.isJoining === isJoining);
 }
 
@@ -212,8 +214,9 @@ function applyChange(
 }
 
 /**
- * A member that was announced without an incarnation can be added again with one. Such a member has
- * never run, so its id may change: through a claim, or if it was announced without a name.
+ * Adds a member. A member that was added before its first start (announced) has no incarnation, and
+ * can be added again with one. It has never run, so its id may still change: by a `claim` change,
+ * or if it was added without a name.
  */
 function addMember(
   config: Configuration,

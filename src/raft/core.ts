@@ -101,7 +101,7 @@ export class Core {
   /** The number of the newest snapshot transfer. */
   transfers = 0;
 
-  /** What the next `drain` will return. */
+  /** The outputs that the next `drain` will return. */
   outbox: Message[] = [];
   outboxAfterPersist: Message[] = [];
   confirmedReads: ConfirmedRead[] = [];
@@ -203,7 +203,7 @@ export class Core {
     this.outboxAfterPersist.push({ from: this.id, to, term: this.term, ...body });
   }
 
-  /** Sends a response that promises only this node's term, which must be on disk (§5.1). */
+  /** Sends a response that depends only on this node's term, once that term is durable (§5.1). */
   reply(to: NodeId, body: MessageBody): void {
     if (this.durableTerm === this.term) this.send(to, body);
     else this.sendAfterPersist(to, body);
@@ -331,7 +331,7 @@ export class Core {
 
   // ---- disk
 
-  /** Everything to write since the last call; null: nothing. */
+  /** Returns the changes to persist since the last call, or null if there are none. */
   takeWrite(): Write | null {
     const reset = this.restore;
     const entries = this.log.takeUnwritten();
@@ -364,7 +364,7 @@ export class Core {
     return this.writingMs(now) >= 2 * this.options.electionMs;
   }
 
-  /** How long the oldest write has waited for the disk; 0: there is none. */
+  /** The age of the oldest pending disk write, or 0 if there is none. */
   writingMs(now: Millis): number {
     const oldest = this.writes[0];
     return oldest === undefined ? 0 : now - oldest.at;
@@ -384,8 +384,8 @@ export class Core {
     this.lastTickAt = this.now;
     if (gap <= STALL_TICKS * tickMs) return 0;
     // Messages that arrived during the pause have been read by now, so one heartbeat interval of
-    // the pause counts as silence. Otherwise a process that stalls constantly would rarely
-    // campaign.
+    // the pause still counts toward the election timeout. Otherwise a process that stalls
+    // constantly would rarely campaign.
     const stalled = Math.max(0, gap - heartbeatMs);
     this.electionAt = Math.min(this.electionAt + stalled, this.now + 2 * electionMs) as Millis;
     for (const write of this.writes) write.at = Math.min(write.at + stalled, this.now) as Millis;

@@ -90,7 +90,10 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
 }
 
-/** If the other voters are not a quorum, every commit needs this disk: stepping down is futile. */
+/**
+ * Keep leading if the other voters are not a quorum, since any leader would need this disk to
+ * commit.
+ */
 function hasQuorumWithoutSelf(core: Core): boolean {
   return quorumReached(core.configuration, (id) => (id === core.id ? 0 : 1)) > 0;
 }
@@ -117,7 +120,8 @@ export function onAppended(
     progress.startRecovering("");
   const advanced = m.matchIndex > progress.matchIndex;
   if (progress.mode === "snapshot") {
-    // The follower has the snapshot of this transfer or of an earlier one. Appends can go on.
+    // The follower has installed a snapshot from this or an earlier transfer, so appends can
+    // resume.
     if (m.matchIndex < core.log.base.index) return;
     progress.probeFrom(m.matchIndex + 1);
   }
@@ -346,7 +350,8 @@ function startSnapshot(core: Core, peer: NodeId, progress: Progress): void {
 }
 
 function sendHeartbeats(core: Core, leader: Leader): void {
-  // The responses renew the lease, as these followers will not vote for `electionMs`.
+  // Heartbeat responses renew the lease, because a follower that responds does not vote for
+  // `electionMs`.
   if (leader.mayLease) core.reads.startRound(core.now, null);
   broadcastHeartbeat(core, leader);
 }

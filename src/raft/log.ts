@@ -29,7 +29,7 @@ export interface BatchLimits {
  * started to write them, before they are on its own disk.
  */
 export class RaftLog {
-  /** The log begins after this. */
+  /** The position just before the first entry. */
   base: Position;
   committed: Index;
   /** The last entry that `takeCommitted` has returned. */
@@ -151,8 +151,9 @@ export class RaftLog {
       const entry = must(this.entries[end], "inside the log");
       bytes += entry.bytes.length;
       const full = bytes > limits.bytes || end - first >= limits.entries;
-      // Older versions reject a batch that contains profiles. They must still receive the preceding
-      // entries, one of which makes them exit with the advice to upgrade.
+      // End the batch before an entry with profiles, because older versions would reject the whole
+      // batch. They need the preceding entries, one of which makes them exit with an upgrade
+      // message.
       const isNewer = entry.kind === "config" && hasProfiles(entry.data);
       if ((full || isNewer) && end > first) break;
       end += 1;

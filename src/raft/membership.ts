@@ -18,7 +18,7 @@ import {
 /** Format 3 is used only if a member has a profile, so that older versions can read the rest. */
 const FORMAT = 3;
 const FORMAT_WITHOUT_PROFILES = 2;
-/** More members would only make every decision slower. */
+/** The member limit. Larger clusters would only slow down consensus. */
 export const MEMBERS_MAX = 255;
 
 const VOTER = 1;

@@ -41,9 +41,12 @@ export type MessageBody =
       readonly entries: readonly Entry[];
       readonly commit: Index;
     }
-  /** Up to `matchIndex` the log equals the leader's, and is on disk. */
+  /** The follower's log matches the leader's up to `matchIndex`, and is durable. */
   | { readonly type: "appended"; readonly matchIndex: Index }
-  /** Like `appended`, from a node that is recovering or has not joined, and so does not count. */
+  /**
+   * Like `appended`, but from a node that is recovering or has not joined. It does not count toward
+   * a quorum.
+   */
   | { readonly type: "appendedNonVoting"; readonly matchIndex: Index }
   /**
    * The log has no entry of `prevTerm` at `prevIndex`. `hint` is the last index where both logs may
@@ -71,7 +74,7 @@ export type MessageBody =
 
 /** The inputs of a node, besides `propose` and `read`. */
 export type Input =
-  /** Time has passed. */
+  /** A clock tick. */
   | { readonly type: "tick" }
   | { readonly type: "message"; readonly message: Message }
   /** This write and all earlier ones are on disk. */
@@ -80,7 +83,10 @@ export type Input =
   | { readonly type: "unreachable"; readonly peer: NodeId }
   /** A snapshot transfer has ended. */
   | ({ readonly type: "snapshotSent"; readonly ok: boolean } & SnapshotTransfer)
-  /** A peer knows a later start of this node than the disk does, so the disk was rolled back. */
+  /**
+   * A peer has seen a later start number than this node's disk records, so the disk was rolled
+   * back.
+   */
   | { readonly type: "rolledBack" }
   /** The node starts to recover from a loss of data, with a new incarnation. */
   | { readonly type: "recover"; readonly incarnation: string }
@@ -103,7 +109,7 @@ export interface Write {
   readonly number: number;
   /** Null: unchanged. */
   readonly hardState: HardState | null;
-  /** Not null: a snapshot replaces the log, which continues after it. */
+  /** If set, a snapshot replaces the log, which continues after this position. */
   readonly reset: SnapshotMeta | null;
   /** Contiguous. They replace every entry of the log from the first one's index on. */
   readonly entries: readonly Entry[];
@@ -133,7 +139,7 @@ export interface Ready {
   readonly tickAt: Millis | null;
 }
 
-/** The number identifies a transfer, as the end of an old one may be reported late. */
+/** The id lets the leader ignore a late completion report from an earlier transfer. */
 export interface SnapshotTransfer {
   readonly peer: NodeId;
   readonly transfer: number;

@@ -6,7 +6,7 @@ import type { Configuration, HardState, NodeId, Position, SnapshotMeta } from ".
 /** The options of a Raft node. There are no defaults here. */
 export interface RaftOptions {
   readonly id: NodeId;
-  /** The members, unless the log or a snapshot names others. */
+  /** The initial configuration, used if neither the log nor a snapshot has one. */
   readonly bootstrap: Configuration;
   readonly heartbeatMs: number;
   /**
@@ -47,7 +47,7 @@ export interface Window {
   readonly messages: number;
 }
 
-/** What recovery found on disk. */
+/** The state that was read from disk at startup. */
 export interface SavedState {
   readonly hardState: HardState;
   /** The newest snapshot. Its state is restored before the node starts. */

@@ -144,12 +144,12 @@ export class Raft {
   }
 
   /**
-   * Asks for a linearizable read. False: this node does not lead. Otherwise `drain` returns the
-   * token once, in `reads` or `readsLost`.
+   * Requests a linearizable read. Returns false if this node is not the leader. Otherwise `drain`
+   * returns the token once, in `reads` or `readsLost`.
    *
-   * `lease` not null: a lease that the leader has at `lease.now` may confirm the read. That time
-   * must not be before the request. A lease is safe only if clocks differ in speed by no more than
-   * is configured.
+   * If `lease` is set, a leader lease that is valid at `lease.now` may confirm the read. That time
+   * must not precede the request. Leases are safe only while clock drift stays within the
+   * configured bound.
    */
   read(token: number, lease: { readonly now: Millis } | null = null): boolean {
     if (lease !== null) this.core.now = lease.now;
@@ -158,7 +158,7 @@ export class Raft {
     return true;
   }
 
-  /** Everything that the driver must do since the last call. */
+  /** Returns the outputs that have accumulated since the last call. */
   drain(): Ready {
     const { core } = this;
     if (core.role.kind === "leader") leaderDrain(core, core.role);

@@ -13,7 +13,7 @@ import type { Index } from "./types.ts";
 export interface ConfirmedRead {
   readonly token: number;
   readonly index: Index;
-  /** The leader's lease has confirmed it, not a quorum. */
+  /** Whether the read was confirmed by the leader's lease instead of a quorum. */
   readonly byLease: boolean;
 }
 
@@ -86,7 +86,7 @@ export class ReadQueue {
     return taken.map(({ token }) => ({ token, index, byLease: true }));
   }
 
-  /** Removes every read, as this node does not lead any more. */
+  /** Removes and returns all pending reads, after this node has lost leadership. */
   abandon(): readonly number[] {
     const waiting = this.waiting.map(({ token }) => token);
     const lost = this.rounds.flatMap(({ tokens }) => tokens).concat(waiting);

@@ -72,7 +72,9 @@ export function changeMembers(
   return { index: at, term };
 }
 
-/** Ends a change, steps down after a removal, or promotes learners, if that is possible now. */
+/**
+ * Completes a joint configuration, steps down after removal, or promotes learners, when possible.
+ */
 export function reconfigureDrain(core: Core, leader: Leader): void {
   if (core.configurations.index > core.log.committed || !hasCommittedInTerm(core)) return;
   if (isJoint(core.configuration)) {
@@ -86,9 +88,9 @@ export function reconfigureDrain(core: Core, leader: Leader): void {
 }
 
 /**
- * After the second entry of a change, the leader sends nothing more to removed members. So it first
- * sends them the commit index that their clients are waiting for, delaying the entry by at most
- * `electionMs`.
+ * The leader stops replicating to removed members once it appends the final configuration. So it
+ * first sends them the commit index that their clients are waiting for, which delays that entry by
+ * at most `electionMs`.
  */
 function mayLeaveJoint(core: Core, leader: Leader): boolean {
   leader.leaveJointBy ??= (core.now + core.options.electionMs) as Millis;

@@ -25,7 +25,10 @@ export interface Candidate {
 export interface Leader {
   readonly kind: "leader";
   readonly progress: Map<NodeId, Progress>;
-  /** Cluster time continues from `timeAtStart` at the pace of this node's clock. */
+  /**
+   * The local time when leadership began. Cluster time is `timeAtStart` plus the time elapsed
+   * since.
+   */
   startedAt: Millis;
   readonly timeAtStart: ClusterTime;
   heartbeatAt: Millis;
@@ -33,13 +36,15 @@ export interface Leader {
   hedgeAt: Millis | null;
   /** The leadership transfer in progress, if any. */
   transfer: Transfer | null;
-  /** Until then no other leader can have been elected, so reads need no confirmation. */
+  /**
+   * The end of the leader lease. No other leader can be elected before it, so reads need no quorum.
+   */
   leaseUntil: Millis;
   /** False for the rest of the term once this leader has asked another node to campaign. */
   mayLease: boolean;
   /** The deadline for leaving a joint configuration. Null if the leader is not waiting to leave. */
   leaveJointBy: Millis | null;
-  /** When this node's disk was last as fast as the disks of a quorum. */
+  /** The last time at which this node's disk had kept up with the disks of a quorum. */
   diskKeptUpAt: Millis;
   /** The size of the commands that this leader has appended in its term. */
   proposedBytes: number;
@@ -48,7 +53,7 @@ export interface Leader {
 /** A leadership transfer. The leader refuses proposals meanwhile, so the target can catch up. */
 export interface Transfer {
   readonly target: NodeId;
-  /** When the leader gives up: the target may be down. */
+  /** The deadline for the transfer, in case the target is down. */
   readonly until: Millis;
   /** When to send or resend `timeoutNow` to the target. */
   askAt: Millis;

@@ -55,7 +55,7 @@ export interface FollowerStatus {
   readonly matchIndex: Index;
   /** Milliseconds since its last response; 0 for the leader itself. */
   readonly lastContactMs: number;
-  /** At the last measurement it caught up with the leader's log within an election timeout. */
+  /** Whether the member caught up within an election timeout in the last measurement. */
   readonly keepsUp: boolean;
   readonly isRecovering: boolean;
 }

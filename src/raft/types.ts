@@ -32,7 +32,7 @@ export function isNodeId(text: string): text is NodeId {
   return NODE_ID.test(text);
 }
 
-/** What a node must remember after a crash. It is on disk before a response depends on it. */
+/** Raft's persistent state. It must be durable before any response that depends on it is sent. */
 export interface HardState {
   readonly term: Term;
   /** The node that got this node's vote in `term`. */
@@ -87,7 +87,7 @@ export interface Configuration {
   readonly members: readonly Member[];
 }
 
-/** The part of a configuration that majorities are counted in. */
+/** The voter sets of a configuration, used to compute quorums. */
 export type VoterSets = Pick<Configuration, "voters" | "outgoing">;
 
 /** A snapshot has the state after the entry at `index` was applied. */

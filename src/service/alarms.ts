@@ -85,7 +85,7 @@ export class Alarms {
       return kind === "noSpace" || (kind === "refused" && (isRecent || !quota.keepsHistory));
     });
     if (isKnown || format < FORMAT_3) return;
-    // One huge write must not keep the alarm on when there is plenty of space again.
+    // Caps the required space, so that one huge rejected write cannot keep the alarm raised.
     const wanted = Math.min(bytes, Math.floor(quota.bytes * (1 - WARNING_SHARE)));
     const neededBytes = quota.isDiskLow ? 0 : Math.max(wanted, quota.bytes - usedBytes + 1);
     const alarm = { kind: "refused", member: leaders.self, neededBytes } as const;

@@ -22,7 +22,7 @@ export const BACKUPS_MAX = 3;
 export interface Backup extends ReadGuarantee {
   /** The revision of this state. */
   readonly revision: number;
-  /** The size of the versions that were replaced since: the backup keeps them in memory. */
+  /** The size of the versions replaced since the backup began, which the backup pins in memory. */
   replacedBytes(): number;
   /** Encodes one piece in each slice. Rejects if the backup is released before its end. */
   pieces(): AsyncGenerator<Uint8Array, void>;

@@ -225,8 +225,9 @@ function parseQuery(url: string) {
 }
 
 /**
- * A follower that can call the leader but receives nothing from it can still serve reads until the
- * next write. So the check also requires the heartbeat that the leader sends to confirm the read.
+ * Checks that linearizable reads work. A follower that can send to the leader but not receive from
+ * it can still serve reads until the next write. To detect that, the check also requires the
+ * heartbeat that confirms the read.
  */
 async function linearizableReadFailure(service: CheckedService): Promise<string | null> {
   const { clock } = service.scheduler;

@@ -227,8 +227,8 @@ export class KvService {
    * Rejects with a ServiceError also if the store refused the command.
    */
   async write(command: PlainCommand, call: Call): Promise<WithExpiry<Done>> {
-    // Automatic compactions have no author, so apply cannot require one. This node checks instead,
-    // and needs current auth state for that.
+    // Apply cannot require an author, because automatic compactions have none. So this node
+    // authorizes the request itself, after catching up with the auth state.
     if (command.type === "compact") await this.#readBarrier.waitLinearizable(call);
     else if (!call.mayForward) await this.#readBarrier.checkForwarding(call);
     const { idempotencyKey: key, deadline } = call;
@@ -252,7 +252,7 @@ export class KvService {
     return this.write({ type: "txn", compares, success, failure }, call);
   }
 
-  /** Resolves to whether this node has applied, in time, everything that is committed now. */
+  /** Resolves to whether this node applied all currently committed entries before the timeout. */
   catchUpForPeer(): Promise<boolean> {
     return this.#readBarrier.tryWaitForReadIndex(this.timeouts.catchUpMs);
   }

@@ -116,7 +116,8 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
 }
 
 /**
- * When the next clock entry is due. Followers accept a token until the logged time passes its end.
+ * When the next `clock` entry is due. Followers see a token expire only through logged cluster
+ * time.
  */
 function nextTick({ clusterTime, leases, users, alarms, quota }: KvStore): number {
   if (leases.size > 0) return clusterTime + TICK_MS;

@@ -162,7 +162,8 @@ export class Reads {
     if (found === null) throw tooLarge(bytesMax);
     checkEstimate(call, listBytes(found.versions.length));
     if (found.bytes > WINDOW_BYTES) {
-      // Once the history has dropped replaced versions, only the result keeps them alive.
+      // After compaction, the result may be the only reference to replaced versions, so it must
+      // account for them.
       const before = at === null ? store.replacedBytes : store.replacedBytes - store.historyBytes;
       const replaced = () => Math.min(found.bytes, Math.abs(store.replacedBytes - before));
       call.scope?.retain(() => (store.compactRevision > listing.revision ? replaced() : 0));

@@ -150,7 +150,7 @@ class PendingWrite implements LeaderRequestSteps {
   readonly #end: (result: KvResult | Error) => void;
   readonly #request: LeaderRequest;
   #isChecked = false;
-  /** When this write first found a cluster without commands. */
+  /** When this write first saw that the cluster had applied no commands. */
   #foundEmptyAt: Millis | null = null;
   /** A leader has appended the command, so it will be applied or replaced by another entry. */
   #isAppended = false;
@@ -176,7 +176,9 @@ class PendingWrite implements LeaderRequestSteps {
     this.#request.attempt();
   }
 
-  /** Called only while no node has the command, so that it cannot be applied twice. */
+  /**
+   * Sends the command. It is called only while no node has a copy, so it cannot be applied twice.
+   */
   send(leader: NodeId): void {
     const { store, leaders, node, forwarding } = this.#deps;
     this.#isAppended = false;
@@ -327,7 +329,7 @@ function encodeForFirstRelease(command: Uint8Array, store: WriterDeps["store"]):
   return older.every((byte, at) => byte === command[at]) ? null : older;
 }
 
-/** The error for a command that would stop the members that cannot decode it. */
+/** The error for a command that older members cannot decode, and would exit on. */
 function tooNew(): ServiceError {
   const text = "not all members run a version of Quorate that can do this: upgrade the others";
   return new ServiceError("NOT_READY", text);

@@ -61,11 +61,11 @@ export interface Batch {
   readonly reset: Position | null;
   /** An entry replaces the one with the same index, and all after that. */
   readonly entries: readonly Entry[];
-  /** It is written only if the padding has room for it. */
+  /** The commit record. It is written only if it fits into the padding. */
   readonly commit: CommitRecord | null;
 }
 
-/** The position of a batch on disk, and the batch before it. */
+/** The position of a batch on disk, with the checksum of the previous batch. */
 export interface Location {
   readonly segment: number;
   readonly offset: number;
@@ -76,7 +76,7 @@ export interface Location {
 /** A location whose `chain` is null if the previous batch is unknown. */
 export type UnchainedLocation = Omit<Location, "chain"> & { readonly chain: number | null };
 
-/** `checksum` is the chain of the next batch. */
+/** `checksum` becomes the `chain` field of the next batch. */
 export interface EncodedBatch {
   readonly bytes: Uint8Array;
   readonly checksum: number;
@@ -141,7 +141,7 @@ export function encodeBatch(batch: Batch, location: Location): EncodedBatch {
   const bytes = sectors.finish();
   const commit = batch.commit && putCommitRecord(paddingOf(bytes, length), batch.commit);
 
-  // The checksum of the header covers the one of the content, so it is made last.
+  // The header checksum covers the content checksum, so it is computed last.
   header.setU32(CONTENT_CHECKSUM_AT, crc32c(bytes.subarray(HEAD_BYTES)));
   const checksum = headerChecksum(header.finish());
   header.setU32(4, checksum);
@@ -246,7 +246,9 @@ function damaged(offset: number, what: string): ReadBatch {
   return { kind: "damaged", offset, what };
 }
 
-/** The tag of the sectors of a batch. It depends on the location, and on the batch before. */
+/**
+ * The tag on each sector of a batch, derived from its location and the previous batch's checksum.
+ */
 function tagAt(location: Location): number {
   const bytes = new Uint8Array(20);
   putU64(bytes, 0, location.segment);
@@ -262,7 +264,7 @@ interface Header {
   readonly checksum: number;
 }
 
-/** Null: the header is damaged, or of another location. */
+/** Returns null if the header is damaged or belongs to another location. */
 function decodeHeader(bytes: Uint8Array, { segment, offset, chain }: Location): Header | null {
   const reader = new ByteReader(bytes);
   if (reader.u32() !== MAGIC) return null;

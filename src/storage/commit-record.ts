@@ -10,7 +10,7 @@ import { asIndex, type HardState, type Index } from "../raft/types.ts";
 
 export interface CommitRecord {
   readonly index: Index;
-  /** A clean shutdown wrote it, so the node has served nothing beyond `index`. */
+  /** Set on a clean shutdown: the node served nothing beyond `index`. */
   readonly isFinal: boolean;
 }
 

@@ -8,7 +8,9 @@ import type { Disk } from "./disk.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
-/** Below this total nothing is skipped: reading is quick, and lagging followers may need it. */
+/**
+ * The minimum total size worth skipping. Smaller logs load quickly, and may help lagging followers.
+ */
 export const COVERED_BYTES_MIN = 8 * 1024 * 1024;
 
 /**
@@ -26,7 +28,8 @@ export function coveredSegments(
     const name = segmentName(first);
     const start = readSegmentStart(disk.read(name, { offset: 0, length: SECTOR_BYTES }), first);
     if (start === null || start.position.index > index) continue;
-    // The last append may be torn, so it cannot be the first batch that is read.
+    // The last append may be torn, so reading must not start at a segment that has only that
+    // append.
     if (at === sequences.length - 1 && start.end >= disk.size(name)) continue;
     const covered = sequences
       .filter((sequence, place) => place < at && first - sequence === at - place)

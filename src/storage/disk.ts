@@ -32,27 +32,25 @@ export const RESERVE = "reserve";
 export interface ReadableDisk {
   /** The names of all files, sorted. */
   list(): readonly string[];
-  /** A whole file, or a part of it; less than asked at the end of the file. */
+  /** Reads a whole file or a range. The result is shorter if the range extends past the end. */
   read(name: string, range?: Range): Uint8Array;
 }
 
 /**
- * One data directory. Writes are durable when `done` is called. After a failed write or fsync the
- * content of the disk is unknown, so the implementation ends the process. A full disk is no
- * failure: the write removes RESERVE, or waits for free space. Calls for one file complete in their
- * order, and `done` is never called before the call has returned. `list` and `read` block the event
- * loop.
+ * One data directory. Writes are durable when `done` is called. A failed write or fsync leaves the
+ * disk in an unknown state, so the implementation exits the process. A full disk is not fatal: the
+ * write removes RESERVE, or waits for free space. Calls for one file complete in order, and `done`
+ * is never called synchronously. `list` and `read` block the event loop.
  */
 export interface Disk extends ReadableDisk {
-  /** The length of a file. It blocks the event loop, too. */
+  /** Returns the size of a file. Blocks the event loop. */
   size(name: string): number;
-  /** A part of a file; less than asked at the end of the file. */
+  /** Reads a range. The result is shorter if the range extends past the end of the file. */
   readAt(name: string, range: Range, done: (bytes: Uint8Array) => void): void;
   /**
-   * Writes the chunks at the end of the file, then fsyncs. Creates the file if it does not exist.
-   * The chunks must not change until `done`. Without chunks, it only fsyncs. The first append of a
-   * process to a file also makes all names in the directory durable, as those of an earlier process
-   * may not be.
+   * Appends the chunks, then fsyncs. Creates the file if it does not exist. The chunks must not
+   * change until `done`. Without chunks, it only fsyncs. A process's first append to a file also
+   * fsyncs the directory, because an earlier process may not have done so.
    */
   append(name: string, chunks: readonly Uint8Array[], done: Done): void;
   /**
@@ -61,8 +59,8 @@ export interface Disk extends ReadableDisk {
    */
   tryAppend(name: string, chunks: readonly Uint8Array[], done: (isWritten: boolean) => void): void;
   /**
-   * Overwrites the file from `offset` on, and truncates it after these bytes, durably. This makes
-   * all names in the directory durable, too.
+   * Durably overwrites the file from `offset`, and truncates it after these bytes. Also fsyncs the
+   * directory.
    */
   replaceEnd(name: string, end: FileEnd, done: Done): void;
   /** Renames the file durably, and replaces any file of that name. */

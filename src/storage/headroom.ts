@@ -1,6 +1,6 @@
 /**
- * Keeps enough disk space for a node to free space by itself: room for a new snapshot, and for the
- * log until then (docs/DESIGN-NOTES.md#full-disks).
+ * Keeps enough free disk space for the node to compact its log: room for a new snapshot, and for
+ * log growth until then (docs/DESIGN-NOTES.md#full-disks).
  *
  * Other programs may also fill the disk. So a reserve file is kept, and removed when the disk is
  * full, to make room for elections, deletes and compaction.
@@ -27,7 +27,7 @@ export interface HeadroomDeps {
 export const HEADROOM_CHECK_INTERVAL_MS = 1_000;
 
 const MIB = 1024 * 1024;
-/** The log stays below this or the size of the state, even if memory allows for more. */
+/** The log is limited to this size or the size of the state, even if memory allows more. */
 const LOG_BYTES_USUAL = 1024 * MIB;
 const RESERVE_BYTES_MAX = 16 * MIB;
 /** The part of a small disk that is kept in reserve. */
@@ -104,7 +104,8 @@ export class Headroom {
     const snapshot = Math.min(state.heldBytes, replaced);
     const logBytesMax = Math.min(this.deps.logBytesMax, Math.max(LOG_BYTES_USUAL, snapshot));
     const hasReserve = disk.list().includes(RESERVE);
-    // The next change frees the bytes that the last one deleted, so they must not block it.
+    // Excludes the bytes of the last delete. The next change frees them, so they must not block
+    // that change.
     const next = Math.min(state.heldBytes - state.lastDeletedBytes, replaced);
     const needed = next + logBytesMax + (hasReserve ? 0 : reserve);
     const isFilling = free < 2 * needed;
@@ -128,7 +129,7 @@ export class Headroom {
     const noise = incompressible();
     const write = (left: number): void => {
       if (left === 0) return disk.rename(temporary, RESERVE, end);
-      // Some file systems store equal blocks only once.
+      // Makes each block unique, because some file systems deduplicate blocks.
       for (let at = 0; at < noise.length; at += BLOCK_WORDS) noise[at] = left;
       const piece = new Uint8Array(noise.buffer, 0, Math.min(left, PIECE_BYTES));
       disk.tryAppend(temporary, [piece], (isWritten) => {

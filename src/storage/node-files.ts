@@ -139,13 +139,16 @@ export function checkSameInode(path: string, { dev, ino }: Inode): Error | null 
   }
 }
 
-/** The free inodes that a node may need before it can remove a file. */
+/**
+ * The minimum number of free inodes, since a node must create new files before it removes old ones.
+ */
 const FILES_MIN = 16;
 
 /** `bytesMax`: how much the directory may use; null: the whole file system. */
 export function diskSpaceOf(path: string, bytesMax: number | null): DiskSpace {
   const { bavail, blocks, bsize, frsize, files, ffree } = statfsSync(path);
-  // The counts are in fragments, whose size older versions of Node.js do not report.
+  // The counts are in file system fragments. Older versions of Node.js do not report the fragment
+  // size.
   const unit = frsize || bsize;
   // Some file systems report 0, as they do not limit the number of files.
   const free = files > 0 && ffree < FILES_MIN ? 0 : bavail * unit;

@@ -20,7 +20,7 @@ import { checkSameInode } from "./node-files.ts";
 import { StorageError } from "./storage-error.ts";
 
 export interface DirectoryLock {
-  /** Why the directory must not be used any more; null: it is still locked. */
+  /** Returns an error message if the lock was lost, or null while it is held. */
   lost(): Error | null;
   /** Releases the lock. */
   unlock(): Promise<void>;

@@ -20,7 +20,7 @@ export class FileQueues {
     if (!queue.isBusy) this.#next(name, queue);
   }
 
-  /** Runs no more calls. Running ones need not call their `next`. */
+  /** Stops starting queued calls. Running calls no longer need to call `next`. */
   stop(): void {
     this.#stopped = true;
     this.#onIdle();

@@ -19,7 +19,7 @@ import { Wal } from "./wal.ts";
 
 export interface OpenStorage {
   readonly saved: SavedState;
-  /** Null if it is unknown how much the node has served, or if its log may lack some of that. */
+  /** The commit record. Null if there is none, or if the log may lack entries that were served. */
   readonly commit: CommitRecord | null;
   /** The file to restore the state from, with readSnapshotChunks. Null: the state is empty. */
   readonly snapshotName: string | null;

@@ -36,7 +36,7 @@ export interface RecoveredLog {
   readonly base: Position;
   /** Contiguous, from `base.index + 1`. */
   readonly entries: readonly Entry[];
-  /** Null: the log does not say how much of it the node has served. */
+  /** The last commit record, or null if the log has none. */
   readonly commit: CommitRecord | null;
   /** Oldest first. */
   readonly segments: readonly Segment[];
@@ -57,7 +57,9 @@ export interface TornAppend {
   readonly length: number;
 }
 
-/** The last complete batch of a segment; empty if a tear follows, or if the segment has none. */
+/**
+ * The last complete batch of a segment. Empty if a torn append follows, or if there is no batch.
+ */
 export interface SegmentEnd extends FileEnd {
   readonly sequence: number;
 }
@@ -176,7 +178,7 @@ class SegmentWalker {
       if (read.kind === "torn") {
         if (!isLast) return problem(offset, "a part of the batch is missing, yet more follows");
         this.tear = { sequence, offset, length: bytes.length - offset };
-        // All batches before an append were durable when it began.
+        // An append starts only after all earlier batches are durable.
         lastOffset = offset;
         break;
       }

@@ -96,7 +96,7 @@ export class Scrub {
     else this.endRound();
   }
 
-  /** Reads this snapshot next, as it may be damaged. */
+  /** Moves this snapshot to the front of the scrub queue, because it may be damaged. */
   suspect(name: string): void {
     this.tasks = [{ name, segment: null }, ...(this.tasks ?? this.allTasks())];
     this.pause = 0;

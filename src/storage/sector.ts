@@ -12,7 +12,7 @@ export const SECTOR_BYTES = 512;
 /** The tag at the beginning of each sector. */
 export const TAG_BYTES = 4;
 const CONTENT_BYTES = SECTOR_BYTES - TAG_BYTES;
-/** Sectors are needed only until they are written. */
+/** Pooled, because sector buffers are short-lived. */
 const pool = new BytePool(256 * 1024);
 
 /** The size of the sectors for `length` bytes. */
@@ -95,7 +95,7 @@ export function sectorState(source: Uint8Array, offset: number, tag: number): Se
   return "blank";
 }
 
-/** Two bits are set, so that neither one flipped bit nor one lost byte makes the tag zero. */
+/** Sets two bits, so that neither a flipped bit nor a lost byte can make the tag zero. */
 export function asTag(checksum: number): number {
   return (checksum | 0x8000_0001) >>> 0;
 }

@@ -26,9 +26,9 @@ export function segmentSequence(name: string): number | null {
 const SUFFIX = ".damaged";
 
 /**
- * Renames the files of a damaged log, and those of the snapshots if they are not usable either, so
- * that nothing reads them any more. Replaces files that were set aside before. Calls `done` when
- * that is durable. If it is interrupted, it can run again.
+ * Renames the files of a damaged log, and any unusable snapshots, so that they are no longer read.
+ * Overwrites files that were set aside earlier. Calls `done` when the renames are durable. Safe to
+ * rerun after an interruption.
  */
 export function setAside(disk: Disk, what: "log" | "log and snapshots", done: Done): void {
   const names = disk.list();

@@ -123,7 +123,7 @@ function finish(scanner: SnapshotScanner, name: string): SnapshotMeta {
   return meta;
 }
 
-/** Names cannot be compared, as terms have no fixed width. */
+/** Sorts numerically, because the term in a file name is not zero-padded. */
 function byAge(a: string, b: string): number {
   const [left, right] = [snapshotPosition(a), snapshotPosition(b)];
   if (left === null || right === null) return 0;

@@ -124,14 +124,14 @@ export class SnapshotStore {
   }
 
   /**
-   * The log does not need entries up to this index, as all snapshots that are kept cover them. 0:
-   * there are not enough snapshots yet.
+   * The index up to which all retained snapshots cover the log, or 0 if there are too few
+   * snapshots.
    */
   get releasable(): Index {
     return this.kept[this.count - 1]?.index ?? asIndex(0);
   }
 
-  /** Sets how many are kept. Their names must be durable: see Disk.append. */
+  /** Sets how many snapshots to keep. Their directory entries must be durable: see Disk.append. */
   keep(count: 1 | 2): void {
     this.count = count;
     this.prune();

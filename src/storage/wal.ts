@@ -35,9 +35,11 @@ export interface WalCounters {
   readonly bytesOnDisk: number;
 }
 
-/** A slow processor encodes this much in 15 ms. A batch is larger only if one write is. */
+/**
+ * The batch size limit, about 15 ms of encoding on a slow CPU. A single larger write may exceed it.
+ */
 const BATCH_BYTES_MAX = 2 * 1024 * 1024;
-/** The most that a write needs besides its entries. */
+/** The maximum encoded size of a write, excluding its entries. */
 const WRITE_OVERHEAD_BYTES = 128;
 
 /** The log needs only the position of a snapshot. */

@@ -10,7 +10,7 @@ import type { Target } from "./target.ts";
 export interface Comparison {
   /** The number of keys in etcd. */
   compared: number;
-  /** Keys that one side lacks, or that have another value, version or creation revision. */
+  /** Keys that are missing on one side, or differ in value, version or create revision. */
   differing: number;
   /** The first few differing keys, as byte strings. */
   readonly examples: string[];

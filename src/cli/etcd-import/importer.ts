@@ -41,7 +41,7 @@ export interface EtcdImportOptions extends Omit<SourceOptions, "warn"> {
   readonly allowsPlainCopy: boolean;
 }
 
-/** How long to retry after both sides have responded once. Following retries indefinitely. */
+/** How long to retry once both clusters have responded. With --follow, retries never stop. */
 const RETRY_TIMEOUT_MS = 60_000;
 /** The attempt limit for stale snapshots, and for comparisons interrupted by a compaction. */
 const ATTEMPTS_MAX = 5;
@@ -135,7 +135,7 @@ class EtcdImporter {
     this.#setRetryTimeout(RETRY_TIMEOUT_MS);
     const { compared, differing, examples, raised } = await this.#compare();
     const isFullImport = this.#options.prefix === "";
-    // After a prefix import etcd may keep serving, so its clients may have seen a later revision.
+    // etcd may keep serving after a prefix import, so its clients may have seen a later revision.
     await this.#raiseRevisionTo(
       isFullImport ? this.#revision : (await this.#source.revision()) + 1,
     );
@@ -217,7 +217,7 @@ class EtcdImporter {
       }
       await this.#batches.endRevision();
       await this.#raiseRevisionTo(keys.revision);
-      // The cluster lacks what etcd has compacted, so reads and watches must not start there.
+      // History that etcd compacted was not copied, so compact the target at the same revision.
       if (keys.compactRevision > plan.revision) await this.#target.compact(keys.compactRevision);
       this.#revision = keys.revision;
       this.#progress.end();
@@ -272,7 +272,9 @@ class EtcdImporter {
     this.#warn("enabled authentication, as in etcd");
   }
 
-  /** No watch reports changes of users, so another snapshot is taken if there may be any. */
+  /**
+   * Watches do not report user changes, so this takes another snapshot if users may have changed.
+   */
   async #updateUsers(): Promise<void> {
     const revision = await this.#source.call(async (transport, options) => {
       try {

@@ -27,7 +27,7 @@ export class HeldLeases {
   readonly #target: Target;
   /** The TTL of each held lease, in milliseconds. */
   readonly #held = new Map<LeaseId, number>();
-  /** For each lease that has ended in etcd, a revision by which etcd had deleted its keys. */
+  /** For each lease that ended in etcd, a revision at which its keys were already deleted. */
   readonly #goneAt = new Map<LeaseId, number>();
 
   constructor(source: Source, target: Target) {
@@ -67,7 +67,7 @@ export class HeldLeases {
       return createClient(Lease, transport).leaseLeases({}, options);
     });
     const revision = Number(header?.revision ?? 0);
-    // The list comes from one member, which may lag.
+    // The lease list comes from a single member, which may be stale.
     if (revision < imported) return;
     const present = new Set(leases.map(({ ID }) => uint64Of(BigInt.asUintN(64, ID))));
     for (const id of held) {

@@ -107,8 +107,9 @@ export class Source {
   }
 
   /**
-   * Watches all keys from the revision that `next` returns, until `take` returns true. Without a
-   * filter every revision arrives, so a quiet prefix does not fall behind etcd's compaction.
+   * Watches all keys from the revision that `next` returns, until `take` returns true. The watch is
+   * unfiltered so that it sees every revision. Otherwise, with an idle prefix, etcd could compact
+   * the resume point.
    */
   watch(
     next: () => number,
@@ -183,7 +184,7 @@ export class Source {
     work: Attempt<Result>,
     signal: AbortSignal | undefined,
   ): Promise<Result> {
-    // A member without a leader fails the call, instead of leaving a watch silent.
+    // Requires a leader, so that a partitioned member fails the watch instead of stalling it.
     const headers = { ...endpoint.headers, hasleader: "true" };
     const options = { headers, timeoutMs: this.#options.timeoutMs, ...(signal && { signal }) };
     const token = (this.#token ??= await this.#signIn(transport, options));

@@ -1,5 +1,5 @@
 /**
- * Makes the cluster reject other writes during an import, as each would use up a revision number
+ * Blocks other writes to the target during an import, because each would consume a revision number
  * that an imported change needs. The lock expires if the import process dies.
  */
 import { QuorateError } from "../../client/error.ts";

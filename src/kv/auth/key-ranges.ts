@@ -3,7 +3,7 @@ import { FIRST_KEY, type Key } from "../mvcc/key.ts";
 import { type KeyRange, type Span, spanOf } from "../mvcc/query.ts";
 import { compareKeys } from "../mvcc/tree.ts";
 
-/** Sorted, and neither overlapping nor adjacent. */
+/** Sorted key ranges that neither overlap nor touch. */
 export type Spans = readonly Span[];
 
 export function spansOf(ranges: readonly KeyRange[]): Spans {
@@ -46,7 +46,7 @@ export class KeyRanges {
     return true;
   }
 
-  /** The greatest end of the spans that contain `key`, or `key` itself if there are none. */
+  /** The furthest end of any span that contains `key`, or `key` itself if no span does. */
   private coveredUntil(key: Key): Key | null {
     this.searchesLeft -= this.lists.length;
     if (this.searchesLeft < 0 && this.lists.length > 1) this.lists = [merged(this.lists.flat())];
@@ -69,7 +69,7 @@ function merged(spans: readonly Span[]): Spans {
   return all;
 }
 
-/** The last span that does not start after `key`. */
+/** The last span that starts at or before `key`. */
 function lastUpTo(spans: Spans, key: Key): Span | undefined {
   let from = 0;
   let to = spans.length;

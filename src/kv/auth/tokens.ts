@@ -101,7 +101,7 @@ export class Tokens {
     this.bytes += bytesOfToken(token);
   }
 
-  /** Restarts its time to live. Returns false if there is no such token. */
+  /** Restarts the token's TTL. Returns false if there is no such token. */
   renew(hash: string, time: number): boolean {
     const token = this.find(hash, time);
     if (token !== null) this.begin(token, time);

@@ -36,7 +36,7 @@ export interface User {
 
 export const RIGHTS = ["read", "write", "readwrite"] as const;
 
-/** A right to a key, or to a range of keys. */
+/** Read or write permission for a key or a key range. */
 export interface Permission extends KeyRange {
   readonly right: (typeof RIGHTS)[number];
 }
@@ -45,7 +45,7 @@ export interface Role {
   readonly name: string;
   /** Sorted by key. */
   readonly permissions: readonly Permission[];
-  /** Whether its users may change members, leadership and history, and save snapshots. */
+  /** Whether the role allows membership changes, leadership transfers, compaction and snapshots. */
   readonly isOperator: boolean;
 }
 

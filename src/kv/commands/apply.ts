@@ -43,7 +43,7 @@ function temporaryRefusal(state: State, command: PlainCommand): KvRefusal | null
   return hasRoom(state, command) ? null : "NO_SPACE";
 }
 
-/** Whether the command may take a revision or a lease id that the import needs. */
+/** Whether the command could consume a revision or lease id that a running import needs. */
 function conflictsWithImport(command: PlainCommand): boolean {
   const { type } = command;
   if (type === "txn") return !isReadOnly(command);

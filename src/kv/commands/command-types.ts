@@ -28,13 +28,15 @@ export type Delete = Change & { readonly type: "delete" };
 export interface Quota {
   /** The limit on `usedBytes` (see quota.ts). */
   readonly bytes: number;
-  /** The disk of a member is nearly full, so nothing may be added. */
+  /** Set while a member's disk is nearly full. Writes that add data are then rejected. */
   readonly isDiskLow: boolean;
   /** History counts as used until a client compacts it, as in etcd. Otherwise it is trimmed. */
   readonly keepsHistory?: true;
-  /** The quota exceeds the members' capacity, to fit data stored before there was a quota. */
+  /**
+   * The quota was raised above the members' capacity, to fit data written before quotas existed.
+   */
   readonly isInherited?: true;
-  /** The quota replaces etcd's, so data counts no more than it would in etcd's database. */
+  /** The quota was set by etcd's flag, so usage is estimated as the size of etcd's database. */
   readonly countsLikeEtcd?: true;
 }
 

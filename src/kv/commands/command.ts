@@ -154,7 +154,7 @@ export function encodeCommand(command: Command): Uint8Array {
 /** Encodes a command that has already passed `validateCommand`. */
 export function encodeValid(command: Command): Uint8Array {
   const out = new CommandWriter(pool.take(estimateLength(command)));
-  out.u8(0); // Replaced by the format, which is known at the end.
+  out.u8(0); // A placeholder for the format byte, which is known only after encoding.
   out.u8(OPS.indexOf(command.type) + 1);
   encodeFields(out, command);
   const bytes = out.finish();
@@ -196,7 +196,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.sizedString(command.key);
       return encodeInner(out, command.command);
     case "format":
-      // A node that lacks the new format's rules must fail here instead of applying its old ones.
+      // Marks the command with the new format, so that older nodes stop instead of misapplying it.
       out.requireFormat(Math.max(2, command.format));
       out.varint(command.format);
       return encodeClusterIds(out, command.clusterIds ?? null);

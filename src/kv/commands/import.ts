@@ -24,7 +24,7 @@ export type ImportedChange =
       readonly value: Uint8Array;
       readonly lease: LeaseId;
     })
-  /** A range of keys must be the only change of its command. */
+  /** A range delete must be the only change in its command. */
   | { readonly type: "delete"; readonly range: KeyRange };
 
 export interface ImportedRevision {

@@ -97,14 +97,14 @@ export class ReadBudget {
       this.takeChanged(get, revision);
     }
     if (countOnly || this.isSpent) return;
-    // Each key that an earlier operation deletes brings one more key into the page.
+    // Each key deleted by an earlier operation lets one more key into the page.
     const wanted = isPaged ? limit + deleted : Number.POSITIVE_INFINITY;
     const found = this.list(get, Math.min(wanted, this.keys + 1));
     this.keys -= Math.max(1, found.length);
     if (!this.isSpent) this.takeReturned(get, found, limit);
   }
 
-  /** The rule of formats 1 and 2. */
+  /** Charges for the whole range regardless of the limit, as formats 1 and 2 require. */
   private takeWholeRange(get: Get, { hasDeletes }: { readonly hasDeletes: boolean }): void {
     const { limit, countOnly, order, bounds, revision } = get;
     const found = revision === undefined ? this.find(get) : this.findAt(get, revision);

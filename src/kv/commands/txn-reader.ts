@@ -63,7 +63,7 @@ export class TxnReader {
   }
 
   private *get(query: Query): IncrementalRead<RangeResult | TxnProblem> {
-    // The number of current keys underestimates the cost of these queries.
+    // These queries can cost more than the current key count suggests.
     const isCostly = query.revision !== undefined || query.order?.by === "value";
     if (this.isSliceDone(query) || (isCostly && query.end !== undefined)) yield;
     const { keyspace } = this;

@@ -1,4 +1,4 @@
-/** Joins deletions of neighbouring keys, which a snapshot lists one by one, into one change. */
+/** Merges consecutive deletions of adjacent keys in a snapshot into one bulk deletion. */
 import type { DeleteOptions } from "./deleted-range.ts";
 import { type Key, keyAfter } from "./key.ts";
 import type { Keyspace } from "./keyspace.ts";

@@ -11,7 +11,7 @@ interface Block {
   readonly changes: (Change | null)[];
   /** The running total of history bytes, up to and including each change. */
   readonly bytes: number[];
-  /** The running total of versions, likewise. */
+  /** The running total of versions, up to and including each change. */
   readonly versions: number[];
 }
 
@@ -33,8 +33,8 @@ export class History {
   }
 
   /**
-   * The bytes of all versions that changes have replaced or deleted so far, and of tombstones.
-   * Never decreases; see `bytesBefore`.
+   * The cumulative size of all replaced versions, deleted versions and tombstones. It never
+   * decreases; see `bytesBefore`.
    */
   get bytesTotal(): number {
     return this.bytes;

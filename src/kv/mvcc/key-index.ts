@@ -169,7 +169,7 @@ export class KeyIndex {
     return range;
   }
 
-  /** Frees what a compacted change has replaced. Changes must be purged from the oldest on. */
+  /** Frees the versions that a compacted change replaced. Changes must be purged oldest first. */
   purge(change: Change): void {
     if (change instanceof DeletedRange) return void this.ranges.pop();
     if (isWaypoint(change)) this.waypoints.delete(change);

@@ -51,7 +51,10 @@ export class Keyspace {
   compactRevision = 0;
   /** The previous `compactRevision`. Snapshots omit it, so it can differ between nodes. */
   compactedBefore = 0;
-  /** The revision of the last bump, or 0. Earlier revisions may belong to lost changes. */
+  /**
+   * The revision set by the last `bump` command (after a restore), or 0. Clients may have seen
+   * changes at earlier revisions that the restore lost.
+   */
   bumpRevision = 0;
 
   readonly index = new KeyIndex();
@@ -109,7 +112,7 @@ export class Keyspace {
     return this.index.liveOf(key);
   }
 
-  /** The keys from `start` on as they are now, in order; valid until the next change. */
+  /** Iterates over the live keys from `start`, in order. Valid until the next change. */
   liveFrom(start: Key): Iterable<LiveVersion> {
     return this.index.liveFrom(start);
   }
@@ -135,7 +138,7 @@ export class Keyspace {
     }
   }
 
-  /** The keys of a range as they are now, in order. */
+  /** The live keys of a range, in order. */
   liveIn({ key, end }: KeyRange): LiveVersion[] {
     if (end !== undefined) return [...this.index.liveFrom(key, end)];
     const live = this.get(key);
@@ -201,7 +204,7 @@ export class Keyspace {
     this.revision = Math.max(this.revision, revision);
   }
 
-  /** Continues at a later revision, and compacts there. */
+  /** Advances to a later revision, and compacts all history before it. */
   bump(revision: number): void {
     assert(revision > this.revision, "a bump goes forward");
     this.revision = revision;
@@ -254,7 +257,7 @@ export class Keyspace {
     view.open = false;
   }
 
-  /** Adds a key that was written before the history begins. Keys must come in order. */
+  /** Loads a key whose last write precedes the retained history. Keys must be loaded in order. */
   load(version: LiveVersion): void {
     assert(this.history.length === 0, "loading comes before all changes");
     this.index.load(version);

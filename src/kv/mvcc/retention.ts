@@ -35,7 +35,7 @@ export class Timeline {
     this.samples = this.samples.filter((sample) => sample.revision > revision);
   }
 
-  /** The newest revision known to have been there before `time`, or null. */
+  /** The newest revision known to have existed before `time`, or null. */
   revisionBefore(time: number): number | null {
     return this.samples.findLast((sample) => sample.time < time)?.revision ?? null;
   }

@@ -32,7 +32,7 @@ export class SlabValue {
     this.offset = offset;
   }
 
-  /** A view without a copy, which must not be changed. It keeps the whole slab in memory. */
+  /** A zero-copy view, which must not be modified. It keeps the whole slab in memory. */
   get bytes(): Uint8Array {
     return new Uint8Array(this.slab.buffer, this.offset, this.length);
   }

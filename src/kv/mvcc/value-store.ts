@@ -29,7 +29,10 @@ export const UNUSED_BYTES_MIN = 8 * MIB;
 export const UNUSED_SHARE = 1 / 8;
 /** One search selects the slabs whose fill ratio is within this distance of the lowest. */
 const FILL_SPREAD = 1 / 16;
-/** Fuller slabs are never evacuated. While UNUSED_SHARE is exceeded, some slab is below this. */
+/**
+ * Slabs above this fill ratio are never evacuated. Whenever UNUSED_SHARE is exceeded, at least one
+ * slab is below it.
+ */
 const FILL_MAX = 0.9;
 /** Copying this many bytes counts as one step of `tidy`. */
 const STEP_BYTES = KIB;
@@ -62,7 +65,7 @@ export class ValueStore {
   /** Releases the value that `change` has replaced or deleted. */
   releaseBefore({ prev, stored }: Version): void {
     const replaced = prev?.stored;
-    // A put can keep the value of its key.
+    // A put with `ignore_value` reuses the previous value, which must not be released.
     if (!(replaced instanceof SlabValue) || replaced === stored || replaced.isReleased) return;
     replaced.isReleased = true;
     this.subtract(replaced);
@@ -141,7 +144,7 @@ export class ValueStore {
       : null;
   }
 
-  /** Copies the bytes to a free place, and makes `value` point there. */
+  /** Copies the bytes to free slab space, and points `value` at the copy. */
   private copy(bytes: Uint8Array, value: SlabValue): void {
     const { length } = bytes;
     if (length > SHARED_BYTES_MAX) {

@@ -71,7 +71,7 @@ export function isLive(version: Version): version is LiveVersion {
   return version.stored !== null;
 }
 
-/** The part of the metadata that follows from the version before, unless an import sets it. */
+/** Metadata that is normally derived from the previous version. An import can override it. */
 export type Origin = Pick<Metadata, "version" | "createRevision">;
 
 /** Whether an import set the version or create revision. `prev` must not be purged yet. */
@@ -91,8 +91,8 @@ export function tombstoneOf(
 }
 
 /**
- * The memory that a version counts for, which is equal on every node. A tombstone shares its key
- * with the deleted version.
+ * The estimated memory of a version, identical on every node. A tombstone shares its key with the
+ * deleted version.
  */
 export function sizeOf({ key, stored }: Version): number {
   return VERSION_BYTES + (stored === null ? 0 : key.length + stored.length);

@@ -1,4 +1,4 @@
-/** Lowers the format of a state that begins a new cluster, so that earlier releases can read it. */
+/** Downgrades the format of a new cluster's initial state, so that earlier releases can read it. */
 import { ByteReader, bytesOf } from "../../lib/bytes.ts";
 import { hasAlarm } from "../alarms.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
@@ -9,7 +9,7 @@ import { FIXED } from "../rules.ts";
 import { encodeSnapshot, type FrozenFields, type KeysView, revisionBefore } from "./writer.ts";
 import { hasOwnOrigin, isLive } from "../mvcc/version.ts";
 
-/** Format 1 has no users, and the release that reads only that format cannot read a bump. */
+/** Never lowered to format 1, which supports neither users nor the `bump` after a restore. */
 export const LOWERED_FORMAT = 2;
 
 /**
@@ -32,7 +32,7 @@ function oldestFormatOf(view: KeysView, fields: FrozenFields): number {
 }
 
 function needsFormat3({ alarms, quota, users, responses }: FrozenFields): boolean {
-  // Only from format 3 on can a first quota be larger than the default, to fit the data.
+  // Alarms and inherited quotas require format 3.
   if (alarms.length > 0 || quota.isInherited || quota.bytes === NO_QUOTA.bytes) return true;
   if (users.some((each) => each.type === "user" && isOnlyBcrypt(each.passwordHash))) return true;
   // Format 2 counts sessions against the limits of tokens.
@@ -45,7 +45,7 @@ function needsFormat3({ alarms, quota, users, responses }: FrozenFields): boolea
   return false;
 }
 
-/** Whether revisions were skipped, or a version does not follow from the one before. */
+/** Whether an import skipped revisions, or overrode a key's version or create revision. */
 function hasImportedHistory(view: KeysView): boolean {
   let last = revisionBefore(view);
   for (const change of view.changes()) {

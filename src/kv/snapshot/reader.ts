@@ -105,7 +105,7 @@ export class SnapshotReader {
     if (this.parts.length > 0) throw new MalformedError("parts of no value");
   }
 
-  /** Hands over the state. Throws MalformedError if the snapshot is not complete. */
+  /** Passes the restored state to `done`. Throws MalformedError if the snapshot is incomplete. */
   commit(): void {
     const { header, keyspace, leases, responses, users, quota, clusterIds, alarms } = this;
     if (header === null || this.stage !== END) throw new MalformedError("the snapshot is cut off");

@@ -15,7 +15,7 @@ interface Entry {
   readonly until: number;
 }
 
-/** Equals the maximum number of users. */
+/** The cache size limit, which equals the maximum number of users. */
 const COUNT_MAX = 10_000;
 /** When the cache is full, a user with this many entries evicts its own oldest entry. */
 const PER_USER_MAX = 100;

@@ -134,7 +134,7 @@ export class Authenticator {
     try {
       const bcrypt = await hashForEtcd(password);
       const change = { type: "addBcrypt", user, passwordHash, bcrypt } as const;
-      // The sign-in waits for this write, and must not time out because of it.
+      // Uses a short timeout, so that this optional write cannot make the login time out.
       await this.#tryChange(change, author, this.#deps.timeouts.peerMs);
     } finally {
       this.#rehashing.delete(user);
@@ -175,7 +175,7 @@ export class Authenticator {
     }
   }
 
-  /** If it fails, the next request of this user tries again. */
+  /** Failures are ignored, because the user's next request retries the change. */
   async #tryChange(change: AuthChange, author: Author, timeoutMs: number): Promise<void> {
     const { writer, clock } = this.#deps;
     const { deadline, client } = callWithin(timeoutMs, clock);

@@ -20,7 +20,8 @@ export async function importUsers(
 ): Promise<boolean> {
   if (role?.name === "" || user?.name === "")
     throw new ServiceError("INVALID_PARAM", "a name is empty");
-  // Earlier releases cannot verify bcrypt hashes. This empty write fails while a member runs one.
+  // Earlier releases cannot verify bcrypt hashes. This empty write fails if any member runs one of
+  // them.
   await service.write(
     { type: "import", leases: [], revisions: [] },
     { ...call, idempotencyKey: null },

@@ -69,7 +69,8 @@ export async function verifyPassword(password: string, known: string | null): Pr
 
 export function newToken(): string {
   const token = `${TOKEN_PREFIX}${randomBytes(TOKEN_BYTES).toString("base64url")}`;
-  // The id is the start of the hash, and a command line reads a leading dash as an option.
+  // Avoids token ids with a leading dash, which the CLI would parse as an option. The id is a
+  // prefix of the hash.
   return hashToken(token).startsWith("-") ? newToken() : token;
 }
 

@@ -14,7 +14,7 @@ export interface Password {
 
 /** The rate limit on wrong passwords for one user from one address. */
 const FAILURES_PER_ACCOUNT = { perSecond: 1, burst: 10 } as const;
-/** The limit per address, across users. It is higher, so that one user's failures leave room. */
+/** The limit per address, across users. It is higher, so that one user cannot exhaust it. */
 const FAILURES_PER_ADDRESS = { perSecond: 2, burst: 20 } as const;
 /** The limit on queued checks. One address cannot fill the whole queue. */
 const WAITING_MAX = 100;
@@ -75,7 +75,8 @@ export class Passwords {
   }
 
   #attemptOf({ user, password }: Password, hash: string | null, client: string): Attempt {
-    // Without the name, unknown users would share one check, and timing would show who exists.
+    // The id includes the name. Otherwise unknown users would share one check, and timing would
+    // reveal which users exist.
     const id = hashToken(JSON.stringify([this.#secret, client, user, hash, password]));
     return { id, account: hashToken(JSON.stringify([client, user])), client };
   }

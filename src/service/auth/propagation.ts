@@ -57,7 +57,8 @@ export class Propagation {
     const timers: (() => void)[] = [];
     const endAfter = (ms: number) => void timers.push(clock.after(ms, ended.resolve));
     endAfter(this.#lagging.has(id) ? Math.min(waitMs, SHORT_PROPAGATION_MS) : waitMs);
-    // The call continues after a short wait ends, so that a recovered member leaves `#lagging`.
+    // The call keeps running after the short wait, so that a member that recovers leaves
+    // `#lagging`.
     const confirm = async () => {
       const reply = await calls.catchUp(id, null, this.#deps.timeouts.catchUpMs).catch(asCallError);
       if (reply === true) this.#lagging.delete(id);

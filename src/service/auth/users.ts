@@ -61,7 +61,7 @@ export class UserAdmin {
     // The call's idempotency key is not needed, because repeating the change is harmless.
     const result = await writer.propose({ type: "auth", change }, call, call.deadline);
     if (!result.ok) throw refusalError(result);
-    // A node catches up by itself when it gets a token that it does not know.
+    // New tokens need no propagation, because a node that sees an unknown token catches up first.
     if (change.type !== "addToken") await propagation.complete(call.deadline);
   }
 

@@ -49,7 +49,7 @@ export class Acquisition {
   readonly #call: Call;
   readonly #key: Key;
   readonly #prefix: Key;
-  /** This request has created the key or taken over its place, so it may delete it. */
+  /** Whether this request created or took over the queue key, and so may delete it. */
   #isOwn = false;
   /** No earlier request has acquired the lock with this key. */
   #isUnused = false;
@@ -78,8 +78,8 @@ export class Acquisition {
   }
 
   /**
-   * Enters the queue, and returns whether the idempotency key was used before. A repeated request
-   * enters again, as a further request of the same owner, because the first key may be gone.
+   * Enters the queue, and returns whether the idempotency key was used before. A retry enqueues
+   * again as a new request of the same owner, because the original key may have been deleted.
    */
   async #enterFirst(): Promise<boolean> {
     const { idempotencyKey } = this.#call;
@@ -186,7 +186,7 @@ export class Acquisition {
     const { ttlMs, waitMs } = this.#request;
     const mayShorten = this.#mayShorten(own);
     const isLonger = !mayShorten && this.#leftMs(own) >= ttlMs;
-    // After a wait this node's state may be old: only a write proves that the key still exists.
+    // After a wait, local state may be stale, so a write must confirm that the key still exists.
     const isFresh = waitMs === 0 && own.modRevision === this.#revision;
     const hasTtl = mayShorten || isLonger;
     if (isFresh && hasTtl && this.#deps.queues.holderAt(this.#prefix) !== null) return true;

@@ -147,7 +147,7 @@ export function checkHeld(name: string, token: number): PlainCommand {
   const compare = (relation: "!=" | ">", number: number): Compare => {
     return { key: queue, end, target: "createRevision", relation, number };
   };
-  // No key has the token 0, and commands have no negative revisions.
+  // Token 0 never matches a key. The clamp avoids a negative revision, which cannot be encoded.
   const before = Math.max(0, token - 1);
   const isFirst = { compares: [compare(">", before)], success: [], failure: [] };
   const failure = [{ type: "txn", ...isFirst } as const];

@@ -54,7 +54,7 @@ export class LockWriter {
     throw new ServiceError("OVERLOADED", "this lock has too many waiters to read");
   }
 
-  /** Every response about a lock reveals its holder. */
+  /** Requires read permission, because every lock response reveals the holder. */
   authorizeRead(name: string): void {
     const need = { ...prefixRange(prefixOf(name)), right: "read" } as const;
     this.#deps.permissions.authorize(this.#actor, need);

@@ -19,7 +19,10 @@ export interface WaiterLeasesDeps {
 /** A waiter's TTL is the lock's TTL, clamped to these multiples of the election timeout. */
 const TTL_MIN_ELECTIONS = 2;
 const TTL_MAX_ELECTIONS = 10;
-/** A floor for that unit, because a shorter election timeout does not speed up clients or disks. */
+/**
+ * The minimum election timeout used for that clamp. Clients and disks are no faster with a shorter
+ * one.
+ */
 const ELECTION_MIN_MS = 500;
 /** A lease survives two failed renewals in a row. */
 const RENEWALS_PER_TTL = 3;
