@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The installed command `quorate`: loads the program where Node.js is new enough for it. */
+/** The installed `quorate` command: checks the Node.js version, and then loads the program. */
 
 try {
   await import("./client/node-version.ts");
@@ -7,7 +7,7 @@ try {
   process.stderr.write(`${(error as Error).message}\n`);
   process.exit(1);
 }
-// Before the program is loaded, as the process may start again.
+// Runs before the program is loaded, because it may re-execute the process.
 (await import("./process/heap-limit.ts")).ensureHeapLimit();
 (await import("./process/compile-cache.ts")).useCompileCache();
 await import("./main.ts");

@@ -8,13 +8,16 @@ import { runCommandLine } from "./cli/program.ts";
 // The single executable and the source begin here, not in bin.ts.
 ensureHeapLimit();
 
-// If standard error is closed, the exit code still tells what went wrong.
+// Ignore errors on a closed standard error, so that the exit code still reports the failure.
 process.stderr.on("error", () => {});
 process.once("beforeExit", exitUnfinished);
 await runCommandLine();
 process.off("beforeExit", exitUnfinished);
 
-/** The command waits for something that cannot happen. The single executable would exit with 0. */
+/**
+ * Runs if the event loop empties before the command finishes. The single executable would otherwise
+ * exit with 0.
+ */
 function exitUnfinished(): void {
   warn("the command stopped before it finished; check what it changed");
   process.exit(EXIT.unknown);

@@ -70,7 +70,7 @@ export function newClusterId(): string {
  * The ids that this node proposes if it becomes a new cluster's first leader: see cluster-id.ts.
  */
 export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds {
-  // The founding id of a single founder is random already.
+  // A single founder's founding id is already random, so it is also used as the public id.
   const isKept = bootstrap.members.length === 1 || embedsEtcdId(cluster);
   return { founding: cluster, drawn: isKept ? cluster : newClusterId() };
 }
@@ -181,7 +181,7 @@ function checkFounders(found: NodeIdentity, config: Config): void {
   if (found.joined || initialCluster === null || shouldJoin(config)) return;
   // The members of a converted cluster come from etcd's data.
   if (embedsEtcdId(found.cluster)) return;
-  // The node has not started yet, so its token can still be wrong.
+  // Before the first start, a mistyped cluster token can still be detected.
   const hasToken =
     initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));
   if (!hasToken || !isFoundedBy(found, initialCluster)) throw wrongClusterError(found, dataDir);
@@ -219,7 +219,7 @@ export function isFoundedBy(
   salt = "",
 ): boolean {
   const isFounder = bootstrap.members.every(({ epoch }) => epoch === 0);
-  // A node that has joined later knows only the id that the founders have computed.
+  // A node that joined later has no founder list, so only the cluster id can be compared.
   if (!isFounder) return founders.size === 1 || cluster === clusterIdOf(founders, salt);
   const isSame = ({ id, peerUrl }: Member) => founders.get(id) === peerUrl;
   const areMany = founders.size > 1;

@@ -260,7 +260,9 @@ function jsonOf(text: string): unknown {
   }
 }
 
-/** A `known` node has lost its votes and its log, so it must recover before it counts again. */
+/**
+ * A node that the cluster already knows has lost its votes and log, so it must start as recovering.
+ */
 function identityFrom({ type, answer }: Accepted, id: NodeId, incarnation: string): NodeIdentity {
   if (type === "known") return { ...sharedIdentityFields(answer), id, incarnation, since: null };
   const own = answer.members.find((member) => member.name === id);

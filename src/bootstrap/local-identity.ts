@@ -29,7 +29,7 @@ export function ownPeerUrl(
   { keepsRecordedPeerUrl, peerUrl, peerListen }: Config,
 ): string {
   const [first, now] = [self.bootstrap, configuration].map((each) => memberOf(each, self.id));
-  // The log of a node that has just joined may name an earlier member of the same name.
+  // A newly joined node's log may still contain a previous member with the same name.
   if (!keepsRecordedPeerUrl || now === undefined || now.epoch !== first?.epoch) return peerUrl;
   const isServed = peerListen.some((at) => peerUrl.endsWith(`//${addressText(at)}`));
   const isLeftOver = peerUrl === ETCD_PEER_URL || (peerUrl === first.peerUrl && !isServed);

@@ -73,7 +73,7 @@ async function restoreFrom(
   // Members that differ in `keepRevisions` get different cluster ids. Otherwise an election would
   // decide whether the revision is bumped.
   const salt = keepRevisions ? `${state} kept` : state;
-  // The node has a log already, so it need not ask the others whether it may start.
+  // The restored node already has a log, so it skips the first-start check with its peers.
   const identity = { ...founderIdentity(name, founders, withToken(config, salt)), joined: true };
   const meta = { ...backedUp, configuration: identity.bootstrap };
   await withDisk(config.dataDir, async (disk) => {
@@ -118,7 +118,7 @@ export function bumpEntry(
   from: number,
 ): Entry {
   const now = Date.now();
-  // Such a large revision came from an earlier bump to Unix microseconds, so keep that scale.
+  // A revision this large came from an earlier bump in Unix microseconds, so keep using that scale.
   const byClock =
     from >= LONG_REVISION ? now * 1_000 : (now - REVISION_EPOCH_MS) * REVISIONS_PER_MS;
   const revision = Math.max(0, byClock);

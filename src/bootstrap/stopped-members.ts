@@ -38,7 +38,7 @@ export interface NewestState {
   /** Its state after the last entry. */
   readonly store: KvStore;
   /**
-   * Unread voters that may have later writes. Empty if the directories that were read are a quorum.
+   * Voters whose directories were not read, and may have later writes. Empty if a quorum was read.
    */
   readonly unchecked: readonly string[];
 }
@@ -87,7 +87,7 @@ function uncheckedVoters({ configuration }: StoppedMember, members: readonly Sto
   return [...voters].filter((id) => !votes.has(id)).map((id) => nameIn(configuration, id));
 }
 
-/** A recovering node, or an earlier holder of the name, may lack entries that the member had. */
+/** A recovering node, or a previous member with the same name, may lack committed entries. */
 export function hasCompleteLog(configuration: Configuration, identity: NodeIdentity): boolean {
   const { id, incarnation, since } = identity;
   const listed = memberOf(configuration, id);

@@ -28,10 +28,10 @@ export function admission(deps: AdmissionDeps): Admission {
     admit(sender) {
       const isCorrupt = deps.isOwnStateCorrupt(sender);
       const verdict = checkMembership(deps, sender);
-      // This node's state is unreliable, and "removed" would make a healthy member stop serving.
+      // A corrupt node must not reply "removed", which would make a healthy member stop serving.
       if (isCorrupt && verdict === "removed") return "later";
       if (verdict !== "yes") return verdict;
-      // Nothing from an unproven sender may be recorded, not even its address.
+      // Record nothing from an unverified sender, not even its address.
       if (!deps.isProven(sender)) return "later";
       const known = deps.book.admit(sender.from, sender);
       const hasLostData = known === "older" || (known === "yes" && sender.since === null);
@@ -52,12 +52,12 @@ export function admission(deps: AdmissionDeps): Admission {
  */
 function checkMembership({ node }: AdmissionDeps, { from, incarnation, since, epoch }: Sender) {
   const committed = node.committedMembers();
-  // A leader that removes itself leads until it knows that its removal is committed.
+  // A leader that removes itself keeps leading until the removal is committed.
   const member =
     memberOf(node.currentMembers().configuration, from) ?? memberOf(committed.configuration, from);
   if (wasRemoved(committed, { id: from, epoch: asIndex(epoch) })) return "removed";
   if (member === undefined) return epoch > committed.index ? "yes" : "stranger";
-  // Require the incarnation that was added, unless the node has lost data since then.
+  // The incarnation must match the one in the configuration, unless the node has since lost data.
   const isFirst = since === member.epoch && member.incarnation !== "";
   return isFirst && incarnation !== member.incarnation ? "no" : "yes";
 }

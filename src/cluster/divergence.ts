@@ -58,7 +58,10 @@ const NO_REVISION = Number.MAX_SAFE_INTEGER;
 interface Comparison {
   readonly term: Term;
   round: number;
-  /** The leader's state at its previous request. The other members have reached it by now. */
+  /**
+   * The leader's command count at its previous request, which the other members should have
+   * reached.
+   */
   commands: number;
   revision: number;
   /** The first key of the next page. */

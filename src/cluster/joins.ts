@@ -22,7 +22,10 @@ export interface JoinsDeps {
   readonly store: Pick<KvStore, "format">;
   /** Resolves to whether this node has applied, in time, everything that is committed now. */
   catchUp(): Promise<boolean>;
-  /** Asks a peer to confirm the claim. False if the peer denies it or does not respond. */
+  /**
+   * Asks the node at a peer URL to confirm an incarnation. False if it denies that or does not
+   * respond.
+   */
   vouch(peer: NodeId, claim: Claim): Promise<boolean>;
   readonly timeouts: Pick<Timeouts, "requestMs">;
 }

@@ -2,8 +2,8 @@
 import type { RaftStatus } from "../raft/status.ts";
 
 /**
- * Either side may have the only copy of acknowledged writes, and neither side can tell. So the
- * advice addresses the side without a quorum, and never suggests deleting data.
+ * Either cluster may hold the only copy of acknowledged writes, and neither can detect which. So
+ * the advice is addressed to the cluster without a quorum, and never suggests deleting data.
  */
 export function otherClusterMessage(
   cluster: string,

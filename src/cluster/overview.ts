@@ -124,7 +124,7 @@ export class Overviews {
     const timeoutMs = Math.ceil(this.#deps.timeouts.peerMs / 2);
     const reply = await calls.report(name, null, timeoutMs).catch(asCallError);
     const hasFailed = reply instanceof PeerCallError;
-    // A version without this call is still reachable.
+    // A member that is too old to support this call still counts as reachable.
     if (hasFailed && !reply.isUnknownPath) {
       return { name, isReachable: false, roundTripMs: null, report: null };
     }

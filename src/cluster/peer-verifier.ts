@@ -11,12 +11,14 @@ import type { Sender } from "../transport/identity.ts";
 
 export interface PeerVerifierDeps {
   readonly guard: Pick<Guard, "reporter">;
-  /** Whether this node can confirm the claim from its own state. */
+  /** Whether this node can confirm the sender's incarnation from its own state. */
   knows(claim: Claim): boolean;
   peers(): Iterable<NodeId>;
-  /** Asks a peer to confirm the claim. False if the peer denies it or does not respond. */
+  /**
+   * Asks a peer to confirm the sender's incarnation. False if it denies that or does not respond.
+   */
   vouch(peer: NodeId, claim: Claim): Promise<boolean>;
-  /** Called when no peer has confirmed the sender's claim. */
+  /** Called when no peer has confirmed the sender's incarnation. */
   onUnknown(sender: Sender): void;
 }
 

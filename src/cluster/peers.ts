@@ -26,7 +26,10 @@ class Peer {
   isHelloInFlight = false;
   /** Whether it responded to the last hello call; null before the first call. */
   isResponding: boolean | null = null;
-  /** The last process that sent a request, and when another process with this name last did. */
+  /**
+   * The process that sent the last request, and the last request time of any other process with
+   * this name.
+   */
   lastRequest: {
     readonly process: string;
     readonly at: number;
@@ -144,7 +147,9 @@ export class Peers {
     if (tried !== undefined) this.#setCandidates(id, [...others, tried]);
   }
 
-  /** Drops the current address, because a different node responded there. Keeps a sole address. */
+  /**
+   * Drops the current address, because a different node responded there, unless it is the only one.
+   */
   dropAddress(id: NodeId): void {
     const [, ...others] = this.#getOrCreate(id).candidates;
     if (others.length > 0) this.#setCandidates(id, others);

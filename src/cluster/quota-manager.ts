@@ -88,9 +88,9 @@ export class QuotaManager {
     const isComplete =
       capacities.length === responses.length ||
       now - this.#termStartedAt >= this.#deps.timeouts.absenceMs;
-    // A node with corrupt state reports no capacity, not even to itself.
+    // The list can be empty, because a corrupt node reports no capacity, not even its own.
     if (capacities.length === 0) return;
-    // The first release exits on a quota command.
+    // Version 0.1 would exit on a quota command.
     if (mayHaveFirstRelease(store)) return;
     const { quota } = store;
     const wanted = this.#withInherited(

@@ -49,7 +49,7 @@ export class ReadBarrier {
       try {
         await this.waitForReadIndex(deadline);
       } catch (error) {
-        // The leader is known now, although it did not confirm the read.
+        // The read failed, but if a leader is now known, the client can be redirected to it.
         if (leaders.leader === null) throw error;
       }
     }
@@ -180,7 +180,10 @@ export class ReadBarrier {
   }
 }
 
-/** Clients may wait this many revisions ahead. A later revision is taken as another cluster's. */
+/**
+ * How far ahead of the store a requested revision may be. Anything later is assumed to come from
+ * another cluster.
+ */
 const REVISIONS_AHEAD_MAX = 100_000;
 
 function isNearFuture(store: KvStore, revision: number): boolean {

@@ -23,7 +23,7 @@ export function provesRollback(
   const isAlone = voters.length === 1 && voters[0] === self.id && !isJoint(configuration);
   // A node that is recovering or has just joined replays old configurations.
   const isCurrent = self.since !== null && memberOf(configuration, self.id)?.epoch === self.epoch;
-  // The only voter must have committed every addition, so a newer member implies a rollback.
+  // A sole voter commits every addition itself, so an unknown newer member implies a rollback.
   const isAhead = sender.epoch > changedAt || isOlderCopy(self.start, sender.knownStart);
   return isAlone && isCurrent && isAhead;
 }

@@ -23,7 +23,7 @@ export function availableBytes(): number {
   return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machineBytes());
 }
 
-/** The most that each consumer may hold, in bytes. From 512 MiB on, the sum fits in `bytes`. */
+/** The memory limit of each consumer, in bytes. With 512 MiB or more, the sum fits in `bytes`. */
 export function memoryAllowances(bytes = availableBytes()) {
   const data = Math.max(Math.floor((bytes - IDLE_BYTES) * QUOTA_SHARE), QUOTA_BYTES_MIN);
   const requests = Math.max(Math.min(Math.floor(bytes / 8), 512 * MIB), 80 * MIB);

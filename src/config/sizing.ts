@@ -28,7 +28,7 @@ const DISK_SHARE = 1 / 32;
 const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
 /** The maximum share of the disk for history, which is what the default quota leaves free. */
 const HISTORY_DISK_SHARE = 1 / 8;
-/** How long a stopping node waits for running requests. Fixed, as Docker kills it after 10 s. */
+/** The drain timeout at shutdown. It is fixed, because Docker kills the process after 10 s. */
 export const DRAIN_MS = 5_000;
 
 /** Enough for a node with little data and many clients. */
@@ -129,7 +129,7 @@ export function serviceSettings(config: Config) {
     valueBytesMax: valueBytes,
     requestsPerSecond: clientRequests,
     sessionMs: config.authTokenTtl * 1_000,
-    // One client may use 10/11 of the total, so add a tenth: see lib/shares.ts.
+    // Adds 10 %, because one client may use only 10/11 of the total: see lib/fair-shares.ts.
     watches: { watchersMax: config.clientWatches + Math.ceil(config.clientWatches / 10) },
   };
 }
@@ -156,13 +156,14 @@ export function raftOptions(config: Config, bootstrap: Configuration): Omit<Raft
     leaseMs: leaseMs(config),
     // If a follower stalls, a ReadIndex round asks the other followers after this delay.
     readHedgeMs: 5,
-    // Ticks wake an idle node. The extra millisecond keeps them from firing just before a heartbeat
-    // is due.
+    // Ticks are infrequent to let an idle node sleep. The extra millisecond keeps a tick from
+    // firing just before a heartbeat is due.
     tickMs: config.heartbeatMs + 1,
     // A larger batch may take longer to send than the heartbeat interval, and delay heartbeats.
     appendEntriesMax: 1024,
     appendBytesMax: MIB,
-    // Enough for the latency of a fast network. More would only queue in the follower's socket.
+    // Enough to keep a fast network busy. A larger window would only queue data in the follower's
+    // socket.
     window: { messages: 64, bytes: 8 * MIB },
     // A turn applies fewer entries if they are slow.
     applyEntriesMax: 1024,

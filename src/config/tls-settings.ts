@@ -96,7 +96,7 @@ function rulesForUrls(config: TlsSettings): readonly Rule[] {
       hasTls(peerListen) && !peers,
       "--peer-listen has an https address: add --peer-cert-file and --peer-key-file",
     ],
-    // etcd allows the next two mismatches, because a proxy may terminate TLS.
+    // Under `quorate etcd`, the next two mismatches are allowed, because a proxy may terminate TLS.
     [
       isHttps && !peers && !peerSchemeSelectsTls,
       `the peer URL ${peerUrl} needs TLS: add --peer-cert-file, or use http://`,
@@ -109,7 +109,7 @@ function rulesForUrls(config: TlsSettings): readonly Rule[] {
   ];
 }
 
-/** Warnings about settings that protect less than they seem to. */
+/** Returns warnings about TLS settings that give less protection than an operator would expect. */
 export function tlsWarnings(config: TlsSettings): readonly string[] {
   const { clients, peers } = portsWithTls(config);
   const hasPlain = (listeners: readonly Listener[]) => listeners.some(({ isTls }) => !isTls);

@@ -74,7 +74,9 @@ export class EtcdDatabase {
     return this.#extras.fields.time;
   }
 
-  /** The lease of a record, or 0 if it is the key's current lease and that lease does not exist. */
+  /**
+   * Returns a record's lease, or 0 if the key is currently attached to a lease that does not exist.
+   */
   leaseOf({ key, lease }: KeyRecord): LeaseId {
     const isLost = lease !== 0 && !this.leases.has(lease) && this.keys.leaseOf(key) === lease;
     return isLost ? 0 : lease;
@@ -140,7 +142,8 @@ export class EtcdDatabase {
     const isCurrent = revision === this.keys.revision;
     return {
       ...fields,
-      // Every release must build the same state from one file. The leader raises the format.
+      // A fixed format, so that every release builds the same state from this file. The leader
+      // raises it later.
       format: FORMAT_3,
       clusterIds: null,
       alarms: [],

@@ -113,7 +113,8 @@ export class KeyScan {
       this.#ignored.add(stored.offset);
     }
     slot.lastOffset = stored.offset;
-    // An earlier deletion is not among the `records`, even if etcd has not dropped it yet.
+    // A deletion before the compaction revision is omitted from `records`, even if it is still in
+    // the file.
     slot.lastRevision = isPut || modRevision >= compactRevision ? modRevision : 0;
     slot.lease = isPut ? lease : null;
   }
@@ -136,7 +137,7 @@ export class KeyScan {
     for (const [key, { baseOffset, baseLength }] of this.#slots.entries()) {
       if (baseOffset >= 0) yield decodePut(this.#source.read(baseOffset, baseLength));
       if (baseOffset !== UNKNOWN_BASE) continue;
-      // A placeholder that no read can see. It exists only so that the deletion has a key.
+      // A placeholder version, invisible to reads, so that the deletion has something to delete.
       const value = new Uint8Array();
       yield { key, value, version: 1, createRevision: before, modRevision: before, lease: 0 };
     }
@@ -158,7 +159,7 @@ export class KeyScan {
   }
 }
 
-/** Adds an obstacle if the key or its value is too large. */
+/** Records a limit violation if the key or its value is too large. */
 export function checkSize(
   { key, value, modRevision }: KeyRecord,
   valueBytesMax: number,

@@ -137,7 +137,8 @@ export class MembershipLog {
   #acceptedExtraLearner({ id, index }: LoggedChange): boolean {
     const stored = this.#stored(id);
     const later = this.#changes.filter((each) => each.id === id && each.index > index);
-    // A retry within the same second has the same id, and may be what etcd has accepted.
+    // A retry within the same second has the same member id, and etcd may have accepted the retry
+    // instead.
     const isRetried = later.some(({ type }) => type === "add");
     if (isRetried) return stored?.isLearner === true;
     const wasRemoved = this.#sources.bolt.get("members_removed", id.toString(16)) !== null;

@@ -93,7 +93,7 @@ function* planOf(view: KeysView): Generator<Uint8Array, Plan> {
   let hasDeleted = false;
   for (const change of view.changes()) {
     if (++steps % PAUSE_STEPS === 0) yield PAUSE;
-    // After the deletion of a large range, `prev` does not lead to the records before.
+    // After a bulk deletion, `prev` does not link to the key's earlier versions.
     hasDeleted ||= !isLive(change);
     if (!isLive(change) || !hasOwnOrigin(change)) continue;
     const { key, prev, modRevision } = change;

@@ -94,7 +94,8 @@ export class CallAccess {
   chargeRateLimit(method: DescMethod, request: AuthRequest, bytes: number): void {
     const { client } = request;
     const limit = this.#gate.service?.requestLimit ?? null;
-    // The handler rejects expired credentials itself, so that only one watch of a stream fails.
+    // The handler rejects expired credentials itself, so that the other watches on the stream
+    // continue.
     limit?.take({ author: this.#cachedAuthor(method, request) ?? null, client }, bytes);
   }
 

@@ -237,7 +237,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     return message;
   }
 
-  /** Returns the current time. */
+  /** Restarts the call's timeout, and returns the current time. */
   renewDeadline(): number {
     const now = this.#target.requests.scheduler.clock.now();
     this.scope.deadline = (now + this.scope.timeoutMs) as Millis;
@@ -327,8 +327,8 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   }
 
   /**
-   * A write is already applied here, so a lack of memory must be reported as a timeout, not a
-   * rejection.
+   * A write may already be applied here, so a lack of memory is reported as a timeout (outcome
+   * unknown).
    */
   #respondWith(body: Uint8Array | LargeBody): Promise<void> | undefined {
     if (this.isOver) return undefined;

@@ -73,7 +73,8 @@ export class MessageWriter implements FieldWriter {
   readonly #parts: Part[] = [];
   #partsLength = 0;
   /**
-   * The memory that the parts need beyond one piece: already encoded bytes, and the largest item.
+   * The memory needed in addition to one output piece: the bytes already encoded, and the largest
+   * item.
    */
   #heldBytes = 0;
 
@@ -196,7 +197,7 @@ export interface Header {
   readonly revision: bigint;
   readonly raftTerm: bigint;
   /**
-   * The first two fields, cached from `encodeIds`, because they cost more to encode than a small
+   * The cached encoding of the cluster and member ids, which cost more than the rest of a small
    * response.
    */
   readonly encodedIds: Uint8Array;

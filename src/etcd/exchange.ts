@@ -21,7 +21,7 @@ export interface CallContext {
   readonly scope: RequestScope;
   /** Calls `run` once when the call ends for any reason. */
   onClose(run: () => void): void;
-  /** Waits for another client. The metrics do not count that as handling time. */
+  /** Awaits work that depends on another client, and excludes the wait from the latency metrics. */
   waitUntimed(wait: Promise<void>): Promise<void>;
 }
 

@@ -21,9 +21,12 @@ const INTEGERS: ReadonlySet<ScalarType | undefined> = new Set([
 /** A JSON number: its sign, whole part, fraction and exponent. */
 const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 const INTEGER_DIGITS_MAX = 20;
-/** Words on one line. Encoders wrap at 60 characters or more, so longer runs are joined lines. */
+/**
+ * Matches plain text, which must not be decoded as base64. Base64 encoders wrap at 60 characters or
+ * more, so longer runs between spaces are treated as joined lines of base64.
+ */
 const WORDS = /(?:^|\s)\S{1,59}[ \t]+\S/;
-/** Several padded base64 texts, one after the other, exactly as an encoder writes them. */
+/** Matches several padded base64 strings that were concatenated. */
 const CONCATENATED = /^(?:[\w+/-]{4}|[\w+/-]{2}[AEIMQUYcgkosw048]=|[\w+/-][AQgw]==)+$/;
 
 /** Throws if the text is not a valid message. */

@@ -86,7 +86,7 @@ export class JsonTransport implements RpcTransport {
     this.call.start();
     onResponseClosed(response, () => this.#onClose());
     if (!access.isLongLived(served.method)) return;
-    // A watch or a lock may be silent for long, so only a client that does not read times out.
+    // A watch or lock may be idle for a long time, so time out only if the client has unread data.
     response.on("timeout", () => response.writableLength > 0 && this.abort());
   }
 

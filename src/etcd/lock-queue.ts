@@ -65,7 +65,7 @@ export async function joinQueue(
   const place = { name, key, lease: id };
   if (result?.type === "put") {
     const { author, client } = call;
-    // The node may be stopping by then, and the client's token may have expired.
+    // By then the node may be stopping, or the client's token may have expired.
     const leave = () =>
       service.write(
         { ...removalOf(key), conditions: [] },
@@ -87,8 +87,8 @@ export async function waitForTurn(
   try {
     await untilOldest(backend, place, context);
   } catch (error) {
-    // The client retries on another node with the same key, and a late delete would release its
-    // lock.
+    // Do not delete the key: the client retries on another node, and a late delete would release
+    // its lock.
     if (backend.gate.service?.leaderLoss.isCutOff !== true) await place.leave();
     throw error;
   }

@@ -47,8 +47,8 @@ interface WatchDeps {
   readonly backend: Backend;
   readonly progressMs: number;
   /**
-   * The watches that buffer a revision larger than one message, until their clients have read it.
-   * The first may exceed the memory budget, which prevents a deadlock between them.
+   * The watches that are buffering a revision larger than one message, until their clients read it.
+   * The oldest may exceed the memory budget, so that they cannot deadlock each other.
    */
   readonly assembling: Set<StreamWatch>;
 }
@@ -123,7 +123,7 @@ class WatchStream {
     return this.#exchange.scope.response.hold(part);
   }
 
-  /** Lets the next watch assemble its revision, unless this stream has yet to drain. */
+  /** Lets the next watch buffer its large revision, once this stream has drained. */
   endAssembly(watch: StreamWatch, { isSent }: { readonly isSent: boolean }): void {
     if ((isSent && this.#isFull) || !this.#assembling.delete(watch)) return;
     this.#assembling.values().next().value?.drained();
@@ -206,7 +206,7 @@ class WatchStream {
       sink: watch,
       messageBytes: MESSAGE_BYTES,
       progressMs: request.progressNotify ? this.#progressMs : Number.POSITIVE_INFINITY,
-      // The call ends the whole stream if the client requires a leader.
+      // Leader loss is handled by the call, which ends the whole stream.
       needsLeader: false,
     });
     if (opened instanceof RpcError) return this.#refuse(formatRpcError(opened));
@@ -219,7 +219,8 @@ class WatchStream {
     watch.opened = opened;
     this.#watches.set(watch.id, watch);
     if (this.#progress === null) return;
-    // The client applies the stream's progress notification to this new watch too.
+    // The client will apply the pending progress notification to this watch too, so it must confirm
+    // it.
     this.#progress.unconfirmed.add(watch);
     watch.requestProgress();
   }

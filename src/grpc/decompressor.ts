@@ -9,7 +9,7 @@ import { Code, RpcError } from "./status.ts";
 
 /** A message that expands by at most this factor is not rate-limited. */
 const FREE_RATIO = 16;
-/** The milliseconds that each address may spend on decoding messages that expand further. */
+/** The per-address time budget, in milliseconds, for decoding messages with a higher ratio. */
 const DECODING_MS = { perSecond: 250, burst: 1_000 } as const;
 /** A gzip member ends with its uncompressed size (RFC 1952, section 2.3.1). */
 const SIZE_BYTES = 4;

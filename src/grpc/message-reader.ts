@@ -17,10 +17,7 @@ export interface ReaderOptions {
 
 type Receiver = Pick<RpcCall, "expect" | "buffered" | "received" | "message">;
 
-/**
- * A message stays a view of the connection's input only if that retains at most this many extra
- * bytes.
- */
+/** A message is copied if a view would keep more than this many extra bytes of input in memory. */
 const SHARED_BYTES_MAX = 8 * 1024;
 const allocate = (length: number): Uint8Array => Buffer.allocUnsafeSlow(length);
 

@@ -126,9 +126,9 @@ function targetMethod({ method = "", headers }: IncomingMessage): string {
 
 function setPreflightHeaders(response: ServerResponse): void {
   response.setHeader("access-control-allow-methods", "GET, HEAD, PUT, POST, PATCH, DELETE");
-  // `*` does not include Authorization, which a proxy in front may need.
+  // The wildcard does not cover Authorization, which a reverse proxy may need.
   response.setHeader("access-control-allow-headers", "*, Authorization");
-  // The longest time that browsers accept.
+  // The maximum preflight cache time that browsers accept.
   response.setHeader("access-control-max-age", "7200");
 }
 

@@ -48,7 +48,7 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, P
 
 /** The folder with the console's own files. */
 export const UI_FOLDER = join(import.meta.dirname, "..", "ui");
-/** The length is limited because ENAMETOOLONG would reveal the folder's path to clients. */
+/** The name's length is limited, because an ENAMETOOLONG error would reveal the folder's path. */
 const UI_FILE = /^[a-z-]{1,40}\.(js|css|html)$/;
 
 /** Returns the file's contents, or null if it does not exist. */

@@ -69,7 +69,7 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
         if (!isFinished) scope.onInput(chunk.length);
       };
       const onAborted = () => isFinished || finish(incompleteBodyError());
-      // A response before the end of the body closes the scope, but not the request.
+      // An early response closes the scope while the request body is still arriving.
       scope.onClose(onAborted);
       request.on("timeout", () => finish(bodyTimeoutError()));
       request

@@ -89,7 +89,7 @@ function once<Made>(make: () => Promise<Made>): () => Promise<Made> {
   };
 }
 
-const GZIP_BYTES_MIN = 1_400; // A body that fits into one packet gains nothing.
+const GZIP_BYTES_MIN = 1_400; // Smaller bodies fit into one packet anyway.
 const gzipAsync = promisify(gzip);
 
 function acceptsGzip({ headers }: FastifyRequest): boolean {

@@ -47,7 +47,8 @@ export function countHeaders(
     if (bytes <= 0) return true;
     const release = requests.keep(Client.of(socket).address, bytes);
     if (release !== null) whenDone(response, release);
-    // A pipelined response would hold the headers while it is queued, so close instead.
+    // A pipelined response would keep the headers in memory while queued, so close the connection
+    // instead.
     else if (response.socket === null) abortConnection(socket);
     else refuseRequest(response, noMemoryError(), renderError);
     return release !== null;

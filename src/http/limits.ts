@@ -20,7 +20,7 @@ export interface ClientServerLimits {
 const MIB = 1024 * 1024;
 
 export const clientServerLimits: ClientServerLimits = {
-  // Some balancers open connections before they need them, and keep them for a minute.
+  // Some load balancers open connections in advance, and leave them idle for a minute.
   headersTimeoutMs: 75_000,
   // Enough for the largest body on a very slow link. Slower requests would hold memory too long.
   requestTimeoutMs: 1_200_000,

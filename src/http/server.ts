@@ -196,7 +196,7 @@ function fastifyOptions(limits: ClientServerLimits) {
     requestTimeout: limits.requestTimeoutMs,
     connectionTimeout: limits.socketTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,
-    // Each request has its own deadline.
+    // Disabled, because each request has its own deadline.
     handlerTimeout: 0,
     // During shutdown, the routes send their own JSON errors.
     return503OnClosing: false,

@@ -45,7 +45,9 @@ export interface ConnectionHost {
   onOutput(when: "now" | "lazily"): void;
 }
 
-/** Only control frames accumulate behind a write. This is enough to reset 20,000 streams. */
+/**
+ * The limit on unwritten output. Only control frames can accumulate, and this fits 20,000 resets.
+ */
 const UNWRITTEN_BYTES_MAX = 2 * WRITE_BYTES_MAX;
 /**
  * A longer gap between ticks means that this process paused, so it does not count against the

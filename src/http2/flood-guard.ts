@@ -7,15 +7,18 @@
 import { ConnectionError, ErrorCode } from "./protocol.ts";
 
 /**
- * The peak number of open streams is added to this, because a client may cancel them all at once.
+ * The token bucket's size. The peak number of open streams is added, as a client may cancel all at
+ * once.
  */
 const ALLOWANCE_MAX = 10_000;
 const REFILL_PER_MS = 1;
-/** A client may react to a frame with a PING and two window updates. */
+/**
+ * Tokens added per response frame, which a client may follow with a PING and two window updates.
+ */
 const REFILL_PER_PROGRESS = 4;
 /** Smaller window updates force a response into tiny frames (CVE-2019-9511). */
 const TINY_BYTES = 1_024;
-/** A SETTINGS frame can change the window of every stream. */
+/** SETTINGS costs more tokens, because it can change the window of every stream. */
 export const SETTINGS_COST = 20;
 
 export class FloodGuard {
@@ -34,10 +37,7 @@ export class FloodGuard {
     if (increment < TINY_BYTES) this.spend();
   }
 
-  /**
-   * Called for each new stream. A reset flood earns no allowance, because it does not raise the
-   * peak.
-   */
+  /** Called for each new stream. A reset flood does not raise the peak, so it earns no tokens. */
   onOpened(openStreams: number): void {
     if (openStreams <= this.peakStreams) return;
     this.peakStreams += 1;

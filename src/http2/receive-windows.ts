@@ -46,7 +46,7 @@ export class ReceiveWindows {
   /** The bytes received since the last update of the connection window. */
   private receivedBytes = 0;
   private idleMs = 0;
-  /** Whether the narrowing was complete at the last tick. */
+  /** Whether the window was fully narrowed, with no overdraft left, at the last tick. */
   private wasRepaid = false;
 
   constructor(writer: FrameWriter, budget: WindowBudget) {
@@ -64,7 +64,7 @@ export class ReceiveWindows {
     this.writer.windowUpdate(0, CONNECTION_WINDOW_BYTES - WINDOW_BYTES);
   }
 
-  /** The window of the connection always reopens, so that no stream can block another. */
+  /** The connection window is always replenished, so that no stream can block another. */
   onData(bytes: number): void {
     this.receivedBytes += bytes;
     if (this.receivedBytes < CONNECTION_WINDOW_BYTES / 4) return;

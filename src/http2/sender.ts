@@ -15,7 +15,7 @@ import type { Queued, StreamState } from "./stream.ts";
 
 /** Below this much pending output, small response parts bypass the queue if no stream is queued. */
 const DIRECT_BYTES_MAX = 64 * 1024;
-/** The maximum size of one write, and so the most that a small response waits behind. */
+/** The maximum size of one write, which bounds how long a small response is delayed. */
 export const WRITE_BYTES_MAX = 256 * 1024;
 
 export interface SenderOptions {

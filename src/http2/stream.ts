@@ -22,7 +22,7 @@ export interface Stream {
   handler: StreamHandler;
   readonly isRequestComplete: boolean;
   readonly isClosed: boolean;
-  /** Whether the client has used a wide window to send more than `openWindow` allowed. */
+  /** Whether the client used the larger initial window to send more than `openWindow` allowed. */
   readonly isOverdrawn: boolean;
   /**
    * Lets the client send at least `bytes` more, and tops up the default window of 64 KiB if half of
@@ -77,7 +77,9 @@ export class StreamState implements Stream {
   /** A part of the response has been sent. */
   hasResponded = false;
   receivedBytes = 0;
-  /** Counted from the default window, so it is negative if the stream is overdrawn. */
+  /**
+   * Measured against the default window, so it is negative if the client has sent more than that.
+   */
   receiveWindow = WINDOW_BYTES;
   /** The send window minus SETTINGS_INITIAL_WINDOW_SIZE, which can change. */
   sendCredit = 0;

@@ -42,7 +42,7 @@ export function bytesOfHex(text: string): Uint8Array {
 const TWO_32 = 0x1_0000_0000;
 const GROWTH_MIN = 64;
 const POOL_BYTES = 64 * 1024;
-/** Only arrays that fit this many times into a shared buffer are pooled. */
+/** An array is pooled only if a shared buffer can hold at least this many of its size. */
 const POOL_PARTS_MIN = 16;
 /** Strings up to this length are copied character by character. */
 const SHORT_CHARS = 32;
@@ -223,7 +223,7 @@ export class ByteWriter {
   }
 
   private grow(count: number): void {
-    // A few small fields usually follow a large one.
+    // Leaves spare capacity, because a few small fields usually follow a large one.
     const grown = this.allocate(Math.max(this.buffer.length * 2, this.used + count + GROWTH_MIN));
     grown.set(this.buffer.subarray(0, this.used));
     this.buffer = grown;

@@ -28,8 +28,8 @@ export type Reducer = (bytes: Uint8Array, seed: number) => Uint8Array;
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   /**
-   * For each of `count` bytes from `target` on, XORs the bytes at DISTANCES before its counterpart
-   * from `source + GAP_BYTES` on. Rounds `count` up to whole vectors.
+   * Sets `count` bytes from `target` on. Each is XORed with the bytes at DISTANCES before the
+   * matching byte from `source + GAP_BYTES` on. `count` is rounded up to whole vectors.
    */
   readonly divide: (source: number, target: number, count: number) => void;
 }
@@ -70,7 +70,7 @@ function instantiate(): Exports | null {
   try {
     return new engine.Instance(new engine.Module(moduleBytes())).exports;
   } catch {
-    // There are no vector instructions, or the address space of the process is limited.
+    // WebAssembly SIMD is unavailable, or the process's address space is limited.
     return null;
   }
 }

@@ -13,7 +13,7 @@ export type RequestGuard = Omit<Guard, "critical">;
 const SLICES_MS = 2;
 /** The maximum number of slices per iteration. With a simulated clock, this is the only limit. */
 const SLICES_MAX = 64;
-/** The time budget for inline work per iteration. */
+/** The time budget per iteration for work that runs immediately instead of in a slice. */
 const INLINE_MS = 20;
 
 /**
@@ -33,7 +33,10 @@ export class Scheduler {
   /** Raft's callbacks for the next iteration (`urgent`) and for the current one (`due`). */
   private readonly urgent: (() => void)[] = [];
   private due: (() => void)[] = [];
-  /** The number of deferred calls for the next iteration (`posted`) and still to run (`left`). */
+  /**
+   * How many deferred calls are scheduled for the next iteration (`posted`), and left in this one
+   * (`left`).
+   */
   private posted = 0;
   private left = 0;
   private slicesEndAt: number | null = null;

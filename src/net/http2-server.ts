@@ -45,7 +45,10 @@ const LIMITS: Http2Limits = {
 const NON_GRPC_STREAMS_MAX = 4_096;
 /** How long a connection without valid TLS has to send a non-gRPC request before it is closed. */
 const REFUSED_MS = 500;
-/** How much is read from a held connection. A client's first request is much smaller. */
+/**
+ * The read limit for a connection that waits for the node to start. A first request is much
+ * smaller.
+ */
 const HELD_BYTES_MAX = 16 * 1024;
 /** The memory overhead of one input chunk. */
 const CHUNK_BYTES = 200;
@@ -113,7 +116,10 @@ export class Http2Server {
     this.#sessions.shutDown();
   }
 
-  /** Captures no connection, because startup can take hours while clients keep reconnecting. */
+  /**
+   * This callback must not capture a connection: startup can take hours while clients keep
+   * reconnecting.
+   */
   readonly #releaseNext = (): void => this.#waiting.values().next().value?.();
 
   #serve(socket: Socket): void {

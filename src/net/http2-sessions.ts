@@ -121,7 +121,7 @@ class Session {
     this.#socket = socket;
     this.#options = options;
     socket.on("data", (chunk: Buffer) => this.guarded(() => this.#receive(chunk, "inline")));
-    // HTTP/2 has no half-closed connections: the client could not open its windows.
+    // Close on end of input, because a half-closed client can no longer send WINDOW_UPDATE.
     socket.on("end", () => socket.destroy());
     socket.resume();
   }

@@ -33,7 +33,7 @@ interface Parser {
 const LINES = Symbol("header lines");
 let collectLines: Parser[number] | undefined;
 
-/** Captures no connection, because Node.js reuses parsers. */
+/** This function must not capture a connection, because Node.js reuses parsers. */
 function emitLines(this: Parser, lines: string[], url: string): void {
   collectLines?.call(this, lines, url);
   this.socket?.emit(LINES, this._headers, this._url);

@@ -155,14 +155,14 @@ class Pipeline {
   #scheduleNext(): void {
     const { inFlightMax, scheduler } = this.#context;
     if (this.#isQueued || this.#waiting.length === 0 || this.#inFlight >= inFlightMax) return;
-    // One request at a time, so that the connections take turns.
+    // Starts one request per slice, so that connections are served round-robin.
     this.#isQueued = true;
     scheduler.defer("a request that has waited", () => this.#beginNext());
   }
 
   /**
-   * Releases the queue slots only after the close. Otherwise one connection could use them all in
-   * one turn.
+   * Releases the queue slots only after the close, so that one connection cannot reuse them
+   * repeatedly in one turn.
    */
   #dropQueued(): void {
     const { length } = this.#waiting.splice(0);

@@ -117,7 +117,7 @@ class StreamSocket extends Duplex {
 
   override _destroy(error: Error | null, done: Done): void {
     this.setTimeout(0);
-    // The client may repeat a request that the server has not read.
+    // REFUSED_STREAM lets the client retry a request that the server has not read.
     const code = this.readableDidRead ? ErrorCode.internal : ErrorCode.refusedStream;
     if (!this.#hasEnded || this.writableLength > 0) this.#stream.reset(code);
     done(error);

@@ -12,7 +12,7 @@ export function announceReady(isReady: () => boolean, log: Pick<Log, "info" | "w
   const stop = nodeClock.every(CHECK_MS, () => {
     if (!isReady()) return;
     stop();
-    // Installers and test harnesses wait for this line of etcd.
+    // etcd's log line, which installers and test harnesses wait for.
     log.info("ready to serve client requests");
     notifySystemd("serving", log);
   });

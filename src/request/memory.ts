@@ -57,13 +57,15 @@ export class MemoryBudget {
   readonly #limits: MemoryLimits;
   readonly #pools: Readonly<Record<Pool, FairShares>>;
   readonly #holders = new TransientSet<Reservation>();
-  /** The requests that hold memory and wait for no more, so they can finish unaided. */
+  /**
+   * The requests that hold memory and are not waiting for more, so they will eventually release it.
+   */
   readonly #working = new TransientSet<Reservation>();
   /** The waiters of each address, oldest ticket first. Empty queues are removed. */
   readonly #queues = new Map<string, Waiter[]>();
   /** The streams that wait for room, with their addresses. */
   readonly #paused = new Map<() => void, string>();
-  /** The addresses that found no room for buffers since the last eviction. */
+  /** The addresses that were denied buffer memory since the last eviction. */
   readonly #refused = new Set<string>();
   readonly #shared = new TransientMap<Uint8Array, Set<SharedBytes>>();
   #tickets = 0;
@@ -194,7 +196,7 @@ export class MemoryBudget {
     }
   }
 
-  /** If no request is working, the oldest proceeds even without room, so there is no deadlock. */
+  /** If every request is waiting for memory, the oldest proceeds anyway, to avoid a deadlock. */
   #nextWaiter(): Waiter | null {
     let oldest: Waiter | null = null;
     for (const [client, [first]] of this.#queues) {
@@ -249,8 +251,7 @@ export class MemoryBudget {
   }
 
   /**
-   * Evicts stalled requests, but never from an address that holds less than the one that needs
-   * memory.
+   * Evicts stalled requests, but only from addresses that hold at least as much as the waiting one.
    */
   #evict(pool: Pool, clients: readonly string[]): void {
     if (clients.length === 0) return;

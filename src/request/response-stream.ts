@@ -43,7 +43,7 @@ interface Unsent extends SharedBytes {
 const UNSENT_BYTES_MAX = 128 * 1024;
 /** The memory of a queued part besides its bytes. */
 const PART_BYTES = 128;
-/** The share of a body's memory in which encoded pieces are kept until the length is known. */
+/** The fraction of a body's reservation that caches encoded pieces while its length is measured. */
 const KEPT_SHARE = 2 / 3;
 
 export class ResponseStream {

@@ -1,11 +1,11 @@
 /**
  * The boundary around every request, whatever its protocol. `runRequest` admits the request, and
- * its scope then carries its deadline and its memory. An unexpected exception fails that request
- * alone: only the replicated core and the disk may stop the process.
+ * its scope then tracks its deadline and memory. An unexpected exception fails only that request:
+ * only the replicated core and the disk may stop the process.
  *
- * A scope has five verbs for memory: `reserve` before an allocation, `retain` for old data of the
- * store, `release` to undo both, `buffer` for data that exists already, and `keep` for long-lived
- * state.
+ * Memory is accounted with five methods: `reserve` before an allocation, `retain` for old store
+ * data that the request pins, `release` to undo both, `buffer` for data that is already allocated,
+ * and `keep` for long-lived state.
  */
 import type { Millis } from "../lib/clock.ts";
 import type { Scheduler } from "../lib/scheduler.ts";

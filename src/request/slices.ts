@@ -21,10 +21,7 @@ export async function takeTurn(scheduler: Scheduler, call: Call, bytes = 0): Pro
   if (error !== null) throw error;
 }
 
-/**
- * Runs the first slice immediately, and schedules the others. Call it after the read's turn has
- * begun.
- */
+/** Runs the first slice immediately, and schedules the others. Await `takeTurn` first. */
 export async function inSlices<Result>(
   scheduler: Scheduler,
   call: Call,
@@ -51,7 +48,7 @@ export function checkEstimate({ scope }: Call, bytes: number, errorOf = noMemory
 }
 
 /**
- * Without a client timeout, the scope's deadline is later than the call's, and applies to queuing.
+ * If the client set no timeout, the scope's deadline is later than the call's, and limits queuing.
  */
 function deadlineOf({ deadline, scope }: Call): Call["deadline"] {
   const later = scope?.deadline ?? deadline;

@@ -57,7 +57,7 @@ export async function openNode(
   context: Context,
 ): Promise<{ readonly parts: Parts; readonly peerEvents: PeerEvents }> {
   const { log, requests } = context;
-  // From here on the name is the id of the node, which can differ from the name in the settings.
+  // From here on, `config.name` is the node id, which can differ from the configured name.
   const config = { ...fitToResources(context.config, disk.space()), name: self.id };
   const peerRegistry = await openPeerRegistry(disk, log);
   const random = new Prng(randomBytes(16).toString("hex"));
@@ -135,8 +135,8 @@ function onStatus(
 
 /**
  * The last log index before the cluster's first election, or 0 unless it was just restored. A
- * restored founder has a snapshot but no recorded peers, and a revision bump may follow the
- * snapshot.
+ * restored node is recognized by having a snapshot but no recorded peers. A revision bump may
+ * follow the snapshot.
  */
 function foundedAt(parts: Pick<Parts, "self" | "peerRegistry" | "opened" | "store">): number {
   const { self, peerRegistry, opened, store } = parts;

@@ -67,7 +67,7 @@ export function unrecoverableError({
   opened,
 }: Omit<RecoveryParts, "disk">): StorageError | null {
   const { voters } = opened.node.status().configuration;
-  // Require both counts to be 2. If they differ, one is stale, and the cluster may have grown.
+  // Both voter counts must be 2. If they differ, one is stale, and the cluster may have grown.
   const isOneOfTwo = voters.length === 2 && voters.includes(self.id) && self.voters === 2;
   if (!self.joined || self.since !== null || !isOneOfTwo) return null;
   return new StorageError(
@@ -86,7 +86,7 @@ export function endRecovery(
 ): void {
   const since = must(now.recoveredIndex, "a recovery ends at an entry");
   opened.wal.write(null, () => {
-    // Meanwhile, the node may have learned of another loss.
+    // The node may have detected another data loss while it waited.
     const { isRecovering, isRolledBack } = opened.node.status();
     if (isRecovering || isRolledBack) return;
     self.change(disk, { since }, () => {
@@ -98,7 +98,9 @@ export function endRecovery(
   });
 }
 
-/** Opens the peer registry. A damaged registry is replaced, since each peer has its own. */
+/**
+ * Opens the peer registry. A damaged one is replaced, because the other nodes keep the same data.
+ */
 export async function openPeerRegistry(disk: Disk, log: Log): Promise<PeerRegistry> {
   try {
     return new PeerRegistry(disk);

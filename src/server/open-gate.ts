@@ -20,7 +20,7 @@ interface Options {
 
 /** Requests queue for this many election timeouts, and then fail with the reason for the wait. */
 const QUEUE_ELECTIONS = 4;
-/** One probe can fail while a busy process opens its connections. */
+/** More than one, because a single probe can fail while a busy process opens its connections. */
 const FAILED_PROBES_MIN = 2;
 
 export function openGate(gate: Gate, parts: Parts, options: Options): void {
@@ -45,8 +45,8 @@ export function openGate(gate: Gate, parts: Parts, options: Options): void {
       const isRetired = gate.quarantined !== null || gate.removed !== null;
       if (isCaughtUp || !(isAlone || isRetired) || mayLackPermissions(parts)) return;
     }
-    // The probe continues after the gate has opened, as a peer may reveal a rollback later.
-    // From then on, only catching up with a leader opens it again.
+    // Probing continues after the gate opens, because a peer may reveal a rollback later. After a
+    // rollback, the gate reopens only once the node has caught up with a leader.
     mayLackData ||= !hasRestoredState(opened);
     if (!mayLackData) return open();
     gate.waitsFor = "a leader, as this node may lack data that it has served before";
@@ -72,15 +72,16 @@ function queueRequests(gate: Gate, defer: (run: () => void) => void, timeoutMs: 
   gate.whenStarted(release);
 }
 
-/** After a crash, an unapplied auth command in the log may have been in effect before. */
+/** After a crash, an auth command that is not reapplied yet may already have been in effect. */
 function mayLackPermissions({ opened, store }: Parts): boolean {
   if (opened.commit?.isFinal === true && !isReplaying(opened)) return false;
   return unappliedCommands(opened.raft).some((command) => store.typeOf(command) === "auth");
 }
 
 /**
- * The first command of a new cluster sets its id. The leader may have failed before it proposed
- * one, so this node proposes a command without effect. Resolves to false if the node stops first.
+ * Makes sure that a new cluster has its id, which the first command sets. The leader may have
+ * failed before proposing one, so this node proposes a no-op command. Resolves to false if the node
+ * stops first.
  */
 async function settleClusterId(parts: Parts, { config, jobs }: Options): Promise<boolean> {
   const { service, leaders } = parts;

@@ -19,13 +19,15 @@ import { flagOf } from "../config/settings.ts";
 
 const MARKER_TEXT = "Data of Quorate 0.1.0. Delete this file to require TLS or --insecure.\n";
 
-/** Commands that 0.1.0 did not have. Every later cluster or restore starts with one of them. */
+/**
+ * Command types that 0.1.0 lacked. The log of any later cluster or restore starts with one of them.
+ */
 const LATER_COMMANDS: ReadonlySet<string> = new Set(["quota", "format", "bump"]);
 
 /**
  * Call this before any port opens. Throws ConfigError if the node needs `--insecure`. A directory
- * without a reserve file may be from 0.1.0, which only its data can confirm. The returned function
- * checks that once the data is loaded, and rejects with StartError.
+ * without a reserve file may be from 0.1.0, but that can be confirmed only after its data is
+ * loaded. The returned function performs that check, and rejects with StartError.
  */
 export function checkOpenPorts(config: Config): (parts: Parts, log: Log) => Promise<void> {
   const problem = missingTlsMessage(config);

@@ -91,7 +91,8 @@ async function helloReply(
   const { from, incarnation } = sender;
   const isProven = await target.proofs.verify(sender);
   const knowsAnother = () => (peerRegistry.incarnationOf(from) ?? incarnation) !== incarnation;
-  // A new data directory that reuses an active name cannot be verified, but is told why.
+  // A new data directory that reuses an active name cannot be verified, but still gets an
+  // explanation.
   if (!isProven && !(knowsAnother() && target.isInUse(sender))) return null;
   // The sender relies on the response, so persist its incarnation first. Only verified members are
   // recorded.

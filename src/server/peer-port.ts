@@ -80,7 +80,7 @@ function peerServer(parts: Parts, context: Context, activation: Activation): Pee
     urlsOf: (peer) => peers.urlsOf(peer),
     requests,
     onStream(from) {
-      // Scripts that start etcd wait for this line.
+      // etcd's log line, which startup scripts wait for.
       if (config.logsEtcdMessages)
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
     },

@@ -13,7 +13,7 @@ import type { Parts } from "./parts.ts";
 
 /** What the operator can do about a refusal. */
 const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
-  // Both nodes log this, as neither can know which of them is the new one.
+  // Both nodes log this, because neither can tell which cluster is the newer one.
   CLUSTER_MISMATCH: "one side was recreated without the other, or restored from another backup",
   NAME_IN_USE: "stop the other process; if it has exited, this node will be admitted soon",
   WRONG_INCARNATION: "stop the other process; if it is gone, remove this member and join it again",

@@ -38,9 +38,9 @@ const ANY_PURPOSE = "2.5.29.37.0";
 const SEQUENCE = 0x30;
 
 /**
- * The PEM text that makes OpenSSL end a chain at this authority, as Go does. It otherwise demands
- * a self-signed root. The servers of Node.js do not pass on `allowPartialTrustChain`, so this is a
- * "TRUSTED CERTIFICATE": the certificate, followed by the purposes that it is trusted for.
+ * Returns PEM that makes OpenSSL accept this CA as a trust anchor, as Go does, instead of requiring
+ * a self-signed root. Node.js servers ignore `allowPartialTrustChain`, so this uses a "TRUSTED
+ * CERTIFICATE" block: the certificate, followed by the purposes that it is trusted for.
  */
 export function trustAnchor(authority: X509Certificate): string {
   const usages: readonly string[] = authority.keyUsage ?? [ANY_PURPOSE];

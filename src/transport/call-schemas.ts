@@ -59,9 +59,9 @@ export const helloReply = tuple(
     name: nodeId,
     /** The replying node has a new data directory, and was never in a cluster. */
     fresh: bool,
-    /** The replying node knows the caller with another data directory. */
+    /** The replying node has recorded a different incarnation for the caller. */
     knowsAnother: bool,
-    /** Time since the last request from that other directory; null if none since startup. */
+    /** Milliseconds since that other incarnation's last request; null if none since startup. */
     silentMs: nullable(uint),
     /** The replying node's URL. Validated, because it ends up in response headers. */
     clientUrl: checked(text, isClientUrl, "not a URL"),
@@ -82,7 +82,10 @@ export const snapshotChunk = checked(
 
 export const chunkReply = tuple(
   variants({
-    /** The receiver wants the data from `offset` on. An offset at the file's end means complete. */
+    /**
+     * Requests the data from `offset` on. An offset at the end of the file means that it is
+     * complete.
+     */
     want: fields({ offset: uint }),
     /**
      * The sender is no longer the leader, or the receiver needs no snapshot or lacks disk space.

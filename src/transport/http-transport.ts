@@ -56,7 +56,7 @@ export function transportLimits({
   heartbeatMs,
   electionMs,
 }: Pick<RaftOptions, "heartbeatMs" | "electionMs">): TransportLimits {
-  // The transport must not give up on a link that is still fast enough for Raft.
+  // Long enough that the transport never times out on a link that is fast enough for Raft.
   const timeoutMs = Math.max(10 * heartbeatMs, electionMs);
   const { peerMs, transferMs } = timeoutsFor(electionMs);
   return {
@@ -64,7 +64,7 @@ export function transportLimits({
     messageTimeoutMs: timeoutMs,
     callTimeoutMs: peerMs,
     outbox: { messages: 1024, bytes: 2 * MESSAGES_BODY_BYTES_MAX },
-    batchBytesMax: 1024 * 1024, // A heartbeat waits for one batch at most.
+    batchBytesMax: 1024 * 1024, // Bounds how long a heartbeat waits behind a batch.
     backoffMinMs: heartbeatMs / 2,
     backoffMaxMs: 2 * heartbeatMs,
     callConnectionsMax: 16,

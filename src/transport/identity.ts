@@ -57,12 +57,12 @@ export const REFUSALS = {
   UNKNOWN_MEMBER: 403,
   WRONG_INCARNATION: 410,
   /**
-   * The sender has an older copy of a data directory, and the node with the newer one is running.
+   * The sender runs on an older copy of a data directory, while the original node is still running.
    */
   NAME_IN_USE: 409,
   /** The data directory was replaced by an older copy of it. */
   OLDER_COPY: 410,
-  /** The sender was a member, and cannot be one again. */
+  /** The sender was removed from the cluster, and cannot rejoin with this data directory. */
   REMOVED: 410,
   /** The cluster is still recording the incarnation. The sender can try again. */
   INCARNATION_PENDING: 503,
@@ -70,7 +70,7 @@ export const REFUSALS = {
 
 export type RefusalCode = keyof typeof REFUSALS;
 
-/** `text` is a predicate whose subject is the rejecting node, such as "is also named n1". */
+/** `text` completes a sentence about the rejecting node, such as "is also named n1". */
 export interface Refusal {
   readonly code: RefusalCode;
   readonly text: string;

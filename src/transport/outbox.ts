@@ -57,9 +57,9 @@ export class Outbox {
   }
 
   /**
-   * A heartbeat replaces a queued heartbeat of its term in place, so that a slow peer does not
-   * delay it repeatedly. A commit removes a queued commit, and goes behind the appends that it
-   * commits. Returns whether the message is now queued.
+   * Coalesces messages. A heartbeat replaces a queued heartbeat of the same term in place, so that
+   * a slow peer cannot delay it repeatedly. A commit drops any queued commit, and is queued after
+   * the appends that it covers. Returns whether the message is now queued.
    */
   #supersede(message: Message): boolean {
     const { type, term } = message;

@@ -75,7 +75,7 @@ export const PEER_CALLS = {
     request: sealed(schemas.digestRequest),
     reply: sealed(schemas.digestReply),
   }),
-  /** Asks a node who it is, and what it knows about the sender. */
+  /** Requests a node's identity, and what it has recorded about the sender. */
   hello: call({
     path: "/raft/v1/hello",
     bytesMax: KIB,

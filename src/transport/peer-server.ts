@@ -60,7 +60,7 @@ export interface PeerServerLimits {
   readonly connectionsMax: number;
 }
 
-/** Ten peers need half of these. The rest allows for old connections that are still open. */
+/** The connection limit. Ten peers use half of it, and the rest allows for stale connections. */
 export const PEER_CONNECTIONS_MAX = 512;
 
 export function peerServerLimits(electionMs: number): PeerServerLimits {
@@ -237,13 +237,15 @@ function admit(
 function admitAnybody({ raw: { socket }, headers }: FastifyRequest): Sender | Refusal {
   const sender = checkConnection(socket) ?? checkSender(headers);
   if ("code" in sender) return sender;
-  // Ignore known URLs: an existing member with the same name would be a different node.
+  // Does not check against known URLs, because an existing member with this name is a different
+  // node.
   return checkCertificate(socket, sender, { urlsOf: () => [] }) ?? sender;
 }
 
 /**
- * Most rejected nodes still get a hello reply, which explains why. Two do not: a removed node,
- * which must not start again, and a rolled-back node, which must not vote unless it is recovering.
+ * Most rejected nodes still get a hello reply that explains the rejection. The exceptions are a
+ * removed node, which must not start again, and a rolled-back node, which must not vote unless it
+ * is recovering.
  */
 function isFinal({ code }: Refusal, { since }: Sender): boolean {
   return code === "REMOVED" || code === "OLDER_COPY" || (code === "NAME_IN_USE" && since !== null);

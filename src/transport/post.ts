@@ -94,8 +94,8 @@ class Exchange implements Dispatcher.DispatchHandler {
 
   /** Called just before the first byte is written. */
   onRequestStart(controller: Dispatcher.DispatchController): void {
-    // The deadline passed while the request waited for a connection, or undici sends it again.
-    // An error thrown here withdraws the request; `abort` would also close the connection.
+    // Either the deadline passed while the request waited for a connection, or undici is retrying
+    // it. Throwing here withdraws the request, whereas `abort` would also close the connection.
     if (this.#settled || this.#controller !== null) throw new Error("withdrawn");
     this.#controller = controller;
   }

@@ -59,7 +59,7 @@ export class SnapshotStream {
   }
 
   start(): void {
-    // Only a bug can reject it. An unhandled rejection ends the process, as it should.
+    // Rejects only on a bug, and the unhandled rejection then exits the process.
     void this.#run().then((ok) => this.#finish(ok));
   }
 

@@ -78,7 +78,8 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     return reply;
   });
   app.addHook("preClose", async () => {
-    // Close idle connections: a refused connection has a definite outcome, but a 503 does not.
+    // Close idle connections, because a refused connection has a definite outcome and a 503 does
+    // not.
     app.server.closeIdleConnections();
     await Promise.all([...served].map((stream) => stream.drain()));
     for (const socket of open) socket.destroy();
@@ -123,7 +124,8 @@ class ServedStream {
       // The members may have changed since the last chunk.
       const isAdmitted = checkMember(this.#sender, admission) === null;
       for (const frame of this.#frames.read(chunk)) {
-        // A sender whose ping is refused closes the stream without waiting for its calls.
+        // Pings are still served while draining, or the sender would close the stream and lose its
+        // pending calls.
         if (isAdmitted && (!this.#isDraining || frame.kind === PING)) this.#serve(frame);
         // The sender waits for its responses, reconnects, and then learns why it was rejected.
         else writeFrame(this.#socket, { kind: REFUSED, id: frame.id, body: EMPTY });
@@ -141,7 +143,8 @@ class ServedStream {
     if (kind === PING) return reply(null);
     const call = CALLS.get(kind);
     if (call === undefined) throw new MalformedError(`unknown request ${kind}`);
-    // All versions treat an empty reply as an unknown outcome, and REFUSED as not applied.
+    // Sends an empty reply, which all versions treat as an unknown outcome. REFUSED would mean not
+    // applied.
     const fail = (error: Error) => {
       if (error instanceof MalformedError) this.#socket.destroy();
       else reply(null);

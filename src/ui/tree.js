@@ -31,7 +31,7 @@ async function readFolder(wanted, signal) {
     return await listKeys({ ...wanted, limit: PAGE, isGrouped: true }, signal);
   } catch (error) {
     if (wanted.prefix !== "" || error.code !== "PERMISSION_DENIED") throw error;
-    // A user who cannot read all keys sees what the user's roles permit.
+    // A user who cannot read all keys sees only the ranges that their roles grant.
     const { items, rangeCount } = await readableKeys(signal);
     const start = wanted.from ?? 0;
     const next = start + PAGE < items.length ? start + PAGE : null;

@@ -113,7 +113,8 @@ export class CatchUp {
     for (const watcher of unsynced) {
       const { cursor, partial } = watcher;
       if (partial !== null || cursor < slice.from || cursor > slice.to) continue;
-      // Over the encoding budget, only watchers whose events are already encoded are served.
+      // Once the encoding budget is spent, only watchers whose events are already encoded are
+      // served.
       const isCheap = turn.encoded < limits.sliceBytes || isEncoded(watcher, turn);
       const isRead = some?.has(watcher.group) ?? true;
       if (isRead && turn.count < limits.writesPerTurn && isCheap) this.#send(watcher, slice, turn);
@@ -124,7 +125,7 @@ export class CatchUp {
       this.#groupsMax = null;
   }
 
-  /** Selects the groups to read the history after `revision` for; null means all. */
+  /** Selects the groups for which the history after `revision` is read; null means all. */
   #selectGroupsAt(revision: number): ReadonlySet<WatcherGroup> | null {
     if (this.#groupsMax === null) return null;
     const some = new Set<WatcherGroup>();
@@ -147,7 +148,9 @@ export class CatchUp {
     return next ?? oldest;
   }
 
-  /** Returns null if a revision has too many events for these groups. A lone group has no limit. */
+  /**
+   * Returns null if a revision has too many events for these groups. A single group has no limit.
+   */
   #read(from: number, some: ReadonlySet<WatcherGroup> | null): Slice | null {
     const { store, limits } = this.#context;
     const groups = some === null ? this.#context.groups : GroupIndex.of(some);

@@ -5,8 +5,8 @@ export interface WatchLimits {
   /** The minimum interval between two rounds of sending. The changes of a round share a write. */
   readonly roundMs: number;
   /**
-   * The interval after a round is this time for each message sent, up to `roundMsMax`. Batching
-   * more events into a message is much cheaper for both the node and its clients.
+   * The delay added after a round per message sent, up to `roundMsMax`. Batching more events into a
+   * message is much cheaper for both the node and its clients.
    */
   readonly messageMs: number;
   readonly roundMsMax: number;
@@ -40,12 +40,12 @@ export const watchLimits: WatchLimits = {
   // A single load balancer in front of all clients can hold 10,000 of these.
   watchersMax: 11_000,
   roundMs: 10,
-  // Several times the cost of a message, so that most of the time is left for other work.
+  // Several times the cost of sending a message, so that watches use a small share of the CPU.
   messageMs: 0.1,
   roundMsMax: 30,
   // These writes take a few milliseconds, which does not delay heartbeats.
   writesPerTurn: 500,
-  // If this is less than the node applies in one turn, a watcher might never catch up.
+  // Must be at least the number of changes applied per turn, or a watcher might never catch up.
   sliceChanges: 1_000,
   // Collecting this many takes a few milliseconds.
   eventsMax: 50_000,

@@ -37,7 +37,7 @@ export interface PrepareOptions {
   readonly files?: DurableFiles;
 }
 
-/** More repairs than any directory needs. Ends the loop if another process keeps undoing them. */
+/** Bounds the repair loop, in case another process keeps undoing the repairs. */
 const REPAIRS_MAX = 8;
 
 /**

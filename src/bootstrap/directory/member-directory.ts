@@ -47,7 +47,7 @@ export interface MemberPaths {
   readonly etcd: EtcdPaths;
   /** etcd's files after `retireEtcdData`. A log outside `member/` stays on its own disk. */
   readonly retired: EtcdPaths;
-  /** etcd's directory `snap`, and later the guard. */
+  /** etcd's `snap` directory. After retirement, the guard file that stops etcd takes its place. */
   readonly snap: string;
   readonly layoutFile: string;
   /** Exists while `retireEtcdData` is unfinished. */
@@ -83,7 +83,10 @@ function isMovable({ member, wal }: EtcdPaths): boolean {
 }
 
 export interface RetireOptions {
-  /** Called once etcd can no longer start. If it throws, nothing is moved and etcd can start. */
+  /**
+   * Called after etcd is blocked from starting. If it throws, the block is undone and nothing
+   * moves.
+   */
   readonly verify?: () => void;
   readonly files?: DurableFiles;
 }
@@ -123,7 +126,7 @@ export function hasGuard({ snap }: MemberPaths): boolean {
 }
 
 function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void): void {
-  // An earlier conversion may have left these.
+  // Remove any leftovers of an earlier conversion.
   for (const path of [paths.retired.member, paths.retired.wal]) {
     if (existsSync(path)) files.rename(path, unusedPath(path));
   }
@@ -131,7 +134,8 @@ function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void)
     checkEtcdIsStopped(paths);
     verify?.();
   };
-  // The first check avoids blocking the WAL of a running etcd. The second closes the race.
+  // Check twice: before blocking the WAL, to spare a running etcd, and after, in case one just
+  // started.
   check();
   if (existsSync(dirname(paths.etcd.wal))) {
     files.mkdir(paths.etcd.wal);
@@ -151,7 +155,7 @@ function retireDatabase(paths: MemberPaths, files: DurableFiles): void {
     // After a crash, a failed start of etcd may have created `snap` again.
     files.rename(paths.snap, unusedPath(dirname(paths.retired.database)));
   } catch (error) {
-    // A mount point can never be moved, so etcd must remain able to start.
+    // A mount point cannot be moved, so the retirement is undone and etcd stays usable.
     const { code } = error as NodeJS.ErrnoException;
     if (code === "EBUSY" || code === "EXDEV") files.remove(paths.walBlocker);
     throw error;

@@ -1,8 +1,8 @@
 /**
  * Moves a node's files from the top of the data directory into `member/quorate`.
  *
- * The files move one at a time, and no version may start on a part of them. So the identity is
- * first replaced by a tombstone that earlier versions refuse, and the tombstone is removed last.
+ * The files move one at a time, and no version must start on a partial set. So the identity file is
+ * first replaced by a tombstone that earlier versions reject, and the tombstone is removed last.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +16,9 @@ import { isNodeFile } from "./file-names.ts";
 import { ORIGIN_FILE } from "./old-conversion.ts";
 import { LAYOUT_VERSION } from "./startup-decision.ts";
 
-/** The identity in `member/quorate`, until all other files have arrived. */
+/**
+ * The temporary name of the identity file in `member/quorate`, until all other files have moved.
+ */
 const STAGED_IDENTITY = `${IDENTITY_FILE}.migrating`;
 /** The directory in `member/` for files that are no longer used. */
 export const SUPERSEDED = "superseded";
@@ -37,7 +39,7 @@ export function migrationIn(paths: MemberPaths): "migrating" | "abandoned" | nul
 
 /** Requires the locks of both directories. It is idempotent. */
 export function migrate(paths: MemberPaths, files: DurableFiles): void {
-  // An unfinished conversion may have left these.
+  // Remove any leftovers of an unfinished conversion.
   if (!existsSync(paths.layoutFile) && !hasGuard(paths)) {
     for (const name of new ReadOnlyNodeDisk(paths.quorate).list())
       files.remove(join(paths.quorate, name));

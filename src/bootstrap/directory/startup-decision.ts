@@ -41,7 +41,7 @@ export interface DirectoryContents {
 export type OldConversion =
   /** The node has not served a client, so etcd's data is still the current data. */
   | "unfinished"
-  /** etcd's data is what was converted, or has been deleted. */
+  /** etcd's data is unchanged since the conversion, or has been deleted. */
   | "unchanged"
   /** etcd's data was restored from a snapshot, and etcd has not run on it. */
   | "restored"
@@ -64,7 +64,7 @@ export type Repair =
   | "unblock-etcd"
   /** Moves the files at the top into `member/quorate`. */
   | "migrate"
-  /** Moves the files at the top away, as `member/` supersedes them. */
+  /** Moves the top-level files aside, because `member/` supersedes them. */
   | "set-aside";
 
 export type Refusal =
@@ -114,7 +114,8 @@ function decideAtTop(
   { foreignFile }: DirectoryContents,
   settings: StartupSettings,
 ): Decision {
-  // A node that started empty beside other data would look ready, but have no keys.
+  // Refuse to start empty next to another program's data: the node would look ready but have no
+  // keys.
   if (files !== "complete" && foreignFile !== null) return refuse("foreign-file");
   return decideStart(files, "top", settings);
 }
@@ -143,7 +144,7 @@ function decideInMember(contents: DirectoryContents, settings: StartupSettings):
     return contents.isSwapping ? { action: "convert" } : decideStart(files, "member", settings);
   }
   if (layout === null && etcd === "log-only") return refuse("etcd-log-only");
-  // Without the agreement of the other members, a conversion may lack acknowledged writes.
+  // A conversion that the other members never agreed to may lack acknowledged writes.
   if (layout === null && etcd === "none" && files !== "none") return refuse("etcd-data-gone");
   return repair("retire-etcd");
 }

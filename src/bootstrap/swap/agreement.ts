@@ -112,12 +112,12 @@ function refusalIn(own: SwapStatus, involved: readonly SwapStatus[]): Step | nul
     }
   }
   const failed = involved.find(({ stage }) => stage === "failed");
-  // A retired member cannot return to etcd, so it keeps waiting.
+  // A member whose etcd files are retired cannot fall back to etcd, so it keeps waiting.
   if (failed === undefined || own.stage === "retired") return null;
   return { type: "refuse", why: "failed", member: idOf(failed) };
 }
 
-/** Whether the two databases cannot result from the same log. */
+/** Whether the two databases differ in a way that the same Raft log cannot explain. */
 function contradicts(a: Report, b: Report): boolean {
   if (a.revision === b.revision) return a.keysHash !== b.keysHash;
   return a.revision > b.revision && a.applied <= b.applied;

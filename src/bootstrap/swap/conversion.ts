@@ -66,7 +66,7 @@ async function convert(disk: Disk, paths: MemberPaths, options: ConversionOption
 function resumedStatus(saved: SwapStatus | null, report: Report, isRetired: boolean): SwapStatus {
   const fresh = { report, stage: "waiting", plan: null } as const;
   if (saved === null || saved.plan === null) return fresh;
-  // The operator has put etcd's files back.
+  // The operator has restored etcd's files.
   if (saved.stage !== "prepared" && !isRetired) return fresh;
   const before = saved.report;
   const isSameLog =
@@ -75,7 +75,7 @@ function resumedStatus(saved: SwapStatus | null, report: Report, isRetired: bool
     comparePositions(before.last, report.last) === 0 &&
     // `--force-new-cluster` changes the members.
     before.members.map(({ id }) => id).join() === report.members.map(({ id }) => id).join();
-  // Without a leader, etcd can still apply entries that it already had.
+  // Even without a leader, etcd can apply entries that are already in its log.
   const isSameData = before.applied < report.applied || before.keysHash === report.keysHash;
   return isSameLog && isSameData ? { ...saved, report } : fresh;
 }

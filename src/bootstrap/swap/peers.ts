@@ -39,7 +39,7 @@ interface Local {
   readonly handlers: Pick<PeerHandlers, "swap" | "snapshot">;
 }
 
-/** A member that converts its data responds more slowly than usual, by this factor. */
+/** The timeout multiplier for calls, because a member that is converting data responds slowly. */
 const CALL_TIMEOUT_FACTOR = 3;
 
 /**

@@ -1,6 +1,6 @@
 /**
- * What a member knows during the swap from etcd. It saves this status in its data directory and
- * sends it to the other members, in both cases as JSON.
+ * A member's status during the swap from etcd. It is saved in the data directory and sent to the
+ * other members, in both cases as JSON.
  */
 import { z } from "zod";
 import { hexId } from "../../cluster/node-member-ids.ts";

@@ -186,7 +186,9 @@ export class Swap {
     await clearState(this.#data.disk);
   }
 
-  /** A member without the state is treated like one with a new data directory. */
+  /**
+   * A member that did not receive the initial state starts like a node with a new data directory.
+   */
   async #finish(plan: Plan, { hasState }: { readonly hasState: boolean }): Promise<void> {
     const { disk } = this.#data;
     const { report } = this.#status;

@@ -26,12 +26,12 @@ function mapped(type: FlagType, setting: Key | null, note = "") {
   return { use: "mapped", type, setting, note } as const;
 }
 
-/** The text of the flag is the value of the setting, without a translation. */
+/** The flag's value is copied to the setting unchanged. */
 function copied(type: FlagType, setting: Key, note = "") {
   return { use: "mapped", type, setting, note, isCopied: true } as const;
 }
 
-/** The flag is checked, and has no effect. */
+/** The flag is validated, but has no effect. */
 function accepted(type: FlagType, note: string) {
   return { use: "accepted", type, note } as const;
 }

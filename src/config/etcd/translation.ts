@@ -54,7 +54,7 @@ export class Translation {
     });
   }
 
-  /** Takes the text of the flag, if it is given, as the value of the setting. */
+  /** Copies the flag's value to the setting unchanged, if the flag is set. */
   copy(setting: Key, flag: Name): void {
     const given = this.get(flag);
     if (given !== null) this.settings.set(setting, given);

@@ -154,7 +154,9 @@ function serializeLock({ key, token, owner }: HeldLock) {
   return { token, owner, key: textOf(key) };
 }
 
-/** This is a header because earlier releases ignore it, but reject unknown fields in the body. */
+/**
+ * Sent as a header, because earlier releases ignore unknown headers but reject unknown body fields.
+ */
 function isPlaceKept(header: string | string[] | undefined): boolean {
   if (header === undefined || header === "true") return header !== undefined;
   throw invalid('Quorate-Keep-Place can only be "true"');

@@ -166,7 +166,7 @@ class FirstChangeListener implements ChangeListener {
     this.#finish = finish;
   }
 
-  /** Handles the timeout. `isAhead` means that the store has no revision after `since`. */
+  /** Handles the timeout. `isAhead` means that the store has not passed revision `since` yet. */
   onTimeout({ isAhead }: { readonly isAhead: boolean }): void {
     this.#isTimedOut = true;
     if (isAhead || this.#isCaughtUp) this.#finish(this.#unchangedUpTo);

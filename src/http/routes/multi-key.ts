@@ -136,7 +136,7 @@ async function waitForListChange(
   { call }: ListRequest,
 ): Promise<Unchanged | null> {
   const { prefix, since, from, start, end, revision, cursor } = query;
-  // Unlike `wait`, the header is ignored where it does not apply.
+  // Unlike the `wait` parameter, `Prefer: wait` is ignored if the request cannot wait.
   const canWait = since !== undefined && (from ?? start ?? end ?? revision ?? cursor) === undefined;
   const waitMs = query.wait ?? (canWait ? preferredWaitMs(request.headers) : 0);
   if (query.wait === undefined && waitMs === 0) return null;

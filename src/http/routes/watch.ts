@@ -144,7 +144,8 @@ function parseWatchRequest({ request, query }: RouteContext<WatchQuery>, target:
   const lastId = lastEventId(request.headers["last-event-id"]);
   return {
     selection: { ...target, kinds, withPrevious: prev },
-    // EventSource reconnects with the same URL, so Last-Event-ID wins. Null starts from now.
+    // Last-Event-ID overrides `since`, because EventSource reconnects with the same URL. Null means
+    // now.
     since: lastId ?? since ?? null,
     isResumed: lastId !== null,
   };

@@ -84,7 +84,7 @@ export function retireOnRemoval(
     parts.opened.node.retire();
     parts.service.onRemoved();
     if (!config.exitsWhenRemoved) return;
-    // Scripts wait for these lines of etcd.
+    // etcd's log lines, which scripts wait for.
     log.warn({ error: "the member has been permanently removed from the cluster" }, "server error");
     log.warn("data-dir used by this member must be removed");
     finish();

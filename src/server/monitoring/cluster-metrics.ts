@@ -61,7 +61,8 @@ export const CLUSTER_METRICS: MetricTable<Parts & { readonly hasBackups: boolean
     "The used part of the quota.",
     ({ store }) => store.usedBytes,
   ),
-  // Quorate has no fragmentation, and a smaller value would trigger etcd's alert for it.
+  // Equal to the total size: Quorate has no fragmentation, and a lower value would trigger etcd's
+  // alert.
   etcd_mvcc_db_total_size_in_use_in_bytes: gauge(
     "Equal to the total size.",
     ({ store }) => store.usedBytes,

@@ -1,5 +1,5 @@
 /** Creates a certificate authority, the certificates that it signs, and its revocation list. */
-import "reflect-metadata"; // First, since the next module needs it.
+import "reflect-metadata"; // Must be imported first, because the next module depends on it.
 import {
   AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
@@ -160,7 +160,7 @@ function newKeys(): Promise<Keys> {
   return webcrypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
 }
 
-/** Throws if the PEM holds another kind of key than `newKeys` makes. */
+/** Throws if the PEM holds a different key type than `newKeys` generates. */
 function importKeys(pem: string): Keys {
   const key = createPrivateKey(pem);
   return {

@@ -1,5 +1,5 @@
 /** Finds the certificates that a revocation list names. */
-import "reflect-metadata"; // First, since the next module needs it.
+import "reflect-metadata"; // Must be imported first, because the next module depends on it.
 import { PemConverter, X509Certificate, X509Crl } from "@peculiar/x509";
 import type { X509Certificate as NodeCertificate } from "node:crypto";
 
