@@ -80,7 +80,7 @@ test("a request times out if the response stalls midway", async () => {
   await expect(target.read("b").then(buffer)).rejects.toThrow();
 });
 
-test("a small backup is one PUT, which is repeated after two 503s", async () => {
+test("a small backup is uploaded in one PUT, which is retried after two 503s", async () => {
   const { target, seen } = await serve((_, response) => {
     response.writeHead(seen.length <= 2 ? 503 : 200).end();
   });
@@ -88,7 +88,7 @@ test("a small backup is one PUT, which is repeated after two 503s", async () => 
   expect(seen).toEqual(Array.from({ length: 3 }, () => "PUT /bucket/of/b"));
 });
 
-test("parts are numbered from 1, and the completion needs no Location", async () => {
+test("parts are numbered from 1, and the completion response may omit Location", async () => {
   const result = "CompleteMultipartUploadResult";
   const { target, seen } = await serve(multipart(`<${result}><Key>b</Key></${result}>`));
   await write(target, LARGE);
@@ -176,7 +176,7 @@ test("listing follows pagination", async () => {
   expect((await target.list()).map(({ name }) => name)).toEqual(names);
 });
 
-test("restore reports a name that is neither a prefix nor an object", async () => {
+test("restore reports an S3 path that is neither a prefix nor an object", async () => {
   const { url } = await serve((request, response) => {
     if (request.url?.includes("list-type")) return response.end(EMPTY_LIST);
     return response.writeHead(404).end("<Error><Code>NoSuchKey</Code></Error>");

@@ -20,7 +20,7 @@ import {
   prepare,
 } from "./member-dirs.ts";
 
-describe("the retirement of etcd", () => {
+describe("retiring etcd's data directory", () => {
   const etcdFiles = ({ database, wal }) => [hashesIn(dirname(database)), hashesIn(wal, "*")];
 
   test.for(["member/wal", "--wal-dir", "a link"] as const)(
@@ -47,7 +47,7 @@ describe("the retirement of etcd", () => {
   );
 });
 
-describe("the migration", () => {
+describe("migrating a node's files into member/quorate", () => {
   const SOURCES = {
     converted: () => oldDirectory("stopped"),
     "converted, without member/": () => oldDirectory(null),

@@ -40,7 +40,7 @@ describe("quorate serve", () => {
     "raft/raft.db",
     "version-2/log.1",
     "n1/identity.json",
-  ])("does not start empty beside %s", async (file) => {
+  ])("refuses to start with an empty state next to %s", async (file) => {
     const dataDir = temporaryFolder();
     create(dataDir, file);
     await expect(serve(dataDir)).rejects.toThrow(`${dataDir} contains ${file}`);
@@ -69,7 +69,7 @@ describe("quorate serve", () => {
     await expect(serve(dataDir)).rejects.toThrow("was about to join a cluster");
   });
 
-  test("opens a directory of quorate etcd", async () => {
+  test("opens a data directory that quorate etcd created", async () => {
     const dataDir = await migratedDirectory();
     expect(await serve(dataDir)).toEqual({ path: join(dataDir, "member/quorate"), action: "open" });
   });
@@ -91,7 +91,7 @@ describe("quorate etcd", () => {
     },
   );
 
-  test("converts a replaced member/, and starts empty if member/ is deleted", async () => {
+  test("converts a replaced member/ again, and starts empty if it was deleted", async () => {
     const dataDir = await migratedDirectory();
     expect(readdirSync(dataDir)).toEqual(["member"]);
     rmSync(join(dataDir, "member"), { recursive: true });
@@ -100,7 +100,7 @@ describe("quorate etcd", () => {
     expect((await prepare(dataDir)).action).toBe("convert");
   });
 
-  test("recreates a deleted guard file, but refuses etcd's data in its place", async () => {
+  test("recreates a deleted guard file, but fails if etcd's data has replaced it", async () => {
     const dataDir = await migratedDirectory();
     rmSync(join(dataDir, "member/snap"));
     expect((await prepare(dataDir)).action).toBe("open");
@@ -131,7 +131,7 @@ describe("quorate etcd", () => {
   });
 });
 
-describe("the retirement of etcd", () => {
+describe("retiring etcd's data directory", () => {
   test("leftovers in --wal-dir do not block a deleted or replaced member/", async () => {
     const { root, walDir } = await preparedMember("--wal-dir");
     const paths = pathsIn(root, walDir);
@@ -146,7 +146,7 @@ describe("the retirement of etcd", () => {
     expect((await start()).action).toBe("convert");
   });
 
-  test("is undone if etcd runs just before its WAL is blocked", async () => {
+  test("is undone if etcd starts just before its WAL is blocked", async () => {
     const paths = pathsIn((await preparedMember("member/wal")).root, null);
     const before = hashesIn(paths.member);
     const verify = () => {
@@ -167,18 +167,18 @@ describe("the retirement of etcd", () => {
   });
 });
 
-describe("the migration", () => {
+describe("migrating a node's files into member/quorate", () => {
   test("does not mistake a copy of a converted directory for a new restore", async () => {
     const dataDir = await oldDirectory("restored", { ...ORIGIN, stamp: "16 86016 1" });
     expect((await prepare(dataDir)).action).toBe("open");
   });
 
-  test("keeps Quorate's data if etcd has run without a write", async () => {
+  test("keeps Quorate's data if etcd has run since, but wrote nothing", async () => {
     const dataDir = await oldDirectory("stopped", { ...ORIGIN, stamp: "9 86016 1" });
     expect((await prepare(dataDir)).action).toBe("open");
   });
 
-  test("is refused if etcd has written since, until one data set is moved away", async () => {
+  test("is refused if etcd has written since, until one copy is moved away", async () => {
     const dataDir = await oldDirectory("ranAgain");
     const before = hashesIn(dataDir);
     await expect(prepare(dataDir)).rejects.toThrow("was used by etcd again");
@@ -190,7 +190,7 @@ describe("the migration", () => {
     expect((await prepare(dataDir)).action).toBe("convert");
   });
 
-  test("converts again if the node has not served a client", async () => {
+  test("converts etcd's data again if the node has never served a client", async () => {
     const interrupted = await oldDirectory("ranAgain", { ...ORIGIN, isComplete: false });
     rmSync(join(interrupted, "identity.json"));
     expect((await prepare(interrupted)).action).toBe("convert");

@@ -39,7 +39,7 @@ describe("the member that builds the initial state", () => {
     expect(nextStep(sameLog, [b, c])).toMatchObject({ type: "wait", members: ["b"] });
   });
 
-  test("determines the membership", () => {
+  test("supplies the membership of the new cluster", () => {
     const grown = waiting("b", 9, { members: [...VOTERS, member("d")] });
     expect(nextStep(a, [grown, c])).toMatchObject({ why: "absent", members: ["d"] });
     const shrunk = waiting("b", 9, { members: VOTERS.slice(0, 2) });
@@ -69,7 +69,7 @@ test.for([{ isLearner: true }, { name: "" }])(
   },
 );
 
-test("voters that never started are awaited if there is no majority without them", () => {
+test("the swap waits for voters that never started if a majority needs them", () => {
   const a = waiting("a", 7, { members: [member("a"), member("b", { name: "" })] });
   expect(nextStep(a, [])).toMatchObject({ why: "absent", members: ["b"] });
 });
@@ -83,13 +83,13 @@ test.for([{ keysHash: "other" }, { revision: 8 }])(
   },
 );
 
-test("a failure ends the swap, except on a member that cannot return to etcd", () => {
+test("a failure aborts the swap, except on a member whose etcd files are already retired", () => {
   const [a, failed] = [waiting("a", 7), { ...waiting("b", 7), stage: "failed" }];
   expect(nextStep(a, [failed])).toEqual({ type: "refuse", why: "failed", member: "b" });
   expect(nextStep(at("retired", a, planOf(a)), [failed]).type).not.toBe("refuse");
 });
 
-test("a voter that was restored does not join members that still serve the old data", () => {
+test("a restored voter does not join members that still serve the pre-restore data", () => {
   const b = waiting("b", 9);
   const step = nextStep(waiting("a", 3), [at("running", b, planOf(b))]);
   expect(step).toEqual({ type: "wait", why: "otherData", members: ["b"] });

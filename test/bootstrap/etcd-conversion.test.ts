@@ -57,7 +57,7 @@ function directoryOf(
 }
 
 describe.for(VERSIONS)("the directory of etcd %s", (version) => {
-  test("is converted with its ids, and set aside unchanged", async () => {
+  test("is converted with the same ids, and etcd's files are set aside unchanged", async () => {
     const it = directoryOf(version, "stopped");
     const before = it.etcdFiles();
     await it.convert();

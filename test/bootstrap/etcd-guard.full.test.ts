@@ -31,7 +31,9 @@ async function loneMember(hasWalDir: boolean) {
 }
 
 describe.skipIf(!hasEtcd).for([false, true])("with --wal-dir: %s", (hasWalDir) => {
-  test("etcd fails on a member that Quorate created", { timeout: 120_000 }, async () => {
+  test("etcd fails to start on a data directory that Quorate created", {
+    timeout: 120_000,
+  }, async () => {
     const { members, quorate, expectEtcdToFail } = await loneMember(hasWalDir);
     await (await members.startAll(quorate)).put("a", "1");
     await members.stop(0);

@@ -39,7 +39,7 @@ async function expectEverywhere(members: Members, keys: readonly string[]): Prom
 }
 
 describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () => {
-  test("a history that is only in the log is replayed as etcd applied it", async () => {
+  test("writes that are only in etcd's WAL are replayed with etcd's results", async () => {
     const members = await membersOf(1);
     await members.startAll(ETCD);
     await members.stop(0);
@@ -86,7 +86,7 @@ describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () 
     await expectEverywhere(members, keys);
   });
 
-  test("a waiting member names the missing peer, and gets etcd's later writes", async () => {
+  test("a waiting member logs the missing peer, and keeps etcd's later writes", async () => {
     const members = await membersOf(3);
     await (await members.startAll(ETCD)).put("a", "1");
     await members.stop(0);

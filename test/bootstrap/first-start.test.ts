@@ -91,7 +91,7 @@ test("another cluster's directory is refused", async () => {
 
 const asEtcd = (config) => ({ ...config, allowsRename: true, initialCluster: null });
 
-test("under quorate etcd, a lone member takes a new name and address, and keeps them", async () => {
+test("under quorate etcd, a sole member can change its name and address permanently", async () => {
   const made = await loadOrCreateIdentity(disk, configOf("n1", { n1: URLS.n1 }), start);
   const moved = configOf("n2", { n2: URLS.n2 });
   await expect(loadOrCreateIdentity(disk, moved, start)).rejects.toThrow("belongs to node n1");
@@ -164,12 +164,12 @@ test("a response from only one of two peers is not enough to start", async () =>
 
 const known = (silentMs: number | null): PeerHello => ({ knowsAnother: true, silentMs });
 
-test("one peer that knows an earlier incarnation marks the data as lost", async () => {
+test("the node has lost its data if one peer knows an earlier incarnation", async () => {
   const { answer } = await ask([{ n2: noRecord, n3: known(null) }]);
   expect(answer).toBe("lost");
 });
 
-test("data counts as lost only after the old incarnation has gone silent", async () => {
+test("recovery starts only after the previous incarnation stops sending requests", async () => {
   // If these rounds took too long, the name would count as in use.
   const now = vi.spyOn(performance, "now").mockReturnValue(performance.now());
   onTestFinished(() => now.mockRestore());

@@ -161,7 +161,7 @@ async function append(...commands: readonly Uint8Array[]): Promise<number> {
   });
 }
 
-test("recover cancels a commit record that covers dropped entries", async () => {
+test("recover invalidates a commit record that covers dropped entries", async () => {
   const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
   const commit = { index: index + 2, isFinal: true };
   const open = (disk) => openStorage(disk, { segmentBytesMax: 1e6 });

@@ -109,7 +109,7 @@ test("each member has a revision bump in its own term, far above the old revisio
   expect(terms).toEqual([meta.term + 1, meta.term + 2, meta.term + 3]);
 });
 
-test("a revision of 16 digits is bumped to the microseconds since 1970", async () => {
+test("a 16-digit revision is bumped to the current Unix time in microseconds", async () => {
   const { meta } = await readBackup(backup.file);
   const before = Date.now() * 1_000;
   const bump = decodeCommand(bumpEntry(meta, before - 86_400_000_000).data);
@@ -130,7 +130,7 @@ function withChecksum(bytes: Buffer): Buffer {
   return Buffer.concat([padded, createHash("sha256").update(padded).digest()]);
 }
 
-test("only etcd's padding and checksum may follow a backup", async () => {
+test("trailing bytes after a backup are rejected, except etcd's padding and checksum", async () => {
   const plain = readFileSync(backup.file);
   const saved = withChecksum(plain);
   const file = join(folder, "saved");

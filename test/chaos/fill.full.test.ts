@@ -1,4 +1,4 @@
-/** A cluster at its storage quota keeps serving (Q1). */
+/** A cluster at its storage quota keeps serving. */
 import { expect, test } from "vitest";
 import { runFill } from "./fill.ts";
 

@@ -11,12 +11,12 @@ function samples(count: number, more: (second: number) => number): readonly Samp
   });
 }
 
-test("a history that fills for five minutes does not count as growth", () => {
+test("history growth in the first five minutes is not reported as a leak", () => {
   const full = samples(SECONDS, (second) => Math.min(second, 300) / 3);
   expect(growth(full)).toEqual({ fromMb: 300, toMb: 300, isConclusive: true });
 });
 
-test("a steady leak counts as growth", () => {
+test("steady memory growth is reported as a leak", () => {
   const leaking = samples(SECONDS, (second) => second / 60);
   const { fromMb, toMb } = growth(leaking);
   expect(toMb - fromMb).toBeGreaterThan(45);

@@ -10,7 +10,7 @@ import {
   missingEvents,
 } from "./watch-checks.ts";
 
-describe("the watch check (K1 to K6)", () => {
+describe("the watch check", () => {
   const event = (change: Change, id: number | null): Message => ({
     id,
     event: change.kind,

@@ -144,7 +144,7 @@ describe("the bank check", () => {
   });
 });
 
-describe("the counter check (X1, X2)", () => {
+describe("the counter check", () => {
   const count = (value: number | null, call: number): Increment => ({
     name: `c${call}`,
     counter: "n",
@@ -184,7 +184,7 @@ describe("the counter check (X1, X2)", () => {
   });
 });
 
-describe("the lease check (X8)", () => {
+describe("the lease check", () => {
   const record: LeaseRecord = {
     id: 7,
     ttlMs: 1_000,
@@ -229,7 +229,7 @@ describe("the lease check (X8)", () => {
   });
 });
 
-describe("the lock check (X7)", () => {
+describe("the lock check", () => {
   const lock = "k";
   const history = [
     put("locks/k/a", "a", 3),

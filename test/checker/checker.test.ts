@@ -144,7 +144,7 @@ test("an exhausted search returns unknown, and does not hide a violation on anot
   expect(checkHistory([...hard, wrong], { stepsMax: 200_000 }).verdict).toBe("illegal");
 });
 
-test("easy keys use only the search steps that they need", () => {
+test("keys that are easy to check use only part of the search budget", () => {
   const easy = Array.from({ length: 100 }, (_, at) => ({ ...put([0, 1], "v", 1), key: `k${at}` }));
   expect(checkHistory(easy, { stepsMax: 5_000 }).verdict).toBe("ok");
 });

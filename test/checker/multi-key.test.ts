@@ -154,7 +154,7 @@ describe("multi-key histories", () => {
     expect(checkWitness(operations) === null ? "ok" : "illegal").toBe(verdict);
   });
 
-  test("only the witness checks historical ranges", () => {
+  test("ranges at past revisions are checked only by the revision-based checker", () => {
     const later = puts([2, 3], 3, { ka: 2 });
     const [then, now] = [item("ka", 1, 2), item("ka", 2, 3)];
     const other = item("kb", 1, 2);
@@ -176,7 +176,7 @@ test("keys linked by a transaction are searched together, even without revisions
   if (verdict.verdict === "illegal") expect(verdict.failure.key).toBe("ka, kb");
 });
 
-test("an oversized group is left to the witness only if revisions are available", () => {
+test("an oversized key group is checked by revisions alone, if it has them", () => {
   const shape = { operations: 6_000, clients: 4, groups: 1, keys: 2 };
   const history = generate(new Prng("wide"), { ...shape, multiKeyPercent: 30, unknownPercent: 0 });
   expect(checkHistory(history)).toEqual({ verdict: "ok", leftToWitness: ["g0/k0, g0/k1, g0/n"] });

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { readLeaseId } from "../../src/cli/argument-parsers.ts";
 
-test("a lease ID stays text if a number cannot hold it", () => {
+test("a lease ID stays a string if it is too large for a number", () => {
   const texts = ["1", "007", "9007199254740991", "9007199254740992", "18446744073709551615"];
   expect(texts.map(readLeaseId)).toEqual([1, 7, 2 ** 53 - 1, ...texts.slice(3)]);
 });

@@ -162,7 +162,7 @@ describe("restore and recover", () => {
     );
   });
 
-  test("read settings from environment variables, like serve", async () => {
+  test("read settings from environment variables, as serve does", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     await fixture.call(["backup", file]);

@@ -56,12 +56,12 @@ test("create issues a CA and certificates for three nodes and a user", async () 
   for (const file of secrets) expect(statSync(join(dir, file)).mode & 0o777).toBe(0o600);
 });
 
-test("the instructions for a user added later include a node's address", async () => {
+test("the instructions printed for a user added later include a node's address", async () => {
   const { stdout } = await inProcess(["certs", "create", "bob", "--dir", dir], { terminal: true });
   expect(stdout).toContain("quorate status --endpoints https://10.0.0.1:4001 ");
 });
 
-test("renew issues a new certificate, and revoke also covers the earlier ones", async () => {
+test("renew issues a new certificate, and revoke also revokes the earlier ones", async () => {
   const old = certificateOf("alice");
   await certs("renew", "alice", "--days", "9");
   const renewed = certificateOf("alice");

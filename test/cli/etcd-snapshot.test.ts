@@ -94,7 +94,7 @@ test("prefers a later term to a longer log, in any order of arguments", async ()
   }
 });
 
-test("names the voters that may have later writes unless it has read a quorum", async () => {
+test("warns about voters that may have later writes, unless a quorum was read", async () => {
   for (const dataDirs of [[n1], [n1, n1]]) {
     const { printed, stderr } = await snapshot(...dataDirs);
     expect(printed.unchecked).toEqual(["n2", "n3"]);

@@ -29,7 +29,7 @@ test("--output overrides the default of a pipe and of a terminal", async () => {
   expect(await shown("lease grant 1m -o raw")).toMatch(/^\d+\n$/);
 });
 
-test("global options may precede the command, and those after it win", async () => {
+test("global options may precede the command, and later ones take precedence", async () => {
   await call("put g 1");
   const url = fixture.endpoints;
   for (const line of [

@@ -70,7 +70,7 @@ test("deletes keys that are not in the source only with --delete-extra", async (
   expect((await call(`${to}/v1/kv/own`)).status).toBe(404);
 });
 
-test("--follow skips a dead endpoint, blocks other writes, and holds leases", async () => {
+test("--follow skips a dead endpoint, blocks other writes, and keeps leases alive", async () => {
   for (let at = 0; at < 10; at++) await source.put("other", "ahead of the target");
   const running = start(importing("--follow", "--from", `${deadUrl},${from}`));
   await running.printed('"copied"');

@@ -36,7 +36,7 @@ async function stored(key: string, user = "root:pw") {
 }
 
 test.each(["put conf -", "import json -", "txn"])(
-  "%s never reads a password from its data, and fails without a terminal",
+  "%s does not read a password from piped data, and fails without a terminal",
   async (words) => {
     const given = { input: "pw\nmy value\n", detached: true };
     const { code, stderr } = await fixture.run([...words.split(" "), "--user", "root"], given);
@@ -68,7 +68,7 @@ test.each([
   expect((await stored("none", `${name}:new`)).status).toBe(404);
 });
 
-test("lock passes the input after the password to its program", async () => {
+test("lock reads the password from stdin, and passes the rest to its program", async () => {
   const args = ["lock", "l", "--user", "root", "--", "cat"];
   expect(await fixture.run(args, { input: "pw\nrest" })).toMatchObject({ code: 0, stdout: "rest" });
 });
@@ -130,7 +130,7 @@ test("control characters in an error message are escaped", async () => {
   expect(stderr).toBe("quorate: there is no key \\u001b[2J\n");
 });
 
-test("a command that can never finish exits with 4", async () => {
+test("a command whose event loop empties before it finishes exits with 4", async () => {
   const stuck = "process.stdin[Symbol.asyncIterator]=()=>({next:()=>new(Promise)(()=>{})})";
   const env = { NODE_OPTIONS: `--import=data:text/javascript,${stuck}` };
   const { code, stderr } = await asRoot(["txn"], { env });

@@ -48,7 +48,7 @@ describe("lock", () => {
     expect({ code, stderr }).toEqual({ code: expected, stderr: "" });
   });
 
-  test("lock list shows the holders, but locks the name list if a program follows", async () => {
+  test("`lock list` shows holders, but takes the lock `list` if a program follows", async () => {
     const nested = `"${process.execPath}" "${PROGRAM}" lock list`;
     const { stdout, stderr } = await fixture.run(["lock", "list", "--", "sh", "-c", nested]);
     const token = expect.any(Number) as number;
@@ -164,7 +164,7 @@ describe("lock", () => {
     expect((await running.ended).code).toBe(5);
   });
 
-  test("the token guards a transaction, as --help shows", async () => {
+  test("the fencing token guards a transaction, as in the --help example", async () => {
     const guarded = `quorate() { ${process.execPath} ${PROGRAM} "$@"; }; quorate txn << END
       {"compare": [{"key": "$QUORATE_LOCK_KEY", "create_revision": $QUORATE_LOCK_TOKEN}],
        "success": [{"put": {"key": "deployed", "value": "v2"}}]}\nEND`;

@@ -11,7 +11,7 @@ test.each([
   ["QUORATE_CLIENT_CERT_AUHT", "QUORATE_CLIENT_CERT_AUTH"],
   ["QUORATE_ENDPOINT", "QUORATE_ENDPOINTS"],
   ["quorate_data_dir", "QUORATE_DATA_DIR"],
-])("%s gets a warning that names %s", (name, meant) => {
+])("%s causes a warning that suggests %s", (name, meant) => {
   expect(variableWarnings(program, { [name]: "x" })).toEqual([
     `the variable ${name} is unknown and ignored: did you mean ${meant}?`,
   ]);

@@ -36,7 +36,7 @@ test.each([
   { from: "http", to: "https", getsCredentials: false },
   { from: "http", to: "http", getsCredentials: false },
 ] as const)(
-  "a $to leader reported by a $from node gets credentials: $getsCredentials",
+  "credentials are sent to a $to leader that a $from node reports: $getsCredentials",
   async ({ from, to, getsCredentials }) => {
     const leader = await follower(to, null);
     const named = await follower(from, leader.url);

@@ -101,7 +101,7 @@ test("a campaign survives an outage, unless no node was ever reachable", async (
   await (await campaign).resign(LONG_TIMEOUT);
 });
 
-test("a standby's first campaign outlasts an outage, and then leads", async () => {
+test("a candidate's first campaign survives an outage, and then wins", async () => {
   const { client } = fixture;
   const alice = await client.election(name).campaign("alice");
   const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);

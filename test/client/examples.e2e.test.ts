@@ -80,7 +80,7 @@ test("leader-election: another process leads after the leader was killed", async
   await bob.printed("bob leads");
 });
 
-test("service-discovery: instances see each other come, leave and fail", async () => {
+test("service-discovery: instances see each other join, leave and fail", async () => {
   const [a, b, c] = ["http://a", "http://b", "http://c"].map(
     (address) => new Example("service-discovery", [address]),
   );

@@ -163,7 +163,7 @@ test("the retry budget limits retries to a burst plus a tenth of the requests", 
   server.close();
 });
 
-test("a refused write is not retried so late that its outcome would be unknown", async () => {
+test("a refused write is not retried near the deadline, so its outcome stays known", async () => {
   const code = { code: "OVERLOADED", error: "too much", outcome: "not_applied", retryable: true };
   const { url, count, server } = await fixedResponseServer(503, JSON.stringify(code));
   onTestFinished(() => void server.close());

@@ -155,14 +155,14 @@ describe("renewal", () => {
   const failure = (code: string) =>
     new QuorateError(code, { code, outcome: "unknown", retryable: false, status: 504 });
 
-  test("renewal is due at a third of the TTL, and the safe period ends before expiry", () => {
+  test("renewal is due at a third of the TTL, and the local deadline precedes expiry", () => {
     const lifetime = { startedAt: 1_000, ttlMs: 3_000 };
     expect(renewAt(lifetime)).toBe(2_000);
     expect(safeUntil(lifetime)).toBeGreaterThan(3_500);
     expect(safeUntil(lifetime)).toBeLessThan(4_000);
   });
 
-  test("failed renewals are retried until the safe period ends", async () => {
+  test("failed renewals are retried until the lease's local deadline", async () => {
     let now = 0;
     const clock = vi.spyOn(performance, "now").mockImplementation(() => now);
     onTestFinished(() => clock.mockRestore());
@@ -183,7 +183,7 @@ describe("renewal", () => {
     expect(Number((attempts[0] ?? 0n) - begun) / 1e6).toBeGreaterThan(95);
   });
 
-  test("the delay between attempts does not extend past the safe period", async () => {
+  test("the delay between attempts does not extend past the lease's local deadline", async () => {
     const lifetime = { startedAt: 0, ttlMs: 200_000 };
     const times = [renewAt(lifetime), safeUntil(lifetime) - 1, safeUntil(lifetime)];
     let attempts = 0;

@@ -77,7 +77,7 @@ describe("leases", () => {
     expect(await failureOf(client.leases.find(id))).toMatchObject({ code: "LEASE_NOT_FOUND" });
   });
 
-  test("keepAlive of a found lease resolves if aborted during its first renewal", async () => {
+  test("keepAlive after find() resolves if aborted during its first renewal", async () => {
     const { id } = await client.leases.grant(60_000);
     const lease = await client.leases.find(id);
     const stop = new AbortController();
@@ -87,7 +87,7 @@ describe("leases", () => {
     await lease.revoke();
   });
 
-  test("keepAlive of a found lease rejects with LEASE_LOST if renewals are lost", async () => {
+  test("keepAlive after find() rejects with LEASE_LOST if renewals are lost", async () => {
     const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const cutOff = clientOf({ endpoints: [endpoint], timeoutMs: 10_000 });
     const granted = await client.leases.grant(TTL_MS);
@@ -204,7 +204,7 @@ describe("locks", () => {
     await lock.release();
   });
 
-  test("a multi-request wait that times out removes its key from the queue", async () => {
+  test("a wait that spans several requests removes its key from the queue on timeout", async () => {
     const held = await client.lock(name, { ttlMs: TTL_MS });
     const refused = await failureOf(client.lock(name, { ttlMs: 1_000, waitMs: 700 }));
     expect(refused).toMatchObject({ code: "LOCK_HELD", details: { token: held.token } });
@@ -212,7 +212,7 @@ describe("locks", () => {
     await held.release();
   });
 
-  test("a silent waiter expires from the queue although its connection stays open", async () => {
+  test("a waiter that stops renewing expires, although its connection stays open", async () => {
     const held = await client.lock(name, { ttlMs: TTL_MS });
     const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
     const options = { ttlMs: 2_000, waitMs: Number.POSITIVE_INFINITY };
@@ -253,7 +253,7 @@ test("a lock whose response was lost is released, even with a very long name", a
   await next.release();
 });
 
-test("a client deletes the key of its lost request before it waits again", async () => {
+test("after a lost response, a client deletes its old key before it waits again", async () => {
   const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
   const waiter = clientOf({ endpoints: [endpoint] });
   proxy.dropResponses("");

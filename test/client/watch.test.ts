@@ -67,7 +67,7 @@ async function seen(caller, options = { initial: true }) {
   return found;
 }
 
-test("a watch survives an outage between its initial keys and its stream", async () => {
+test("a watch survives an outage between its initial listing and its stream", async () => {
   const caller = scripted(["a"], {
     4: failsLate(TIMED_OUT),
     5: (cluster) => Object.assign(cluster, { id: "new", keys: ["b"] }),
@@ -75,22 +75,25 @@ test("a watch survives an outage between its initial keys and its stream", async
   expect(await seen(caller)).toEqual(["a", "synced", "reset", "b", "synced"]);
 });
 
-test.each([TIMED_OUT, COMPACTED])("$code between two pages restarts the list", async (error) => {
-  const caller = scripted(["a", "b"], { 4: failsLate(error) });
-  expect(await seen(caller)).toEqual(["a", "reset", "a", "b", "synced"]);
-});
+test.each([TIMED_OUT, COMPACTED])(
+  "$code between two pages of initial keys restarts the listing",
+  async (error) => {
+    const caller = scripted(["a", "b"], { 4: failsLate(error) });
+    expect(await seen(caller)).toEqual(["a", "reset", "a", "b", "synced"]);
+  },
+);
 
-test("a compaction before the first key needs no reset", async () => {
+test("a compaction before the first initial key causes no reset event", async () => {
   expect(await seen(scripted(["a"], { 3: failsLate(COMPACTED) }))).toEqual(["a", "synced"]);
 });
 
-test("a watch without since does not fail because its own revision was compacted", async () => {
+test("a watch without since survives the compaction of its start revision", async () => {
   const caller = scripted(["a"], { 3: failsLate(COMPACTED), 7: fails(TIMED_OUT) });
   expect(await seen(caller, {})).toEqual(["reset", "a", "synced"]);
 });
 
 test.each([failure("PERMISSION_DENIED", 403), failure("CLOSED", 0)])(
-  "$code ends a watch that is about to reset",
+  "$code during a reset ends the watch",
   async (error) => {
     const caller = scripted(["a"], { 4: fails(COMPACTED), 6: fails(error) });
     await expect(seen(caller)).rejects.toBe(error);
@@ -106,10 +109,13 @@ test.each([
   await expect(seen(scripted(["a"], script), options)).rejects.toBe(TIMED_OUT);
 });
 
-test.each([TIMED_OUT, COMPACTED])("follow rejects with $code before a value", async (error) => {
-  const caller = scripted(["a", "b"], { 4: fails(error) });
-  await expect(followPrefix(caller, "")).rejects.toBe(error);
-});
+test.each([TIMED_OUT, COMPACTED])(
+  "follow rejects on $code before its first value",
+  async (error) => {
+    const caller = scripted(["a", "b"], { 4: fails(error) });
+    await expect(followPrefix(caller, "")).rejects.toBe(error);
+  },
+);
 
 test("follow survives an outage right after its first value", async () => {
   const caller = scripted(["a"], {

@@ -96,7 +96,7 @@ test("rejects an earlier member with a reused name, and admits the current one",
   expect(admitMember("n4", 9, "another")).toBe("no");
 });
 
-test("M4: admits a leader that removes itself until the removal is committed", () => {
+test("admits a leader that removes itself until the removal is committed", () => {
   const left = { voters: ["n1", "n2"] };
   expect(node({ committed: three, current: left, at: 9 }).admitMember("n3", 0)).toBe("yes");
   expect(node({ committed: left, at: 10 }).admitMember("n3", 0)).toBe("removed");
@@ -109,7 +109,7 @@ test("admits a recovering sender only if it is a member", () => {
   expect([...addresses.keys()]).toEqual(["n2"]);
 });
 
-test("M8: rejects an earlier member with a reused name, even while it is recovering", () => {
+test("rejects an earlier member with a reused name, even while it is recovering", () => {
   const at20 = { committed: { ...three, learners: ["n4"] }, at: 20, since: { n4: 20 } };
   const { admitRecovering, admit, addresses } = node(at20);
   expect(admitRecovering("n4", 5)).toBe("removed");
@@ -119,7 +119,7 @@ test("M8: rejects an earlier member with a reused name, even while it is recover
   expect(admit("n4", { incarnation: "later", since: 31, epoch: 20 })).toBe("yes");
 });
 
-test("M8: admits a member whose epoch is newer than the log after a forced recovery", () => {
+test("admits a member whose epoch is newer than the log after a forced recovery", () => {
   const rescued = { incarnation: "rescued", since: 12, epoch: 12 };
   for (const since of [0, 2]) {
     const { admit } = node({ committed: { voters: ["n1", "n3"] }, at: 4, since: { n3: since } });

@@ -167,7 +167,7 @@ test("identical states never diverge during writes and compactions", async () =>
     expect(consistencyCheck.agreed).toBe(store.commands);
 });
 
-test.each([n1, n2])("detects a corrupted value of an idle key on %s (D4)", async (id) => {
+test.each([n1, n2])("detects a corrupted value of an idle key on %s", async (id) => {
   const members = new Members(THREE);
   for (let i = 0; i < 100; i++) members.write(`key/${i}`, "a");
   await members.rounds(4);
@@ -178,7 +178,7 @@ test.each([n1, n2])("detects a corrupted value of an idle key on %s (D4)", async
   expect(members.stalemates).toEqual([]);
 });
 
-test.each([n1, n3])("detects a different write result on %s (D4)", async (id) => {
+test.each([n1, n3])("detects a different write result on %s", async (id) => {
   const members = new Members(THREE);
   members.write("key", "a");
   await members.rounds(4);
@@ -190,7 +190,7 @@ test.each([n1, n3])("detects a different write result on %s (D4)", async (id) =>
 });
 
 test.each(["key/00000", "key/08999"])(
-  "the page scan wraps around and reaches %s while other keys change (D4)",
+  "the page-by-page comparison wraps around and reaches %s while other keys change",
   async (victim) => {
     const members = new Members(THREE);
     const name = (i: number) => `key/${String(i).padStart(5, "0")}`;
@@ -208,7 +208,7 @@ test.each(["key/00000", "key/08999"])(
   },
 );
 
-test("a one-to-one mismatch with the third node down is reported as a stalemate", async () => {
+test("no majority is reported if two nodes differ and the third is down", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
   members.silent.add(n3);
@@ -236,7 +236,7 @@ test("two matching digests out of five are not a majority", async () => {
   expect(members.wrong).toEqual([n3]);
 });
 
-test("three different states are a stalemate, and no node is marked", async () => {
+test("three different states have no majority, and no node is marked as corrupt", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
   patch(members.node(n2).store, "key", { stored: "b" });

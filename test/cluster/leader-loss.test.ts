@@ -5,7 +5,7 @@ import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { ManualClock } from "../watch/fixtures.ts";
 
-test("an exception in one check for a silent leader does not end the checks", () => {
+test("leader loss detection continues after an exception in one check", () => {
   const clock = new ManualClock();
   const report = vi.fn();
   const scheduler = new Scheduler(clock, undefined, new Guard({ failStop: vi.fn(), report }));

@@ -47,7 +47,7 @@ test("a follower rejects a forwarded request, and names the leader", async () =>
   expect(leader.store.get(keyFor("k"))).toBeNull();
 });
 
-test("a command that this version cannot apply is never appended (U4)", async () => {
+test("a command that this version cannot apply is never appended", async () => {
   const { lastIndex } = leader.node.status();
   for (const bytes of [Uint8Array.of(), Uint8Array.of(1, 99), Uint8Array.of(2, 1)]) {
     const error = await failure(acceptForward(leader.node, forwarded(proposal("1"), bytes)));

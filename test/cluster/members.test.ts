@@ -1,4 +1,4 @@
-/** The outcome that a node reports for a membership change is accurate (M3, X3). */
+/** The outcome that a node reports for a membership change is accurate. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, expect, test, vi } from "vitest";
 import type { MemberChange } from "../../src/raft/change.ts";

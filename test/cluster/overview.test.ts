@@ -61,7 +61,7 @@ describe("a healthy cluster", () => {
     }
   });
 
-  test("gets one report call per member for concurrent requests", async () => {
+  test("makes one report call per member, even for concurrent requests", async () => {
     await Promise.all(Array.from({ length: 5 }, () => overviewAt(leader)));
     expect(asked.toSorted()).toEqual(
       others()

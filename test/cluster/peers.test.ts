@@ -1,4 +1,4 @@
-/** Peer addresses and last contact during membership changes (M8, M11, M13). */
+/** Peer addresses and last contact during membership changes. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { Peers } from "../../src/cluster/peers.ts";
 import { foundingConfiguration } from "../../src/raft/membership.ts";
@@ -52,7 +52,7 @@ test("the current configuration overrides the committed one", () => {
   expect(urls).toEqual({ n2: "http://new.test" });
 });
 
-test("M11: an advertised address is used until the configured address changes", () => {
+test("an advertised address is used until the configured address changes", () => {
   follow({ n1: "http://n1.test", n2: "http://old.test", n3: "http://n3.test" });
   meet("n2", "http://new.test");
   expect(urls).toEqual({ n2: "http://new.test", n3: "http://n3.test" });
@@ -89,7 +89,7 @@ test("only the latest sixteen addresses of non-members are kept", () => {
   );
 });
 
-test("the addresses of moved members are kept without a limit", () => {
+test("the limit on stored addresses does not apply to members that moved", () => {
   const ids = Array.from({ length: 20 }, (_, at) => `m${at}`);
   follow(Object.fromEntries(ids.map((id) => [id, `http://${id}.old`])));
   for (const id of ids) meet(id, `http://${id}.new`);
@@ -116,7 +116,7 @@ describe("a member with suggested addresses", () => {
     expect(tried).toEqual([old, wrong, found, old, wrong]);
   });
 
-  test("loses an address at which a different node responded, unless it is the last", () => {
+  test("drops an address at which a different node responded, unless it is the only one", () => {
     peers.tryNextAddress(n2);
     peers.dropAddress(n2);
     expect(urls).toEqual({ n2: found });
@@ -150,7 +150,7 @@ describe("a member with suggested addresses", () => {
     expect(peers.get(n2)?.candidates).toEqual([old, wrong, found]);
   });
 
-  test("keeps at most four addresses, and non-members get none", () => {
+  test("keeps at most four addresses, and suggestions for non-members are ignored", () => {
     for (let at = 0; at < 9; at++) peers.suggest(n2, `http://x${at}.test`);
     const tried = Array.from({ length: 9 }, () => {
       peers.tryNextAddress(n2);
@@ -177,7 +177,7 @@ function withEpoch(since: number): Configuration {
   return { ...founded, members: lived };
 }
 
-describe("M8: a member's epoch", () => {
+describe("a member's epoch", () => {
   const epoch = () => peers.get("n2" as NodeId)?.epoch ?? null;
   const meetAtEpoch = (since: number) => meet("n2", "http://n2.test", since);
 
@@ -214,7 +214,7 @@ describe("M8: a member's epoch", () => {
   });
 });
 
-test("a hello call fetches the client URL, or moves on to the next address", async () => {
+test("a hello call fetches the client URL, and tries the next address on failure", async () => {
   const n2 = "n2" as NodeId;
   follow({ n1: "http://n1.test", n2: "http://old.test" });
   peers.suggest(n2, "http://new.test");
@@ -227,7 +227,7 @@ test("a hello call fetches the client URL, or moves on to the next address", asy
   expect(peers.get(n2)?.clientUrl).toBe("http://clients.test");
 });
 
-describe("M13: detecting another process with the same name", () => {
+describe("detecting another process with the same name", () => {
   let now = 0;
 
   beforeEach(() => {
@@ -236,7 +236,7 @@ describe("M13: detecting another process with the same name", () => {
     peers.listen();
   });
 
-  test("without any request, silence counts from the opening of the peer port", () => {
+  test("if no request has arrived, the idle time counts from when the peer port opened", () => {
     now += 70;
     expect(peers.silentMs(n2("new"))).toBe(70);
   });

@@ -100,7 +100,7 @@ test("a new cluster has the newest format at once, unless a member is known to b
   expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
 });
 
-test("only a new cluster whose members can read them gets ids, and snapshots keep them", () => {
+test("a new cluster gets its ids only if all members support them, and snapshots keep them", () => {
   const clusterIds = { founding: "f0", drawn: "d0" };
   const [created, mixed, upgraded] = [new Fixture(1), new Fixture(1), new Fixture(2)];
   for (const fixture of [created, mixed, upgraded]) {
@@ -154,7 +154,7 @@ test("keepsHistory follows the leader's setting once all members support format 
   expect(fixture.report(all)).toEqual(capacity(9));
 });
 
-test("no quota is written while a member may run the first release", () => {
+test("no quota is written while a member may run version 0.1", () => {
   const fixture = new Fixture(1);
   fixture.formats = [FORMAT, FORMAT, 1];
   fixture.report([capacity(9), capacity(9), null]);
@@ -204,7 +204,7 @@ describe("an upgraded cluster whose data exceeds the default quota", () => {
   });
 });
 
-test("a quota that was set for etcd counts like etcd once all members know format 4", () => {
+test("a quota from etcd's flag uses etcd's accounting once all members support format 4", () => {
   const fixture = new Fixture(3);
   const capacities = [capacity(9), capacity(9), capacity(9)];
   fixture.keeper = new QuotaManager({ ...fixture.deps, isQuotaSet: true, countsLikeEtcd: true });

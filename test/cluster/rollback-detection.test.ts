@@ -37,7 +37,7 @@ function detectsRollback({ epoch, known = {}, self = {}, voters = [n1] }: Case):
   return provesRollback(sender, { ...founder, ...self }, current);
 }
 
-test("a member that joined later, or has seen a later start, reveals the rollback", () => {
+test("a member that joined later, or saw a later start number, reveals a rollback", () => {
   expect(detectsRollback({ epoch: CONFIGURED_AT + 1 })).toBe(true);
   expect(detectsRollback({ epoch: 4, known: { start: startIn(5) } })).toBe(true);
 });
@@ -53,7 +53,7 @@ test.each<[string, Case]>([
   expect(detectsRollback(each)).toBe(false);
 });
 
-test("when two clusters meet, only the side without a quorum is advised to join", () => {
+test("of two clusters in contact, only the one without a quorum is advised to join", () => {
   const messageOf = (leader: NodeId | null, voters: readonly NodeId[]) =>
     otherClusterMessage("c2", { id: n1, leader, configuration: configurationOf({ voters }) });
   const healthy = messageOf(n2, [n1, n2, n3]);

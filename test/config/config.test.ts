@@ -253,7 +253,7 @@ test.each([
   expect(resolve({ file: { [flag]: text } })).toMatchObject(expected);
 });
 
-test("a port alone listens on all addresses, and still needs TLS or --insecure", () => {
+test("a bare port listens on all addresses, and still requires TLS or --insecure", () => {
   const flags = { "client-listen": ":4001", "client-url": "a" };
   expect(errorMessage({ flags })).toContain("--client-listen 0.0.0.0 has no TLS");
   const { clientListen } = resolve({ flags: { ...flags, insecure: "1" } });

@@ -41,7 +41,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     expect((await container.inspect()).State.ExitCode).toBe(0);
   });
 
-  test.skipIf(compose === null)("three hosts make a cluster with compose, and TLS", async () => {
+  test.skipIf(compose === null)("three hosts form a TLS cluster with Docker Compose", async () => {
     const hosts = new Hosts();
     onTestFinished(() => hosts.remove());
     await hosts.start(IMAGE);

@@ -33,7 +33,7 @@ async function buildWith(programs: string[]): Promise<void> {
 
 const run = (script: string) => docker("run", "--rm", "--network=none", IMAGE, "sh", "-c", script);
 
-describe.skipIf(engineMissing !== null)("the target etcd", { timeout: 900_000 }, () => {
+describe.skipIf(engineMissing !== null)("the Dockerfile target etcd", { timeout: 900_000 }, () => {
   test("needs no image of etcd", async () => {
     await build(IMAGE, "--target=etcd", ROOT);
     expect(await run("cd /usr/local/bin; echo etcd*")).toBe("etcd");

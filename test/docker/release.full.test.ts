@@ -85,7 +85,7 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
     return stdout === value;
   };
 
-  test("installs a service, which is upgraded, and removed without a trace", async ({ skip }) => {
+  test("installs a service that can be upgraded and completely removed", async ({ skip }) => {
     // systemd exits immediately if it is not permitted to manage cgroups.
     const state = () => {
       const asked = machine.exec(["systemctl", "is-system-running"]);

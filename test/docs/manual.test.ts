@@ -6,7 +6,7 @@ import openapi from "../../docs/openapi.json" with { type: "json" };
 import about from "../../package.json" with { type: "json" };
 import { sectionOf, textOf } from "./manual.ts";
 
-test("the first screen of the README has the commands to run and to test", () => {
+test("the top of the README has the commands to run and test the project", () => {
   const [firstScreen] = textOf("README.md").split("\n## ");
   expect(firstScreen).toMatch(/^make run\b/m);
   expect(firstScreen).toMatch(/^make test /m);

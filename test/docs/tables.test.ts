@@ -6,7 +6,7 @@ import { pagesWithRegions, regenerate } from "../../dev/docs/regions.ts";
 const START = "<!--generated:error-codes-->";
 const END = "<!--/generated-->";
 
-test.each([...pagesWithRegions()])("%s is current", async (_, page) => {
+test.each([...pagesWithRegions()])("the generated tables in %s are up to date", async (_, page) => {
   expect(page, "run: npm run docs").toBe(await regenerate(page));
 });
 
@@ -19,7 +19,7 @@ test("only the text between the markers is replaced", async () => {
   expect(page).toContain("|`REQUEST_TIMEOUT`|408|`not_applied`|yes|");
 });
 
-test("a wrong marker is an error, so that no text is overwritten", async () => {
+test("an invalid marker is an error, so that no text is overwritten", async () => {
   await expect(regenerate(`<!--generated:eror-->${END}`)).rejects.toThrow("names no generator");
   await expect(regenerate(`${START} text`)).rejects.toThrow("has no");
   await expect(regenerate(`${START} text ${START}${END}`)).rejects.toThrow("has no");

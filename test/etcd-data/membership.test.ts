@@ -66,13 +66,13 @@ test.for(Object.keys(stages))("the members are those that etcd listed: %s", (sta
   expect(linesOf(finish(readCluster(paths, database)))).toEqual(listed);
 });
 
-test.for(["", ", with snapshots"])("removed members are known%s", (suffix) => {
+test.for(["", ", with snapshots"])("removed members are reported%s", (suffix) => {
   const { removed } = directoryOf(`3.5, shrunk${suffix}`).log.at(Infinity);
   const gone = stages[`3.5, grown${suffix}`]?.members.filter((line) => / m[01] /.test(line));
   expect(removed.map(String).toSorted()).toEqual(gone?.map((line) => line.split(" ")[0]));
 });
 
-test("the members are known at each index", () => {
+test("the membership can be derived at each index", () => {
   const { log, indexes } = directoryOf("3.5, grown");
   const counts = indexes.map((index) => {
     const { members } = log.at(index);
@@ -82,11 +82,14 @@ test("the members are known at each index", () => {
   expect([...new Set(counts)]).toEqual(["1+0", "1+1", "2+0", "3+0", "3+1"]);
 });
 
-test.for(["3.4", "3.5", "3.7"])("the log of etcd %s may be purged up to a snapshot", (version) => {
-  const { log, listed, indexes } = directoryOf(`${version}, grown, with snapshots`, true);
-  expect(indexes).not.toContain(1);
-  expect(linesOf(log.at(Infinity))).toEqual(listed);
-});
+test.for(["3.4", "3.5", "3.7"])(
+  "the WAL of etcd %s is readable after it was purged up to a snapshot",
+  (version) => {
+    const { log, listed, indexes } = directoryOf(`${version}, grown, with snapshots`, true);
+    expect(indexes).not.toContain(1);
+    expect(linesOf(log.at(Infinity))).toEqual(listed);
+  },
+);
 
 test("a missing .snap file is replaced by the log's ConfState, except in etcd 3.4", () => {
   const [current, old] = ["3.7", "3.4"].map((version) => {
@@ -143,7 +146,7 @@ describe("in a synthetic log", () => {
     expect(rolesAfter([...withLearner, [3, "remove", 2], [4, "add", 2]])).toBe("1");
   });
 
-  test("a second learner counts if the database has it", () => {
+  test("a second learner is accepted if the database lists it", () => {
     const changes: Change[] = [...withLearner, [3, "learner", 3]];
     expect(rolesAfter(changes)).toBe("1, 2 (learner)");
     const stored = { "members/3": '{"isLearner":true}' };

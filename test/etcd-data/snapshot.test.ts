@@ -145,7 +145,7 @@ describe("a snapshot of Quorate", () => {
     ]);
   });
 
-  test("keeps a revision at which nothing was changed", () => {
+  test("keeps a revision that has no changes", () => {
     const store = newStore();
     apply(store, put("a", "1"), { type: "bump", revision: 5e9 });
     const snapshot = snapshotFrom(store);
@@ -154,7 +154,7 @@ describe("a snapshot of Quorate", () => {
     expect(last?.key.readBigUInt64BE()).toBe(5_000_000_000n);
   });
 
-  test("starts a key's records at the import that set its version", () => {
+  test("omits a key's records before the import that overrode its version", () => {
     const store = newStore();
     const change = {
       type: "put",

@@ -132,7 +132,7 @@ describe("a watch", () => {
     expect(told).toMatchObject({ watchId: 0n, events: [], header: { revision } });
   });
 
-  test("created during a progress request gets its events before the progress", async () => {
+  test("created during a progress request gets its events before the response", async () => {
     const { revision } = headerOf(await client.call(KV.method.put, { key: bytes("early") }));
     const watch = client.open(Watch.method.watch);
     const createRequest = (key: string, startRevision: bigint) =>
@@ -276,7 +276,7 @@ describe("a call is refused", () => {
   });
 });
 
-test("a lock that was taken before the last compaction can be waited for", async () => {
+test("a client can wait for a lock that was acquired before the last compaction", async () => {
   const name = bytes("old");
   const held = await client.call(Lock.method.lock, { name });
   await client.call(KV.method.put, { key: bytes("later") });

@@ -1,6 +1,6 @@
 /**
- * Fuzzes every method with well-formed but meaningless values, through gRPC and the gateway (hazard
- * B8). `STRANGE_ROUNDS` and `STRANGE_SEED` set the length and seed of the run.
+ * Fuzzes every method with well-formed but meaningless values, through gRPC and the gateway.
+ * `STRANGE_ROUNDS` and `STRANGE_SEED` set the length and seed of the run.
  */
 import { create, type DescMessage, ScalarType, toJsonString } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,4 +1,4 @@
-/** One request can cause only bounded work in the JSON gateway (hazard B8). */
+/** One request can cause only bounded work in the JSON gateway. */
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { createInterface } from "node:readline";
@@ -31,7 +31,7 @@ async function linesOf(response: IncomingMessage, count: number): Promise<string
   return lines;
 }
 
-test("a large response has a content length, and a large revision is one line", async () => {
+test("a large response has a Content-Length, and a large revision is one JSON line", async () => {
   const site = await started();
   const value = new Uint8Array(MIB);
   for (let at = 0; at < 20; at++) {

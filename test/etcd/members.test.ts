@@ -68,7 +68,7 @@ test("configurations keep the old format while a member runs an older version", 
   expect(encodeConfiguration(leader.node.currentMembers().configuration)[0]).toBe(2);
 });
 
-test("a node joins under its own name only if it listens at an added URL", async () => {
+test("a node joins under its own name only if it listens at an added peer URL", async () => {
   const { backend, add, join } = await start(["n1"]);
   expect(await join("mine", "first")).toMatchObject({ type: "refused" });
   const { ID } = await add();
@@ -119,7 +119,7 @@ test("invalid changes fail with etcd's errors", async () => {
   expect(members).toContainEqual(expect.objectContaining({ ID, peerURLs: [urlB] }));
 });
 
-test("a voter that is down prevents additions, and can be removed at once", async () => {
+test("a voter that is down blocks member additions, and can be removed immediately", async () => {
   const { leader, backend, invoke, add } = await start(["n1", "n2", "n3"], {}, 1);
   const down = await lab.follower();
   const profile = truncatedProfile({ name: "down", clientUrls: ["http://x"] });

@@ -47,7 +47,7 @@ test("a follower that can reach the leader but receives nothing from it is not r
   await site.lab.leader();
 });
 
-test("a partition ends only the calls that require a leader, pending renewals first", async () => {
+test("a partition ends pending renewals, then only the calls that require a leader", async () => {
   const name = Buffer.from("lock");
   await client.call(Lock.method.lock, { name });
   const lock = begin(Lock.method.lock, { name }, REQUIRED);
@@ -95,7 +95,7 @@ test("serializable reads and Status work, and Status reports the missing leader"
   expect(status).toMatchObject({ leader: 0n, errors: [NO_LEADER.message] });
 });
 
-test("the server caps long timeouts, and a read leaves time for a retry", async () => {
+test("the server caps long timeouts, and a read fails early enough for a retry", async () => {
   const access = new CallAccess(site.site.gate);
   expect(access.waitMs(KV.method.put, 60_000)).toBe(5_000 + 2 * site.service.electionMs);
   expect(access.waitMs(KV.method.put, 4_000)).toBe(4_000);

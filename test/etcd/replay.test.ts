@@ -55,7 +55,7 @@ test("an unauthorized request does not consume a revision", async () => {
   expect(revisionsOf(store, "x", "y", "app/x")).toEqual([null, null, 1]);
 });
 
-test("a change of users invalidates the writes that were proposed before it", async () => {
+test("an auth change invalidates the writes that were proposed before it", async () => {
   const store = await replayed(request(1200, message("role")), put("x"), put("y", { changes: 1 }));
   expect(revisionsOf(store, "x", "y")).toEqual([null, 1]);
 });
@@ -90,7 +90,7 @@ test("a transaction fails if it reads a revision that was just compacted", async
   expect(revisionsOf(store, "x", "y")).toEqual([1, null]);
 });
 
-test("a request that only some versions of etcd permit is refused", async () => {
+test("a request is refused if its outcome depends on the etcd version", async () => {
   const nested = op("requestTxn", { success: [op("requestPut", { key: bytes("x") })] });
   expect(revisionsOf(await replayed(txn([nested])), "x")).toEqual([1]);
   await expect(replayed(txn([nested], { user: "app" }))).rejects.toThrow(
@@ -98,7 +98,7 @@ test("a request that only some versions of etcd permit is refused", async () => 
   );
 });
 
-test("root's revocation of a lease survives a change of users since etcd 3.6", async () => {
+test("since etcd 3.6, a lease revocation by root is applied despite an auth change", async () => {
   const entries = [request(1200, message("role")), request(9, message(LEASE))];
   expect((await replayed(...entries)).get("leased")).toBeNull();
   const older = finish(readSnapshot(sourceOf(fixtureOf("3.4").snapshot)));

@@ -1,4 +1,4 @@
-/** The node survives a client that disconnects during a snapshot (hazard B8). */
+/** The node survives a client that disconnects during a snapshot. */
 import { once } from "node:events";
 import { expect, onTestFinished, test } from "vitest";
 import { Maintenance } from "../../src/etcd/proto/etcd_pb.ts";

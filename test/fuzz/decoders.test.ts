@@ -1,6 +1,6 @@
 /**
- * Fuzzes every decoder of untrusted bytes (D2, L18, W1). A decoder must reject invalid input with
- * its documented error, and accepted input must survive a round trip.
+ * Fuzzes every decoder of untrusted bytes. A decoder must reject invalid input with its documented
+ * error, and accepted input must survive a round trip.
  */
 import { describe, expect, test } from "vitest";
 import { bytesOf, MalformedError } from "../../src/lib/bytes.ts";

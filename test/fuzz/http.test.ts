@@ -1,6 +1,6 @@
 /**
- * Fuzzes the HTTP API of a real node (X3). Every response must be a documented one, rejected
- * requests must change nothing, and the node must keep serving.
+ * Fuzzes the HTTP API of a real node. Every response must be a documented one, rejected requests
+ * must change nothing, and the node must keep serving.
  */
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";

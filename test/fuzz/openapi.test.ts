@@ -1,6 +1,6 @@
 /**
- * Sends boundary values to every route of the OpenAPI document, and checks that the node survives
- * (B8). `STRANGE_ROUNDS` sets the length of the run, and `STRANGE_SEED` its seed.
+ * Sends boundary values to every route of the OpenAPI document, and checks that the node survives.
+ * `STRANGE_ROUNDS` sets the length of the run, and `STRANGE_SEED` its seed.
  */
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
- * Fuzzes the peer listener as a sender that knows all node names (D2, E15). Only messages that
- * decode may reach the node, and all other requests must be rejected.
+ * Fuzzes the peer listener as a sender that knows all node names. Only messages that decode may
+ * reach the node, and all other requests must be rejected.
  */
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** This version reads the data directories of every release (U3). See docs/STORAGE.md. */
+/** This version reads the data directories of every release. See docs/STORAGE.md. */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -78,7 +78,7 @@ test("golden directories exist for v0.1 and v0.2", () => {
   expect(versions).toEqual(expect.arrayContaining(["v0.1", "v0.2"]));
 });
 
-describe.each(versions)("U3: the data directories of %s", (version) => {
+describe.each(versions)("the data directories of %s", (version) => {
   const { digest, ...expected } = expectedOf(version);
 
   test.each(KEPT)("%s is small, has a snapshot, and holds only data files", (name) => {

@@ -1,6 +1,6 @@
 /**
- * U4: data from a newer version is always rejected with a clear one-line error. It is never
- * skipped. It is also never treated as corruption, which a node would discard and fetch again.
+ * Data from a newer version is always rejected with a clear one-line error. It is never skipped. It
+ * is also never treated as corruption, which a node would discard and fetch again.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -82,7 +82,7 @@ function configurationOfFormat4(): Uint8Array {
 /** The header of a state in the next format. */
 const STATE_OF_FORMAT_7 = Uint8Array.of(1, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0);
 
-describe("U4: data from a newer version", () => {
+describe("data from a newer version", () => {
   test.each<[string, () => unknown]>([
     ["a command in a newer format", () => decodeCommand(Uint8Array.of(5, 3, 1))],
     ["a command with an unknown op", () => decodeCommand(Uint8Array.of(2, 99))],
@@ -216,7 +216,7 @@ function openError(folder: string): Promise<Error> {
   }).catch((error: unknown) => error as Error);
 }
 
-describe("U4: a data directory from a newer version is rejected and left unchanged", () => {
+describe("a data directory from a newer version is rejected and left unchanged", () => {
   const noop = append(entryOf("noop", new Uint8Array()));
   const nothing = (): void => {};
   test.each<[string, (disk: Disk) => Promise<void>, (folder: string) => void]>([
@@ -260,7 +260,7 @@ describe("U4: a data directory from a newer version is rejected and left unchang
   const peer = { incarnation: "x", since: 0 };
 });
 
-describe("U4: a committed command from a newer version", () => {
+describe("a committed command from a newer version", () => {
   test("throws instead of being skipped", () => {
     const store = new KvStore();
     const apply = () => store.apply(NEWER_COMMAND, 1);

@@ -1,4 +1,4 @@
-/** HTTP/2 clients that flood a node or stop reading do not affect other clients (hazard B9). */
+/** HTTP/2 clients that flood a node or stop reading do not affect other clients. */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { DescMessage } from "@bufbuild/protobuf";
@@ -229,7 +229,7 @@ test.each([
   expect(connection.frames.some(isRead)).toBe(false);
 });
 
-test("a watch ends when its client disconnects abruptly (B10)", async () => {
+test("a watch ends when its client disconnects abruptly", async () => {
   const connection = await flooder();
   const request = frameOf(Buffer.of(10, 3, 10, 1, 98));
   connection.send({ ...call(1), payload: callHeaders("/etcdserverpb.Watch/Watch") });

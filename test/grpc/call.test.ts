@@ -88,7 +88,7 @@ test("the window opens for a large message only when its memory is reserved", ()
   expect(updates).toEqual([frame.length - 65_535]);
 });
 
-test("a paused stream buffers input beyond its window unparsed, and loses none", () => {
+test("a paused stream buffers excess input without parsing or losing it", () => {
   const { wire, call, transport } = begin({}, { windowBudget: new WindowBudget(64 * MIB) });
   const numbers = Array.from({ length: 30_000 }, (_, at) => at);
   const all = Buffer.concat(numbers.map((number) => frameOf(words(number))));

@@ -140,20 +140,23 @@ test("a stream whose responses are not read handles no more requests", async () 
 test.for([
   { length: 16_000, frames: 1 },
   { length: 65_536, frames: 4 },
-])("a partial message of $length bytes counts as memory before admission", async (message) => {
-  const gate = new Gate();
-  gate.catchingUp = () => new Promise(() => {});
-  const handlers = Object.fromEntries(KV.methods.map(({ localName }) => [localName, () => {}]));
-  const { url, memory } = await listening(served(KV, handlers as never), gate);
-  const connection = await rawConnection(url);
-  const payload = callHeaders("/etcdserverpb.KV/Put");
-  connection.send({ type: Type.headers, flags: Flag.endHeaders, stream: 1, payload });
-  const data = { type: Type.data, stream: 1, payload: Buffer.alloc(15_000) };
-  const prefix = Buffer.alloc(5);
-  prefix.writeUInt32BE(message.length, 1);
-  connection.send({ ...data, payload: prefix }, ...Array<Frame>(message.frames).fill(data));
-  await until("it is counted", () => memory.bytes >= message.frames * data.payload.length);
-});
+])(
+  "a partial message of $length bytes counts against the memory budget before admission",
+  async (message) => {
+    const gate = new Gate();
+    gate.catchingUp = () => new Promise(() => {});
+    const handlers = Object.fromEntries(KV.methods.map(({ localName }) => [localName, () => {}]));
+    const { url, memory } = await listening(served(KV, handlers as never), gate);
+    const connection = await rawConnection(url);
+    const payload = callHeaders("/etcdserverpb.KV/Put");
+    connection.send({ type: Type.headers, flags: Flag.endHeaders, stream: 1, payload });
+    const data = { type: Type.data, stream: 1, payload: Buffer.alloc(15_000) };
+    const prefix = Buffer.alloc(5);
+    prefix.writeUInt32BE(message.length, 1);
+    connection.send({ ...data, payload: prefix }, ...Array<Frame>(message.frames).fill(data));
+    await until("it is counted", () => memory.bytes >= message.frames * data.payload.length);
+  },
+);
 
 test("a response sent after the call has ended does not reach the transport", () => {
   const watch = (exchange) => {

@@ -216,7 +216,7 @@ describe("an allowed origin", () => {
     });
   });
 
-  test("* allows any origin to read, but not to write", async () => {
+  test("the wildcard * allows any origin to read, but not to write", async () => {
     await withAccess({ origins: ["*"] }, async (other) => {
       const read = await other.send("/keys/app/", { headers: APP_PAGE });
       expect(read.headers).toMatchObject({ ...CORS, "access-control-allow-origin": "*" });

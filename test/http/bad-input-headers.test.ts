@@ -83,7 +83,7 @@ describe.each(["if-match", "if-none-match"])("%s", (name) => {
   });
 
   test.each(others)(
-    "%s %s rejects it, because the target is not a single key",
+    "%s %s rejects an ETag condition, because the target is not a single key",
     async (...route) => {
       for (const tag of ['"1"', "*"]) await refuse(route, { [name]: tag });
     },
@@ -105,7 +105,7 @@ test.each(timed)("%s %s: Quorate-Timeout-Ms must be an integer up to 60000", asy
 });
 
 test.each([...reads, ...writes, ...others])(
-  "%s %s: Quorate-Forward can only be never",
+  "%s %s: Quorate-Forward accepts only the value `never`",
   async (...route) => {
     for (const word of ["", "always", "Never", "NEVER", "false", "never, never"]) {
       await refuse(route, { "quorate-forward": word });

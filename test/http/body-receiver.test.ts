@@ -46,7 +46,7 @@ test("a stalled upload is evicted in favor of a waiting one", async () => {
   expect(slow.errors).toMatchObject([{ code: "OVERLOADED", outcome: "not_applied" }]);
 });
 
-test("a body in small chunks has bounded memory overhead", async () => {
+test("a body sent in small chunks has bounded memory overhead", async () => {
   const { request, received } = upload();
   const chunks = Array.from({ length: 50_000 }, (_, at) => at % 256);
   const before = memoryInUse();
@@ -57,7 +57,7 @@ test("a body in small chunks has bounded memory overhead", async () => {
   expect(whole.equals((await received) as Buffer)).toBe(true);
 });
 
-test("a slow upload keeps few chunks, which share no memory with other data", async () => {
+test("a slow upload is coalesced into few chunks, which retain no other data", async () => {
   const { request, received } = upload();
   for (let length = 60; length > 0; length--) request.emit("data", Buffer.alloc(length));
   const concat = vi.spyOn(Buffer, "concat");
@@ -69,7 +69,7 @@ test("a slow upload keeps few chunks, which share no memory with other data", as
   expect(chunks.reduce((sum, { buffer }) => sum + buffer.byteLength, 0)).toBe(1_830);
 });
 
-test("a body in thousands of tiny chunks is refused, and one in larger ones is not", async () => {
+test("a body in thousands of tiny chunks is refused, but larger chunks are accepted", async () => {
   const [tiny, small] = [upload(), upload()];
   for (let i = 0; i < 20_000; i++) {
     tiny.request.emit("data", Buffer.from("x"));

@@ -86,7 +86,7 @@ describe("clients that do not read", () => {
     expect(JSON.parse((await queued).text).items).toHaveLength(2);
   });
 
-  test("small writes succeed, but one with no memory for its result is rejected", async () => {
+  test("small writes succeed, but a write whose result does not fit is rejected", async () => {
     await fill();
     const put = { method: "PUT", body: { value: "v" } } as const;
     expect((await site.sendOverTcp("/v1/kv/k", put)).status).toBe(201);

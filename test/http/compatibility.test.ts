@@ -83,7 +83,7 @@ test("Accept: application/octet-stream returns the bytes, unless JSON is listed 
 });
 
 describe("the watch parameter initial", () => {
-  test("true sends the keys without ids, then synced, then changes", async () => {
+  test("initial=true sends the existing keys without ids, then synced, then changes", async () => {
     await put("i/a");
     await put("i/b");
     const revision = await put("other");
@@ -97,7 +97,7 @@ describe("the watch parameter initial", () => {
     ]);
   });
 
-  test("true holds back a change that is made between two pages", async () => {
+  test("initial=true defers a change that is made between two pages", async () => {
     await put("p/1", "x".repeat(300_000));
     const revision = await put("p/2", "x".repeat(300_000));
     const { reads } = node.service;
@@ -120,7 +120,7 @@ describe("the watch parameter initial", () => {
     ]);
   });
 
-  test("true ends with an error, and without synced, if its revision is compacted", async () => {
+  test("initial=true fails without sending synced if its revision is compacted", async () => {
     const { reads } = node.service;
     const list = reads.list.bind(reads);
     vi.spyOn(reads, "list").mockImplementationOnce(async (...asked) => {
@@ -131,7 +131,7 @@ describe("the watch parameter initial", () => {
     expect(text).toMatch(/retry: 1000\n\nevent: error\ndata: {"code":"REVISION_COMPACTED".*\n\n$/);
   });
 
-  test("true sends only the watched key", async () => {
+  test("initial=true sends only the watched key", async () => {
     await put("one");
     const revision = await put("one/more");
     const connection = await watch("/v1/kv/one?initial=true");
@@ -139,7 +139,7 @@ describe("the watch parameter initial", () => {
     expect(events).toEqual(["put one -", `synced - ${revision}`]);
   });
 
-  test("false, or true with Last-Event-ID, sends no existing keys", async () => {
+  test("initial=false, or initial=true with Last-Event-ID, sends no existing keys", async () => {
     const revision = await put("known");
     const off = await watch("/v1/kv/known?initial=false");
     const resumed = await watch("/v1/watch?key=known&initial=true", `last-event-id: ${revision}`);
@@ -148,7 +148,7 @@ describe("the watch parameter initial", () => {
     }
   });
 
-  test.each(["since=1", "events=delete"])("true is refused with %s", async (query) => {
+  test.each(["since=1", "events=delete"])("initial=true is refused with %s", async (query) => {
     const reply = await site.send(`/v1/watch?key=k&initial=true&${query}`);
     expect(errorIn(reply)).toMatchObject({ error: expect.stringMatching(/^"initial"/) });
   });
@@ -172,7 +172,7 @@ describe("fail=409", () => {
     expect((await post(URL, { success })).status).toBe(200);
   });
 
-  test("is refused with operations in failure, before they are applied", async () => {
+  test("is refused if the failure branch has operations, and none of them is applied", async () => {
     const { revision } = node.store;
     const reply = await post(URL, { compare, failure: success });
     expect(errorIn(reply).error).toMatch(/^fail=409/);
@@ -190,16 +190,16 @@ describe("a revision in the near future", () => {
     expect((await waiting).text).toBe(`{"value":"${consistency}"}`);
   });
 
-  test("is REVISION_NOT_REACHED if it is not written before the timeout", async () => {
+  test("fails with REVISION_NOT_REACHED if it is not written before the timeout", async () => {
     const reply = await site.send("/keys/next/?min_revision=9999&timeout=50ms&consistency=stale");
     expect(failureIn(reply)).toMatchObject({ status: 504, code: "REVISION_NOT_REACHED" });
   });
 
-  test.each(["/v1/kv/next?", "/v1/kv/missing?", "/v1/kv?"])("is a 304 at %s", async (url) => {
+  test.each(["/v1/kv/next?", "/v1/kv/missing?", "/v1/kv?"])("returns 304 at %s", async (url) => {
     expect((await site.send(`${url}since=9999&wait=10ms`)).status).toBe(304);
   });
 
-  test("starts a watch after it", async () => {
+  test("can be the start revision of a watch", async () => {
     const connection = await watch(`/v1/watch?key=later&since=${node.store.revision + 1}`);
     await put("later", "skipped");
     const revision = await put("later", "sent");
@@ -245,7 +245,7 @@ test("a client can choose a lease id from 2^52 on, and attach several keys", asy
   expect(JSON.parse(text)).toMatchObject({ id, keys: ["leased/a", "leased/b"] });
 });
 
-test("probes and metrics are served under any host name, and nothing else is", async () => {
+test("only probes and metrics are served under any host name", async () => {
   const statusOf = async (url: string) => {
     return (await site.send(url, { headers: { host: "kv.example.com" } })).status;
   };
@@ -258,7 +258,7 @@ test("probes and metrics are served under any host name, and nothing else is", a
   }
 });
 
-test("a malformed Idempotency-Key is ignored where the route has no use for one", async () => {
+test("a malformed Idempotency-Key is ignored on routes that do not use it", async () => {
   const headers = { "idempotency-key": "two words" };
   await post("/v1/leases", { id: 7, ttl: 900 });
   expect((await post("/v1/batch/get", { keys: ["k"] }, headers)).status).toBe(200);

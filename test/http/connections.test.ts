@@ -107,7 +107,7 @@ describe("invalid HTTP is rejected", () => {
   });
 });
 
-test("OPTIONS * is answered for the whole server", async () => {
+test("OPTIONS * gets a response for the whole server", async () => {
   const text = await exchange("OPTIONS * HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
   expect(parseRaw(text)).toMatchObject({ status: 204, body: "" });
 });

@@ -77,7 +77,7 @@ describe("the console of another member", () => {
     expect(errorIn(await write(origin, "other.example")).code).toBe("HOST_NOT_ALLOWED");
   });
 
-  test("may send requests to the other members, but load nothing from them", async () => {
+  test("may send requests to the other members, but not load scripts from them", async () => {
     const policy = (await site.send("/ui")).headers["content-security-policy"].split("; ");
     expect(policy.filter((rule) => rule.includes("http"))).toEqual([
       `connect-src 'self' ${others().join(" ")}`,

@@ -70,7 +70,7 @@ describe("a follower", () => {
     expect(new Set(lab.nodes.map(({ store }) => store.revision))).toEqual(new Set([Number(id)]));
   });
 
-  test("answers a long poll when another node writes", async () => {
+  test("completes a long poll when another node writes", async () => {
     const leader = await lab.leader();
     const there = new Site(leader.id);
     there.gate.serve(leader.service);

@@ -76,7 +76,7 @@ const TABLE: Readonly<Record<number, readonly Code[]>> = {
 const UNKNOWN: readonly Code[] = ["COMMIT_TIMEOUT", "FORWARD_FAILED", "INTERNAL"];
 
 describe.each(Object.entries(TABLE))("%s", (status, codes) => {
-  test.each(codes)("%s has this status", (code) => {
+  test.each(codes)("%s has the documented status", (code) => {
     expect(STATUS_CODES[code]).toBe(Number(status));
   });
 });

@@ -90,7 +90,7 @@ test("when memory is short, large headers are rejected and normal ones are serve
   await (await put(`cookie: ${"c".repeat(3_000)}\r\n`)).until(/^HTTP\/1.1 201/);
 });
 
-test("watches leave room for the large headers of short requests", async () => {
+test("watches leave memory for the large headers of short requests", async () => {
   const watches = runRequest(site.requests, { name: "watches", client: "127.0.0.1", serve() {} });
   while (watches.keep(1_000) !== null);
   const connection = await send(`${PUT}${LONG_LINE}content-length: 1\r\n\r\nv`);
@@ -117,7 +117,7 @@ test("the tiny chunks of a paused upload are joined, and all of them are stored"
   expect((await site.send("/v1/kv/other?raw=true")).text).toBe(start + rest);
 });
 
-test("a body that no route reads is dropped, and so are trailers", async () => {
+test("trailers, and a body that no route reads, are discarded", async () => {
   const requests = [];
   site.app.server.on("request", (request) => requests.push(request));
   const body = `${CHUNKED}5\r\nhello\r\n0\r\nx: y\r\n\r\n`;

@@ -33,7 +33,7 @@ function revisionIn(reply: Reply): number {
 }
 
 describe("reading", () => {
-  test("a missing key is an empty value of version 0, without an ETag", async () => {
+  test("a missing key returns an empty value with version 0, and no ETag", async () => {
     const reply = await site.send(path);
     expect(reply).toMatchObject({ status: 200, text: '{"value":""}' });
     expect(reply.headers).toMatchObject({ "quorate-version": "0", "cache-control": "no-store" });
@@ -42,7 +42,7 @@ describe("reading", () => {
   });
 
   test.each(["strict", "strict=true", "strict=1"])(
-    "%s makes a missing key a 404",
+    "with %s, a missing key returns 404",
     async (query) => {
       expect(failureIn(await site.send(`${path}?${query}`))).toEqual({
         status: 404,
@@ -175,7 +175,7 @@ describe("writing", () => {
     expect(reply.status).toBe(200);
   });
 
-  test("the version in the body is a condition", async () => {
+  test("a version in the body makes the write conditional", async () => {
     expect((await put("1", { version: 0 })).status).toBe(200);
     expect((await put("2", { version: 1 })).status).toBe(200);
     expect(failureIn(await put("3", { version: 1 }))).toMatchObject({ status: 409 });

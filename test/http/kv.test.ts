@@ -92,10 +92,13 @@ describe("writing", () => {
     ["base64", "dGV4dA==", "text", "utf8"],
     ["base64", "", "", "utf8"],
     ["base64", "//4=", "//4=", "base64"],
-  ])("a value as %s %j is read as %j in %s", async (encoding, value, read, readEncoding) => {
-    await put({ value, encoding });
-    expect(await bodyOf(site.send(path))).toMatchObject({ value: read, encoding: readEncoding });
-  });
+  ])(
+    "a value sent as %s %j is read back as %j in %s",
+    async (encoding, value, read, readEncoding) => {
+      await put({ value, encoding });
+      expect(await bodyOf(site.send(path))).toMatchObject({ value: read, encoding: readEncoding });
+    },
+  );
 
   test.each(["application/octet-stream", "text/plain", "text/plain; charset=utf-8"])(
     "a body of %s is stored as it is",

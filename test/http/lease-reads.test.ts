@@ -129,7 +129,7 @@ test("without a leader lease, consistency=lease falls back to linearizable", asy
   }
 });
 
-test("max_stale is for stale reads only", async () => {
+test("max_stale is rejected except for stale reads", async () => {
   const { leader } = await start(0);
   const reply = await leader.send("/keys/k/?consistency=lease&max_stale=1s");
   expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });

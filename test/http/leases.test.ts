@@ -95,7 +95,7 @@ describe("a TTL", () => {
 });
 
 describe("the lease of a key with a ttl", () => {
-  test("never takes a client-chosen id, and can be read and renewed", async () => {
+  test("never uses a client-chosen id, and can be read and renewed", async () => {
     const other = await Site.singleNode();
     const ask = async (url: string, options: RequestOptions = {}) => {
       const { status, text } = await other.site.send(url, options);
@@ -124,7 +124,7 @@ describe("the lease of a key with a ttl", () => {
 });
 
 describe("leases", () => {
-  test("are listed in pages, those of single keys last", async () => {
+  test("are listed in pages, with the leases of TTL keys last", async () => {
     await json(`/v1/kv/${name}`, { method: "PUT", body: { value: "v", ttl: 30 } });
     const chosen = [9_000_001, 9_000_002, 9_000_003];
     for (const id of chosen) await post("/v1/leases", { id, ttl: 60 });

@@ -241,7 +241,7 @@ describe("a cursor", () => {
     await write("dir/sub/1", "of dir/sub/1");
   });
 
-  test("accepts a different limit, but only its own revision", async () => {
+  test("accepts a different limit, but not a different revision", async () => {
     const { cursor, revision } = await listed("limit=2");
     expect(await keysOf(`limit=1&cursor=${cursor}&revision=${revision}`)).toEqual(["dir/1"]);
     const reply = await ask(`cursor=${cursor}&revision=${revision - 1}`);
@@ -341,7 +341,7 @@ describe("HEAD", () => {
 });
 
 describe("consistency", () => {
-  test("a follower resumes the leader's cursor, and serves stale lists when cut off", async () => {
+  test("a follower accepts the leader's cursor, and serves stale lists in isolation", async () => {
     const trio = await Lab.start(["n1", "n2", "n3"]);
     const [leader, follower] = [await trio.leader(), await trio.follower()];
     const sites = [leader, follower].map(({ id, service }) => {
@@ -413,7 +413,7 @@ describe("a slow range read", () => {
   });
 });
 
-test("a cursor fits into a URL, whatever the key", () => {
+test("a cursor fits into a URL, even for the longest key", () => {
   const position = "k".repeat(4_097) as Key;
   const range = queryOver({ key: "" as Key, end: null });
   expect(encodeCursor(range, { revision: Number.MAX_SAFE_INTEGER, position }).length).toBeLessThan(

@@ -176,7 +176,7 @@ describe("delayed or duplicate requests of one owner", () => {
     }
   });
 
-  test("a lock that is acquired at once has its TTL, without the wait added", async () => {
+  test("a lock acquired immediately gets its TTL, without the wait time added", async () => {
     await post(url(), { owner: "o", ttl: 2, wait: 60 });
     expect((await queueKey("o"))["ttl_ms"]).toBeLessThanOrEqual(2_000);
   });

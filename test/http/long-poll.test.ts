@@ -122,7 +122,7 @@ describe("lists", () => {
   const bodyOf = ({ text }: Reply) =>
     JSON.parse(text) as { items: { key: string }[]; revision: number };
 
-  test("have their whole timeout for the read after the wait", async () => {
+  test("get their full timeout for the read that follows the wait", async () => {
     const waiting = list(`&since=${node.store.revision}&wait=30s&timeout=300ms`);
     const reply = await meanwhile(waiting, async () => {
       await new Promise((resolve) => setTimeout(resolve, 350));

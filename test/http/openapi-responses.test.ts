@@ -113,7 +113,7 @@ test("GET /v1/admin/backup streams as documented", async () => {
   }
 });
 
-test("PUT /v1/locks/{name} renews with the token that came with the lock", async () => {
+test("PUT /v1/locks/{name} renews a lock with its fencing token", async () => {
   const { url, ...options } = locked("renewed");
   const { token } = JSON.parse((await site.send(url, options)).text) as { token: number };
   const one = { operation: operation("renewLock"), method: "put" } as const;
@@ -200,7 +200,7 @@ test("a follower responds to Quorate-Forward: never with the documented 307", as
   await three.close();
 });
 
-test("every documented response header occurred in a response", () => {
+test("every documented response header appears in some response", () => {
   const names = Object.keys(RESPONSE_HEADERS).map((name) => name.toLowerCase());
   expect(names.filter((name) => !seen.has(name))).toEqual([]);
 });

@@ -124,7 +124,7 @@ describe("the OpenAPI document", () => {
     for (const header of headers) expect(header).not.toHaveProperty("example");
   });
 
-  test("names the schemas that clients need", () => {
+  test("has named schemas for the types that generated clients need", () => {
     expect(Object.keys(document.components?.schemas ?? {})).toEqual(
       expect.arrayContaining([
         "KeyValue",
@@ -189,7 +189,7 @@ describe("the pages", () => {
   const files = [...docs, ...ui, ...libraries.map((name) => `/ui/${name}`)];
 
   test.each(files)(
-    "%s is served, and lets the browser load from this server only",
+    "%s is served with a policy that allows loading only from this server",
     async (path) => {
       const { status, headers, text } = await site.send(path);
       expect(status).toBe(200);

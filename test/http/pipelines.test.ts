@@ -34,7 +34,7 @@ afterAll(async () => {
   await lab.close();
 });
 
-test("a client that does not read gets only a bounded number of responses built", async () => {
+test("only a bounded number of responses are built for a client that does not read", async () => {
   const list = vi.spyOn(node.service.reads, "list");
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
@@ -171,7 +171,7 @@ test("a pipelined watch and backup end when their connection closes", async () =
   backup.mockRestore();
 });
 
-test("a connection whose requests wait is not read any further", async () => {
+test("a connection with queued requests is not read any further", async () => {
   const parsed = vi.fn<() => void>();
   site.app.server.on("request", parsed);
   const socket = connect(await site.listen(), "127.0.0.1");

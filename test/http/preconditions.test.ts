@@ -131,7 +131,7 @@ async function expectRefused(reply: Reply, about: { status: number; revision: nu
 }
 
 describe("reads", () => {
-  test.each(["/keys/", "/v1/kv/"])("%s: If-Match that does not match is a 412", async (prefix) => {
+  test.each(["/keys/", "/v1/kv/"])("%s: a mismatched If-Match returns 412", async (prefix) => {
     const revision = await prepare("there");
     const ask = (tag: string) => site.send(prefix + key, { headers: { "if-match": tag } });
     expect((await ask(`"${revision}"`)).status).toBe(200);

@@ -71,7 +71,7 @@ test("the number of requests per connection is unlimited", () => {
   expect(site.app.server.maxRequestsPerSocket).toBe(0);
 });
 
-test("one address may have most connections, and leaves some to others", () => {
+test("one address may use most connections, but not all of them", () => {
   const shares = new FairShares(clientServerLimits.connectionsMax);
   shares.take("balancer", 11_000);
   expect(shares.hasRoom("balancer")).toBe(true);
@@ -167,7 +167,7 @@ describe("a client behind a proxy with a path and a password", () => {
     proxy.close();
   });
 
-  test("uses both, and never exposes the password", async () => {
+  test("sends the path prefix and the password, and never exposes the password", async () => {
     await client.put("a//b", "v");
     expect(await client.get("a//b")).toMatchObject({ value: "v" });
     const url = `http://${host}/quorate`;

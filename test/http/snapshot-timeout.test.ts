@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Site } from "./site.ts";
 
-test("a snapshot may take a minute, unless the request sets a timeout", async () => {
+test("a snapshot has a default timeout of one minute, which the request can override", async () => {
   const { site, lab, node } = await Site.singleNode();
   onTestFinished(async () => {
     await site.close();

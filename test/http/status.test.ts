@@ -50,7 +50,7 @@ describe("a starting node", () => {
     expect(JSON.parse(data)).toMatchObject({ code: "NOT_READY", retryable: true });
   });
 
-  test("checks can be excluded, by their own names and by those of etcd", async () => {
+  test("checks can be excluded by their own names or by etcd's", async () => {
     const reply = await site.send("/readyz?exclude=serializable_read&verbose&exclude=unknown");
     expect(reply).toMatchObject({ status: 200, text: "[+] same-state\nok\n" });
     expect((await site.send("/readyz?exclude=started")).status).toBe(200);
@@ -149,7 +149,7 @@ describe("a running node", () => {
   });
 
   test.each(["/livez", "/readyz", "/v1/status", "/version"])(
-    "%s takes no other parameter",
+    "%s rejects other parameters",
     async (url) => {
       site.gate.serve(node.service);
       const reply = await site.send(`${url}?x=1`);

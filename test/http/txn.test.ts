@@ -217,7 +217,7 @@ describe("Idempotency-Key", () => {
     expect(await value("n")).toBe("3");
   });
 
-  test("a replay does not repeat values that were read", async () => {
+  test("a replayed response omits the values that were read", async () => {
     const before = await revision();
     await put("a", "1");
     const headers = { "idempotency-key": `${prefix}read` };

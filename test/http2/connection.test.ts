@@ -185,7 +185,7 @@ describe("bounds", () => {
     expect(errorsIn(wire.exchange()).at(-1)).toMatch(/^goaway \d+: 11$/);
   });
 
-  test("a client cannot fetch a response with one-byte window updates", () => {
+  test("a client that sends one-byte window updates is disconnected", () => {
     const wire = new Wire();
     wire.send(setting(Setting.initialWindowSize, 0));
     wire.respond(1).write(bytes(100_000));
@@ -227,7 +227,7 @@ describe("bounds", () => {
     expect(errorsIn(wire.exchange()).at(-1)).toMatch(/^goaway \d+: 11$/);
   });
 
-  test("the flood allowance refills over time", () => {
+  test("the flood guard's token bucket refills over time", () => {
     const wire = new Wire();
     for (let round = 0; round < 3; round++) {
       expect(errorsIn(wire.exchange(...Array<Frame>(5_000).fill(PING)))).toEqual([]);
@@ -279,7 +279,7 @@ describe("bounds", () => {
     expect(errorsIn(wire.exchange())).toEqual(["goaway 0: 1"]);
   });
 
-  test("an idle connection is shut down, and one with a quiet stream is not", () => {
+  test("an idle connection is shut down, unless it has an open stream", () => {
     const [idle, quiet] = [new Wire(), new Wire()];
     quiet.respond(1);
     for (const wire of [idle, quiet]) wire.advance(63);

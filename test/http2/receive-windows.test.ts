@@ -47,7 +47,7 @@ test("the initial window fits etcd's largest put", async () => {
   expect(settings.initialWindowSize).toBeGreaterThan(2 * MIB);
 });
 
-test("new connections get half of the budget, and those with large requests the rest", () => {
+test("half of the window budget is reserved for connections with large requests", () => {
   const budget = new WindowBudget(10 * MIB);
   const [first, second, third] = [connect(budget), connect(budget), connect(budget)];
   const greetings = [first, second, third].map(({ initialFrames }) => windowsIn(initialFrames));
@@ -59,7 +59,7 @@ test("new connections get half of the budget, and those with large requests the 
   expect(acceptLarge(third, 5)).toEqual([WIDE_WINDOW_BYTES]);
 });
 
-test("an idle connection gives up its wide window only if the budget is used up", () => {
+test("an idle connection loses its large initial window only if the budget is used up", () => {
   const budget = new WindowBudget(10 * MIB);
   const idle = connect(budget);
   idle.advance(10);
@@ -72,7 +72,7 @@ test("an idle connection gives up its wide window only if the budget is used up"
   expect(budget.free).toBe(1);
 });
 
-test("the window narrows while requests wait for memory, and widens again afterwards", () => {
+test("the initial window shrinks while requests wait for memory, and then grows again", () => {
   const budget = new WindowBudget(5 * MIB);
   const wire = connect(budget);
   const output = wire.exchange(...upload(1, MIB), ...upload(3, MIB), ACK);
@@ -87,7 +87,7 @@ test("the window narrows while requests wait for memory, and widens again afterw
   expect(acceptLarge(wire, 5)).toEqual([WIDE_WINDOW_BYTES]);
 });
 
-test("a client that ignores the narrower window cannot send without limit", () => {
+test("a client that ignores the smaller window cannot send without limit", () => {
   const wire = connect(new WindowBudget(5 * MIB));
   for (let id = 1; id < 40; id += 2) wire.exchange(...upload(id, MIB));
   expect(wire.streams.length - wire.closedCount).toBeLessThanOrEqual(7);

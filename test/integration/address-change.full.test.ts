@@ -148,7 +148,7 @@ test("two members swap their addresses", async () => {
   await expectConverged();
 });
 
-test("all members move at once, and --join names one of them", async () => {
+test("all members move at once, and find each other through one address in --join", async () => {
   await stopAll();
   const places = await Promise.all(["n1", "n2", "n3"].map((name) => withNewPorts(name)));
   const [first] = places;

@@ -156,7 +156,7 @@ async function restored(from: string, keepRevisions: boolean): Promise<KvStore> 
 const lacksS3 = (way: string) => way.includes("S3") && s3Missing !== null;
 
 for (const [at, [maker, make]] of Object.entries(MAKERS).entries()) {
-  describe.skipIf(lacksS3(maker))(`a backup of ${maker}`, () => {
+  describe.skipIf(lacksS3(maker))(`a backup made by ${maker}`, () => {
     let bytes: Buffer;
     beforeAll(async () => {
       bytes = await make();
@@ -185,7 +185,7 @@ for (const [at, [maker, make]] of Object.entries(MAKERS).entries()) {
   });
 }
 
-test("a node starts from the first release's backup, with its revisions and history", async () => {
+test("a node starts from a backup of version 0.1, with its revisions and history", async () => {
   const fresh = await Cluster.start({ size: 1, stopped: true });
   onTestFinished(() => fresh[Symbol.asyncDispose]());
   const member = fresh.member("n1");

@@ -53,7 +53,7 @@ async function post(url: string, path: string, body: object = {}, authorization 
   return { ok: response.ok, ...(await response.json()) };
 }
 
-test("a cluster grows from one member to three, heals, moves a member and shrinks", async () => {
+test("a cluster grows from one member to three, recovers, moves a member and shrinks", async () => {
   const [a, b, c] = await createMembers(3);
   a.start("a", { "initial-cluster": `a=${a.peerUrl}` });
   await a.ready();

@@ -28,7 +28,7 @@ test("a node over its lowered quota accepts writes again after deletes", async (
   await until("there is room again", async () => (await add()).status < 300);
 });
 
-describe.skipIf(!canMount())("three nodes with small disks, which only root can mount", () => {
+describe.skipIf(!canMount())("three nodes with small disks (needs root)", () => {
   let cluster: Cluster;
   let disks: SmallDisk[] = [];
   beforeEach(async () => {

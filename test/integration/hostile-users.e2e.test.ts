@@ -120,7 +120,7 @@ test("values are not queued for an election observer that stops reading", async 
   expect(observed.received.length).toBeLessThan(10);
 });
 
-test("root's own password change succeeds although it invalidates the sign-in", async () => {
+test("root's own password change succeeds, although it invalidates root's session", async () => {
   const body = { password: "of root" };
   const changed = await ask("/v1/users/root", { method: "PUT", body, headers: ROOT });
   expect(changed).toMatchObject({ status: 200, body: { name: "root", roles: ["root"] } });

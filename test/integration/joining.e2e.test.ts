@@ -37,7 +37,7 @@ test("a --peer-listen port in use is detected before the node becomes a member",
   expect(await namesAt(n1)).toEqual(["n1"]);
 });
 
-test("a node that no member accepts explains why in its log and responses", async () => {
+test("a node that cannot join reports the reason in its log and its responses", async () => {
   const { cluster, n1 } = await alone();
   const [free = 0] = await freePorts(1);
   const nobody = `http://127.0.0.1:${free}`;

@@ -218,7 +218,7 @@ test("a removal that would lose the quorum fails with UNSAFE_CHANGE", async () =
   ).toBe(200);
 });
 
-test("on SIGTERM the leader transfers leadership, and no request fails elsewhere", async () => {
+test("on SIGTERM the leader transfers leadership, and other nodes fail no request", async () => {
   const cluster = await start();
   const leader = await cluster.leader();
   const others = await cluster.followers();

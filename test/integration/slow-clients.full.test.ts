@@ -111,7 +111,7 @@ describe("clients that never read", () => {
     await reader.close();
   });
 
-  test("watches that share no buffers stay within the response memory budget", async () => {
+  test("watches with distinct events stay within the response memory budget", async () => {
     const name = "w".repeat(150);
     // Each byte takes six bytes in JSON, which makes 900 MiB for all watches.
     const value = "\u0001".repeat(MIB);

@@ -94,7 +94,7 @@ test("HTTP responds with NOT_READY before there is a leader", async () => {
   expect(await lonely.stop()).toEqual({ code: 0, signal: null });
 });
 
-test("SIGTERM: an idle connection is closed while running requests may still finish", async () => {
+test("on SIGTERM, idle connections are closed while running requests may finish", async () => {
   node.start();
   await until("it is ready", () => node.isReady());
   const port = Number(new URL(node.url).port);
@@ -116,7 +116,7 @@ test("SIGTERM: an idle connection is closed while running requests may still fin
   expect(await stopping).toEqual({ code: 0, signal: null });
 });
 
-test("on SIGTERM, no write that an etcd client saw refused is applied", async () => {
+test("on SIGTERM, a write that was refused to an etcd client is never applied", async () => {
   node.start();
   await until("it is ready", () => node.isReady());
   const client = new RpcClient(node.url);

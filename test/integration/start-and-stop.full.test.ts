@@ -20,7 +20,7 @@ async function steadyThree() {
   return { three, leader, followers: three.members.filter((member) => member !== leader) };
 }
 
-test("a new cluster takes a large lease id as soon as it is ready", async () => {
+test("a new cluster accepts a large lease id as soon as it is ready", async () => {
   const [first] = (await clusterOfThree()).members as [Member];
   await until("it is ready", () => first.isReady());
   await put(first, "k", "v");

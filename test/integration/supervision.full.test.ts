@@ -80,7 +80,7 @@ test("under systemd, SIGHUP does not stop a node without certificates", async ()
   expect(await exited).toEqual([0, null]);
 });
 
-test("the unit's reload command does not end a node that is still starting", async () => {
+test("the systemd unit's reload command does not kill a node that is still starting", async () => {
   const unit = readFileSync(new URL("../../deploy/systemd/quorate.service", import.meta.url));
   const [, script = ""] = /^ExecReload=\/bin\/sh -c "(.*)"$/m.exec(String(unit)) ?? [];
   expect(script).toContain("kill -HUP");

@@ -99,7 +99,7 @@ test("the etcd API is served over HTTP/2 with TLS", async () => {
   expect(await health()).toBe("0");
 });
 
-test("HTTP/2 without ALPN is accepted, and not mistaken for the next connection", async () => {
+test("HTTP/2 without ALPN is accepted, and does not affect the next connection", async () => {
   const options = { ...certificates.identity("alice"), port: ports[0], host: "localhost" };
   const socket = connectTls(options).on("error", () => {});
   await once(socket, "secureConnect");
@@ -112,7 +112,7 @@ test("HTTP/2 without ALPN is accepted, and not mistaken for the next connection"
   expect(nodes[0]?.exit).toBeNull();
 });
 
-test("each TLS mistake of a client gives a one-line error", async () => {
+test("each client TLS misconfiguration gives a one-line error", async () => {
   const https = `https://localhost:${ports[0]}`;
   const bad = ["expired", "early"].map((name, i) => {
     const files = certificates.forClients(name);
@@ -183,7 +183,7 @@ test.each(["initial-cluster", "join"])("http:// in --%s still uses TLS", async (
   expect(heard.slice(0, 2), heard).toBe(HANDSHAKE);
 });
 
-test("with --cacert, an endpoint without a scheme gets no password in plain text", async () => {
+test("with --cacert, an endpoint without a scheme never gets a plaintext password", async () => {
   const flags = ["--cacert", certificates.file("ca.crt"), "--user", "root:secret"];
   const heard = await firstBytesSent((address) => quorate(["status", "-e", address, ...flags]));
   expect(heard.slice(0, 2), heard).toBe(HANDSHAKE);

@@ -50,7 +50,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await cluster[Symbol.asyncDispose]();
   });
 
-  test("opens at the address of a node, and shows the cluster", async () => {
+  test("opens at a node's address, and shows the cluster", async () => {
     await ui.shows("The cluster is healthy");
     await ui.shows("n1", ".ring .node.leader");
     expect(page.url()).toBe(`${node.url}/ui`);
@@ -68,7 +68,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.fill("Search keys", "");
   });
 
-  test("has a URL for each view, which back, forward and reload keep", async () => {
+  test("has a URL for each view, which survives back, forward and reload", async () => {
     await page.getByRole("link", { name: "Hex" }).click();
     await expect.poll(() => ui.hash).toBe("#/keys?key=app/eu/host-7&view=hex");
     await page.goBack();
@@ -85,7 +85,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows("eleven", ".cm-content");
   });
 
-  test("asks before a draft is lost", async () => {
+  test("asks for confirmation before it discards an unsaved draft", async () => {
     await ui.type("mine");
     const { hash } = ui;
     await page.getByRole("link", { name: "Users" }).click();
@@ -196,7 +196,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     ]);
   });
 
-  test("refuses to restore more keys than a transaction holds, and pages the tree", async () => {
+  test("refuses to restore more keys than fit in a txn, and paginates the tree", async () => {
     const first = await putAll(numbered("many/a", 100));
     await putAll(numbered("many/b", 29));
     await ui.go(`#/keys?prefix=many/&revision=${first - 1}&view=compare`);
@@ -211,7 +211,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows("Deleted 129 keys");
   });
 
-  test("pages leases, their keys and locks, and revokes and releases them", async () => {
+  test("paginates leases, their keys and locks, and can revoke and release them", async () => {
     await api("POST", "/v1/leases", { id: 7, ttl: 600 });
     await putAll(numbered("svc/", 21), { lease: 7 });
     await Promise.all(
@@ -261,7 +261,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     expect((await whoAmI()).code).toBe("INVALID_TOKEN");
   });
 
-  test("downloads a backup with the user's token, which restores", async () => {
+  test("downloads a restorable backup with the user's token", async () => {
     await ui.go("#/cluster");
     const [download] = await Promise.all([
       page.waitForEvent("download"),

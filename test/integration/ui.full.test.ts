@@ -47,7 +47,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await cluster[Symbol.asyncDispose]();
   });
 
-  test("pages, searches and compares 100,000 keys with a small DOM", async () => {
+  test("paginates, searches and compares 100,000 keys with a small DOM", async () => {
     await ui.shows("100,000 keys", ".pane-head");
     await ui.click("Next", "[aria-label='Pages of big/']");
     await ui.shows("k000099", ".tree .row");
@@ -117,7 +117,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     expect((await read()).body.value).toBe("written after the failure");
   });
 
-  test("shows the election, the loss of the quorum, and that no node is left", async () => {
+  test("shows an election, the loss of the quorum, and the loss of all nodes", async () => {
     await ui.go("#/cluster");
     await ui.shows(first.name, ".ring .node.unreachable");
     const leader = await ui.page.locator(".ring .node.leader .name").textContent();

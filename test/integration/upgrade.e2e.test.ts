@@ -45,7 +45,7 @@ class Load {
   }
 }
 
-test("three nodes of 0.1 are replaced under load, and no request fails", async () => {
+test("three version 0.1 nodes are upgraded under load, and no request fails", async () => {
   const old = unpackOldVersion();
   onTestFinished(() => old.remove());
   const oldProgram = join(old.folder, "main.js");
@@ -89,7 +89,7 @@ test("three nodes of 0.1 are replaced under load, and no request fails", async (
   expect(process.stderr).toBe("");
 });
 
-test("a node of 0.1 that joins a newer cluster is refused until it is upgraded", async () => {
+test("a version 0.1 node that joins a newer cluster is refused until it is upgraded", async () => {
   const old = unpackOldVersion();
   onTestFinished(() => old.remove());
   await using cluster = await Cluster.start({ size: 1, settings: { "snapshot-entries": 10 } });

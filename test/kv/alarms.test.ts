@@ -28,7 +28,7 @@ function apply(store: KvStore, command, time = 0) {
 const kindsAt = (store: KvStore, time: number) =>
   activeAlarms(store.alarms, store, time).map(({ kind }) => kind);
 
-test("the refused alarm blocks no writes, and clears permanently once there is room", () => {
+test("the alarm for a refused write blocks nothing, and clears once there is room", () => {
   const store = storeWith(quota(1_000), refused);
   expect(apply(store, put).ok).toBe(true);
   expect(kindsAt(store, 1e9)).toEqual(["refused"]);
@@ -38,7 +38,7 @@ test("the refused alarm blocks no writes, and clears permanently once there is r
   expect(kindsAt(store, 0)).toEqual([]);
 });
 
-test("with keepsHistory, the refused alarm lasts at least a minute", () => {
+test("with keepsHistory, the alarm for a refused write lasts at least a minute", () => {
   const store = storeWith(quota(10_000, { keepsHistory: true }), refused);
   expect([kindsAt(store, 59_999), kindsAt(store, 60_000)]).toEqual([["refused"], []]);
 });
@@ -56,7 +56,7 @@ test("an operator's NOSPACE refuses puts until it is disarmed, also after a snap
   expect(apply(store, put).ok).toBe(true);
 });
 
-test("alarms are limited, need format 3, and do not outlast a restore", () => {
+test("alarms are limited in number, need format 3, and are cleared by a restore", () => {
   const many = Array.from({ length: 70 }, (_, at) => ({ ...noSpace, member: String(at) }));
   const store = storeWith(...many);
   expect(store.alarms).toHaveLength(64);
@@ -88,7 +88,7 @@ test("the import lock refuses writes and lease changes, also after a restore", (
   expect(encodeCommand(lock)[0]).toBe(4);
 });
 
-test("any node can release the lock of an import, and a refused write can be retried", () => {
+test("any node can release the import lock, and a refused write can then be retried", () => {
   const store = locked();
   const once = { type: "once", key: "attempt", command: put };
   expect(apply(store, once).code).toBe("IMPORT_IN_PROGRESS");
@@ -98,7 +98,7 @@ test("any node can release the lock of an import, and a refused write can be ret
   expect(apply(store, once)).toMatchObject({ ok: true, isReplay: true });
 });
 
-test("the lock of an import ends 20 seconds after its last renewal", () => {
+test("the import lock expires 20 seconds after its last renewal", () => {
   const store = locked();
   apply(store, lock, 15_000);
   expect([apply(store, put, 34_999).ok, apply(store, put, 35_000).ok]).toEqual([false, true]);

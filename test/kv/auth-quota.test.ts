@@ -57,7 +57,7 @@ test("over quota after an upgrade, additions fail but deletes and logins succeed
   for (const each of others) expect(change(store, each), each.type).toBe("ok");
 });
 
-test("auth usage survives a restore, and returns to zero after deletes", () => {
+test("the quota usage of auth data survives a restore, and returns to zero after deletes", () => {
   const store = storeOf(3, 1e9);
   const changes: readonly AuthChange[] = [
     role("r", 3),

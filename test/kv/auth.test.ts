@@ -100,16 +100,21 @@ const cells = Object.keys(operations).flatMap((operation) =>
 );
 
 describe("rights", () => {
-  test.each(cells)("$operation in $place with the right $right", ({ operation, place, right }) => {
-    withAnn(...(right === "none" ? [] : [{ key: key("a"), right }]));
-    const [wanted, needs] = operations[operation] ?? expect.unreachable();
-    const txn = places[place]?.(wanted) ?? expect.unreachable();
-    const isPermitted = needs.every((need) => right.includes(need));
-    const before = chunksOf(store).length;
-    expect(statusOf("ann", { type: "txn", ...txn })).toBe(isPermitted ? "ok" : "PERMISSION_DENIED");
-    expect(statusOf("root", { type: "txn", ...txn })).toBe("ok");
-    expect(chunksOf(store)).toHaveLength(before);
-  });
+  test.each(cells)(
+    "authorizes $operation in $place with the permission $right",
+    ({ operation, place, right }) => {
+      withAnn(...(right === "none" ? [] : [{ key: key("a"), right }]));
+      const [wanted, needs] = operations[operation] ?? expect.unreachable();
+      const txn = places[place]?.(wanted) ?? expect.unreachable();
+      const isPermitted = needs.every((need) => right.includes(need));
+      const before = chunksOf(store).length;
+      expect(statusOf("ann", { type: "txn", ...txn })).toBe(
+        isPermitted ? "ok" : "PERMISSION_DENIED",
+      );
+      expect(statusOf("root", { type: "txn", ...txn })).toBe("ok");
+      expect(chunksOf(store)).toHaveLength(before);
+    },
+  );
 
   test("conditions, compares, leases and replays also require key permissions", () => {
     withAnn({ key: key("a"), right: "write" }, { key: key("c"), right: "readwrite" });
@@ -227,7 +232,7 @@ test("in format 2, one user cannot exhaust the token limit", () => {
   expect(add("root", 1, "mine")).toBe("ok");
 });
 
-test("a cached response is replayed only to its user, unless it was anonymous", () => {
+test("a cached response is replayed only to the same user, unless it was anonymous", () => {
   const grant = {
     type: "once",
     key: "x",

@@ -1,4 +1,4 @@
-/** The running hash over commands, and the digests of key pages (D4, D5). */
+/** The running hash over commands, and the digests of key pages. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteReader, ByteWriter, bytesOf } from "../../src/lib/bytes.ts";
@@ -49,7 +49,7 @@ describe("a digest", () => {
     expect(new Set(all).size).toBe(all.length);
   });
 
-  test("stays different from another after equal input", () => {
+  test("stays different from another digest after both get the same input", () => {
     const number = fc.maxSafeNat();
     fc.assert(
       fc.property(number, number, fc.array(number, { maxLength: 20 }), (one, other, more) => {
@@ -81,7 +81,7 @@ describe("a digest", () => {
 });
 
 describe("the state hash", () => {
-  test("is equal after equal commands, and known for recent commands (D4)", () => {
+  test("is equal after equal commands, and available for recent commands", () => {
     const [one, other] = identicalStores();
     expect(one.commands).toBe(43);
     expect(other.digest).toBe(one.digest);
@@ -96,7 +96,7 @@ describe("the state hash", () => {
     ["a version", { version: 9 }],
     ["the create revision", { createRevision: 3 }],
     ["a value that is longer", { stored: "value 13 and more" }],
-  ])("diverges at the next write to a corrupted key: %s (D4)", (_what, change) => {
+  ])("diverges at the next write to a corrupted key: %s", (_what, change) => {
     const [one, other] = identicalStores();
     patch(other, "key/13", change);
     expect(other.digest).toBe(one.digest);
@@ -106,7 +106,7 @@ describe("the state hash", () => {
     expect(other.digest).not.toBe(one.digest);
   });
 
-  test("diverges at the next command after a key is lost (D4)", () => {
+  test("diverges at the next command after a key is lost", () => {
     const [one, other] = identicalStores();
     const live = other["keyspace"]["index"]["live"];
     expect(live.delete(key("key/13"))).toBe(true);
@@ -114,7 +114,7 @@ describe("the state hash", () => {
     expect(other.digest).not.toBe(one.digest);
   });
 
-  test("is unaffected by a snapshot and restore (D5)", () => {
+  test("is unaffected by a snapshot and restore", () => {
     const [one, other] = identicalStores();
     const again = restored(chunksOf(other));
     expect([again.commands, again.digest]).toEqual([one.commands, one.digest]);
@@ -124,7 +124,7 @@ describe("the state hash", () => {
     expect(again.digest).toBe(one.digest);
   });
 
-  test("in a snapshot ignores writes after the freeze (D5)", () => {
+  test("as stored in a snapshot ignores writes after the freeze", () => {
     const [one, other] = identicalStores();
     const frozen = other.freeze();
     apply(other, put("key/1", "later"));
@@ -175,7 +175,7 @@ describe("the digest of a page", () => {
     return digests;
   };
 
-  test("is equal on all nodes, and unaffected by later writes (D4)", () => {
+  test("is equal on all nodes, and unaffected by later writes", () => {
     const [one, other] = identicalStores();
     const { revision } = one;
     const before = walk(one, revision);
@@ -197,7 +197,7 @@ describe("the digest of a page", () => {
     ["the version", { version: 9 }],
     ["the create revision", { createRevision: 3 }],
     ["the lease", { lease: 12 }],
-  ])("detects memory corruption without a write: %s (D4)", (_what, change) => {
+  ])("detects memory corruption without a write: %s", (_what, change) => {
     const [one, other] = identicalStores();
     patch(other, "key/13", change);
     expect(walk(other, other.revision)).not.toEqual(walk(one, one.revision));

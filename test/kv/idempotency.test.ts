@@ -1,4 +1,4 @@
-/** The response cache for idempotency keys: its contents and its limits (X1, X2). */
+/** The response cache for idempotency keys: its contents and its limits. */
 import { describe, expect, test } from "vitest";
 import { byteString, ByteWriter } from "../../src/lib/bytes.ts";
 import { applyCommand } from "../../src/kv/commands/apply.ts";
@@ -136,7 +136,7 @@ describe("idempotency keys", () => {
     expect(rest - responses.size).toBeLessThanOrEqual(100);
   });
 
-  test("X1: a retry within a minute is replayed, even above the soft limit", () => {
+  test("a retry within a minute is replayed, even above the soft limit", () => {
     const { ask, responses } = stateOf();
     const increment = { type: "increment", key: key("n"), by: 1, initial: 0 } as const;
     const count = { type: "txn", compares: [], success: [increment], failure: [] } as const;
@@ -153,7 +153,7 @@ describe("idempotency keys", () => {
     expect(ask(once("mine", count), time + 1)).toMatchObject({ txn: { results: [{ value: 2 }] } });
   });
 
-  test("X1: a command is refused while the cache is full, and succeeds later", () => {
+  test("a command is refused while the cache is full, and succeeds later", () => {
     const { ask, keyspace, responses } = stateOf();
     fill(responses, { from: 0, time: 1 });
     const refused = { ok: false, code: "TOO_MANY_REPLIES", revision: 1 };
@@ -177,7 +177,7 @@ describe("idempotency keys", () => {
     expect(sizeOfOutcome(LARGEST)).toBeGreaterThan(RESPONSE_BYTES_MAX / 2);
   });
 
-  test("read values are not cached, so large reads evict nothing (X1)", () => {
+  test("read values are not cached, so large reads evict nothing", () => {
     const store = new KvStore();
     const large = put("large", "v".repeat(1_000_000)) as PlainCommand;
     const all = { type: "get", key: key(""), end: null, limit: 0 } as const;

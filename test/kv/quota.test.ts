@@ -152,7 +152,7 @@ describe("with keepsHistory, history", () => {
   });
 });
 
-test("a quota for etcd counts 36 bytes per version and 28 per lease, also after a restore", () => {
+test("etcd's accounting counts 36 bytes per version and 28 per lease, even after a restore", () => {
   const store = new KvStore(2);
   apply(store, { type: "format", format: 4 });
   apply(store, { ...quota(MIB), keepsHistory: true, countsLikeEtcd: true });
@@ -240,7 +240,7 @@ test("the response cache has its own limit, and frees space after a minute", () 
   expect(putOnce(count, 2 + RESPONSE_MIN_MS)).toMatchObject({ ok: true });
 });
 
-test("a key with a lease takes about the memory that it counts as, also after a restore", () => {
+test("the estimated size of a leased key is close to its real memory, also after a restore", () => {
   const heapBytes = () => {
     collect();
     return process.memoryUsage().heapUsed;

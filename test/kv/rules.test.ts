@@ -130,7 +130,7 @@ const OTHER_NUMBERS = {
   ],
 };
 
-test("every format has the rules that are recorded for it", () => {
+test("the rules of every format match the recorded values", () => {
   const all = Array.from({ length: FORMAT }, (_, at) => ({ ...FIXED, ...rulesOfFormat(at + 1) }));
   expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4]);
 });
@@ -163,21 +163,30 @@ test.each<[string, readonly Command[], number]>([
   ["a bump", [{ type: "bump", revision: 2 }], 2],
   ["format 2", [{ type: "format", format: 2 }], 2],
   ["a quota and format 3", [QUOTA, { type: "format", format: 3 }], 16],
-])("the state selects how much a transaction may read: %s", (_, commands, mebibytes) => {
-  const first = new KvStore();
-  apply(first, put("k", "x".repeat(MIB - 129)), ...commands);
-  const get = { type: "get", key: key("k"), limit: 0, keysOnly: false, countOnly: false } as const;
-  const reading = (count: number): Command => {
-    const success = Array.from({ length: count }, () => get);
-    return { type: "txn", compares: [], success, failure: [] };
-  };
-  for (const store of [restored(chunksOf(first)), first]) {
-    expect(apply(store, reading(mebibytes)).ok).toBe(true);
-    expect(apply(store, reading(mebibytes + 1))).toMatchObject({ code: "TXN_TOO_LARGE" });
-  }
-});
+])(
+  "the read limit of a transaction depends on the state's format: %s",
+  (_, commands, mebibytes) => {
+    const first = new KvStore();
+    apply(first, put("k", "x".repeat(MIB - 129)), ...commands);
+    const get = {
+      type: "get",
+      key: key("k"),
+      limit: 0,
+      keysOnly: false,
+      countOnly: false,
+    } as const;
+    const reading = (count: number): Command => {
+      const success = Array.from({ length: count }, () => get);
+      return { type: "txn", compares: [], success, failure: [] };
+    };
+    for (const store of [restored(chunksOf(first)), first]) {
+      expect(apply(store, reading(mebibytes)).ok).toBe(true);
+      expect(apply(store, reading(mebibytes + 1))).toMatchObject({ code: "TXN_TOO_LARGE" });
+    }
+  },
+);
 
-test("a node cannot read the command that raises the format beyond its own", () => {
+test("a node cannot decode a command that raises the format beyond what it supports", () => {
   expect(formatOf(encodeCommand({ type: "format", format: FORMAT }))).toBe(FORMAT);
   expect(() => decodeCommand(Uint8Array.of(2, 13, FORMAT + 1))).toThrow(NewerFormatError);
 });

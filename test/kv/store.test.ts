@@ -145,7 +145,7 @@ describe("compaction", () => {
     [5, "ok"],
     [6, "ok"],
     [7, "REVISION_IN_FUTURE"],
-  ])("to %i, after one to 4: %s", (revision, expected) => {
+  ])("compacting to %i after a compaction to 4: %s", (revision, expected) => {
     const store = written();
     apply(store, compact(4));
     const result = apply(store, compact(revision));
@@ -153,7 +153,7 @@ describe("compaction", () => {
     expect(store.compactRevision).toBe(expected === "ok" ? revision : 4);
   });
 
-  test("only revisions from the compaction revision on are readable (R13)", () => {
+  test("only revisions from the compaction revision on are readable", () => {
     const store = written();
     const before = [4, 5, 6].map((revision) => allAt(store, revision));
     apply(store, compact(4));
@@ -202,7 +202,7 @@ describe("ranges", () => {
     expect([...items.map((item) => item.key), ...(more ? ["…"] : [])].join(" ")).toBe(expected);
   });
 
-  test("pages at one revision are consistent despite concurrent writes (R12)", () => {
+  test("pages at one revision are consistent despite concurrent writes", () => {
     const paged = new KvStore();
     for (let i = 0; i < 20; i++) apply(paged, put(`k${String(i).padStart(2, "0")}`, "old"));
     const { revision } = paged;

@@ -1,6 +1,6 @@
 /**
  * Compares transactions, leases and idempotency keys with a naive model. A second store is restored
- * from its own snapshot at random times, and must give the same results (D1, X2).
+ * from its own snapshot at random times, and must give the same results.
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";

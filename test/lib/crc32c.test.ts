@@ -10,11 +10,11 @@ import { Prng } from "../support/prng.ts";
 const random = new Prng("crc32c");
 const noise = Uint8Array.from({ length: 3 * REDUCED_BYTES_MAX }, () => random.below(256));
 
-test("has the check value of the standard", () => {
+test("matches the standard's check value", () => {
   expect(crc32c(bytesOf("123456789"))).toBe(0xe3069283);
 });
 
-test("reduced inputs match the table-based CRC at any length and seed", () => {
+test("the SIMD fast path matches the table-based CRC at any length and seed", () => {
   expect(createReducer()).not.toBeNull();
   const around = (length: number) => Array.from({ length: 80 }, (_, at) => length - 40 + at);
   const lengths = [512, 4096, REDUCED_BYTES_MAX, 2 * REDUCED_BYTES_MAX + 512].flatMap(around);

@@ -13,7 +13,7 @@ test.each([
   [3, 2],
   [11, 10],
   [12_288, 11_170],
-])("of %i units, one client gets %i, and another still finds room", (max, most) => {
+])("of %i units, one client gets %i, and another client can still get some", (max, most) => {
   const shares = new FairShares(max);
   expect(takeAll(shares, "greedy")).toBe(most);
   expect(shares.hasRoom("other")).toBe(true);

@@ -27,7 +27,7 @@ describe("durations", () => {
     expect(p99Ms).toBeLessThanOrEqual(1.25 * ms + 1 / 64);
   });
 
-  test("leave the sliding window without a timer", () => {
+  test("drop out of the sliding window without a timer", () => {
     const histogram = new Histogram(1);
     expect(histogram.recent(0)).toEqual({ perSecond: 0, p99Ms: null });
     for (let at = 0; at < 60_000; at += 10) histogram.observe(at, 1);

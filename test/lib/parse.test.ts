@@ -16,7 +16,7 @@ test.each([
   expect(Object.keys(cases).map((text) => parse(text))).toEqual(Object.values(cases));
 });
 
-test("a list ignores spaces and empty items, but needs one item and no invalid one", () => {
+test("a list ignores spaces and empty items, and rejects empty or invalid input", () => {
   const lists = [" on, off,", ",", "on,x"].map((text) => parseList(text, parseBoolean));
   expect(lists).toEqual([[true, false], null, null]);
 });
@@ -31,7 +31,7 @@ test.each([
   expect(withScheme(text, "https")).toBe(expected);
 });
 
-test.each(SAVED_AS)("text is the same with %s", (_, save) => {
+test.each(SAVED_AS)("text is decoded identically with %s", (_, save) => {
   expect(decodeText(save("größe\n😀\n"), "FILE").trimEnd()).toBe("größe\n😀");
 });
 

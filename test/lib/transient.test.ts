@@ -5,7 +5,7 @@ import { TransientMap, TransientSet } from "../../src/lib/transient.ts";
 
 const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(20)), { minLength: 300, maxLength: 600 });
 
-test("a transient map has the entries and the order of a Map", () => {
+test("a transient map has the same entries and order as a Map", () => {
   fc.assert(
     fc.property(steps, (all) => {
       const map = new TransientMap();

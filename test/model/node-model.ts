@@ -313,7 +313,7 @@ class RunningNode {
   }
 }
 
-/** I7, I8: whatever a message promises must be durable on its sender. */
+/** Invariants I7, I8: whatever a message promises must be durable on its sender. */
 function checkPromise(m: Message, { hardState, entries }: Disk): void {
   const { term, vote } = hardState;
   assert(term >= m.term, () => `may forget term ${m.term}`);

@@ -27,7 +27,9 @@ function asFailure<T>(result: T | string, next: (value: T) => T | string): T | s
   return typeof result === "string" ? result : next(result);
 }
 
-/** I1: a term has at most one leader. I4: a leader has all committed entries. */
+/**
+ * Invariant I1: a term has at most one leader. Invariant I4: a leader has all committed entries.
+ */
 function observeLeader(witness: Witness, node: View, at: number): Witness | string {
   if (node.role !== "leader") return witness;
   const { leaders, committed, seenIn } = witness;
@@ -45,7 +47,10 @@ function observeLeader(witness: Witness, node: View, at: number): Witness | stri
   return { ...witness, leaders: next };
 }
 
-/** I5: an index has one committed entry. I6: a committed entry is durable on a quorum. */
+/**
+ * Invariant I5: an index has one committed entry. Invariant I6: a committed entry is durable on a
+ * quorum.
+ */
 function observeCommits(witness: Witness, nodes: readonly View[], node: View): Witness | string {
   const { committed } = witness;
   for (let i = 0; i < Math.min(node.committed, committed.length); i++) {
@@ -66,7 +71,7 @@ function observeCommits(witness: Witness, nodes: readonly View[], node: View): W
   };
 }
 
-/** I3: if two logs have the same term at an index, they are equal up to that index. */
+/** Invariant I3: if two logs have the same term at an index, they are equal up to that index. */
 function logsMatch(nodes: readonly View[], node: View): string | null {
   for (const other of nodes) {
     if (other === node) continue;

@@ -9,7 +9,7 @@ import { filesOf, mutate, hazardOf } from "./mutation.ts";
 const root = join(import.meta.dirname, "../..");
 const ids = catalogue.map(({ id }) => id);
 
-test("every mutant has a unique id that starts with its hazard", () => {
+test("every mutant has a unique id that starts with its hazard code", () => {
   expect(new Set(ids).size).toBe(ids.length);
   for (const mutation of catalogue) {
     expect(mutation.id).toMatch(/^[A-Z]\d{1,2}(-[a-z]+)+$/);

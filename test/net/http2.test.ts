@@ -125,7 +125,7 @@ test("a watch streams its events, counts as a connection, and ends with its stre
   await eventually(() => expect(node.service.watches.count).toBe(0));
 });
 
-test("the checks of the HTTP server apply", async () => {
+test("the HTTP server's request checks also apply over HTTP/2", async () => {
   const session = (await start()).open();
   const codeOf = async (headers: object) =>
     JSON.parse((await send(session, { ...put("never"), ...headers }, "v")).body).code;

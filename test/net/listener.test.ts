@@ -90,7 +90,7 @@ test("all addresses share the connection limit, which counts unfinished handshak
   await expect(once(connect(plain, host), "connect")).rejects.toThrow("ECONNREFUSED");
 });
 
-test("the timeouts of an HTTP server run although it does not listen itself", async () => {
+test("the HTTP server's timeouts fire although it does not own the listening socket", async () => {
   const port = await start({ headersTimeout: 20 }).listener.listen({ host, port: 0 });
   expect(await exchange(connect(port, host), "GET / HTTP/1.1\r\n")).toMatch(/^HTTP\/1.1 408/);
 });

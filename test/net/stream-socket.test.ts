@@ -8,27 +8,30 @@ import { Scheduler } from "../../src/lib/scheduler.ts";
 import { socketOf } from "../../src/net/stream-socket.ts";
 import { eventually } from "../support/eventually.ts";
 
-test.for([null, 1_000])("tiny frames of a paused upload are joined: length %s", async (length) => {
-  const fields = length === null ? [] : [{ name: "content-length", value: String(length) }];
-  const head = { method: "PUT", path: "/", authority: "a", contentLength: length, fields };
-  const stream = { head, isRequestComplete: false, openWindow() {}, reset() {} };
-  const socket = socketOf(stream, {}, new Scheduler(nodeClock));
-  const server = createServer();
-  server.emit("connection", socket);
-  const [request] = await once(server, "request");
-  const push = vi.spyOn(request, "push");
-  const queued = vi.spyOn(socket, "push");
-  const body = "0123456789".repeat(100);
-  for (const digit of body) {
-    stream.handler.onData(Buffer.from(digit));
-    await nextTurn();
-  }
-  expect(push.mock.calls.length + queued.mock.calls.length).toBeLessThan(10);
-  let read = "";
-  request.on("data", (chunk) => (read += chunk));
-  const ended = once(request, "end");
-  await eventually(() => expect(read).toBe(body));
-  stream.handler.onEnd();
-  await ended;
-  socket.destroy();
-});
+test.for([null, 1_000])(
+  "tiny frames of a paused upload are coalesced: length %s",
+  async (length) => {
+    const fields = length === null ? [] : [{ name: "content-length", value: String(length) }];
+    const head = { method: "PUT", path: "/", authority: "a", contentLength: length, fields };
+    const stream = { head, isRequestComplete: false, openWindow() {}, reset() {} };
+    const socket = socketOf(stream, {}, new Scheduler(nodeClock));
+    const server = createServer();
+    server.emit("connection", socket);
+    const [request] = await once(server, "request");
+    const push = vi.spyOn(request, "push");
+    const queued = vi.spyOn(socket, "push");
+    const body = "0123456789".repeat(100);
+    for (const digit of body) {
+      stream.handler.onData(Buffer.from(digit));
+      await nextTurn();
+    }
+    expect(push.mock.calls.length + queued.mock.calls.length).toBeLessThan(10);
+    let read = "";
+    request.on("data", (chunk) => (read += chunk));
+    const ended = once(request, "end");
+    await eventually(() => expect(read).toBe(body));
+    stream.handler.onEnd();
+    await ended;
+    socket.destroy();
+  },
+);

@@ -1,4 +1,4 @@
-/** Data directory identities, and how peers detect a lost or rolled-back directory (M13). */
+/** Data directory identities, and how peers detect a lost or rolled-back directory. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import {

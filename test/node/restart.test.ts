@@ -71,7 +71,7 @@ test("an idle node saves its commit index once", () => {
   expect(restart()).toBe("new");
 });
 
-test("steady writes take one batch each", () => {
+test("steady writes need no extra batch for the commit record", () => {
   const { node, idle, write } = serving();
   const before = node.life.wal.counters().batches;
   for (let i = 0; i < 20; i++) {
@@ -81,7 +81,7 @@ test("steady writes take one batch each", () => {
   expect(node.life.wal.counters().batches).toBe(before + 20);
 });
 
-test("values that leave no padding for the record are restored too", () => {
+test("the state is restored even if a batch has no padding left for the commit record", () => {
   for (let bytes = 400; bytes < 440; bytes += 4) {
     const { idle, write, restart } = serving();
     write("a".repeat(bytes));
@@ -91,7 +91,7 @@ test("values that leave no padding for the record are restored too", () => {
   }
 });
 
-test("a release without commit records invalidates the last record", () => {
+test("running a release without commit records invalidates the last commit record", () => {
   const { node, idle, write, shutDown, cutPower, restart } = serving();
   write("new");
   shutDown();
@@ -114,7 +114,7 @@ test("a node that has lost its log serves nothing from its snapshot", () => {
   expect(coreOf(node).log.applied).toBeGreaterThan(0);
 });
 
-test("a node that learns of a rollback stops serving", () => {
+test("a node that detects a rollback of its data directory stops serving", () => {
   const { node, idle, shutDown, restart } = serving();
   shutDown();
   expect(restart()).toBe("old");

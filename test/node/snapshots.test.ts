@@ -1,4 +1,4 @@
-/** A received snapshot is used only once it is complete, verified and durable (S1, S8). */
+/** A received snapshot is used only once it is complete, verified and durable. */
 import { beforeEach, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";

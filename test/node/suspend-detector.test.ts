@@ -1,4 +1,4 @@
-/** A leader lease is not trusted after the machine was suspended (R10). */
+/** A leader lease is not trusted after the machine was suspended. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, test } from "vitest";
 import type { Millis } from "../../src/lib/clock.ts";
@@ -28,7 +28,7 @@ test("jitter between the two clocks is not mistaken for a suspend", () => {
   }
 });
 
-test("leases are distrusted for one lease duration after a suspend", () => {
+test("leader leases are not trusted for one lease duration after a suspend", () => {
   sleptMs += 60_000;
   expect(mayHaveSuspended()).toBe(true);
   now += LEASE_MS - 1;

@@ -198,7 +198,7 @@ test("later turns do not extend the batching delay", () => {
   expect(late.taken).toBe(1);
 });
 
-test("each slice of a received snapshot is labeled as its own activity", () => {
+test("each slice of a received snapshot is labeled separately for the event loop monitor", () => {
   const sender = openRig();
   saveNow(sender, meta(5, 1), ["x".repeat(300_000)]);
   const file = sender.disk.read(snapshotName(meta(5, 1)));

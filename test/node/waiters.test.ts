@@ -53,7 +53,7 @@ test("a proposal registered after its entry was applied gets the same outcome", 
   });
 });
 
-test("a proposal covered by an installed snapshot has an unknown outcome (X3)", () => {
+test("a proposal covered by an installed snapshot has an unknown outcome", () => {
   waiters.addProposal(position(4, 1), record("skipped"));
   waiters.addProposal(position(6, 1), record("still to come"));
   waiters.skipped(asIndex(5));

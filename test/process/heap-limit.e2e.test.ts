@@ -16,30 +16,33 @@ const MIB = 1024 * 1024;
 test.each([
   ["the machine", [], machineBytes()],
   ["a heap that the operator has limited", ["--max-old-space-size=256"], 256 * MIB],
-])("the quota is a quarter of %s, and SIGTERM stops the node", async (_what, options, memory) => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-heap-"));
-  const [client, peer] = await freePorts(2);
-  const flags = ["--client-listen", `127.0.0.1:${client}`, "--peer-listen", `127.0.0.1:${peer}`];
-  const child = spawn(
-    process.execPath,
-    [...options, PROGRAM, "serve", "--data-dir", folder, ...flags],
-    {
-      env: { ...cleanEnv(), NODE_OPTIONS: "" },
-      stdio: ["ignore", "ignore", "pipe"],
-    },
-  );
-  onTestFinished(() => {
-    child.kill("SIGKILL");
-    rmSync(folder, { recursive: true, force: true });
-  });
-  const errors = child.stderr.toArray();
-  const quota = await until("a quota", async () => {
-    const response = await fetch(`http://127.0.0.1:${client}/v1/status`).catch(() => null);
-    return response?.ok ? (await response.json()).space.quota : null;
-  });
-  const expected = Math.min(memory, diskSpaceOf(folder, null).total) / 4;
-  expect(Math.abs(quota - expected)).toBeLessThan(40 * MIB);
-  child.kill("SIGTERM");
-  expect(await once(child, "exit")).toEqual([0, null]);
-  expect(await errors).toEqual([]);
-});
+])(
+  "the default quota is a quarter of %s, and SIGTERM stops the node",
+  async (_what, options, memory) => {
+    const folder = mkdtempSync(join(tmpdir(), "quorate-heap-"));
+    const [client, peer] = await freePorts(2);
+    const flags = ["--client-listen", `127.0.0.1:${client}`, "--peer-listen", `127.0.0.1:${peer}`];
+    const child = spawn(
+      process.execPath,
+      [...options, PROGRAM, "serve", "--data-dir", folder, ...flags],
+      {
+        env: { ...cleanEnv(), NODE_OPTIONS: "" },
+        stdio: ["ignore", "ignore", "pipe"],
+      },
+    );
+    onTestFinished(() => {
+      child.kill("SIGKILL");
+      rmSync(folder, { recursive: true, force: true });
+    });
+    const errors = child.stderr.toArray();
+    const quota = await until("a quota", async () => {
+      const response = await fetch(`http://127.0.0.1:${client}/v1/status`).catch(() => null);
+      return response?.ok ? (await response.json()).space.quota : null;
+    });
+    const expected = Math.min(memory, diskSpaceOf(folder, null).total) / 4;
+    expect(Math.abs(quota - expected)).toBeLessThan(40 * MIB);
+    child.kill("SIGTERM");
+    expect(await once(child, "exit")).toEqual([0, null]);
+    expect(await errors).toEqual([]);
+  },
+);

@@ -1,4 +1,7 @@
-/** Random membership changes, and quorum intersection for all pairs of small voter sets (I10). */
+/**
+ * Random membership changes, and quorum intersection for all pairs of small voter sets (invariant
+ * I10).
+ */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import {
@@ -99,7 +102,7 @@ function quorumsOf(config: VoterSets): readonly ReadonlySet<NodeId>[] {
   return VOTES.filter((yes) => decide(config, yes));
 }
 
-describe("for every pair of old and new voter sets (M1, M7)", () => {
+describe("for every pair of old and new voter sets", () => {
   const pairs = SETS.flatMap((old) => SETS.map((next) => [old, next] as const));
 
   test("old, joint and new quorums intersect", () => {
@@ -115,7 +118,7 @@ describe("for every pair of old and new voter sets (M1, M7)", () => {
     }
   });
 
-  test("without the joint step, many quorums would be disjoint", () => {
+  test("without joint consensus, many quorums would be disjoint", () => {
     const apart = pairs.filter(([old, next]) => {
       return !quorumsIntersect(configurationOf({ voters: old }), configurationOf({ voters: next }));
     });

@@ -1,4 +1,4 @@
-/** Computing membership changes: validation, and the resulting configurations (M10). */
+/** Computing membership changes: validation, and the resulting configurations. */
 import { describe, expect, test } from "vitest";
 import {
   type ChangeProblem,
@@ -42,7 +42,7 @@ function problemOf(config: Configuration, changes: readonly MemberChange[]): Cha
   return "problem" in result ? result : null;
 }
 
-describe("an invalid change is rejected with its problem and member (M10)", () => {
+describe("an invalid change is rejected with its problem and member", () => {
   const config = cluster("{n1,n2,n3+n4}");
   const move = (id: string, peerUrl: string) =>
     ({ type: "move", id: id as NodeId, peerUrl }) as const;
@@ -139,11 +139,11 @@ describe("a change", () => {
   });
 });
 
-describe("an announced member", () => {
+describe("a member that was added before its first start", () => {
   const announced = after(cluster("{n1}"), [added("n2", { isJoining: true })]);
   const claim = added("n2", { incarnation: "x" });
 
-  test("can be claimed only once, and keeps its joining flag", () => {
+  test("can be claimed by a joining node only once, and keeps its joining flag", () => {
     const claimed = configurationAfter(announced, [claim], asIndex(9)) as Configuration;
     expect(memberOf(claimed, "n2" as NodeId)).toEqual({
       id: "n2",
@@ -156,7 +156,7 @@ describe("an announced member", () => {
     expect(problemOf(claimed, [claim])?.problem).toBe("exists");
   });
 
-  test("cannot be claimed from another peer URL, or announced twice", () => {
+  test("cannot be claimed from another peer URL, or added twice", () => {
     const elsewhere = added("n2", { incarnation: "x", peerUrl: "http://else" });
     expect(problemOf(announced, [elsewhere])?.problem).toBe("exists");
     expect(problemOf(announced, [added("n2")])?.problem).toBe("exists");

@@ -1,4 +1,4 @@
-/** Cluster time (X8) advances while there is a leader, but not while its process is paused. */
+/** Cluster time advances while there is a leader, but not while its process is paused. */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";

@@ -1,6 +1,6 @@
 /**
- * Election timers with real randomness (I14: a leader is elected soon), and cluster time. The
- * scripts cannot cover either.
+ * Election timers with real randomness (invariant I14: a leader is elected soon), and cluster time.
+ * The scripts cannot cover either.
  */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
@@ -41,7 +41,7 @@ function settle(raft: Raft, now: number): Ready {
   return ready;
 }
 
-test("a leader lease must be shorter than the election timeout (R8)", () => {
+test("a leader lease must be shorter than the election timeout", () => {
   const withLease = (leaseMs: number) => ({ ...options("n1", "n1,n2,n3", "lease"), leaseMs });
   expect(() => new Raft(withLease(ELECTION_MS), nothingSaved, at(0))).toThrow(
     "longer than electionMs",
@@ -61,7 +61,7 @@ test("a process that stalls repeatedly still campaigns", () => {
   expect(now).toBeLessThan(7 * ELECTION_MS);
 });
 
-describe("election timeouts (E11)", () => {
+describe("election timeouts", () => {
   test("are between electionMs and twice that, and are redrawn for each campaign", () => {
     const raft = new Raft(options("n1", "n1,n2,n3", "timeouts"), nothingSaved, at(0));
     const timeouts: number[] = [];

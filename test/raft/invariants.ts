@@ -281,7 +281,7 @@ function checkLeader(core: Core, role: Leader): void {
   }
 }
 
-/** R6, R7: a lease lasts at most `leaseMs`, and ends when a leadership transfer starts. */
+/** A lease lasts at most `leaseMs`, and ends when a leadership transfer starts. */
 function checkLease(core: Core, { transfer, leaseUntil, mayLease }: Leader): void {
   assert(mayLease || leaseUntil <= core.now, "has a lease that it must not have");
   assert(leaseUntil <= core.now + core.options.leaseMs, "has a lease for longer than any lasts");

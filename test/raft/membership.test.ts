@@ -1,4 +1,4 @@
-/** Configurations: their encoding, and which one applies at each index (M5, M6). */
+/** Configurations: their encoding, and which one applies at each index. */
 import { describe, expect, test } from "vitest";
 import { ByteWriter, MalformedError } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";

@@ -50,7 +50,7 @@ test.each([claim, { ...arrival, type: "add", isJoining: true }])(
   },
 );
 
-test("a claim fails unless it matches an announced member that has not started", () => {
+test("a joining node can claim only a matching member that has not started yet", () => {
   const claimed = configurationAfter(announce(""), [claim], 6);
   const second = { ...claim, incarnation: "second" };
   for (const before of [founded, claimed]) {
@@ -63,7 +63,7 @@ test("a claim fails unless it matches an announced member that has not started",
   expect(configurationAfter(announce(""), [nameInUse], 7)).toMatchObject({ problem: "exists" });
 });
 
-test("a node with another name cannot take the peer URLs of a named, announced member", () => {
+test("a node cannot take the peer URLs of an unstarted member with another name", () => {
   for (const peerUrl of [urlA, urlB]) {
     const add = { ...arrival, type: "add", peerUrl, isJoining: true };
     expect(configurationAfter(announce("a"), [add], 6)).toMatchObject({ problem: "url_taken" });

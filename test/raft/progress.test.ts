@@ -1,4 +1,4 @@
-/** The leader's replication state for one follower, and its three modes (L4, L5, L12). */
+/** The leader's replication state for one follower, and its three modes. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { Progress } from "../../src/raft/progress.ts";
@@ -50,7 +50,7 @@ describe("probe mode", () => {
     expect([shown(progress), progress.hasUnacked]).toEqual(["replicate 7→8", false]);
   });
 
-  test("continues after an acknowledgement below the probed index (L5)", () => {
+  test("continues after an acknowledgement below the probed index", () => {
     const progress = probing(9);
     progress.probeFrom(6);
     progress.sent(asIndex(8), 10);
@@ -129,7 +129,7 @@ describe("a recovering follower", () => {
     ]);
   });
 
-  test("counts again only up to the index that it acknowledges as a voter", () => {
+  test("counts again only up to the index that it acknowledges after recovery", () => {
     const progress = recovering(8);
     progress.noteAck(asIndex(5));
     expect([shown(progress), progress.ackedIndex, progress.recoveringAs]).toEqual([
@@ -154,7 +154,7 @@ describe("snapshot mode", () => {
   });
 });
 
-describe("keepsUp (M9)", () => {
+describe("keepsUp", () => {
   const LIMIT = 100;
   const note = (progress: Progress, last: number, now: number) => {
     progress.measureCatchUp(asIndex(last), now as Millis, LIMIT);

@@ -1,6 +1,6 @@
 /**
  * Quorum functions compared with a counting model: exhaustively for small clusters, and randomly
- * for larger ones. I10: a joint configuration needs both majorities, in either order.
+ * for larger ones. Invariant I10: a joint configuration needs both majorities, in either order.
  */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";

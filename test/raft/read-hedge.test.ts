@@ -36,7 +36,7 @@ test("a read round goes only to the fastest quorum, and waits for its responses"
   expect(recipientsIn(leader.tick())).toEqual([]);
 });
 
-test("if the fastest follower is silent, the round goes to all, and another replaces it", () => {
+test("if the fastest follower does not respond, the read round falls back to the others", () => {
   const leader = leaderAfterRound("n1,n2,n3", "n3");
   expect(read(leader).tickAt).toBe(leader.now + HEDGE_MS);
   const hedged = leader.tick();

@@ -1,4 +1,4 @@
-/** Read rounds (I13; R1, R3): a round confirms only the reads that arrived before it, once. */
+/** Read rounds (invariant I13): a round confirms only the reads that arrived before it, once. */
 import { expect, test } from "vitest";
 import { ReadQueue } from "../../src/raft/read-index.ts";
 import type { Millis } from "../../src/lib/clock.ts";

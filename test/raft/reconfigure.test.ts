@@ -1,4 +1,4 @@
-/** `wasRemoved`: whether a committed configuration shows that a member was removed (M8). */
+/** `wasRemoved`: whether a committed configuration shows that a member was removed. */
 import { expect, test } from "vitest";
 import { wasRemoved } from "../../src/raft/reconfigure.ts";
 import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";

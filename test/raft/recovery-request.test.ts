@@ -1,4 +1,4 @@
-/** How a recovering node recognizes its own recovery request in the log (M13). */
+/** How a recovering node recognizes its own recovery request in the log. */
 import { expect, test } from "vitest";
 import { Recovering } from "../../src/raft/recovering.ts";
 import { makeEntry } from "../../src/raft/entry.ts";

@@ -1,7 +1,7 @@
 /**
  * A new node that reuses a removed member's name. The log shows the name first as a voter, then
  * removed, then added again. Until its log reaches that last entry, the node must not vote or
- * acknowledge, because it does not know what the earlier member promised (M8).
+ * acknowledge, because it does not know what the earlier member promised.
  */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
@@ -112,7 +112,7 @@ test("a joining node neither votes nor campaigns as an earlier voter of the same
   expect(raft.core.role.kind).toBe("follower");
 });
 
-test("a snapshot that covers its entry completes the join", () => {
+test("a snapshot that covers the entry that added the node completes the join", () => {
   const meta = { index: asIndex(9), term: asTerm(2), time: 9_000 as ClusterTime };
   const snapshot = { ...meta, configuration: rejoined() };
   const raft = joining({ ...nothingSaved, snapshot, base: meta });

@@ -1,6 +1,6 @@
 /**
  * Flips one bit of any byte on a stopped node's disk. The node must fully recover from its peers,
- * without losing data or serving a wrong read (W2, W10, S8).
+ * without losing data or serving a wrong read.
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";

@@ -120,7 +120,7 @@ describe.each([
   ["lost snapshots", /^snapshot-/, "lose"],
   ["a damaged identity", /^identity/, "flip"],
 ] as const)("%s", (_what, pattern, how) => {
-  test("leaves the node recovering, wherever a crash interrupts the repair", () => {
+  test("leaves the node in the recovering state after a crash at any step of the repair", () => {
     const start = new Start(diskOf(damaged(pattern, how)));
     let states = 0;
     const here = () => {

@@ -138,7 +138,7 @@ function clusterWithCopy(seed: string, id: string): { cluster: RepairCluster; no
   return { cluster, node };
 }
 
-describe("a disk is rolled back to an older copy (M13)", () => {
+describe("a disk is rolled back to an older copy", () => {
   test.each(IDS)("%s recovers the lost entries, and counts toward quorums again", (id) => {
     const { cluster, node } = clusterWithCopy(`copy/${id}`, id);
     rollBack(node);

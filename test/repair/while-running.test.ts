@@ -1,6 +1,6 @@
 /**
  * Damages files under a running node. The node must detect that, and rewrite them from memory while
- * it keeps serving (W13).
+ * it keeps serving.
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";

@@ -72,7 +72,7 @@ test("one address leaves room for others", () => {
   expect(open("other").scope.reserve(50 * KB, FAR)).toBe(null);
 });
 
-test("under memory pressure, only a stalled request of a heavy user is evicted", () => {
+test("under memory pressure, only a stalled request of a client with high usage is evicted", () => {
   const { clock, open } = budget();
   const [small, large, reading] = [open("other"), open("greedy"), open("greedy")];
   small.scope.response.write(new Uint8Array(10 * KB));
@@ -107,7 +107,7 @@ test("eviction continues after an exception in one pass", () => {
   expect(layer.memory.bytes).toBe(0);
 });
 
-test("bytes that several streams send count once, until the last has sent them", () => {
+test("bytes shared by several streams count once, until the last stream has sent them", () => {
   const { layer, open } = budget();
   const bytes = new Uint8Array(60 * KB);
   const streams = ["a", "b", "a"].map((client) => open(client).scope.response);
@@ -166,7 +166,7 @@ test("onClose runs its callback even if the scope is already closed", async () =
   expect(run).toHaveBeenCalledOnce();
 });
 
-test("small unread messages count with their overhead, and fill the stream", () => {
+test("small unread messages count with their overhead, and trigger back pressure", () => {
   const { layer, open } = budget();
   const { response } = open().scope;
   let count = 1;
@@ -174,7 +174,7 @@ test("small unread messages count with their overhead, and fill the stream", () 
   expect(layer.memory.bytes).toBeGreaterThan(100 * count);
 });
 
-test("watches and waiters leave room for short requests of their address", () => {
+test("watches and lock waiters leave room for short requests from the same address", () => {
   const { open } = budget();
   while (open().scope.keep(100) !== null);
   expect(open().errors).toEqual([]);

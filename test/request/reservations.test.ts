@@ -86,7 +86,7 @@ test("a lock waiter releases its reservation, and leaves the queue on disconnect
   expect(await waiting()).toBe(0);
 });
 
-test("an exception while a backup settles the store stops the node", () => {
+test("an exception in the store's deferred work during a backup stops the node", () => {
   const failStop = vi.fn();
   const store = new KvStore(undefined, new Guard({ failStop, report() {} }));
   const settle = vi.spyOn(Leases.prototype, "detachPending").mockImplementationOnce(() => {

@@ -95,8 +95,8 @@ test("SnapshotInit", () => {
   expect(nodes.map((node) => node.life?.raft.core.snapshot !== null)).toEqual([true, true, true]);
 });
 
-// Otherwise the leader would resend it forever if the acknowledgements were lost (S5).
-test("a follower that already has a snapshot acknowledges all of it when it is sent again", () => {
+// Otherwise the leader would resend it forever if the acknowledgements were lost.
+test("a follower acknowledges a resent snapshot that it already has", () => {
   const cluster = newCluster("a");
   for (let i = 0; i < SNAPSHOT_ENTRIES + 2; i++) cluster.one(3);
   const leader = cluster.checkOneLeader();

@@ -69,7 +69,7 @@ test("a rolled-back node in a two-voter cluster exits, and refuses to restart", 
   expect(recoveries).toEqual([]);
 });
 
-test("a rollback during the end of a recovery keeps the node recovering", () => {
+test("a rollback detected while recovery completes keeps the node recovering", () => {
   const { disk, scheduler, self, opened, status } = n1(3, ["n1", "n2", "n3"]);
   const end = () => endRecovery({ disk, self, opened }, status as unknown as RaftStatus, log);
   // Queue a write, so that the end of the recovery has to wait for the disk.
@@ -85,7 +85,7 @@ test("a rollback during the end of a recovery keeps the node recovering", () => 
   expect(readIdentity(disk)?.since).toBe(7);
 });
 
-test("recovery starts unless both the identity and the log show two voters", () => {
+test("recovery starts unless both the identity and the log show a two-voter cluster", () => {
   for (const { voters, names } of [
     { voters: 1, names: ["n1"] },
     { voters: 3, names: ["n1", "n2"] },

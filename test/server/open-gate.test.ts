@@ -95,7 +95,7 @@ test("queued requests resume in slices, so that they do not block the event loop
   await eventually(() => expect(gone).toBe(100));
 });
 
-test("queued connections are accepted one by one, and all at shutdown", async () => {
+test("queued connections are accepted one by one, or all at once at shutdown", async () => {
   vi.useRealTimers();
   const { gate, catchUp } = start({ peers: "voting" });
   let accepted = 0;
@@ -108,7 +108,7 @@ test("queued connections are accepted one by one, and all at shutdown", async ()
 });
 
 test.each(["down", "new", "recovering"])(
-  "opens after the replay if peers are %s",
+  "opens to clients after replaying its log if peers are %s",
   async (peers) => {
     const { gate, core } = start({ peers, commit: { index: 2, isFinal: true } });
     await waitLong();
@@ -130,7 +130,7 @@ test("without a commit record, only the status is served until the node catches 
   expect(gate.isOpen).toBe(true);
 });
 
-test("the gate closes again when a peer reveals a rollback", async () => {
+test("the node stops serving clients again when a peer reveals a rollback", async () => {
   const { gate, core } = start();
   await waitLong();
   expect(gate.isOpen).toBe(true);
@@ -142,7 +142,7 @@ test("the gate closes again when a peer reveals a rollback", async () => {
   expect(gate.isOpen).toBe(false);
 });
 
-test("an unapplied auth change keeps the gate closed, except after a clean shutdown", async () => {
+test("an unapplied auth change keeps clients out, except after a clean shutdown", async () => {
   const tail = { type: "as", author: { user: "root", authRevision: 1 }, command: enable };
   const commits = [null, CRASHED, { index: 1, isFinal: true }];
   const gates = commits.map((commit) => start({ commit, tail }).gate);

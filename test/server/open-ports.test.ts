@@ -33,7 +33,7 @@ async function start(dataDir: string, command: Command): Promise<string> {
   return warn.mock.calls.join();
 }
 
-test("a directory of 0.1.0 starts with a warning, until its marker file is deleted", async () => {
+test("a 0.1.0 data directory starts with a warning, until its marker is deleted", async () => {
   const folder = oldDirectory();
   expect(await start(folder, { type: "clock" })).toContain(NO_TLS);
   writeFileSync(join(folder, "reserve"), "");
@@ -46,11 +46,14 @@ test.each<Command>([
   { type: "format", format: 2 },
   { type: "quota", bytes: 1_000_000, isDiskLow: false },
   { type: "bump", revision: 1_000 },
-])("a directory without a reserve is refused if its log has a $type command", async (command) => {
-  const folder = oldDirectory();
-  await expect(start(folder, command)).rejects.toThrow(NO_TLS);
-  expect(existsSync(join(folder, INSECURE_FILE))).toBe(false);
-});
+])(
+  "a directory without a reserve file needs --insecure if its log has a $type command",
+  async (command) => {
+    const folder = oldDirectory();
+    await expect(start(folder, command)).rejects.toThrow(NO_TLS);
+    expect(existsSync(join(folder, INSECURE_FILE))).toBe(false);
+  },
+);
 
 test("in the Docker image, a node that listens on 0.0.0.0 has a default client URL", () => {
   const urlOf = (flags: Record<string, string>) => {

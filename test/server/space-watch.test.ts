@@ -7,7 +7,7 @@ const FAKED = ["performance", "setInterval", "setImmediate"] as const;
 beforeEach(() => void vi.useFakeTimers({ toFake: [...FAKED] }));
 afterEach(() => void vi.useRealTimers());
 
-test("a low disk is logged immediately, even right after a cluster-wide warning", () => {
+test("low disk space is logged immediately, even right after a cluster-wide warning", () => {
   const lines: string[] = [];
   const headroom = { isLow: false, needed: 9, space: { free: 1, total: 10 }, check() {} };
   const storeStatus = () => ({ usedBytes: 1, quota: { bytes: 10, isDiskLow: true } });

@@ -46,7 +46,7 @@ test("periodic compaction continues without writes, as in a full cluster", () =>
   expect(store.compactRevision).toBe(store.revision);
 });
 
-test("a follower proposes nothing, and compacts as soon as it leads", () => {
+test("a follower proposes no compaction, and compacts as soon as it becomes the leader", () => {
   const { store, leaders, pass } = nodeWith({ mode: "periodic", keep: MINUTE * 1_000 });
   leaders.leader = "n2";
   pass(3 * MINUTE);

@@ -66,7 +66,7 @@ test("a transaction that is too large for a peer request is rejected", async () 
   expect(store.commands).toBe(commands);
 });
 
-test("TTL keys and locks use the first release's encoding in format 1", async () => {
+test("TTL keys and locks use the encoding of version 0.1 in format 1", async () => {
   const { service, store } = node;
   const applied = vi.spyOn(store, "apply");
   const put = { ...putOf("ttl", "v"), lease: { kind: "ttl", ttlMs: 60_000 } } as const;

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { keyFor, Lab, putOf, within } from "./lab.ts";
 
-test("leases do not expire during a CORRUPT alarm, but once it is disarmed", async () => {
+test("leases do not expire during a CORRUPT alarm, and expire once it is disarmed", async () => {
   const lab = await Lab.start(["n1"]);
   onTestFinished(() => lab.close());
   const { service, store } = await lab.leader();

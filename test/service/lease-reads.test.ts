@@ -1,4 +1,4 @@
-/** Reads served under the leader's lease (section 6.4.1 of the Raft thesis; R6, R10). */
+/** Reads served under the leader's lease (section 6.4.1 of the Raft thesis). */
 import { afterEach, expect, test } from "vitest";
 import { keyFor, Lab, linearizable } from "./lab.ts";
 import { eventually } from "../support/eventually.ts";
@@ -10,7 +10,7 @@ let lab: Lab;
 let sleptMs = 0;
 afterEach(() => lab.close());
 
-test("R10: the lease is not used after a machine suspend", async () => {
+test("the lease is not used after a machine suspend", async () => {
   lab = await Lab.start(["n1", "n2", "n3"], { leaseMs: LEASE_MS, sleptMs: () => sleptMs });
   const { service } = await lab.leader();
   const read = async () => {

@@ -90,7 +90,7 @@ test("a starting or stopping node rejects requests", async () => {
   expect(await ask("SET color blue")).toMatch(/^ERROR SHUTTING_DOWN not_applied: /);
 });
 
-test("the front end has at most 100 lines, and imports only the service, requests and keys", () => {
+test("the example server has at most 100 lines, and imports only service, request and keys", () => {
   const source = readFileSync(join(import.meta.dirname, "line-server.ts"), "utf8");
   const imported = [...source.matchAll(/from "\.\.\/\.\.\/src\/(.*)\.ts"/g)].map(
     ([, name]) => name,

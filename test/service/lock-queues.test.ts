@@ -182,7 +182,7 @@ describe("a waiter is woken", () => {
     });
 
     test.each([{ compacts: false }, { compacts: true }])(
-      "history compacted: $forgets",
+      "with compacted history: $forgets",
       async ({ compacts }) => {
         const held = await take(leader, { owner: "a" });
         const wait = take(follower, { owner: "b", waitMs });

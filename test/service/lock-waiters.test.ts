@@ -42,7 +42,7 @@ test("a waiter's lease is short, and is renewed without new revisions", async ()
   expect(leaseOfB()).toMatchObject({ ttlMs: LONG_MS });
 });
 
-test("while the first release may be a member, a put renews the waiter's key", async () => {
+test("while a member may run version 0.1, a waiter's key is renewed by a put", async () => {
   const { release } = await start({ format: 1 });
   expect(mayHaveFirstRelease(node.store)).toBe(true);
   const waiting = acquire({ owner: "b", waitMs: LONG_MS });
@@ -99,7 +99,7 @@ test("the first waiter is not the holder until it claims the lock", async () => 
   expect(await state()).toMatchObject({ holder: { owner: "b" }, waiting: 0 });
 });
 
-test("during an import, lock requests fail with its error instead of LOCK_HELD", async () => {
+test("during an import, lock requests fail with the import error, not LOCK_HELD", async () => {
   const { release } = await start();
   const holding = { name, token: (await state()).holder?.token ?? 0 };
   expect(await node.service.alarms.setImportLock(true, within())).toBe(true);

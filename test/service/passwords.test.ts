@@ -93,7 +93,7 @@ test("a password cached for another address does not bypass the rate limit", asy
 const STOPPED_CLOCK = { ...nodeClock, now: () => 0 as Millis };
 const LIMITED = { code: "TOO_MANY_REQUESTS" };
 
-test("a repeated outdated password is rate limited, and locks out no other password", async () => {
+test("retries of an outdated password are rate limited, and block no other one", async () => {
   const passwords = passwordsBy(STOPPED_CLOCK);
   const hash = hashOf("new");
   for (let count = 0; count < 10; count++) {
@@ -117,7 +117,7 @@ test("guesses are limited per user, and to twenty per address", async () => {
   expect(await guess((at) => `user ${at}`)).toHaveLength(10);
 });
 
-test("a cached password signs in during a flood of guesses, until it is changed", async () => {
+test("a cached password is accepted during a flood of guesses, until it is changed", async () => {
   const lab = await Lab.start(["n1"]);
   onTestFinished(() => lab.close());
   const { users } = (await lab.leader()).service;

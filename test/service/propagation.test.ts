@@ -50,7 +50,7 @@ function twoMembers() {
   return { change };
 }
 
-test("an unresponsive member delays one change fully, and later ones briefly", async () => {
+test("an unresponsive member delays only the first change by the full timeout", async () => {
   const { change } = twoMembers();
   expect(await change("silent")).toBe(CATCH_UP_MS);
   expect(await change("silent")).toBe(SHORT_PROPAGATION_MS);
@@ -58,7 +58,7 @@ test("an unresponsive member delays one change fully, and later ones briefly", a
   expect(await change("silent")).toBe(CATCH_UP_MS);
 });
 
-test("a member of an older version causes only the short wait", async () => {
+test("a member that runs an older version delays a change only briefly", async () => {
   expect(await twoMembers().change("unknown path")).toBe(SHORT_PROPAGATION_MS);
 });
 

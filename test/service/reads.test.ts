@@ -65,7 +65,7 @@ describe("linearizable", () => {
     expect(lab.calls.map(({ type }) => type)).toEqual(["readIndex", "readIndex"]);
   });
 
-  test("a deposed leader does not answer from its own state (R1)", async () => {
+  test("a deposed leader does not serve reads from its own state", async () => {
     await start();
     const old = await lab.leader();
     await old.service.write(putOf("k", "old"), within());
@@ -192,7 +192,7 @@ describe("an old revision", () => {
   });
 });
 
-test("a node becomes ready though its leader takes more than a second to answer", async () => {
+test("a node becomes ready even if its leader takes more than a second to respond", async () => {
   await start();
   lab.onCall = () => sleep(1_100);
   const isReady = () => lab.nodes.every(({ service }) => service.checks().every(({ ok }) => ok));

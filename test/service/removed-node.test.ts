@@ -1,4 +1,4 @@
-/** Requests on a removed node fail promptly, with an accurate outcome (X3, M8). */
+/** Requests on a removed node fail promptly, with an accurate outcome. */
 import { afterEach, expect, test, vi } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { acceptForward } from "../../src/cluster/leader-rpc.ts";

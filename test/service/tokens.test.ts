@@ -6,7 +6,7 @@ import { Lab, within } from "./lab.ts";
 let lab: Lab;
 afterEach(() => lab.close());
 
-test("a token expires on a follower without other writes (X15)", async () => {
+test("a token expires on a follower without other writes", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const { users, authenticator } = (await lab.follower()).service;
   await users.enable("secret", within());

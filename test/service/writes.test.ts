@@ -1,4 +1,4 @@
-/** Writes through any node, and the outcomes reported for failed writes (X3). */
+/** Writes through any node, and the outcomes reported for failed writes. */
 import { ABSENT } from "../../src/kv/commands/compare.ts";
 import { afterEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";

@@ -38,7 +38,7 @@ export function drawChanges(random: Prng, options: SwarmOptions): ScheduledFault
   return [...changes, ...transfers, ...drawEarlyChanges(random, options)];
 }
 
-/** Schedules membership changes right after an election, before the term has a commit (M1). */
+/** Schedules membership changes right after an election, before the term has a commit. */
 function drawEarlyChanges(random: Prng, options: SwarmOptions): ScheduledFault[] {
   const schedule: ScheduledFault[] = [];
   if (options.trouble.changeEveryMs === 0 || !random.chance(50)) return schedule;

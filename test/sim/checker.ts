@@ -80,13 +80,17 @@ export class Checker {
   }
 
   /**
-   * I2: the commit index never decreases within one process. Term and vote are checked separately.
+   * Invariant I2: the commit index never decreases within one process. Term and vote are checked
+   * separately.
    */
   private checkCommitMonotonic(node: SimNode, core: Core, seen: ObservedState): void {
     assert(core.log.committed >= seen.committed, () => `${node.id}: the commit index went back`);
   }
 
-  /** I1, I4: each term has at most one leader, which has all entries committed in earlier terms. */
+  /**
+   * Invariants I1, I4: each term has at most one leader, which has all entries committed in earlier
+   * terms.
+   */
   private checkElection(node: SimNode, core: Core, seen: ObservedState): void {
     const leads = core.role.kind === "leader";
     if (leads && !seen.wasLeader) {
@@ -122,7 +126,10 @@ export class Checker {
     }
   }
 
-  /** I3: entries with the same index and term are identical, and so are all earlier entries. */
+  /**
+   * Invariant I3: entries with the same index and term are identical, and so are all earlier
+   * entries.
+   */
   private checkLog(node: SimNode, core: Core, seen: ObservedState): void {
     const { log } = core;
     if (log.lastIndex === seen.lastIndex && log.lastTerm === seen.lastTerm) return;
@@ -142,7 +149,7 @@ export class Checker {
     seen.lastTerm = log.lastTerm;
   }
 
-  /** I10: a configuration is appended only after the previous one is committed. */
+  /** Invariant I10: a configuration is appended only after the previous one is committed. */
   private checkChange({ log }: Core, { index, data }: Entry): void {
     for (let at = Math.max(this.committed, log.committed) + 1; at < index; at++) {
       const isOpen = log.entryAt(at as Index).kind === "config";
@@ -177,7 +184,9 @@ export class Checker {
     durable.delete(index);
   }
 
-  /** I5, I6: a committed entry never changes, and is durable on a quorum when it commits. */
+  /**
+   * Invariants I5, I6: a committed entry never changes, and is durable on a quorum when it commits.
+   */
   private checkCommitted(node: SimNode, seen: ObservedState, counted: Configuration): void {
     const core = coreOf(node);
     const { log } = core;
@@ -231,7 +240,7 @@ export class Checker {
     this.configurations.checkSnapshot(snapshot);
   }
 
-  /** I9: all nodes have the same state at the same applied index. */
+  /** Invariant I9: all nodes have the same state at the same applied index. */
   private checkState(node: SimNode): void {
     const { applied } = coreOf(node).log;
     const digest = String(node.life?.store.digest);
@@ -282,13 +291,13 @@ function commitConfiguration(
     : configurations.current;
 }
 
-/** I12: the in-memory log is bounded. */
+/** Invariant I12: the in-memory log is bounded. */
 function checkMemory({ log, options }: Core): void {
   const slack = 1_000_000;
   assert(log.bytes <= options.logBytesMax + slack, "the log in memory is too large");
 }
 
-/** I11: durable entries survive a restart, unless the disk was lost. */
+/** Invariant I11: durable entries survive a restart, unless the disk was lost. */
 function checkRecovered(node: SimNode, { durable, durableIndex }: ObservedState): void {
   const { log } = coreOf(node);
   assert(log.lastIndex >= durableIndex, () => `${node.id}: lost what was durable before`);

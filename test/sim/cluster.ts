@@ -269,7 +269,7 @@ export class SimCluster {
     this.watchers.check(known);
   }
 
-  /** I13: checks linearizability by revision order, and then by a search per key. */
+  /** Invariant I13: checks linearizability by revision order, and then by a search per key. */
   private checkHistory(): void {
     const { operations } = this.clients;
     const contradiction = checkWitness(operations);

@@ -35,7 +35,7 @@ function committing(...list: readonly Configuration[]): () => void {
   };
 }
 
-describe("I10: committed configurations", () => {
+describe("committed configurations", () => {
   const target = after(three, [{ type: "remove", id: n3 }], 1);
   const joint = firstStep(three, target);
 
@@ -57,13 +57,13 @@ describe("I10: committed configurations", () => {
     expect(committing(other)).toThrow("the voters before do not decide about a change");
   });
 
-  test("treat a reused name as a different machine (M8)", () => {
+  test("treat a reused name as a different machine", () => {
     const members = three.members.map((member) => ({ ...member, epoch: asIndex(1) }));
     expect(committing({ ...three, members })).toThrow("could decide without each other");
   });
 });
 
-test("a snapshot carries the configuration of its index (M6)", () => {
+test("a snapshot carries the configuration of its index", () => {
   const configurations = new Configurations(three);
   const four = after(three, [{ ...addition, isJoining: false }], 5);
   configurations.committed({ index: asIndex(5), configuration: four });
@@ -72,7 +72,7 @@ test("a snapshot carries the configuration of its index (M6)", () => {
   configurations.checkSnapshot({ index: asIndex(6), configuration: four });
 });
 
-test("a machine has left once its name is removed or reused", () => {
+test("a machine counts as gone once its name is removed or reused", () => {
   const configurations = new Configurations(three);
   expect(configurations.hasLeft({ id: n4, epoch: asIndex(0) })).toBe(false);
   const four = after(three, [{ ...addition, isJoining: false }], 5);

@@ -1,6 +1,6 @@
 /**
- * Tracks the committed and pending configurations of a run (I10). Names can be reused, so a machine
- * is identified by its name and the index of the entry that added it.
+ * Tracks the committed and pending configurations of a run (invariant I10). Names can be reused, so
+ * a machine is identified by its name and the index of the entry that added it.
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { hexOf } from "../../src/lib/bytes.ts";
@@ -63,7 +63,7 @@ export class Configurations {
     return [this.newest, ...this.open].map(({ configuration }) => configuration);
   }
 
-  /** M6: a snapshot carries the configuration that was active at its last index. */
+  /** A snapshot carries the configuration that was active at its last index. */
   checkSnapshot({ index, configuration }: IndexedConfiguration): void {
     const known = this.committedHistory.findLast((each) => each.index <= index);
     const isSame = toHex(must(known, "the first one").configuration) === toHex(configuration);
@@ -92,7 +92,10 @@ export class Configurations {
   }
 }
 
-/** I10: consecutive configurations have intersecting quorums, and a change reaches its target. */
+/**
+ * Invariant I10: consecutive configurations have intersecting quorums, and a change reaches its
+ * target.
+ */
 function checkStep(before: Configuration, after: Configuration): void {
   if (isJoint(before)) {
     assert(!isJoint(after), "a change begins before another has ended");

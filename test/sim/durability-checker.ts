@@ -1,6 +1,7 @@
 /**
- * Checks outgoing messages against the sender's durable state (I7, I8). A node must not send a
- * vote, acknowledgment or term that a crash could undo, or lead without the votes of a quorum.
+ * Checks outgoing messages against the sender's durable state (invariants I7, I8). A node must not
+ * send a vote, acknowledgment or term that a crash could undo, or lead without the votes of a
+ * quorum.
  */
 import { assert } from "../../src/lib/assert.ts";
 import type { Message } from "../../src/raft/message.ts";
@@ -25,7 +26,7 @@ export class DurabilityChecker {
   private readonly votes = new Map<string, Set<string>>();
   private readonly elected = new Set<number>();
 
-  /** Called at startup. I2, I8: the term and the vote survive a restart. */
+  /** Called at startup. Invariants I2, I8: the term and the vote survive a restart. */
   start(node: SimNode, { raft, wal }: SimProcess): void {
     const { id, hasLost } = node;
     const who = machineId(node);

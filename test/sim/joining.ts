@@ -1,7 +1,7 @@
 /**
  * Simulates machines that join and leave. A new machine requests membership until a member confirms
  * it, and only then starts. A removed machine runs for a while before it is shut down, and then its
- * name can be reused (M8).
+ * name can be reused.
  */
 import type { Prng } from "../support/prng.ts";
 import type { MemberChange } from "../../src/raft/change.ts";

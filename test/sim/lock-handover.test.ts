@@ -1,4 +1,4 @@
-/** X7: a lock is handed over in bounded simulated time when its holder and some waiters die. */
+/** A lock is handed over in bounded simulated time when its holder and some waiters die. */
 import { expect, test } from "vitest";
 import { sized } from "../support/sized.ts";
 import { LockHandover } from "./lock-handover.ts";

@@ -98,7 +98,7 @@ export function drawOptions(random: Prng): SwarmOptions {
   // A lease that is too long shows only in a short window, so some runs read very often.
   const isBusy = leases && random.chance(40);
   const { clockRates, nodes } = fixed;
-  // A slow leader's lease must expire before a fast follower can vote again (R6).
+  // A slow leader's lease must expire before a fast follower can vote again.
   const skew = Math.max(...clockRates) / Math.min(...clockRates);
   const leaseMs = Math.floor(ELECTION_MS / skew) - 1;
   const roomMs = random.pick([0, 0, 700, 2_000]);

@@ -20,7 +20,7 @@ export function watchRaft(
   watchVotes(raft, configurations, sometimes);
 }
 
-/** A rejected change has no effect, and starting a transfer ends the leader's lease (R7). */
+/** A rejected change has no effect, and starting a transfer ends the leader's lease. */
 function watchChanges(raft: Raft, sometimes: RareStateCounter): void {
   const { core } = raft;
   const change = raft.change.bind(raft);
@@ -53,7 +53,7 @@ function watchReads(raft: Raft, sometimes: RareStateCounter): void {
   };
 }
 
-/** E8: a removed node's vote requests must not depose a leader. */
+/** A removed node's vote requests must not depose a leader. */
 function watchVotes(raft: Raft, configurations: Configurations, sometimes: RareStateCounter): void {
   const { core } = raft;
   const step = raft.step.bind(raft);

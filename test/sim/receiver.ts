@@ -1,4 +1,4 @@
-/** Delivers messages to a simulated node, except from removed or replaced peers (M8, M13). */
+/** Delivers messages to a simulated node, except from removed or replaced peers. */
 import type { RaftNode } from "../../src/node/node.ts";
 import type { PeerRegistry } from "../../src/node/identity.ts";
 import type { KvResult } from "../../src/kv/store.ts";

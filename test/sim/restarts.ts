@@ -1,4 +1,6 @@
-/** I16: after a clean shutdown, a node never serves an older state than it served before. */
+/**
+ * Invariant I16: after a clean shutdown, a node never serves an older state than it served before.
+ */
 import { assert, must } from "../../src/lib/assert.ts";
 import { hasRestoredState } from "../../src/node/restart.ts";
 import type { KvService } from "../../src/service/kv-service.ts";

@@ -1,6 +1,6 @@
 /**
  * Long-lived clients that span crashes and elections. One checks that retried increments apply
- * exactly once (X1, X2), and the other that a lease never expires early (X8).
+ * exactly once, and the other that a lease never expires early.
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";

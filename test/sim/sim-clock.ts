@@ -11,7 +11,7 @@ export class SimClock {
   private readonly events: EventQueue;
   private readonly random: Prng;
   private pausedUntil = 0;
-  /** The total time in suspend, which the monotonic clock does not count (R10). */
+  /** The total time in suspend, which the monotonic clock does not count. */
   private sleptMs = 0;
   /** The start of the current suspend, or null. */
   private asleepFrom: number | null = null;

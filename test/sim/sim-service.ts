@@ -48,7 +48,7 @@ const RETENTION = { ageMs: 2_000, bytesMax: 2_000 };
 export class SimServices {
   /** Set when a promise may have settled since the simulator last cleared this flag. */
   hasSettled = false;
-  /** Reports of divergence. No simulated state diverges, so each is a false positive (D4). */
+  /** Reports of divergence. No simulated state diverges, so each is a false positive. */
   private readonly divergenceReports: string[] = [];
   private readonly deps: SimServicesDeps;
   private readonly served = new Map<NodeId, Served>();

@@ -1,6 +1,6 @@
 /**
  * Simulated watchers that resume on random nodes. Their streams are checked against a reference
- * history, which records each change when the first node applies it (K1 to K6).
+ * history, which records each change when the first node applies it.
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import type { Prng } from "../support/prng.ts";

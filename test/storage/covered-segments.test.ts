@@ -30,7 +30,7 @@ function written(snapshotIndex: number): Rig {
 
 const segmentsOf = (rig: Rig) => rig.disk.list().filter((name) => name.startsWith("wal-"));
 
-test("covered segments are not read, and stay until they are released", () => {
+test("segments covered by the snapshot are not read, and are kept until released", () => {
   const before = written(3);
   const disk = before.disk.fork(new DiskScheduler().schedule);
   vi.spyOn(disk, "size").mockImplementation((name) => before.disk.size(name));
@@ -52,7 +52,7 @@ test("covered segments are not read, and stay until they are released", () => {
   expect(segmentsOf(rig)).toEqual([4, 5, 6].map(segmentName));
 });
 
-test("covered segments can replace a snapshot that is damaged later", () => {
+test("segments covered by the snapshot can replace it if it is damaged later", () => {
   const rig = openRig(written(3).disk);
   writeNow(rig, { entries: [entry(6, 1)] });
   rig.disk.append(snapshotName(meta(3, 1)), [new Uint8Array(1)], () => {});

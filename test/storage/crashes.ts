@@ -1,11 +1,12 @@
 /**
- * Crashes the storage at every step of a script, in every disk state that can result (I11).
+ * Crashes the storage at every step of a script, in every disk state that can result (invariant
+ * I11).
  *
  * A power cut is tried with every combination of outcomes of the unsynced operations. For a write
  * of more than five sectors, only some subsets are tried at each file length: all sectors, none,
- * each single one missing, and each single one written. A killed process and a failed fsync (W3)
- * are tried likewise. Recovery must find everything that was acknowledged, and nothing that was
- * never written. Recovering twice, or after a crash during recovery, must give the same result.
+ * each single one missing, and each single one written. A killed process and a failed fsync are
+ * tried likewise. Recovery must find everything that was acknowledged, and nothing that was never
+ * written. Recovering twice, or after a crash during recovery, must give the same result.
  */
 import { expect } from "vitest";
 import type { Random } from "../../src/lib/random.ts";

@@ -150,7 +150,7 @@ describe("a truncated file", () => {
     }
   });
 
-  test("in the last segment is detected, or leaves a prefix of complete writes", () => {
+  test("in the last segment is detected, or recovers to a prefix of complete writes", () => {
     const bytes = contentOf(lastName);
     for (let length = 0; length <= bytes.length; length++) {
       const line = recoverSummary(withFile(lastName, bytes.slice(0, length)));

@@ -1,4 +1,4 @@
-/** A valid piece of another node's log is rejected, even if its size and position fit (W8). */
+/** A valid piece of another node's log is rejected, even if its size and position fit. */
 import { expect, test } from "vitest";
 import { segmentName } from "../../src/storage/segment.ts";
 import { entry, hardState, openRig, type Rig, writeNow } from "./fixtures.ts";

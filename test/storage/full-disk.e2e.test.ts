@@ -38,7 +38,7 @@ describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
     waiting.splice(0);
   });
 
-  test("one append uses the reserve, and the next waits until space is freed", async () => {
+  test("one append frees the reserve file, and the next waits for free space", async () => {
     await durable((done) => disk.append("log", [bytes(40 * KIB)], done));
     expect(disk.list()).not.toContain(RESERVE);
     let isDone = false;

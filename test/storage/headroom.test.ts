@@ -40,7 +40,7 @@ function occupy(disk: SimDisk, bytes: number): void {
   disk.corrupt("foreign", new Uint8Array(before + bytes));
 }
 
-test("the reserve is created at the first check, and again after it was used", () => {
+test("the reserve file is created at the first check, and again after it was used", () => {
   check();
   expect(rig.disk.read(RESERVE).length).toBe(RESERVE_BYTES);
   leaveFree(100);
@@ -132,7 +132,7 @@ describe("isLow", () => {
   });
 });
 
-test("a filling disk keeps one snapshot, and takes a new one if that frees much space", () => {
+test("a nearly full disk keeps one snapshot, and takes a new one if that frees much space", () => {
   saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
   saveNow(rig, meta(2, 1), ["x".repeat(30_000)]);
   const snapshots = () => rig.disk.list().filter((name) => name.endsWith(".snap"));

@@ -362,7 +362,7 @@ test("the log is read back after reopening the directory", async () => {
   await again.close();
 });
 
-test.skipIf(!canMount())("a full disk stops the writer with one clear line", async () => {
+test.skipIf(!canMount())("a full disk stops the writer with a one-line error", async () => {
   const small = join(root, "small");
   execFileSync("mkdir", [small]);
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=256k", "tmpfs", small]);

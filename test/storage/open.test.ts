@@ -144,7 +144,7 @@ describe("a snapshot newer than the log", () => {
     expect(saved.entries).toEqual([]);
   });
 
-  test("raises the term to its own, without a vote", () => {
+  test("raises the node's term to the snapshot's, without a vote", () => {
     const rig = populated();
     saveNow(rig, meta(20, 7), ["from another node"]);
     const next = openRig(rig.disk);
@@ -162,7 +162,7 @@ test("a snapshot whose content does not match its file name counts as damaged", 
   expect(notes[0]).toContain("0007-1.snap is damaged (this is another snapshot)");
 });
 
-test("snapshots whose removal a crash has undone are removed again", () => {
+test("snapshots that reappear after a crash are removed again", () => {
   const rig = populated();
   const oldest = rig.disk.read(snapshotName(meta(3, 1)));
   saveNow(rig, meta(8, 1), ["state at 8"]);
@@ -187,7 +187,7 @@ test("temporary files are removed, others are left alone", () => {
   ]);
 });
 
-test("segments whose removal a crash has undone are removed again", () => {
+test("segments that reappear after a crash are removed again", () => {
   const rig = populated();
   const first = rig.disk.read(segmentName(1));
   for (let index = 9; index <= 20; index++) writeNow(rig, { entries: entries(index, index, 1) });
@@ -232,7 +232,7 @@ describe("an incomplete append", () => {
     expect(openRig(next.disk).storage.saved.entries.length).toBe(9);
   });
 
-  test("is not assumed if the oldest segment is blank", () => {
+  test("is not assumed if the oldest segment is all zeros", () => {
     const rig = openRig();
     rig.disk.corrupt(segmentName(5), new Uint8Array(512));
     expect(() => openRig(rig.disk)).toThrow(

@@ -1,4 +1,4 @@
-/** The scrub rereads the files on disk, and reports any kind of damage (W13). */
+/** The scrub rereads the files on disk, and reports any kind of damage. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { type Damage, Scrub, SCRUB_STEP_MS } from "../../src/storage/scrub.ts";
@@ -154,7 +154,7 @@ test("a snapshot is not removed while it is being read", () => {
   expect(rig.disk.list()).not.toContain(name);
 });
 
-test("a suspect snapshot is read next, without the pause", () => {
+test("a possibly damaged snapshot is read next, without the pause", () => {
   round();
   const name = snapshotName(meta(6, 1));
   corrupt(name, -15);

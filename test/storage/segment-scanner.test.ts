@@ -1,4 +1,4 @@
-/** Scanning a segment in slices detects every modification (W13). */
+/** Scanning a segment in slices detects every modification. */
 import { beforeAll, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";

@@ -1,6 +1,6 @@
 /**
  * NodeDisk at the system call level: which calls precede an acknowledgement, and what happens when
- * one fails (W3, W6). Needs Linux, and strace for one test.
+ * one fails. Needs Linux, and strace for one test.
  */
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";

@@ -77,7 +77,7 @@ test("one append is in flight at a time, and queued writes share the next", () =
   expect(wal.counters().batches).toBe(2);
 });
 
-test("large writes are split into bounded batches, to keep the event loop responsive (T1)", () => {
+test("large writes are split into bounded batches, to keep the event loop responsive", () => {
   const { scheduler, storage } = openRig();
   const { wal } = storage;
   const data = new Uint8Array(900_000);
@@ -89,7 +89,7 @@ test("large writes are split into bounded batches, to keep the event loop respon
   expect(wal.counters().batches).toBe(1 + 3);
 });
 
-test("a barrier waits for pending writes, and completes at once if there are none", () => {
+test("a write of null waits for pending writes, and completes at once if there are none", () => {
   const { scheduler, storage } = openRig();
   const { wal } = storage;
   const done: string[] = [];
@@ -179,7 +179,7 @@ test("a released last segment is removed once the next one is durable", () => {
   expect(positionsOf(reopened(next).entries)).toBe("5@1");
 });
 
-test("overwriting entries from before the oldest segment moves the base", () => {
+test("overwriting entries from before the oldest segment moves the start of the log", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 8, 1) });
   const next = openRig(rig.disk); // Opens a second segment, which begins after entry 8.

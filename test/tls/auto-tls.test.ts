@@ -7,18 +7,21 @@ import { autoTlsFiles } from "../../src/tls/auto-tls.ts";
 import { periodOf, selfSign } from "../../src/tls/certs/authority.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
-test.each(["cert", "key"])("it is kept, but replaced if its %s file is empty", async (file) => {
-  const urls = { clientUrls: ["https://localhost:1"], peerUrls: [] };
-  const config = { name: "n1", dataDir: temporaryFolder(), autoTlsDays: 365, ...urls };
-  const files = await autoTlsFiles(config);
-  const first = readFileSync(files.cert, "utf8");
-  await autoTlsFiles(config);
-  expect(readFileSync(files.cert, "utf8")).toBe(first);
-  writeFileSync(files[file], "");
-  await autoTlsFiles(config);
-  const certificate = new X509Certificate(readFileSync(files.cert));
-  expect(certificate.checkPrivateKey(createPrivateKey(readFileSync(files.key)))).toBe(true);
-});
+test.each(["cert", "key"])(
+  "the certificate is reused, but replaced if its %s file is empty",
+  async (file) => {
+    const urls = { clientUrls: ["https://localhost:1"], peerUrls: [] };
+    const config = { name: "n1", dataDir: temporaryFolder(), autoTlsDays: 365, ...urls };
+    const files = await autoTlsFiles(config);
+    const first = readFileSync(files.cert, "utf8");
+    await autoTlsFiles(config);
+    expect(readFileSync(files.cert, "utf8")).toBe(first);
+    writeFileSync(files[file], "");
+    await autoTlsFiles(config);
+    const certificate = new X509Certificate(readFileSync(files.cert));
+    expect(certificate.checkPrivateKey(createPrivateKey(readFileSync(files.key)))).toBe(true);
+  },
+);
 
 describe("with etcd's file names", () => {
   function setUp() {

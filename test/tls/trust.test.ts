@@ -184,7 +184,7 @@ test.for<[string, x509.Extension[], string | null]>([
   },
 );
 
-test("a short RSA key stops the start with that reason", async () => {
+test("a short RSA key fails startup with a clear reason", async () => {
   const size = { modulusLength: 1_024, publicExponent: Uint8Array.of(1, 0, 1) };
   const keyType = { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256", ...size };
   const { pem, key } = await certify("short", root, [], keyType);

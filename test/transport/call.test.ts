@@ -1,4 +1,4 @@
-/** Peer calls: their replies, and whether a failure reports that the peer may have acted (X4). */
+/** Peer calls: their replies, and whether a failure reports that the peer may have acted. */
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -312,7 +312,7 @@ describe("a call fails with sent: true when", () => {
   });
 });
 
-describe("a call is never sent twice (X4)", () => {
+describe("a call is never sent twice", () => {
   const ok = "HTTP/1.1 204 No Content\r\n\r\n";
 
   test("when a keep-alive connection is reset during the second request", async () => {

@@ -1,4 +1,4 @@
-/** Raft messages round-trip exactly, and malformed bodies are rejected (D2, L18). */
+/** Raft messages round-trip exactly, and malformed bodies are rejected. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../src/lib/assert.ts";
@@ -71,7 +71,7 @@ describe("the decoder rejects", () => {
   const append = (prev: number, prevTerm: number, entries: Packable) =>
     tuple(APPEND, 7, prev, prevTerm, 0, entries);
 
-  test("only the faulty samples, not their valid originals", () => {
+  test("only the invalid samples, and not the valid ones they were derived from", () => {
     expect(decode(tuple(COMMIT, 7, 3))).toHaveLength(1);
     expect(decode(append(3, 7, [entry]))).toHaveLength(1);
   });

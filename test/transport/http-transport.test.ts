@@ -1,4 +1,4 @@
-/** Raft messages to real servers: ordering, batching, limits and failures (L12, L16). */
+/** Raft messages to real servers: ordering, batching, limits and failures. */
 import { once } from "node:events";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Transport } from "../../src/node/ports.ts";
@@ -224,7 +224,7 @@ describe("a failing peer", () => {
     await until(() => onUnreachable.mock.calls.length === 1, "the answer is cut off");
   });
 
-  test("with an unresolvable name does not delay other peers (L16)", async () => {
+  test("with an unresolvable name does not delay other peers", async () => {
     const server = await lab.server({ id: n3 });
     const { transport } = lab.transport();
     transport.setPeers(

@@ -1,4 +1,4 @@
-/** The strict msgpack reader, tested against msgpackr's writer and malicious input (D2). */
+/** The strict msgpack reader, tested against msgpackr's writer and malicious input. */
 import { pack, Packr, unpack } from "msgpackr";
 import { describe, expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";

@@ -13,7 +13,7 @@ const { forward, readIndex, hello, snapshot, members, digest } = PEER_CALLS;
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
 
 describe.each(ALL_CALLS)("%s", (name, call) => {
-  test("has the recorded path and kind of frame", () => {
+  test("has the recorded path and frame kind", () => {
     expect(golden[name]).toMatchObject({ path: call.path, frame: call.frame ?? null });
   });
 
@@ -116,7 +116,7 @@ describe("invalid bodies", () => {
     expect(decode).toThrow(MalformedError);
   });
 
-  test("differ from valid ones only in the named fault", () => {
+  test("differ from valid ones only in the field under test", () => {
     expect(chunk(7, "s", 10, 8, key)()).toMatchObject({ offset: 8 });
     expect(indexed(1, 7, [0, "a.b"])()).toMatchObject({ leader: "a.b" });
     expect(digestRequest(7, 1, 2, key, 3, [0, chain, null])()).toMatchObject({ revision: 3 });

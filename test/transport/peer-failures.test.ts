@@ -51,7 +51,7 @@ describe.each(ALL_CALLS)("%s", (name, { path, frame }) => {
   });
 });
 
-test("an exception in the admission fails the request, or closes the stream", async () => {
+test("an exception in the admission check fails the request, or closes the stream", async () => {
   const admit = vi.fn(() => "yes").mockImplementationOnce(throwing);
   const { server, transport, onError, onUnreachable } = await connected({ admission: { admit } });
   await expect(transport.calls.readIndex(n2, false, 10_000)).rejects.toThrow("500");

@@ -1,4 +1,4 @@
-/** Rejections between peers, each logged once with a clear message (E15). */
+/** Rejections between peers, each logged once with a clear message. */
 import { Client } from "undici";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { isRefusalCode, REFUSALS } from "../../src/transport/identity.ts";
@@ -130,7 +130,7 @@ describe("the transport", () => {
     expect(codes()).toEqual(["WRONG_INCARNATION", "INCARNATION_PENDING", "INCARNATION_PENDING"]);
   });
 
-  test("resends messages while the peer is recording this node's start", async () => {
+  test("resends messages while the peer is still persisting this node's start number", async () => {
     const admit = vi.fn<() => "yes" | "later">(() => "yes");
     admit.mockReturnValueOnce("later").mockReturnValueOnce("later");
     const server = await lab.server({ admission: { admit } });
@@ -157,7 +157,7 @@ describe("the transport", () => {
     await doubtful.transport.calls.hello(n2, null, LONG_TIMEOUT_MS);
   });
 
-  test("does not treat a successful hello as the end of a rejection", async () => {
+  test("does not consider a rejection resolved after a successful hello call", async () => {
     const server = await lab.server({ admission: { admit: () => "stranger" } });
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));

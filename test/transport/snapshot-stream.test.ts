@@ -1,4 +1,4 @@
-/** A snapshot transfer either delivers the complete file or fails, under any fault (S5, S8). */
+/** A snapshot transfer either delivers the complete file or fails, under any fault. */
 import { connect } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
@@ -105,7 +105,7 @@ test("chunks have the protocol's maximum size", async () => {
 });
 
 describe("a transfer resumes and completes when", () => {
-  test("the receiver has a part already", async () => {
+  test("the receiver already has part of the file", async () => {
     const receiver = new Receiver();
     receiver.file.push(...file.subarray(0, 20_000));
     const server = await lab.server({ handlers: receiver });

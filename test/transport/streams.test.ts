@@ -55,7 +55,7 @@ describe("a stream carries", () => {
     expect(server.posts).toBe(0);
   });
 
-  test("no large calls, as heartbeats would wait behind them", async () => {
+  test("no large calls, because heartbeats would wait behind them", async () => {
     const server = await lab.server();
     const { transport } = await streaming(server);
     await transport.calls.forward(n2, [new Uint8Array(100_000)], LONG_TIMEOUT_MS);

@@ -1,4 +1,4 @@
-/** The hub bounds how much it encodes, holds and reads at a time, for any keys and values (K8). */
+/** The hub bounds how much it encodes, holds and reads at a time, for any keys and values. */
 import { describe, expect, test, vi } from "vitest";
 import { encodeEvents } from "../../src/http/routes/sse.ts";
 import { prefixRange } from "../../src/kv/mvcc/query.ts";
@@ -141,7 +141,7 @@ describe("event delivery", () => {
     expect(counts).toEqual([8, 3]);
   });
 
-  test("a slow watcher continues mid-revision, and only a revision's last event has an id", () => {
+  test("a slow watcher resumes mid-revision, and only a revision's last event has an id", () => {
     const fixture = new WatchFixture({ sliceBytes: 20 });
     const opened = fixture.open();
     const late = fixture.open({}, 1);

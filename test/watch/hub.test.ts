@@ -1,4 +1,4 @@
-/** Tests the watch hub's event delivery, progress events, failures and fairness (K1 to K8). */
+/** Tests the watch hub's event delivery, progress events, failures and fairness. */
 import { describe, expect, test } from "vitest";
 import { apply, key } from "../kv/fixtures.ts";
 import { prefixRange } from "../../src/kv/mvcc/query.ts";
@@ -25,7 +25,7 @@ function limitToOneWrite(client: FakeWatchClient): void {
 }
 
 describe("events", () => {
-  test("changes after the start revision arrive in order, with an id ending each revision", () => {
+  test("changes arrive in order, and the last event of each revision has an id", () => {
     const fixture = new WatchFixture();
     fixture.put("a", "old");
     const opened = fixture.open();
@@ -64,7 +64,7 @@ describe("events", () => {
     expect(fixture.hub.count).toBe(0);
   });
 
-  test("filters by key, prefix and kind put the id on a revision's last selected event", () => {
+  test("with filters by key, prefix and kind, a revision's last matching event has the id", () => {
     const fixture = new WatchFixture();
     const one = fixture.open({ key: key("a/x"), withPrevious: false });
     const folder = fixture.open(prefixRange(key("a/")));
@@ -113,7 +113,7 @@ describe("progress events", () => {
     expect(opened.client.reader.comments).toBe(2);
   });
 
-  test("survive an election, but end with NO_LEADER after the timeout (K9)", () => {
+  test("survive an election, but end with NO_LEADER after the timeout", () => {
     const fixture = new WatchFixture();
     fixture.hasLeader = false;
     const opened = fixture.open();
@@ -184,7 +184,7 @@ describe("progress events", () => {
     expect(client.failure).toBeNull();
   });
 
-  test("never run ahead of the events sent to a slow client (K1)", () => {
+  test("never run ahead of the events sent to a slow client", () => {
     const fixture = new WatchFixture({ progressMs: 5, tickMs: 1 });
     const opened = fixture.open();
     fixture.clock.pass(10);
@@ -201,7 +201,7 @@ describe("progress events", () => {
     expect(progressIdsOf(opened).at(-1)).toBe(fixture.store.revision);
   });
 
-  test("are withheld until the store reaches a future start revision (K5)", () => {
+  test("are withheld until the store reaches a future start revision", () => {
     const fixture = new WatchFixture();
     const opened = fixture.open({}, 4);
     for (const value of ["2", "3"]) fixture.put("k", value);
@@ -215,7 +215,7 @@ describe("progress events", () => {
 });
 
 describe("ending a watch", () => {
-  test("a watch can start at the compaction revision, but not before it (K4)", () => {
+  test("a watch can start at the compaction revision, but not before it", () => {
     const fixture = new WatchFixture();
     fixture.put("k", "2");
     fixture.put("k", "3");
@@ -229,7 +229,7 @@ describe("ending a watch", () => {
     expect(opened.client.reader.messages[0]?.data).toEqual({ key: "k", mod_revision: 4 });
   });
 
-  test("a synced watcher loses no events to an immediate compaction (K4)", () => {
+  test("a synced watcher loses no events to an immediate compaction", () => {
     const fixture = new WatchFixture();
     const opened = fixture.open();
     fixture.clock.pass(SETTLE_MS);
@@ -242,7 +242,7 @@ describe("ending a watch", () => {
     expect(fixture.problems(opened, fixture.store.revision)).toEqual([]);
   });
 
-  test("a slow watcher fails once the history that it needs is compacted (K8)", () => {
+  test("a slow watcher fails once the history that it needs is compacted", () => {
     const fixture = new WatchFixture();
     const slow = fixture.open();
     fixture.clock.pass(SETTLE_MS);
@@ -284,7 +284,7 @@ describe("ending a watch", () => {
     expect(opened.client.failure).toMatchObject({ code: "PERMISSION_DENIED" });
   });
 
-  test("a watcher paused by memory pressure gets no data and does not time out (K8)", () => {
+  test("a watcher paused by memory pressure gets no data and does not time out", () => {
     const fixture = new WatchFixture({ stallMs: 1_000, progressMs: 1_000_000, sliceBytes: 100 });
     const waiting = fixture.open();
     waiting.client.setRoom(false);
@@ -298,7 +298,7 @@ describe("ending a watch", () => {
     expect(waiting.client.chunks.length).toBeGreaterThan(1);
   });
 
-  test("a client that stops reading is disconnected after the stall timeout (K8)", () => {
+  test("a client that stops reading is disconnected after the stall timeout", () => {
     const fixture = new WatchFixture();
     const { client } = fixture.open();
     limitToOneWrite(client);
@@ -326,7 +326,7 @@ describe("ending a watch", () => {
     expect(fixture.tryOpen({}, 1)).toBe("CLOSED");
   });
 
-  test("a watch survives a snapshot restore, unless its history is compacted (K2)", () => {
+  test("a watch survives a snapshot restore, unless its history is compacted", () => {
     const fixture = new WatchFixture();
     const opened = fixture.open();
     fixture.put("a", "1");
@@ -361,7 +361,7 @@ describe("ending a watch", () => {
 });
 
 describe("many watchers", () => {
-  test("a watcher gets all its events beside 2,000 watchers of other keys", () => {
+  test("a watcher gets all its events alongside 2,000 watchers of other keys", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 2_000; i++) fixture.open({ key: key(`other-${i}`) });
     fixture.clock.pass(SETTLE_MS);
@@ -398,7 +398,7 @@ describe("many watchers", () => {
     }
   });
 
-  test("catch-up starts with small slices, then outpaces 600 changes per turn", () => {
+  test("catch-up starts with small slices, and then outpaces 600 changes per turn", () => {
     const fixture = new WatchFixture();
     const turn = () => {
       for (let i = 0; i < 600; i++) fixture.put(i % 100 === 0 ? "k" : "other", "v");

@@ -1,4 +1,4 @@
-/** Validates a watch's stream against the store's actual history (invariants K1 to K6). */
+/** Validates a watch's stream against the store's actual history. */
 import type { EventKind } from "../../src/watch/selection.ts";
 
 /** A key and its value, as they appear in an event. */

@@ -48,7 +48,7 @@ test("--version and --help print the formats that scripts parse", () => {
   expect(print("-h")).toContain("\n  --listen-client-urls ");
 });
 
-test("a node serves all its addresses, and a survivor can force a new cluster", async () => {
+test("a node serves all its addresses, and a survivor can run --force-new-cluster", async () => {
   const folder = temporaryFolder();
   linkIn(folder);
   const ports = await freePorts(6);
@@ -113,7 +113,7 @@ test("a node serves all its addresses, and a survivor can force a new cluster", 
   }
 });
 
-test("a node starts with the unusual settings of etcd's installers", async () => {
+test("a node starts with the unusual settings that etcd installers generate", async () => {
   const folder = temporaryFolder();
   linkIn(folder);
   const [port] = await freePorts(1);

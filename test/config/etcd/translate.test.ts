@@ -183,7 +183,7 @@ test.each([
   });
 });
 
-test("certificates stay in use for a metrics address, and for connections to other members", () => {
+test("certificates stay in use if only a metrics address or another member uses TLS", () => {
   const { filename: pem } = import.meta;
   const peer = `--peer-cert-file=${pem} --peer-key-file=${pem} --peer-trusted-ca-file=${pem}`;
   const metrics = "--listen-metrics-urls=https://127.0.0.1:3 --cert-file=c --key-file=k";

@@ -163,7 +163,7 @@ test.each<[string, boolean, Txn]>([
   ["put in one list and in the other", true, txn([putOf("k")], [putOf("k")])],
   ["put, and deleted in the other list within", true, txn([txn([putOf("k")], [delOf("k", null)])])],
   ["put at the end of a deleted range", true, txn([delOf("a", key("k")), putOf("k")])],
-])("a transaction: %s; well-formed: %s", (_, isFine, given) => {
+])("validates a transaction (%s): well-formed is %s", (_, isFine, given) => {
   expect(validateTxn(given) === null).toBe(isFine);
 });
 
@@ -173,7 +173,7 @@ test("only a transaction beyond the limits of format 2 needs format 3", () => {
   for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
 });
 
-test("only a list of more than 128 needs format 4", () => {
+test("a transaction needs format 4 only if a list has more than 128 items", () => {
   const long = times(129, GET);
   const all = [txn(times(128, GET)), txn(long), txn([], long), txn([txn(long)])];
   expect(all.map((each) => encodeCommand(each)[0])).toEqual([1, 4, 4, 4]);
@@ -215,7 +215,7 @@ test("forwarded commands are validated like local ones", () => {
 describe("limits", () => {
   const fits = put("k".repeat(KEY_BYTES_MAX), "v".repeat(VALUE_BYTES_MAX));
 
-  test("the largest command passes", () => {
+  test("the largest command is valid", () => {
     const { value, ...others } = decodeCommand(encodeCommand(fits)) as Put;
     expect({ ...others, value: value.length }).toEqual({ ...fits, value: VALUE_BYTES_MAX });
   });
@@ -246,7 +246,7 @@ describe("limits", () => {
     ["a condition without a code", () => del("k", { ...EXISTS, number: 1 })],
     ["an idempotency key on a large transaction", () => ({ ...once("k"), command: nested(9) })],
     ["a long name", () => ({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } })],
-  ])("%s is refused before the log", (_, make) => {
+  ])("%s is refused before it enters the log", (_, make) => {
     expect(validateCommand(make())).not.toBeNull();
     expect(() => encodeCommand(make())).toThrow(AssertionError);
   });

@@ -31,7 +31,7 @@ function newStore(): KvStore {
   return store;
 }
 
-test("a revision keeps its number unless the store has passed it", () => {
+test("an imported revision keeps its number unless the store is already past it", () => {
   const store = newStore();
   apply(
     store,
@@ -93,7 +93,7 @@ test.for([
   expect(validateCommand(command)).toMatchObject({ code: "INVALID_PARAM" });
 });
 
-test("a key that is changed twice is refused before the log, not by the decoder", () => {
+test("a key that is changed twice is refused by validation, not by the decoder", () => {
   const command = importOf(5, [putOf("a"), deleteOf("a")]);
   const bytes = encodeValid(command);
   expect(() => checkForwarded(bytes)).toThrow("a key is changed twice in revision 5");

@@ -110,7 +110,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
     expect(apply(store, txn(get("k/")))).toMatchObject({ code: "TXN_TOO_LARGE" });
   });
 
-  test("own writes count, and so do keys that a delete shifts into a page", () => {
+  test("its own writes count, and so do keys that a delete shifts into a page", () => {
     const store = new KvStore();
     const gets = repeated(30, get("k/"));
     expectRefused(store, txn(marker, putOf("k/a", new Uint8Array(LARGE / 2)), ...gets));
@@ -201,7 +201,7 @@ test("one prefix delete is unlimited, but overlapping deletes are charged", () =
   expect(apply(store, txn(remove("k/"), remove("l/")))).toMatchObject({ txn: { results } });
 });
 
-test("the charge does not depend on purging or restoring", () => {
+test("the read cost does not depend on purging or restoring", () => {
   const store = filled(TXN_KEYS_MAX + 1_000);
   apply(store, txn(remove("k/")));
   const counts = txn(...repeated(DELETED_COUNTS, get("k/", { countOnly: true })));

@@ -63,7 +63,7 @@ test("a range is counted, sized and cut out without visiting its keys", () => {
   expect(looks).toBeLessThan(500);
 });
 
-test("a restore does not merge deletions across a surviving key", () => {
+test("a restore does not merge deletions on both sides of a surviving key", () => {
   const success = ["a", "c"].map((name) => {
     return { type: "delete", key: key(name), returnPrevious: false } as const;
   });

@@ -185,7 +185,7 @@ describe("a page", () => {
     });
   });
 
-  test("has no continuation at the end of the range, even if full", () => {
+  test("has no next page at the end of the range, even if it is full", () => {
     expect(page({ limit: 4 }).next).toBeNull();
     expect(page({ limit: 3 }).next).toBe("c\0");
     expect(page({ limit: 1, end: key("b") }).next).toBeNull();

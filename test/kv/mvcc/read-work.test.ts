@@ -21,7 +21,7 @@ test.each([false, true])("unpurged tombstones add no work to counts (compacted: 
   view.release();
 });
 
-test("a transaction that reads too much is refused when its budget is used up", () => {
+test("a transaction that reads too much stops as soon as its budget is used up", () => {
   const store = filled(rulesOfFormat(1).txnKeysMax / 2);
   const allowed = workOf(() => expect(apply(store, readsOfAll(1)).ok).toBe(true));
   const refused = workOf(() => expect(apply(store, readsOfAll(READS)).ok).toBe(false));

@@ -46,7 +46,7 @@ describe("by age", () => {
     expect(store.compactionDue(MINUTE, { ...plenty, ageMs: 1 })).toBeNull();
   });
 
-  test("a restored store dates its revision by the snapshot's time", () => {
+  test("a restored store uses the snapshot's time as the age of its revision", () => {
     const store = restored(chunksOf(written(60)));
     expect(store.compactionDue(10 * MINUTE, { ...plenty, ageMs: 5 * MINUTE })).toBe(61);
   });

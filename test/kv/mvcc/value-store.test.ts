@@ -81,7 +81,7 @@ test("deleting a range frees its slabs, and defragments the surviving values", (
   expect([byteString(valueOf(before)), byteString(view)]).toEqual([deleted, moved]);
 });
 
-test("a value that a put keeps is released with its last version", () => {
+test("a value reused by a later put is released only with its last version", () => {
   const filled = new Filled();
   filled.put("a", 4096);
   const { keyspace } = filled;
@@ -93,7 +93,7 @@ test("a value that a put keeps is released with its last version", () => {
   expect(keyspace.values).toMatchObject({ usedBytes: 0, slabBytes: 0 });
 });
 
-test("a large value stays in a large buffer, and is copied out of a small one", () => {
+test("a large value is stored in place if its buffer is large, and copied otherwise", () => {
   const { values } = new Keyspace();
   const [large, small] = [new Uint8Array(MIB), new Uint8Array(5000)];
   const bufferOf = (value: Uint8Array) => bytesOfStored(values.keep(value)).buffer;
@@ -102,7 +102,7 @@ test("a large value stays in a large buffer, and is copied out of a small one", 
   expect(bufferOf(small.subarray(10, 4000))).not.toBe(small.buffer);
 });
 
-test("the result of a command keeps no slab alive", () => {
+test("a command's result does not retain a slab", () => {
   const store = new KvStore();
   const value = "v".repeat(2000);
   apply(store, put("a", value), put("b", value));

@@ -141,7 +141,7 @@ test("smaller keys can be inserted after the first keys were deleted", () => {
 });
 
 test.each([1, 32, 33, 1_025, 2_000])(
-  "%i appended keys fill their nodes, and can change",
+  "appending %i keys produces full nodes, which can still be modified",
   (count) => {
     const pair = new Pair();
     for (let name = 0; name < count; name++) {

@@ -69,6 +69,6 @@ test.for(
   expect(sums(chunksOf(copy).slice(1))).toEqual(sums(chunksOf(store).slice(1)));
 });
 
-test("a state whose quota counts like etcd needs format 4", () => {
+test("a state whose quota uses etcd's size accounting needs format 4", () => {
   expect(lowered(storeAfter([{ ...QUOTA, countsLikeEtcd: true }], 4))).toBeNull();
 });

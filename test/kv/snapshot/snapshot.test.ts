@@ -73,8 +73,8 @@ test("the sample snapshot has several base, change and part chunks", () => {
   }
 });
 
-describe("the same state has the same bytes", () => {
-  test("after a restore, and after a restore of that", () => {
+describe("equal states encode to identical bytes", () => {
+  test("after one restore, and after a second one", () => {
     const again = restored(chunks);
     expect(again.digest).toBe(source.digest);
     expect(sums(chunksOf(again))).toEqual(sums(chunks));
@@ -353,7 +353,7 @@ describe("invalid snapshots", () => {
       false,
       [[...header], [REPLIES, 1, 0x6b, 0, 0, 0, 0, 0, 0xe8, 0xf7, 0x36, ...deepResult]],
     ],
-  ])("%s; valid: %s", (_, isFine, pieces) => {
+  ])("a snapshot with %s is valid: %s", (_, isFine, pieces) => {
     expect(isMalformed(() => restored(pieces.map((piece) => new Uint8Array(piece))))).toBe(!isFine);
   });
 
