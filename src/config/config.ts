@@ -64,7 +64,12 @@ const NOT_ETCD: EtcdMode = {
   servesHttpApis: true,
 };
 
-export type Config = Omit<Values, keyof Derived> & Derived & EtcdMode;
+export type Config = Omit<Values, keyof Derived> &
+  Derived &
+  EtcdMode & {
+    /** Whether the operator has changed `snapshotEntries` or `snapshotBytes`. */
+    readonly hasSnapshotLimits: boolean;
+  };
 
 /** The configuration cannot be used. The message is one line that says what to do. */
 export class ConfigError extends InputError {
@@ -93,6 +98,7 @@ const HEARTBEATS_PER_ELECTION = 5;
 const ANY_PORT = 0;
 /** The longest default heartbeat interval. */
 const HEARTBEAT_MS_MAX = 100;
+const SNAPSHOT_LIMITS = ["snapshotEntries", "snapshotBytes"] as const;
 
 /** Adds all settings as options. The help lists those in `shown`. */
 export function addSettings(command: Command, shown = [...settingsByFlag.keys()]): Command {
@@ -154,6 +160,7 @@ function readSettings(given: (key: Key) => RawSetting | null, mode: EtcdMode): C
     ...addressesOf(values),
     heartbeatMs: heartbeatMs || usualMs,
     historySeconds: isReplaced ? 0 : historySeconds,
+    hasSnapshotLimits: SNAPSHOT_LIMITS.some((key) => values[key] !== valueOf(key, null)),
   });
 }
 

@@ -44,8 +44,6 @@ const QUOTA_DISK_SHARE = 1 / 4;
 const LOG_SHARE = 1 / 16;
 /** The share of the disk for the log while a snapshot is written. */
 const LOG_DISK_SHARE_MAX = 1 / 8;
-/** Beyond a gigabyte, the log may grow to this share of the quota. */
-const LOG_QUOTA_SHARE_MAX = 1 / 2;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
 /** The memory required per log entry: about twenty times the heap size of the smallest entry. */
 const ENTRY_SHARE_BYTES = 5_000;
@@ -134,10 +132,10 @@ export function serviceSettings(config: Config) {
   };
 }
 
-/** How much the log may grow while a snapshot is written. */
+/** The log size at which writes are refused. A snapshot starts at half of it at the latest. */
 function logBytesMax(config: Config): number {
   const ofDisk = (config.diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
-  const ofQuota = Math.max(GIB, quotaBytes(config) * LOG_QUOTA_SHARE_MAX);
+  const ofQuota = Math.max(GIB, quotaBytes(config));
   return Math.floor(Math.min(memoryAllowances().log, ofDisk, ofQuota));
 }
 
@@ -190,6 +188,7 @@ export function snapshotLimits(config: Config): SnapshotLimits {
   return {
     entries,
     logBytes: config.snapshotBytes,
+    isAdaptive: !config.hasSnapshotLimits,
     // Keep recent entries, so that a briefly disconnected follower catches up without a snapshot.
     trailingEntries: Math.floor(entries / 2),
     liveLoadBytesMax: memoryAllowances().oldState,

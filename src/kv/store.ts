@@ -366,6 +366,10 @@ export class KvStore {
     return this.guard.critical(() => this.keyspace.purge(count));
   }
 
+  onLogCompacted(): void {
+    this.keyspace.values.onLogCompacted();
+  }
+
   typeOf(command: Uint8Array): string {
     try {
       return decodeType(command);

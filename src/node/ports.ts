@@ -42,6 +42,8 @@ export interface StateMachine<Result> {
   readonly lastDeletedBytes: number;
   /** An immutable view of the present state. */
   freeze(): FrozenState;
+  /** Called at startup, and when the log in memory has dropped its old entries. */
+  onLogCompacted?(): void;
   /** Begins to read a snapshot. The present state stays in use until `commit`. */
   restorer(): Restorer;
   /** Frees the present state. Nothing may use the state machine before the next `commit`. */

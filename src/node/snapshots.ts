@@ -16,12 +16,9 @@ import type { SnapshotStore } from "../storage/snapshots.ts";
 import type { Wal } from "../storage/wal.ts";
 import { IncomingSnapshot, type SnapshotChunk } from "./incoming-snapshot.ts";
 import type { FrozenState, Restorer, StateMachine, Transport } from "./ports.ts";
+import { isSnapshotDue, type SnapshotThresholds } from "./snapshot-policy.ts";
 
-export interface SnapshotLimits {
-  /** A snapshot is due after this number of applied entries. */
-  readonly entries: number;
-  /** A snapshot is also due when the log in memory is larger than this. */
-  readonly logBytes: number;
+export interface SnapshotLimits extends SnapshotThresholds {
   /** The log keeps this number of entries before a snapshot, for followers that lag a little. */
   readonly trailingEntries: number;
   /**
@@ -64,7 +61,7 @@ export interface SnapshotDeps {
   readonly headroom: Pick<Headroom, "canSave" | "shouldSave">;
   readonly machine: Pick<
     StateMachine<unknown>,
-    "freeze" | "restorer" | "settle" | "clear" | "heldBytes"
+    "freeze" | "restorer" | "settle" | "clear" | "heldBytes" | "onLogCompacted"
   >;
   readonly transport: Transport;
   readonly limits: SnapshotLimits;
@@ -87,11 +84,6 @@ interface Healing {
 const READ_BYTES = 32 * 1024;
 /** The backoff after a snapshot that did not fit on the disk. */
 const DISK_FULL_BACKOFF_MS = 10_000;
-/**
- * The log may grow to this fraction of the last snapshot's size. The log keeps overwritten values
- * in memory, and is several times slower than a snapshot to read at startup.
- */
-const LOG_SHARE = 1 / 4;
 const UNLIMITED = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };
 
 /** A received snapshot that is durable and checked, and that Raft may install in the next turn. */
@@ -112,9 +104,14 @@ export class Snapshots {
   private incoming: IncomingSnapshot | null = null;
   private incomingCount = 0;
   private prepared: Prepared[] = [];
+  /** The memory of the state at the newest snapshot. */
+  private savedStateBytes: number;
+  private logBase: Index | null = null;
 
+  /** The state machine must hold the state of the newest snapshot. */
   constructor(deps: SnapshotDeps) {
     this.deps = deps;
+    this.savedStateBytes = deps.machine.heldBytes;
   }
 
   /** `enqueue` gives an input to the Raft core. Must be called first, and once. */
@@ -126,6 +123,9 @@ export class Snapshots {
   afterTurn(raft: Raft): void {
     // Raft has installed the snapshot in this turn, or will never install it.
     this.prepared = [];
+    const { base } = raft.core.log;
+    if (base.index !== this.logBase) this.deps.machine.onLogCompacted?.();
+    this.logBase = base.index;
     const arriving = this.incoming?.meta ?? null;
     if (arriving !== null && arriving.index <= raft.core.log.committed) this.stopReceiving();
     if (this.saving !== null || this.compactLargeLog(raft)) return;
@@ -205,18 +205,19 @@ export class Snapshots {
     if (meta !== null) this.save(meta, () => {});
   }
 
-  /**
-   * A snapshot is not due until the log reaches LOG_SHARE of the last snapshot's size, so that a
-   * large state is not written too often. It is due at the latest when the log is half full, which
-   * leaves room for writes while the snapshot is saved.
-   */
   private isDue({ core }: Raft): boolean {
     const { log, snapshot, options } = core;
-    const { limits, store } = this.deps;
-    const count = log.applied - (snapshot?.index ?? 0);
-    if (log.bytes < limits.logBytes && count < limits.entries) return false;
-    if (this.isRetainedForFollower(core)) return false;
-    return log.bytes >= Math.min((store.newest?.bytes ?? 0) * LOG_SHARE, options.logBytesMax / 2);
+    const { limits, store, machine } = this.deps;
+    const isDue = isSnapshotDue(limits, {
+      logBytes: log.bytes,
+      unappliedBytes: log.unappliedBytes,
+      logBytesMax: options.logBytesMax,
+      entries: log.applied - (snapshot?.index ?? 0),
+      snapshotBytes: store.newest?.bytes ?? 0,
+      stateBytes: machine.heldBytes,
+      savedStateBytes: this.savedStateBytes,
+    });
+    return isDue && !this.isRetainedForFollower(core);
   }
 
   /** Streams the newest snapshot to a peer. Then the core gets the input `snapshotSent`. */
@@ -314,6 +315,7 @@ export class Snapshots {
     const { restorer } = must(prepared, `snapshot ${meta.index} is not ready`);
     this.stopSaving();
     (restorer ?? this.load(meta)).commit();
+    this.savedStateBytes = this.deps.machine.heldBytes;
     this.deps.onEvent({ type: "installed", index: meta.index });
   }
 
@@ -338,6 +340,7 @@ export class Snapshots {
   private save(meta: SnapshotMeta, done: () => void): void {
     const { store, machine, limits, now, onEvent, wal } = this.deps;
     const startedAt = now();
+    const { heldBytes } = machine;
     let frozen: FrozenState | null = machine.freeze();
     const thaw = () => {
       frozen?.release();
@@ -352,6 +355,7 @@ export class Snapshots {
         return onEvent({ type: "no space", index: meta.index });
       }
       const { bytes } = file;
+      if (isWanted) this.savedStateBytes = heldBytes;
       wal.release(store.releasable);
       onEvent({ type: "saved", index: meta.index, bytes, ms: now() - startedAt });
       const compactTo = Math.max(0, meta.index - limits.trailingEntries) as Index;

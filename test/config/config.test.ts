@@ -74,6 +74,7 @@ test("the defaults configure a single node on loopback", () => {
     leaseDrift: null,
     snapshotEntries: 100_000,
     snapshotBytes: 64 * 1024 * 1024,
+    hasSnapshotLimits: false,
     diskQuotaBytes: null,
     quotaBytes: null,
     valueBytes: 1.5 * 1024 * 1024,
@@ -341,4 +342,9 @@ test("--auto-compaction disables the default retention, but not an explicit one"
   const autoCompaction = { mode: "revision", keep: 1_000 };
   expect(resolve({ flags })).toMatchObject({ autoCompaction, historySeconds: 0 });
   expect(resolve({ flags: { ...flags, "history-seconds": "9" } }).historySeconds).toBe(9);
+});
+
+test("a snapshot limit that differs from its default is recorded", () => {
+  expect(resolve({ flags: { "snapshot-entries": "10" } }).hasSnapshotLimits).toBe(true);
+  expect(resolve({ env: { QUORATE_SNAPSHOT_BYTES: "2MiB" } }).hasSnapshotLimits).toBe(true);
 });

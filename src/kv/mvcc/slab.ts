@@ -12,9 +12,12 @@ export class Slab {
   values: SlabValue[] = [];
   /** The size of the values that are neither released nor moved. */
   usedBytes = 0;
+  /** The number of log compactions when the slab was taken from the log, or else 0. */
+  readonly logGeneration: number;
 
-  constructor(buffer: ArrayBufferLike) {
+  constructor(buffer: ArrayBufferLike, logGeneration = 0) {
     this.buffer = buffer;
+    this.logGeneration = logGeneration;
   }
 }
 

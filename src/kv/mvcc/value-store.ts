@@ -50,6 +50,19 @@ export class ValueStore {
   private sparse: Slab[] = [];
   /** Deletions whose values are yet to be released. */
   private readonly deletions: Iterator<Version>[] = [];
+  /** The number of calls of `onLogCompacted`. */
+  private logGeneration = 0;
+  /** The unused space in the slabs that the log holds too. */
+  private unusedInLogBytes = 0;
+
+  /**
+   * Declares that the log has dropped the existing slabs, and holds those of later values. Those
+   * are not evacuated until the next call, because that would add copies and free nothing.
+   */
+  onLogCompacted(): void {
+    this.logGeneration += 1;
+    this.unusedInLogBytes = 0;
+  }
 
   /** Stores a value. It may not be copied, so the caller must never modify its bytes. */
   keep(value: Uint8Array): Stored {
@@ -113,19 +126,26 @@ export class ValueStore {
   }
 
   private get isWasteful(): boolean {
-    const { slabBytes, usedBytes } = this;
-    return slabBytes - usedBytes > Math.max(UNUSED_BYTES_MIN, usedBytes * UNUSED_SHARE);
+    return this.reclaimableBytes > Math.max(UNUSED_BYTES_MIN, this.usedBytes * UNUSED_SHARE);
+  }
+
+  private get reclaimableBytes(): number {
+    return this.slabBytes - this.usedBytes - this.unusedInLogBytes;
+  }
+
+  private isInLog({ logGeneration }: Slab): boolean {
+    return logGeneration > 0 && logGeneration === this.logGeneration;
   }
 
   /** Selects a small batch of the emptiest slabs to evacuate. */
   private emptiest(): Slab[] {
     const fillOf = (slab: Slab) =>
-      slab === this.open ? 1 : slab.usedBytes / slab.buffer.byteLength;
+      slab === this.open || this.isInLog(slab) ? 1 : slab.usedBytes / slab.buffer.byteLength;
     let least = 1;
     for (const slab of this.slabs.values()) least = Math.min(least, fillOf(slab));
     const most = Math.min(least + FILL_SPREAD, FILL_MAX);
     const found: Slab[] = [];
-    let wanted = (this.slabBytes - this.usedBytes) * FILL_SPREAD;
+    let wanted = this.reclaimableBytes * FILL_SPREAD;
     for (const slab of this.slabs.values()) {
       if (fillOf(slab) > most) continue;
       found.push(slab);
@@ -140,7 +160,7 @@ export class ValueStore {
     const known = this.slabs.get(buffer);
     if (known !== undefined) return known;
     return buffer.byteLength >= SLAB_BYTES_MIN || length > SHARED_BYTES_MAX
-      ? new Slab(buffer)
+      ? new Slab(buffer, this.logGeneration)
       : null;
   }
 
@@ -169,7 +189,9 @@ export class ValueStore {
     if (slab.usedBytes === 0) {
       this.slabs.set(slab.buffer, slab);
       this.slabBytes += slab.buffer.byteLength;
+      if (this.isInLog(slab)) this.unusedInLogBytes += slab.buffer.byteLength;
     }
+    if (this.isInLog(slab)) this.unusedInLogBytes -= length;
     slab.values.push(value);
     slab.usedBytes += length;
     this.usedBytes += length;
@@ -178,7 +200,9 @@ export class ValueStore {
   private subtract({ slab, length }: SlabValue): void {
     slab.usedBytes -= length;
     this.usedBytes -= length;
+    if (this.isInLog(slab)) this.unusedInLogBytes += length;
     if (slab.usedBytes > 0) return;
+    if (this.isInLog(slab)) this.unusedInLogBytes -= slab.buffer.byteLength;
     slab.values = [];
     this.slabs.delete(slab.buffer);
     this.slabBytes -= slab.buffer.byteLength;

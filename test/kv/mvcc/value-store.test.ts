@@ -126,3 +126,18 @@ test("a cleared store can be restored from a snapshot", () => {
   restorer.commit();
   expect(sums(chunksOf(store))).toEqual(sums(chunks));
 });
+
+test("values are not copied out of buffers that the log still holds", () => {
+  const filled = new Filled();
+  const { values } = filled.keyspace;
+  values.onLogCompacted();
+  for (let count = 0; count < 2_000; count++) filled.put(`key/${count}`, 15_000);
+  for (let count = 0; count < 2_000; count += 2) filled.put(`key/${count}`, 15_000);
+  const { slabBytes } = values;
+  filled.compact();
+  expect(values.slabBytes).toBe(slabBytes);
+  values.onLogCompacted();
+  filled.compact();
+  expect(values.slabBytes).toBeLessThan(slabBytes);
+  filled.check();
+});
