@@ -60,5 +60,7 @@ function chunksOf(keyspace: Keyspace): Iterator<Uint8Array> {
     quota: NO_QUOTA,
     format: 1,
     clusterIds: null,
+    alarms: [],
+    times: null,
   });
 }

@@ -67,7 +67,10 @@ async function restoreFrom(
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
   const frozen = store.freeze();
   // An etcd snapshot is streamed and is always in format 3, so it needs no lowering.
-  const lowered = "view" in frozen ? loweredChunks(frozen.view, frozen.fields) : null;
+  // A bump drops the history, so its times need not keep the format high.
+  const dropped = keepRevisions ? {} : { times: null };
+  const lowered =
+    "view" in frozen ? loweredChunks(frozen.view, { ...frozen.fields, ...dropped }) : null;
   // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
   const state = `${backedUp.index} ${store.revision} ${store.digest}`;
   // Members that differ in `keepRevisions` get different cluster ids. Otherwise an election would

@@ -12,6 +12,7 @@ import { membersOf } from "../raft/membership.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId, Term } from "../raft/types.ts";
+import { timeCommand } from "./wall-clock.ts";
 
 export interface QuotaManagerDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
@@ -27,6 +28,8 @@ export interface QuotaManagerDeps {
   readonly formatOf: (id: NodeId) => number | null;
   /** The ids to store with the first command, if this node leads a new cluster. */
   readonly clusterIds?: ClusterIds;
+  /** Unix milliseconds. */
+  readonly wallClock?: () => number;
   readonly timeouts: Pick<Timeouts, "absenceMs">;
 }
 
@@ -128,13 +131,16 @@ export class QuotaManager {
   }
 
   #raiseFormat(formatOf: (id: NodeId) => number, clusterIds?: ClusterIds): void {
-    const { node, store } = this.#deps;
+    const { node, store, wallClock } = this.#deps;
     if (store.format >= FORMAT) return;
     const formats = membersOf(node.currentMembers().configuration).map(formatOf);
     const format = Math.min(FORMAT, ...formats);
     const hasIds = clusterIds !== undefined && format >= FORMAT_3;
-    if (format > store.format)
-      this.#submit({ type: "format", format, ...(hasIds && { clusterIds }) });
+    if (format <= store.format) return;
+    const command = encodeCommand({ type: "format", format, ...(hasIds && { clusterIds }) });
+    // Times start with the format, so that the state before the next write has one too.
+    const time = wallClock !== undefined && format >= FORMAT_4 ? [timeCommand(wallClock())] : [];
+    node.submit([command, ...time], () => {});
   }
 
   /** If this entry is lost, the next round writes another one. */

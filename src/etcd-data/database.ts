@@ -147,6 +147,7 @@ export class EtcdDatabase {
       format: FORMAT_3,
       clusterIds: null,
       alarms: [],
+      times: null,
       quota: NO_QUOTA,
       commands: 1,
       hash: new Digest(digest.readInt32BE(0), digest.readInt32BE(4)),

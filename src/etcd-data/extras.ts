@@ -66,7 +66,8 @@ export function* extrasRecordsOf(view: KeysView, fields: FrozenFields): NewRecor
     yield recordOf(LEASE + uint64String(lease.id), out.finish());
   }
   let number = 0;
-  for (const chunk of encodeSnapshot(NO_KEYS, { ...fields, leases: new Leases().freeze() })) {
+  const others = { ...fields, leases: new Leases().freeze(), times: null };
+  for (const chunk of encodeSnapshot(NO_KEYS, others)) {
     yield chunk.length === 0 ? null : recordOf(STATE + uint64String(number++), chunk);
   }
 }

@@ -14,6 +14,7 @@ import type { Command, Put, Quota } from "./commands/command.ts";
 import type { ClusterIds } from "./format.ts";
 import { addedByImport } from "./commands/import.ts";
 import type { Keyspace } from "./mvcc/keyspace.ts";
+import type { RevisionTimes } from "./mvcc/revision-times.ts";
 import { NO_LEASE, type Operation } from "./commands/operation.ts";
 import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
 import { FIXED, type Rules, rulesOfFormat } from "./rules.ts";
@@ -23,6 +24,7 @@ import { VERSION_BYTES } from "./mvcc/version.ts";
 export interface State extends Keys {
   readonly responses: IdempotencyTable;
   readonly users: Users;
+  readonly times: RevisionTimes;
   quota: Quota;
   /** The command format that all members support. */
   format: number;

@@ -108,6 +108,11 @@ export const FIXED = {
   /** The greatest imported revision or version, which leaves ample room below 2^53. */
   importedNumberMax: 2 ** 52,
 
+  /** Far beyond any wall clock, and within the range of a Date. */
+  unixMsMax: 2 ** 52,
+  /** Times of revisions this far ahead of the leader's clock came from a wrong clock. */
+  wrongClockMs: 3_600_000,
+
   ttlLeaseIdMin: 2 ** 52,
   /** The minimum increase of a bump, even if it was computed with a wrong clock. */
   bumpMin: 1_000_000_000,

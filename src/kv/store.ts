@@ -43,6 +43,7 @@ import { SnapshotReader } from "./snapshot/reader.ts";
 import type { Txn } from "./commands/operation.ts";
 import { type KeyRange, type PageQuery, type Query, spanOf } from "./mvcc/query.ts";
 import { type Retention, Timeline } from "./mvcc/retention.ts";
+import { RevisionTimes } from "./mvcc/revision-times.ts";
 import { FIXED } from "./rules.ts";
 import { TxnReader } from "./commands/txn-reader.ts";
 import { type KeyValue, keyValueOf } from "./mvcc/version.ts";
@@ -77,6 +78,7 @@ export class KvStore {
       leases: new Leases(),
       responses: new IdempotencyTable(),
       users: new Users(),
+      times: new RevisionTimes(),
       quota: NO_QUOTA,
       format: 1,
       clusterIds: null,
@@ -214,6 +216,11 @@ export class KvStore {
     return this.time;
   }
 
+  /** The wall-clock times of revisions. */
+  get times(): Pick<RevisionTimes, "timeOf" | "oldest" | "revisionAt" | "timeOfNext"> {
+    return this.state.times;
+  }
+
   /** Returns an error code if this revision cannot be read, otherwise null. */
   problemAt(revision: number): RevisionProblem | null {
     return this.keyspace.problemAt(revision);
@@ -340,7 +347,11 @@ export class KvStore {
     if (this.alarms.length > 0) this.state.alarms = activeAlarms(this.alarms, this, time);
     const result = applyCommand(this.state, decode(bytes), time);
     this.timeline.note(time, this.revision);
-    if (this.compactRevision !== compactRevision) this.timeline.compact(this.compactRevision);
+    if (this.revision !== revision) this.state.times.note(revision + 1, time);
+    if (this.compactRevision !== compactRevision) {
+      this.timeline.compact(this.compactRevision);
+      this.state.times.compact(this.compactRevision, time);
+    }
     this.keyspace.purge(PURGE_PER_COMMAND);
     const { liveKeys, liveBytes } = this;
     this.hash.add({ command: bytes, time, result, liveKeys, liveBytes });
@@ -403,6 +414,7 @@ export class KvStore {
       format,
       clusterIds,
       alarms: this.alarms,
+      times: this.state.times.freeze(this.time),
     };
     return {
       view,

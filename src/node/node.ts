@@ -1,5 +1,5 @@
 /** Drives one Raft core: queues its inputs, and executes its outputs. */
-import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
+import { MalformedError } from "../lib/bytes.ts";
 import type { Guard } from "../lib/guard.ts";
 import type { MemberChange } from "../raft/change.ts";
 import type { Entry } from "../raft/entry.ts";
@@ -15,7 +15,7 @@ import { TransientMap } from "../lib/transient.ts";
 import type { FrozenState, StateMachine, Transport } from "./ports.ts";
 import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
-import { ApplyError } from "./apply-error.ts";
+import { toApplyError } from "./apply-error.ts";
 import { CommitRecorder } from "./commit-recorder.ts";
 import type { SnapshotChunk } from "./incoming-snapshot.ts";
 import { SuspendDetector } from "./suspend-detector.ts";
@@ -45,6 +45,8 @@ export interface NodeDeps<Result> {
   readonly onConfiguration: (now: CurrentConfiguration) => void;
   /** Called with the duration of each batch of entries that was applied. */
   readonly onApplied?: ((ms: number) => void) | undefined;
+  /** Called before each proposal. It may propose an entry that must precede it. */
+  readonly beforeProposal?: ((raft: Raft, now: Millis) => void) | undefined;
 }
 
 /** The newest configuration in this node's log, which may not be committed yet. */
@@ -177,7 +179,10 @@ export class RaftNode<Result> {
    * refusal, which guarantees that none will ever be applied.
    */
   submit(data: readonly Uint8Array[], done: (result: Position | ProposalRefusal) => void): void {
-    this.queueRequest((now) => this.deps.raft.propose(data, now), done);
+    this.queueRequest((now) => {
+      this.deps.beforeProposal?.(this.deps.raft, now);
+      return this.deps.raft.propose(data, now);
+    }, done);
   }
 
   /**
@@ -441,7 +446,7 @@ export class RaftNode<Result> {
     try {
       return this.deps.machine.apply(entry.data, entry.time);
     } catch (error) {
-      throw this.toApplyError(error);
+      throw toApplyError(error, entry, this.deps.machine);
     }
   }
 
@@ -451,16 +456,8 @@ export class RaftNode<Result> {
       if (isSettled) this.lastCommand = null;
       return isSettled;
     } catch (error) {
-      throw this.toApplyError(error);
+      throw toApplyError(error, this.lastCommand, this.deps.machine);
     }
-  }
-
-  /** Wraps the error in an ApplyError, unless the command is valid but needs a newer version. */
-  private toApplyError(error: unknown): unknown {
-    const entry = this.lastCommand;
-    if (entry === null || (error instanceof Error && error.cause instanceof NewerFormatError))
-      return error;
-    return new ApplyError(entry, this.deps.machine.typeOf(entry.data), error);
   }
 
   private completeRead(token: number, index: Index | null, proof: ReadProof): void {

@@ -14,7 +14,7 @@ import { readSnapshotChunks, type SnapshotFile, snapshotNames } from "../storage
 import { DamageError, StorageError } from "../storage/storage-error.ts";
 import { EMPTY_WRITE, type Wal } from "../storage/wal.ts";
 import { startNumber } from "./identity.ts";
-import { type CurrentConfiguration, RaftNode } from "./node.ts";
+import { type CurrentConfiguration, type NodeDeps, RaftNode } from "./node.ts";
 import type { Runtime } from "../lib/clock.ts";
 import type { Restorer, StateMachine, Transport } from "./ports.ts";
 import { type SnapshotEvent, type SnapshotLimits, Snapshots } from "./snapshots.ts";
@@ -35,6 +35,7 @@ export interface OpenNodeOptions<Result> {
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
   readonly onConfiguration: (now: CurrentConfiguration) => void;
   readonly onApplied?: (ms: number) => void;
+  readonly beforeProposal?: NodeDeps<Result>["beforeProposal"];
   readonly onSnapshot: (event: SnapshotEvent) => void;
 }
 
@@ -176,8 +177,8 @@ function assemble<Result>(
     snapshots: storage.snapshots,
     heal: (damage, done) => snapshots.healFromMemory(damage, done),
   });
-  const { onChange, onConfiguration, onApplied } = options;
-  const events = { onChange, onConfiguration, onApplied, guard };
+  const { onChange, onConfiguration, onApplied, beforeProposal } = options;
+  const events = { onChange, onConfiguration, onApplied, beforeProposal, guard };
   const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...events });
   const segment = must(wal.durable.at(-1), "the start has created a segment").sequence;
   const start = startNumber(segment, options.random);

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { EventEmitter } from "node:events";
 import { newClusterIds } from "../bootstrap/first-start.ts";
 import { newIncarnation, ownPeerUrl } from "../bootstrap/local-identity.ts";
+import { wallClockLogger } from "../cluster/wall-clock.ts";
 import { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Config } from "../config/config.ts";
 import {
@@ -81,6 +82,7 @@ export async function openNode(
     runtime: runtimeOf(context),
     transport,
     machine: store,
+    beforeProposal: wallClockLogger(store, Date.now),
     onConfiguration: (now) => raftEvents.emit("configuration", now),
     onChange: (now, before) => raftEvents.emit("status", now, before),
     ...observersOf(context),
@@ -100,6 +102,7 @@ export async function openNode(
     ...serviceOptions(config, { log, self, peers, transport, opened }),
     warn: (line) => log.warn(line),
     clusterIds: newClusterIds(self),
+    wallClock: Date.now,
     foundedAt: foundedAt({ self, peerRegistry, opened, store }),
   });
   const parts = { disk, self, peerRegistry, transport, peers, opened, store, leaders, service };

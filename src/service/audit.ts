@@ -62,6 +62,7 @@ export function actionsOf(command: PlainCommand, result: KvResult | null): reado
     case "renew":
     case "expire":
     case "clock":
+    case "time":
     case "bump":
     case "quota":
     case "format":

@@ -74,6 +74,8 @@ export interface KvServiceDeps extends Addresses {
   readonly formatOf: (id: NodeId) => number | null;
   /** See QuotaManagerDeps. */
   readonly clusterIds?: ClusterIds;
+  /** Unix milliseconds. Without it, revisions have no times. */
+  readonly wallClock?: () => number;
   /** Logs a warning for the operator. */
   readonly warn?: (line: string) => void;
   /** The last log index before the cluster's first election. Defaults to 0. */

@@ -82,6 +82,8 @@ const FORMAT_1 = {
   // Only formats from 4 on use these.
   etcdVersionBytes: 36,
   etcdLeaseBytes: 28,
+  unixMsMax: 2 ** 52,
+  wrongClockMs: 3_600_000,
 };
 const FORMAT_2 = {
   ...FORMAT_1,

@@ -135,6 +135,7 @@ export class WholeModel {
         return this.done({ deleted });
       }
       case "clock":
+      case "time":
       case "auth":
       case "format":
         return this.done({});

@@ -113,6 +113,7 @@ class Replayer {
       format,
       clusterIds,
       alarms,
+      times: null,
     });
   }
 

@@ -44,9 +44,17 @@ export function authorizeCommand(
 
 /** Nodes propose the other types themselves, after authorizing any client request behind them. */
 function isClientCommand(type: (PlainCommand | IdempotentCommand)["type"]): boolean {
-  return !["compact", "renew", "expire", "clock", "bump", "quota", "format", "alarm"].includes(
-    type,
-  );
+  return ![
+    "compact",
+    "renew",
+    "expire",
+    "clock",
+    "bump",
+    "quota",
+    "format",
+    "alarm",
+    "time",
+  ].includes(type);
 }
 
 function* requirementsOf(
@@ -82,6 +90,7 @@ function* requirementsOf(
     case "renew":
     case "expire":
     case "clock":
+    case "time":
     case "bump":
     case "quota":
     case "format":

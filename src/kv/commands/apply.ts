@@ -9,6 +9,7 @@ import { authorizeCommand } from "../auth/authorize.ts";
 import { endLease, checkPut, putKey, removeKey } from "./changes.ts";
 import { type Command, encodeValid, type PlainCommand } from "./command.ts";
 import { failedConditionCode } from "./compare.ts";
+import { FORMAT_4 } from "../format.ts";
 import { labelOf } from "../idempotency.ts";
 import { applyImport } from "./import.ts";
 import { withOldTtl } from "./old-ttl.ts";
@@ -97,6 +98,8 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
       return expire(state, command, time);
     case "clock":
       return done(state, {});
+    case "time":
+      return setClock(state, command, time);
     case "bump":
       return bump(state, command);
     case "quota": {
@@ -151,6 +154,13 @@ function compact(state: State, { revision }: Of<"compact">): KvResult {
   if (revision <= keyspace.compactRevision) return refusal(state, "REVISION_COMPACTED", null);
   if (revision > keyspace.revision) return refusal(state, "REVISION_IN_FUTURE", null);
   keyspace.compact(revision);
+  return done(state, {});
+}
+
+function setClock(state: State, { unixMs }: Of<"time">, clusterTime: number): KvResult {
+  const { revision } = state.keyspace;
+  // A snapshot of an older format has no place for times.
+  if (state.format >= FORMAT_4) state.times.setClock(unixMs, { clusterTime, revision });
   return done(state, {});
 }
 

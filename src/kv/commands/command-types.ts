@@ -68,6 +68,8 @@ export type PlainCommand =
   | { readonly type: "revoke"; readonly id: LeaseId }
   /** Only advances cluster time. */
   | { readonly type: "clock" }
+  /** The leader's wall clock at this entry, from which later revisions get their times. */
+  | { readonly type: "time"; readonly unixMs: number }
   /**
    * Raises the revision to at least `revision`, and compacts there. It is the first command after a
    * restore, because clients may have seen later revisions than the backup has.
@@ -87,7 +89,7 @@ export type IdempotentCommand = {
   readonly type: "once";
   /** 1 to IDEMPOTENCY_KEY_MAX characters of ASCII. */
   readonly key: string;
-  /** Any type except `renew`, `expire`, `bump`, `quota`, `format`, `auth` and `alarm`. */
+  /** Any type except `renew`, `expire`, `bump`, `quota`, `format`, `auth`, `alarm` and `time`. */
   readonly command: PlainCommand;
 };
 

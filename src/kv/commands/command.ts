@@ -22,6 +22,7 @@
  *  15 auth     change of users: see auth/codec.ts
  *  16 import   leases and revisions of another cluster: see import.ts
  *  17 alarm    change of alarms: see alarms.ts
+ *  18 time     Unix milliseconds (varint)
  * flags      = 1: return the previous version; of a put, 2: a lease follows; 4: no value follows
  * txn, lease = see operation.ts
  * conditions = see compare.ts
@@ -119,6 +120,7 @@ const OPS = [
   "auth",
   "import",
   "alarm",
+  "time",
 ] as const satisfies readonly Command["type"][];
 /** An estimate of a command's or an author's encoded size, excluding key and value. */
 const SMALL_BYTES = 48;
@@ -187,6 +189,9 @@ function encodeFields(out: CommandWriter, command: Command): void {
       return out.lease(command.id);
     case "clock":
       return;
+    case "time":
+      out.requireFormat(FORMAT_4);
+      return out.varint(command.unixMs);
     case "quota":
       if (command.keepsHistory) out.requireFormat();
       if (command.isInherited) out.requireFormat(FORMAT_3);
@@ -318,6 +323,8 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
       return { type, id: source.varint64() };
     case "clock":
       return { type };
+    case "time":
+      return { type, unixMs: source.varint() };
     case "quota":
       return { type, ...decodeQuota(source) };
     case "format":

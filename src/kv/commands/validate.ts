@@ -61,6 +61,10 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
       return checkId(command.id);
     case "clock":
       return null;
+    case "time":
+      if (command.unixMs < 1 || command.unixMs > FIXED.unixMsMax)
+        return invalid("an impossible time");
+      return checkNumber(command.unixMs, "a time");
     case "quota":
       return checkNumber(command.bytes, "a quota");
     case "format":
@@ -87,9 +91,18 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
 
 /** Whether this type may have an idempotency key. The others are internal or have large results. */
 export function allowsIdempotencyKey(type: Command["type"]): type is PlainCommand["type"] {
-  return !["once", "as", "renew", "expire", "bump", "quota", "format", "auth", "alarm"].includes(
-    type,
-  );
+  return ![
+    "once",
+    "as",
+    "renew",
+    "expire",
+    "bump",
+    "quota",
+    "format",
+    "auth",
+    "alarm",
+    "time",
+  ].includes(type);
 }
 
 export function mayHaveAuthor(

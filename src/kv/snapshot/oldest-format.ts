@@ -27,7 +27,7 @@ export function loweredChunks(view: KeysView, fields: FrozenFields): Iterator<Ui
 /** Anything that a format adds to the state needs a check here. */
 function oldestFormatOf(view: KeysView, fields: FrozenFields): number {
   if (fields.format > FORMAT_4 || fields.quota.countsLikeEtcd) return fields.format;
-  if (hasAlarm(fields.alarms, "import")) return FORMAT_4;
+  if (hasAlarm(fields.alarms, "import") || fields.times !== null) return FORMAT_4;
   return needsFormat3(fields) || hasImportedHistory(view) ? FORMAT_3 : LOWERED_FORMAT;
 }
 

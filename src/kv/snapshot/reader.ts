@@ -14,6 +14,7 @@ import {
 } from "../format.ts";
 import { type Key, VALUE_BYTES_MAX } from "../mvcc/key.ts";
 import { Keyspace } from "../mvcc/keyspace.ts";
+import { RevisionTimes } from "../mvcc/revision-times.ts";
 import { LeasedKeys, Leases } from "../leases.ts";
 import { decodeKey as readKey } from "../mvcc/query.ts";
 import { IdempotencyTable, keyIn, RESPONSE_BYTES_MAX } from "../idempotency.ts";
@@ -27,6 +28,7 @@ import {
   DELETE,
   END,
   FORMAT,
+  FORMAT_7,
   FORMAT_BUMPED,
   FORMAT_QUOTA,
   FORMAT_RAISED,
@@ -41,6 +43,7 @@ import {
   RESPONSES,
   revisionBefore,
   type StateFields,
+  TIMES,
   USERS,
 } from "./writer.ts";
 import { isIdempotencyKey } from "../commands/validate.ts";
@@ -74,6 +77,7 @@ export class SnapshotReader {
   private readonly responses = new IdempotencyTable();
   private readonly users = new Users();
   private readonly alarms: RaisedAlarm[] = [];
+  private readonly times = new RevisionTimes();
   private userRecords = 0;
   private readonly leased = new LeasedKeys();
   /** How many keys have a lease that has not been read yet. */
@@ -112,8 +116,9 @@ export class SnapshotReader {
     if (header.compactRevision > 0) keyspace.compact(header.compactRevision);
     keyspace.compactedBefore = header.compactRevision;
     if (this.waiting > 0) throw new MalformedError("a key whose lease is not there");
-    const format = this.commandFormat;
-    this.done({ keyspace, leases, responses, users, quota, format, clusterIds, alarms }, header);
+    const { commandFormat: format, times } = this;
+    const state = { keyspace, leases, responses, users, quota, format, clusterIds, alarms, times };
+    this.done(state, header);
   }
 
   private readRecord(kind: number, source: ByteReader): void {
@@ -128,6 +133,8 @@ export class SnapshotReader {
         return this.readResponse(source);
       case ALARMS:
         return void this.alarms.push(raisedAlarmCodec.decode(source));
+      case TIMES:
+        return this.times.loadMark(source);
       default:
         loadRecord(this.users, recordCodec.decode(source));
         this.userRecords += 1;
@@ -136,7 +143,7 @@ export class SnapshotReader {
 
   private readHeader(source: ByteReader): void {
     const format = source.u8();
-    if (format > FORMAT_RAISED) throw new NewerFormatError(`a state of format ${format}`);
+    if (format > FORMAT_7) throw new NewerFormatError(`a state of format ${format}`);
     if (format < FORMAT) throw new MalformedError(`unknown snapshot format ${format}`);
     const revision = source.varint();
     const compactRevision = source.varint();
@@ -146,11 +153,12 @@ export class SnapshotReader {
     const hash = decodeDigest(source);
     const bumpRevision = format >= FORMAT_BUMPED ? source.varint() : 0;
     if (format >= FORMAT_QUOTA) this.quota = decodeQuota(source);
-    if (format === FORMAT_RAISED) this.commandFormat = source.varint();
+    if (format >= FORMAT_RAISED) this.commandFormat = source.varint();
     if (this.commandFormat > COMMAND_FORMAT) {
       throw new NewerFormatError(`a state with commands of format ${this.commandFormat}`);
     }
     if (this.commandFormat < 1) throw new MalformedError("a state with commands of no format");
+    if (format >= FORMAT_7) this.times.loadClock(source, time);
     this.clusterIds = decodeClusterIds(source, this.commandFormat);
     if (bumpRevision > compactRevision) throw new MalformedError("a bump that compacted nothing");
     if (revision < 1 || compactRevision > revision) {
@@ -315,8 +323,10 @@ function mayFollow(kind: number, stage: number): boolean {
     case USERS:
       return (stage >= HEADER && stage <= RESPONSES) || stage === USERS;
     case ALARMS:
-    case END:
       return mayFollow(USERS, stage) || stage === ALARMS;
+    case TIMES:
+    case END:
+      return mayFollow(ALARMS, stage) || stage === TIMES;
     case PART:
       return stage >= HEADER && stage !== END;
     default:

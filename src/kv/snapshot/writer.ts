@@ -11,10 +11,12 @@
  * header   = 1 (u8), format (u8), revision, compactRevision, time, nextLease, commands (varints),
  *            hash (two u32), from format 4 on bumpRevision (varint; 0: none), from format 5 on
  *            quota: see command.ts, and in format 6 the format of commands (varint), and the
- *            cluster ids if there are any
+ *            cluster ids if there are any. Format 7 has the wall clock in Unix milliseconds (0:
+ *            unknown) and the last revision without a time (varints) before the cluster ids
  * format   = 3; 4 where there was a bump, and nothing was changed at the revision that it led to;
  *            5 where there is a quota; or 6 where all members understand commands of format 2+:
- *            then users come after the responses, and the end has their count, too
+ *            then users come after the responses, and the end has their count, too; 7 from command
+ *            format 4 on
  * bases    = 2 (u8), then to the end of the chunk, keys ascending:
  *            key (sized), version, createRevision, modRevision, lease (0: none) (varints), value
  * changes  = 3 (u8), then to the end of the chunk, in order:
@@ -29,6 +31,8 @@
  * users    = 8 (u8), then to the end of the chunk: see auth/codec.ts
  * alarms   = 9 (u8), then to the end of the chunk: see alarms.ts. They follow the users, from
  *            command format 3 on
+ * times    = 10 (u8), then to the end of the chunk, ascending: a Unix second and its first revision
+ *            (varints). They follow the alarms, in format 7
  * end      = 6 (u8), counts of bases, changes, leases, responses and users (varints)
  * part     = 7 (u8), then to the end of the chunk: the next part of a large value
  * value    = length (varint), then the bytes, unless it is large: that has just come in parts, and
@@ -41,7 +45,8 @@ import { recordCodec, type UsersRecord } from "../auth/codec.ts";
 import type { HashState } from "../state-hash.ts";
 import { encodeQuota, type Quota } from "../commands/command.ts";
 import { encodeDigest } from "../digest.ts";
-import { type ClusterIds, CommandWriter, encodeClusterIds } from "../format.ts";
+import { type ClusterIds, CommandWriter, encodeClusterIds, FORMAT_4 } from "../format.ts";
+import { encodeClock, encodeMark, type FrozenTimes } from "../mvcc/revision-times.ts";
 import type { Step, View } from "../mvcc/keyspace.ts";
 import type { LeaseTree } from "../leases.ts";
 import { NO_QUOTA } from "../quota.ts";
@@ -73,6 +78,8 @@ export interface FrozenFields extends StateFields {
   readonly format: number;
   readonly clusterIds: ClusterIds | null;
   readonly alarms: readonly RaisedAlarm[];
+  /** Null if none are recorded. They are not written before command format 4. */
+  readonly times: FrozenTimes | null;
 }
 
 /** The keys and history of a snapshot: a `View`, or an equivalent from another source. */
@@ -93,6 +100,7 @@ export const FORMAT = 3;
 export const FORMAT_BUMPED = 4;
 export const FORMAT_QUOTA = 5;
 export const FORMAT_RAISED = 6;
+export const FORMAT_7 = 7;
 export const HEADER = 1;
 export const BASES = 2;
 export const CHANGES = 3;
@@ -102,6 +110,7 @@ export const END = 6;
 export const PART = 7;
 export const USERS = 8;
 export const ALARMS = 9;
+export const TIMES = 10;
 
 export const DELETE = 1;
 export const NEXT_REVISION = 2;
@@ -136,7 +145,8 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   const isRaised = format > 1;
   const hasQuota = isRaised || quota !== NO_QUOTA;
   const known = hasQuota ? FORMAT_QUOTA : isBumped ? FORMAT_BUMPED : FORMAT;
-  header.u8(isRaised ? FORMAT_RAISED : known);
+  const isFormat7 = format >= FORMAT_4;
+  header.u8(isFormat7 ? FORMAT_7 : isRaised ? FORMAT_RAISED : known);
   header.varint(view.revision);
   header.varint(view.compactRevision);
   header.varint(time);
@@ -146,6 +156,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   if (isBumped || hasQuota) header.varint(view.bumpRevision);
   if (hasQuota) encodeQuota(header, quota);
   if (isRaised) header.varint(format);
+  if (isFormat7) encodeClock(header, fields.times);
   encodeClusterIds(header, fields.clusterIds);
   yield header.finish();
 
@@ -162,6 +173,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   const counts = [bases, changes, leases, responses];
   if (isRaised) counts.push(yield* encodeRecords(USERS, fields.users, recordCodec.encode));
   yield* encodeRecords(ALARMS, fields.alarms, raisedAlarmCodec.encode);
+  if (isFormat7) yield* encodeRecords(TIMES, fields.times?.marks() ?? [], encodeMark);
 
   const end = new ByteWriter();
   end.u8(END);

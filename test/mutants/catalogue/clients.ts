@@ -186,11 +186,11 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: snapshotReader,
-        from: "    this.done({ keyspace, leases, responses",
+        from: "    this.done(state, header);",
         to: `    const all = [...keyspace.liveFrom("" as Key)];
     const found = all.map(({ modRevision }) => modRevision);
     keyspace.revision = found.reduce((max, each) => Math.max(max, each), 1);
-    this.done({ keyspace, leases, responses`,
+    this.done(state, header);`,
       },
     ],
     tests: ["test/kv"],
