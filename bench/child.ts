@@ -16,7 +16,7 @@ export async function startServer(file: string): Promise<{ url: string; child: C
   return { url, child };
 }
 
-/** The seconds of processor time that a process has used since its start. */
+/** The CPU time that a process has used since its start, in seconds. */
 export function cpuSeconds(pid: number): number {
   // The process name, in parentheses, may contain spaces.
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];

@@ -1,4 +1,4 @@
-/** How long this machine's disk takes to make a small append durable. */
+/** Measures how long this machine's disk takes to sync a small append. */
 import { closeSync, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { median } from "./median.ts";

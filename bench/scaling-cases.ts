@@ -71,7 +71,7 @@ function firstPage(store: KvStore, since = 0): number {
   return run(store.readPage(query, store.revision, 1e6)).items.length;
 }
 
-/** Makes a case that takes these steps one after another, each `count` times. */
+/** Builds a case that runs these steps in order, each `count` times. */
 function onStore(...steps: readonly ((store: KvStore, at: number) => void)[]): ScalingCase["run"] {
   return (count) => {
     const store = newStore();

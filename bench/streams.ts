@@ -24,7 +24,7 @@ export interface StreamStats {
   readonly events: readonly number[];
   readonly bytes: number;
   readonly samples: readonly Sample[];
-  /** Processor time of the process of the watchers, in seconds. */
+  /** The CPU time of the watcher process, in seconds. */
   readonly cpu: number;
   /** The number of streams that closed prematurely. */
   readonly lost: number;

@@ -1,6 +1,6 @@
 /**
- * Latency and processor time beside their targets: `node bench/targets.ts`, and the last part of
- * `make bench`. Tests count steps instead, as these figures depend on the machine.
+ * Reports latency and CPU time against their targets: `node bench/targets.ts`, and the last part of
+ * `make bench`. Tests count steps instead, because these figures depend on the machine.
  */
 import { LONG_TASK_MS, cpuTimeMs } from "../src/process/event-loop-monitor.ts";
 import { rulesOfFormat } from "../src/kv/rules.ts";
@@ -15,7 +15,7 @@ import { apply } from "../test/kv/fixtures.ts";
 import * as large from "../test/kv/large-stores.ts";
 import { collect } from "../test/support/memory-in-use.ts";
 
-/** Below 1, the data sets are smaller. */
+/** Scales the size of the data sets. */
 const SCALE = Number(process.env["SCALE"] ?? 1);
 const ONE_WAY_MS = 50;
 

@@ -1,6 +1,6 @@
-// Builds the program when npm installs it from git or from a folder: there, npm runs only the script
-// `prepare`. It also runs that after each install in a checkout, which does not need `dist`.
-// This file is JavaScript, as it runs before the pinned Node.js is installed.
+// Builds the program when npm installs it from git or from a folder, where npm runs only the
+// `prepare` script. npm also runs that script after each install in a checkout, which does not need
+// `dist`. This file is JavaScript, because it runs before the pinned Node.js is installed.
 import { execSync } from "node:child_process";
 import { existsSync, mkdirSync, realpathSync, unlinkSync } from "node:fs";
 import { join, sep } from "node:path";
@@ -13,7 +13,7 @@ const isClone = process.cwd().includes(`${sep}_cacache${sep}tmp${sep}`);
 const isBeforePacking = isClone && env["_PACOTE_NO_PREPARE_"] !== undefined;
 
 function npm(command) {
-  // Scripts inherit the settings of a global install. And `npm ci` runs this script again.
+  // Drops the settings inherited from a global install, because `npm ci` runs this script again.
   const local = { ...env, npm_config_global: "false", npm_config_location: "project" };
   delete local.npm_package_resolved;
   execSync(`npm ${command}`, { env: local, stdio: "inherit" });

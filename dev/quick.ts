@@ -1,6 +1,6 @@
 /**
- * `make quick`: types, lint and the unit tests of what has changed since the last commit, or since
- * another one: `make quick SINCE=main`. `make check` runs all of them.
+ * `make quick`: runs the type check, lint and unit tests for what has changed since the last
+ * commit, or since another one: `make quick SINCE=main`. `make check` runs everything.
  */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** House rules that neither the compiler, the linter nor the boundary checker can express. */
+/** Project conventions that the compiler, the linter and the boundary checker cannot express. */
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";

@@ -75,7 +75,7 @@ export function overwrite(url: string, objects: number): () => Promise<string> {
     }
   };
   const ended = run();
-  // The caller gets the error when it stops the load, and can then end the nodes.
+  // The error is rethrown when the caller stops the load, so that the caller can stop the nodes.
   ended.catch(() => {});
   return async () => {
     isStopped = true;

@@ -37,7 +37,7 @@ function check(holds: boolean, what: string): void {
   process.exitCode = 1;
 }
 
-/** Compares peak memory with the size of the live values. History counts only as memory. */
+/** Compares peak memory with the size of the live values, which excludes history. */
 async function reportMemory(nodes: readonly Node[], objects: number): Promise<void> {
   for (const node of nodes) {
     await until(async () => (await node.status()).keys === objects);
@@ -95,7 +95,7 @@ async function cluster(program: string, objects: number): Promise<void> {
   const behind = (await leader.status()).log.last;
   await fill(leader.url, 0, 1024);
   await leader.saveSnapshot();
-  // A short log stays in memory, and would make the snapshot unnecessary.
+  // Writes until the leader truncates its log. Otherwise the follower would need no snapshot.
   for (let first = 0; (await leader.status()).log.first <= behind + 1; first += 1024) {
     await fill(leader.url, first % objects, (first % objects) + 1024);
   }

@@ -183,7 +183,7 @@ export class ServerCluster {
     for (const child of this.#children) child.kill(signal);
   }
 
-  /** The processor time of all nodes since their start. */
+  /** The CPU time of all nodes since their start. */
   get cpuSeconds(): number {
     return this.#pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
   }

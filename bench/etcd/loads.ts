@@ -11,7 +11,7 @@ export interface Measured {
   readonly rate: number;
   /** In milliseconds. */
   readonly p99: number;
-  /** The processor time of all servers for one operation, in microseconds. */
+  /** The CPU time of all servers per operation, in microseconds. */
   readonly cpu: number;
 }
 
@@ -48,7 +48,7 @@ export async function runLoad(cluster: ServerCluster, load: Load): Promise<Measu
 export interface Benchmark {
   readonly work: "put" | "range";
   readonly clients: number;
-  /** The number of requests, as the tool does not stop after a time. */
+  /** The number of requests, because the tool has no time limit option. */
   readonly count: number;
 }
 

@@ -14,7 +14,9 @@ import { Certificates } from "./tls.ts";
 const ROUNDS = Number(process.env["ROUNDS"] ?? 7);
 const SECONDS = Number(process.env["SECONDS"] ?? 4);
 const PORT = Number(process.env["PORT"] ?? 23_000);
-/** The storm begins earlier, as it reaches its rate only when all its clients are connected. */
+/**
+ * The login storm starts early, because it reaches its full rate only once all its clients connect.
+ */
 const STORM_LEAD_SECONDS = 6;
 const WRITES: Load = { work: "write", clients: 64, seconds: SECONDS };
 const READS: Load = { ...WRITES, work: "read" };

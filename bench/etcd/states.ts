@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ServerCluster, until } from "./cluster.ts";
 
-/** Percent of a processor that each idle node takes. */
+/** The CPU usage of each idle node, as a percentage of one core. */
 export async function idlePercent(cluster: ServerCluster, seconds: number): Promise<number> {
   const before = cluster.cpuSeconds;
   await sleep(seconds * 1_000);

@@ -1,7 +1,7 @@
 /**
- * `make audit`: checks the packages in the program for known vulnerabilities. They are development
- * dependencies, which `npm audit --omit=dev` skips, so npm gets a project that has exactly these.
- * Arguments are passed on to `npm audit`.
+ * `make audit`: checks the bundled packages for known vulnerabilities. They are development
+ * dependencies, which `npm audit --omit=dev` skips, so the audit runs on a generated project that
+ * depends on exactly these packages. Arguments are passed on to `npm audit`.
  */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -13,10 +13,10 @@ import { swaggerUi } from "./swagger-ui.ts";
 const swagger = swaggerUi();
 const shipped = [
   ...builtInPackages().map(([path, { version }]) => ({ name: nameAt(path), version })),
-  // Advisories use either name.
+  // Advisories use either of Swagger UI's package names.
   ...[swagger.name, "swagger-ui"].map((name) => ({ name, version: swagger.version })),
 ];
-// Aliases, as a package may be there in several versions.
+// Uses aliases, because several versions of one package may be bundled.
 const dependencies: Record<string, string> = {};
 const packages: Record<string, object> = { "": { dependencies } };
 for (const { name, version } of shipped) {

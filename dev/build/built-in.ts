@@ -34,7 +34,7 @@ export function nameAt(path: string): string {
   return path.replace(/^.*node_modules\//, "");
 }
 
-/** Where Node.js finds a package that the package at `from` imports. */
+/** Resolves an import of the package at `from` to a path, as Node.js does. */
 function resolved(name: string, from: string): string {
   const path = `${from === "" ? "" : `${from}/`}node_modules/${name}`;
   if (locked.has(path)) return path;

@@ -19,7 +19,7 @@ interface Manifest {
 const ROOT = join(import.meta.dirname, "..", "..");
 const LICENSE_FILE = /^(?:mit-)?(?:licen[cs]e|copying)/i;
 const APACHE_END = "END OF TERMS AND CONDITIONS";
-/** Source files whose header is the only place where their package has its notice. */
+/** For packages without a license file, the source file whose header has the notice. */
 const HEADERS: Readonly<Record<string, readonly string[]>> = {
   "@bufbuild/protobuf": ["dist/esm/index.js", "dist/esm/wire/varint.js"],
   "@connectrpc/connect": ["dist/esm/index.js"],

@@ -1,6 +1,6 @@
 /**
- * Writes the program into `dist`, as an npm package that needs no others. `npm run build` adds the
- * types of the client.
+ * Builds the program into `dist`, as an npm package without dependencies. `npm run build` adds the
+ * client's type declarations.
  */
 import { copyFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,8 +18,8 @@ mkdirSync(join(DIST, "src/client"), { recursive: true });
 const main = '#!/usr/bin/env node\nimport "../quorate.js";\n';
 writeFileSync(join(DIST, "src/main.js"), main, { mode: 0o755 });
 writeFileSync(join(DIST, "src/client/index.js"), 'export * from "../../client.js";\n');
-// The program acts as etcd under this name. It is not in `bin`, where installing the package would
-// hide an installed etcd or fail because of it: the package quorate-etcd does that on request.
+// The program acts as etcd under this name. It is not listed in `bin`, because that would shadow or
+// conflict with an installed etcd. The separate package quorate-etcd installs it.
 writeFileSync(join(DIST, "etcd.js"), main.replace("../", "./"), { mode: 0o755 });
 const { name, version, description, license, type, engines } = about;
 const manifest = {

@@ -1,4 +1,4 @@
-/** Swagger UI and the packages in it, none of which are in package-lock.json. */
+/** Swagger UI and the packages that it bundles, none of which are in package-lock.json. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Notice } from "./license-text.ts";

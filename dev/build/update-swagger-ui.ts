@@ -1,7 +1,7 @@
 /**
- * Rewrites notices/swagger-ui.json. Run it when the build asks for it, after an upgrade of
- * `@fastify/swagger-ui`. Swagger UI comes as one file that contains about a hundred packages. Its
- * release names them, but has neither their versions nor their licenses, so they are installed.
+ * Regenerates notices/swagger-ui.json. Run it when the build asks for it, after an upgrade of
+ * `@fastify/swagger-ui`. Swagger UI ships as one file that bundles about a hundred packages. Its
+ * release lists their names but not their versions or licenses, so this script installs them.
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { noticeOf, withoutRepeats } from "./license-text.ts";
 import { installedSwaggerUi, SWAGGER_UI_FILE, type SwaggerUi } from "./swagger-ui.ts";
 
-/** The style sheet contains these. */
+/** The packages that are bundled into the style sheet. */
 const STYLES = ["normalize.css", "tachyons-sass"];
 
 const version = installedSwaggerUi();

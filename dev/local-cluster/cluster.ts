@@ -184,8 +184,8 @@ export class DevCluster {
   }
 
   /**
-   * Waits for other changes, such as the promotion of a node that was just added. Null: the member
-   * is gone. Undefined: there was no response.
+   * Retries while another change is in progress, such as the promotion of a new node. Returns null
+   * once the member is removed, and undefined if there was no response.
    */
   async #delete(memberUrl: string): Promise<ErrorBody | null | undefined> {
     const giveUpAt = performance.now() + CHANGE_TIMEOUT_MS;

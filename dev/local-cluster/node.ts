@@ -122,7 +122,7 @@ function tokenOf(membership: Membership): Readonly<Record<string, string>> {
   return membership.token === undefined ? {} : { QUORATE_JOIN_TOKEN: membership.token };
 }
 
-/** Throws, in one line, where something listens on the port. */
+/** Throws a one-line error if the port is in use. */
 async function checkFree(port: number): Promise<void> {
   const server = createServer();
   const free = once(server, "listening");

@@ -42,7 +42,8 @@ for (const arch of ARCHITECTURES) {
   const licenses = `=== Node.js\n\n${readFileSync(node.license, "utf8")}\n${packageLicenses()}`;
   writeFileSync(join(folder, "LICENSES"), licenses);
   buildDebian(RELEASE, { executable, arch, licenses, time });
-  // In a folder, so that unpacking the archive beside an installed etcd does not replace that.
+  // Uses a subfolder, so that unpacking the archive next to an installed etcd does not overwrite
+  // it.
   mkdirSync(join(folder, "as-etcd"));
   symlinkSync("../quorate", join(folder, "as-etcd", "etcd"));
   const archive = join(RELEASE, `quorate-${about.version}-linux-${arch}.tar.gz`);

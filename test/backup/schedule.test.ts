@@ -41,7 +41,8 @@ test("an old backup that cannot be removed does not stop the pruning", async () 
   const list = async () => stored;
   const target = { text: "there", list, write: async () => {}, remove } as unknown as BackupTarget;
   const parts = {
-    // Backups are named by the random id, so those of an earlier cluster at these addresses stay.
+    // Backups are named by the random cluster id, so those of an earlier cluster at the same
+    // addresses are kept.
     self: { id: "n1", cluster: "f0f0" },
     store: { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } },
     leaders: { leader: "n1" },

@@ -54,7 +54,9 @@ describe("migrating a node's files into member/quorate", () => {
     "created or restored": () => restoreInto(temporaryFolder()),
   };
 
-  /** Earlier versions read the identity first, and do not start beside files without one. */
+  /**
+   * Earlier versions read the identity first, and refuse to start if other files exist without it.
+   */
   function expectNoPartialNode(dataDir: string, original: Record<string, string>): void {
     const found = hashesIn(dataDir, NODE_FILES);
     if (found["identity.json"] === original["identity.json"]) expect(found).toEqual(original);

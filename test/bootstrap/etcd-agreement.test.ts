@@ -134,7 +134,7 @@ class Simulation {
     if (step.type === "start") node.status = { ...status, stage: "running" };
   }
 
-  /** Among members that can start etcd, a majority acknowledges a write in a new term. */
+  /** If a majority of members can still start etcd, they acknowledge a write in a new term. */
   runEtcd(): void {
     const chosen = this.nodes.filter(({ hasEtcd }) => hasEtcd && this.random.chance(80));
     if (chosen.length <= this.nodes.length / 2) return;

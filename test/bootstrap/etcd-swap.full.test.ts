@@ -1,4 +1,4 @@
-/** Members of a real etcd are replaced in awkward orders. Needs `etcd` on the PATH. */
+/** Replaces the members of a real etcd cluster in difficult orders. Needs `etcd` on the PATH. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

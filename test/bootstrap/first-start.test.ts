@@ -170,7 +170,7 @@ test("the node has lost its data if one peer knows an earlier incarnation", asyn
 });
 
 test("recovery starts only after the previous incarnation stops sending requests", async () => {
-  // If these rounds took too long, the name would count as in use.
+  // Fakes the clock, because slow rounds would make the name count as in use.
   const now = vi.spyOn(performance, "now").mockReturnValue(performance.now());
   onTestFinished(() => now.mockRestore());
   const rounds = [5, 50].map((silentMs) => ({ n2: known(silentMs), n3: known(IN_USE_MS) }));

@@ -76,7 +76,9 @@ export async function restoreInto(dataDir: string): Promise<string> {
   return dataDir;
 }
 
-/** A directory that version 0.2.0 has converted, and in which `member/` is now this fixture. */
+/**
+ * A directory that version 0.2.0 converted, and whose `member/` was then replaced by this fixture.
+ */
 export async function oldDirectory(
   member: Parameters<typeof etcd.unpack>[0] | null,
   origin = ORIGIN,

@@ -124,7 +124,7 @@ test("--keep-revisions leaves the log empty, and yields a different cluster id",
   expect(cluster).not.toBe((await restore(backup.file, configOf("n2"))).cluster);
 });
 
-/** The backup as `etcdctl snapshot save` got it from earlier releases. */
+/** The backup in the form that `etcdctl snapshot save` received from earlier releases. */
 function withChecksum(bytes: Buffer): Buffer {
   const padded = Buffer.concat([bytes], Math.ceil(bytes.length / 512) * 512);
   return Buffer.concat([padded, createHash("sha256").update(padded).digest()]);

@@ -38,7 +38,7 @@ const TABLE: [keyof typeof COMMANDS, Partial<DirectoryContents>, string][] = [
   ["serve", { ...converted, oldConversion: "unchanged" }, "repair migrate"],
   ["serve", { ...running, top: "migrating" }, "repair migrate"],
 
-  // A new member gets the guard first.
+  // For a new member, the guard file is written first.
   ["etcd", {}, "repair retire-etcd"],
   ["etcd", { member: "none" }, "repair retire-etcd"],
   ["etcd", guarded, "create member"],
@@ -53,7 +53,7 @@ const TABLE: [keyof typeof COMMANDS, Partial<DirectoryContents>, string][] = [
   ["etcd", { ...running, layout: null }, "repair retire-etcd"],
   ["etcd", { ...running, etcd: "data" }, "refuse etcd-beside-member"],
 
-  // etcd's data is the member's data until it is retired.
+  // Until etcd's files are retired, they hold the member's current data.
   ["etcd", { etcd: "data" }, "convert"],
   ["etcd existing", { etcd: "data" }, "convert"],
   ["etcd", { etcd: "data", member: "complete" }, "convert"],

@@ -16,8 +16,8 @@ export interface LeaseRecord {
 }
 
 /**
- * How much a lease's remaining time may grow between responses. Time that a deposed leader counted
- * but did not replicate is given back.
+ * How much a lease's remaining time may grow between responses. It grows by the time that a deposed
+ * leader counted but did not replicate.
  */
 const TTL_GAIN_MAX_MS = 3_000;
 const EARLIEST = -Infinity;

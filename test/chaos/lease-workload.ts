@@ -13,7 +13,8 @@ import {
 
 const PREFIX = "work/lease/";
 /**
- * Far above the ids that the store assigns. Choosing the id lets a client track an unknown grant.
+ * Far above the ids that the store assigns. A client-chosen id identifies a grant of unknown
+ * outcome.
  */
 const FIRST_ID = 1_000_000_000;
 const RENEWERS = 4;

@@ -15,7 +15,10 @@ export interface CheckOptions {
 export type Verdict =
   | {
       readonly verdict: "ok";
-      /** Groups that were too large to search, and that only the witness checks. */
+      /**
+       * Groups that were too large to search, and that only the revision-based check (witness.ts)
+       * covers.
+       */
       readonly leftToWitness?: readonly string[];
     }
   | { readonly verdict: "illegal"; readonly failure: Failure }

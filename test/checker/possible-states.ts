@@ -7,7 +7,7 @@ import { ABSENT, reconcile, holds, identity, type KeyState } from "./model.ts";
 import { afterStep } from "./store.ts";
 import type { ComparisonAt, Step, Task } from "./task.ts";
 
-/** A state, and the unseen writes that lead to it. */
+/** A state, and the writes of unknown outcome that lead to it. */
 interface Possibility {
   readonly state: KeyState;
   readonly used: readonly Task[];

@@ -189,7 +189,8 @@ export class Replay {
     const { revision } = turn.task;
     const learn = (state: KeyState) => afterStep(state, step, { reported, revision });
     const last = this.last(step.at);
-    // If the response fits the key's only state, unseen writes need not be considered.
+    // If the response matches the key's only state, writes of unknown outcome need not be
+    // considered.
     const isAsExpected =
       reported?.version !== undefined && last.key.isCertain && last.key.may(learn);
     const tracked = isAsExpected ? this.unchanged(turn, last) : this.advance(turn, step.at);

@@ -1,4 +1,7 @@
-/** The witness check scales almost linearly, so it can handle the history of a long chaos run. */
+/**
+ * The revision-based check scales almost linearly, so it can handle the history of a long chaos
+ * run.
+ */
 import { expect, test } from "vitest";
 import { workOf } from "../support/work-done.ts";
 import { longHistory } from "./long-history.ts";

@@ -1,8 +1,8 @@
 /**
- * The witness check. Each response carries a revision, so the order of all operations is known and
- * only needs to be verified. The check covers all keys together in O(n log n) time, and proves
- * strict serializability if all responses have revisions. The search in linearizable.ts does not
- * rely on revisions.
+ * The witness check, which is based on revisions. Each response carries a revision, so the order of
+ * all operations is known and only needs to be verified. The check covers all keys together in O(n
+ * log n) time, and proves strict serializability if all responses have revisions. The search in
+ * linearizable.ts does not rely on revisions.
  */
 import type { AnyOperation } from "./history.ts";
 import { Keys } from "./keys.ts";

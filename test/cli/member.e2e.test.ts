@@ -26,7 +26,7 @@ test("member list, add, promote, demote, move and remove report their results", 
   expect(again.code).toBe(1);
   expect(again.stderr).toMatch(/^quorate: MEMBER_EXISTS: n4 is already a member/);
 
-  // The leader may still be writing its last entry.
+  // Polls, because the leader may still be writing its last entry.
   const [n1, n4] = await until("n1 has no lag", async () => {
     const members = parseJsonLines(await fixture.call(["member", "list"]));
     return members[0]?.["lag"] === 0 && members;

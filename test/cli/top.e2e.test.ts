@@ -86,7 +86,7 @@ from n1; press q to quit
 
 test("prints one document in a pipe", async () => {
   const endpoints = cluster.members.map(({ url }) => url).join();
-  // A node that stalls for half a second counts as unreachable.
+  // Retried, because a node that stalls for half a second is reported as unreachable.
   const document = await until("the cluster is healthy", async () => {
     const found = printed(await quorate(["top", "--endpoints", endpoints]));
     return (found as Overview).health.state === "healthy" && found;

@@ -87,7 +87,8 @@ test("the client fails over to another node after MEMBER_REMOVED", async () => {
   const gone = cluster.member("n1");
   const others = urlsOf(cluster).filter((url) => url !== gone.url);
   const client = clientOf({ endpoints: [gone.url, ...others] });
-  // A follower would learn of its removal only after an election timeout.
+  // Makes the node the leader, because a follower would learn of its removal only after an election
+  // timeout.
   await client.cluster.transfer("n1");
   await client.cluster.remove("n1");
   await until("n1 knows", () => gone.process.messages("error").length > 0);

@@ -94,7 +94,7 @@ test("a campaign survives an outage, unless no node was ever reachable", async (
   proxy.close();
   let hasEnded = false;
   const campaign = election.campaign("alice").finally(() => (hasEnded = true));
-  const gaveUpAt = performance.now() + 2_500; // More than twice the client's timeout.
+  const gaveUpAt = performance.now() + 2_500; // Waits for more than twice the client's timeout.
   await until("a call would have failed", () => performance.now() > gaveUpAt);
   expect(hasEnded).toBe(false);
   await proxy.listen(port);

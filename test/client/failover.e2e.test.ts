@@ -102,7 +102,8 @@ test("a write to a node that never responds has outcome unknown", async () => {
   const error = await failureOf(client.put("a", "b"));
   expect(error).toMatchObject({ code: "NO_ANSWER", outcome: "unknown" });
   expect(await failureOf(client.get("a"))).toMatchObject({ outcome: "not_applied" });
-  // The silent server takes half of the time, and the rest has to outlast an election.
+  // The unresponsive server uses up half of the timeout, and the other half must outlast an
+  // election.
   const other = clientOf({ endpoints: [silentUrl, ...urlsOf(fixture.cluster)], timeoutMs: 10_000 });
   expect(await other.put("a", "b")).toMatchObject({ created: true });
   server.close();

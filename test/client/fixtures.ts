@@ -36,7 +36,8 @@ export function clientOf(options: ClientOptions): QuorateClient {
 export async function behindProxy(member: Cluster["members"][number] | undefined) {
   const proxy = new PeerProxy(Number(new URL(member?.url ?? "").port));
   onTestFinished(() => proxy.close());
-  // The system could give an ephemeral port to another process while the proxy is closed.
+  // Uses a reserved port, since another process could get an ephemeral one while the proxy is
+  // closed.
   const [port] = await freePorts(1);
   return { proxy, endpoint: `http://127.0.0.1:${await proxy.listen(port)}` };
 }

@@ -193,7 +193,7 @@ describe("renewal", () => {
       attempts += 1;
       return Promise.reject(failure("COMMIT_TIMEOUT"));
     };
-    // This timer is due before the end of a full pause, which takes ten seconds.
+    // This timer fires before a full retry delay, which is ten seconds, would end.
     const signal = AbortSignal.timeout(9_000);
     const keeping = keepRenewed(lifetime, { renew, onRenewed: () => {}, signal });
     await expect(keeping).rejects.toThrow("COMMIT_TIMEOUT");

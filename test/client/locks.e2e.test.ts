@@ -323,7 +323,7 @@ describe("lock loss", () => {
   }
 
   test("is detected by throwIfLost when a blocked event loop delays the signal", async () => {
-    // Three locks share one pause, so that their time to live can be long.
+    // Three locks share one pause, so that the test can afford a long TTL.
     const options = { ttlMs: 4_000 };
     const lock = await client.lock(name, options);
     lock.throwIfLost();

@@ -129,7 +129,8 @@ class PairWriter {
 
   async more(pairs: number): Promise<void> {
     const target = this.written + pairs;
-    // Overshoots, so that a write is in flight during the test's next step.
+    // Raises the target further than needed, so that a write is in flight during the test's next
+    // step.
     this.#target = target + 5;
     await until(`${pairs} more pairs`, () => this.written >= target);
   }

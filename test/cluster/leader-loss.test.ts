@@ -1,4 +1,4 @@
-/** The checks for a silent leader. */
+/** Detection of a leader that has stopped sending heartbeats. */
 import { expect, test, vi } from "vitest";
 import { LeaderLoss } from "../../src/cluster/leader-loss.ts";
 import { Guard } from "../../src/lib/guard.ts";

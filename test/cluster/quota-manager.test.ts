@@ -14,7 +14,7 @@ const SILENCE_MS = 60_000;
 const term = 3 as Term;
 const capacity = (bytes: number, isDiskLow = false): Quota => ({ bytes, isDiskLow });
 
-/** A leader's quota keeper. The test supplies the capacities of n1, n2 and n3. */
+/** A leader's QuotaManager. The test supplies the capacities of n1, n2 and n3. */
 class Fixture {
   now = 0;
   readonly store = new KvStore();
@@ -167,7 +167,7 @@ describe("an upgraded cluster whose data exceeds the default quota", () => {
   const all = (bytes: number) => [capacity(bytes), capacity(bytes), capacity(bytes)];
   const INHERITED = { ...capacity(15_000), isInherited: true };
 
-  /** Holds 10,000 bytes. */
+  /** A cluster that already holds 10,000 bytes. */
   function upgraded(): Fixture {
     const fixture = new Fixture(1);
     fixture.store.apply(encodeCommand(put("k", "x".repeat(10_000 - 129))), 1);

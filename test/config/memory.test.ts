@@ -1,4 +1,4 @@
-/** The memory allowances of a node. */
+/** The memory limits of a node's components. */
 import { expect, test } from "vitest";
 import { connectionsFor, memoryAllowances } from "../../src/config/memory.ts";
 

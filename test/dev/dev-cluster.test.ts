@@ -1,4 +1,4 @@
-/** The commands of `make run` while the cluster is in an election or a change of members. */
+/** The commands of `make run` during an election or a membership change. */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { expect, onTestFinished, test, vi } from "vitest";

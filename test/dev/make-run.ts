@@ -110,7 +110,7 @@ export class MakeRun {
 /** Returns the first of three consecutive free ports. */
 async function threeFreePorts(): Promise<number> {
   for (;;) {
-    // Two more, for nodes that join.
+    // Reserves two extra ports for nodes that join.
     const [first = 0, ...rest] = await freePorts(5);
     if (rest.at(-1) === first + rest.length) return first;
   }

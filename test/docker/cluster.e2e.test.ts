@@ -15,7 +15,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
 
   /**
    * Checks that a returning node follows `next`. Another leader is accepted only if the other nodes
-   * have stalled more than `stalls` times, their count before `next` was elected.
+   * have stalled since `next` was elected, at which point their stall count was `stalls`.
    */
   async function expectToFollow(node: DockerNode, next: DockerNode, stalls: number) {
     const status = await until("it knows a leader", async () => {

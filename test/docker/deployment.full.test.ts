@@ -1,4 +1,7 @@
-/** The image under faults and load, with other settings, with compose, and as members change. */
+/**
+ * Tests the image under faults and load, with other settings, with Compose, and in membership
+ * changes.
+ */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
 import { parseJsonLines } from "../cli/run.ts";

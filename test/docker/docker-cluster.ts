@@ -33,7 +33,7 @@ interface NodeSlot {
 const FOUNDER = { QUORATE_INITIAL_CLUSTER: CLUSTER };
 const JOINER = { QUORATE_JOIN: NAMES.map((name) => `http://${name}:4001`).join(",") };
 
-/** What `quorate status` says of a node. */
+/** A node's status, as reported by `quorate status`. */
 export interface Status {
   readonly role: string | null;
   readonly leader: string | null;

@@ -1,4 +1,4 @@
-/** The commands and routes that the manual names exist. */
+/** Checks that the commands and routes in the manual exist. */
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,4 +1,6 @@
-/** "Back up and restore" in docs/GETTING-STARTED.md: its commands bring the data back. */
+/**
+ * Checks that the commands of "Back up and restore" in docs/GETTING-STARTED.md restore the data.
+ */
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";

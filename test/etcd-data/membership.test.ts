@@ -1,4 +1,4 @@
-/** The members in the files of real etcd: see make-membership-fixtures.ts. */
+/** Reads the membership from files written by real etcd: see make-membership-fixtures.ts. */
 import { globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";

@@ -1,4 +1,4 @@
-/** Runs the encoding of a response to its end. */
+/** Runs a response's incremental encoding to completion. */
 import type { Encoding } from "../../src/etcd/encoding.ts";
 import { runToCompletion } from "../../src/kv/mvcc/range.ts";
 

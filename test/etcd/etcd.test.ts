@@ -139,7 +139,8 @@ describe("a watch", () => {
       ({
         requestUnion: { case: "createRequest", value: { key: bytes(key), startRevision } },
       }) as const;
-    // One write, so that the second watch is created before the first can report its progress.
+    // Sends both requests in one write, so that the second watch is created before the first
+    // reports progress.
     watch.stream.cork();
     watch.send(createRequest("nothing", 0n));
     watch.send({ requestUnion: { case: "progressRequest", value: {} } });

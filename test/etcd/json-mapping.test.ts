@@ -1,4 +1,7 @@
-/** The gateway reads JSON as etcd 3.7 does, and also the unambiguous input that 0.2.0 read. */
+/**
+ * The gateway parses JSON as etcd 3.7 does, and also accepts the unambiguous input that 0.2.0
+ * accepted.
+ */
 import { expect, test } from "vitest";
 import { parseRequest } from "../../src/etcd/json-requests.ts";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";

@@ -123,7 +123,7 @@ test("a voter that is down blocks member additions, and can be removed immediate
   const { leader, backend, invoke, add } = await start(["n1", "n2", "n3"], {}, 1);
   const down = await lab.follower();
   const profile = truncatedProfile({ name: "down", clientUrls: ["http://x"] });
-  // An operator's change waits for a profile that is being published.
+  // An operator's change waits while a member's profile update is uncommitted.
   const changes = [
     { type: "describe", id: down.id, profile },
     { type: "move", id: down.id, peerUrl: urlB },

@@ -1,4 +1,4 @@
-/** Requests from etcd's log have the outcome that they had in etcd, or are refused. */
+/** Requests replayed from etcd's log have the same outcome as in etcd, or are refused. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { compareSync } from "bcryptjs";
 import { expect, test } from "vitest";

@@ -20,7 +20,7 @@ import type { Mutator } from "./mutator.ts";
 import { assertSame, type Target } from "./target.ts";
 
 const LIST_BYTES_MAX = 1_000;
-/** With Huffman codes, the dynamic table and size updates. */
+/** Header blocks that use Huffman codes, the dynamic table and table size updates. */
 const BLOCKS = [
   requestBlock({ "content-length": "5", te: "trailers" }),
   Buffer.from("828684418cf1e3c2e5f23a6ba0ab90f4ff5886a8eb10649cbfbe", "hex"),
@@ -33,7 +33,7 @@ const hpack: Target = {
   run(input) {
     const decoder = new HpackDecoder(LIST_BYTES_MAX);
     try {
-      // The second time, the table has the entries of the first.
+      // Decodes twice, so that the second pass uses the dynamic table entries of the first.
       decoder.decode(input);
       const fields = decoder.decode(input);
       if (fields === null) return false;
@@ -102,7 +102,7 @@ const frames: Target = {
     const list = [1, 3, 5].flatMap((stream) => framesOf(mutator, stream));
     const valid = encodeFrames(list);
     if (mutator.random.chance(50)) return mutator.bytes(valid, valid);
-    // With a correct length, the damage reaches the code behind the frame reader.
+    // Keeps the frame length valid, so that the mutation gets past the frame reader.
     const victim = mutator.random.pick(list);
     const payload = mutator.bytes(victim.payload ?? valid, mutator.random.pick(BLOCKS));
     return encodeFrames(list.map((each) => (each === victim ? { ...each, payload } : each)));

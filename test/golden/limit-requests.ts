@@ -63,8 +63,8 @@ export async function commonLimits(
   await node.put("big/0", size + 1);
   await node.txn("VALUE_TOO_LARGE", { get: { prefix: "big/" } });
 
-  // Transactions of the greatest length, whose keys are then read 125 times. The limit is 20,000
-  // keys. From format 3 on it is 50,000, and counting them is free.
+  // Writes maximum-length transactions, and then reads their keys 125 times. The read limit is
+  // 20,000 keys. From format 3 on it is 50,000, and counting keys is free.
   const names = Array.from({ length: format < 3 ? 160 : 400 }, (_, at) => `many/${at}`);
   while (names.length > 0) {
     const part = names.splice(0, 127);

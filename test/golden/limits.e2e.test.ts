@@ -1,4 +1,4 @@
-/** The log that each release wrote at its limits replays to the state that the release had. */
+/** The log that each release wrote at its limits replays to the state that the release recorded. */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** Long logs at the limits of the state machine lead to the state that each release had. */
+/** Long logs at the state machine's limits produce the state that each release recorded. */
 import { describe, expect, test } from "vitest";
 import { KvStore } from "../../src/kv/store.ts";
 import { logsOf, outcomeOf } from "./limit-commands.ts";

@@ -71,7 +71,7 @@ try {
   );
   const recorded: Recorded = { directory, generated: Object.fromEntries(generated) };
   writeFileSync(fileOf(commit, "json"), `${JSON.stringify(recorded, null, 2)}\n`);
-  // Neither holds data: the reserve only keeps disk space free.
+  // These files hold no data: the reserve file only keeps disk space free.
   const excluded = ["--exclude=lock-*", "--exclude=reserve*"];
   execFileSync("tar", ["-czf", fileOf(commit, "tar.gz"), ...excluded, "-C", folder, "."]);
 } finally {

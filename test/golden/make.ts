@@ -16,7 +16,7 @@ import { clientUrl, FOUNDERS, GoldenNodes, type GoldenName, KEPT, peerUrl } from
 const TTL_S = 24 * 3_600;
 /** Too large to be stored inline in a snapshot chunk. */
 const LARGE = "x".repeat(33 * 1024);
-/** The first change has revision 2, so the third value of this key has 4. */
+/** The first change has revision 2, so this key's third value has revision 4. */
 const PAST = { key: "color", revision: 4, value: "blue" } as const;
 
 interface Step {

@@ -157,7 +157,7 @@ test.each([
   [{ ":path": "/a.B/D" }, "unknown method D for service a.B"],
   [{ ":path": "/x.Y/C" }, "unknown service x.Y"],
   [{ "grpc-encoding": "zstd" }, 'grpc: Decompressor is not installed for grpc-encoding "zstd"'],
-  // With HPACK, a few bytes can repeat a long field, and each response may have to wait.
+  // With HPACK, a few bytes can repeat a long field, so errors must not echo it in full.
   [{ ":path": `/${"\xff".repeat(3_000)}` }, `unknown service ${"?".repeat(128)}`],
   [{ ":path": `/a.B/${"D".repeat(3_000)}` }, `unknown method ${"D".repeat(128)} for service a.B`],
   [{ "grpc-encoding": "z".repeat(3_000) }, expect.stringMatching(/ "z{128}"$/)],

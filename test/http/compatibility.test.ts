@@ -251,7 +251,7 @@ test("only probes and metrics are served under any host name", async () => {
   };
   expect(await statusOf("/livez")).toBe(200);
   expect(await statusOf("/readyz?verbose")).toBe(200);
-  // This server has no routes for these two, which shows that the host was accepted.
+  // This server lacks these two routes, so a 404 shows that the host was accepted.
   for (const url of ["/health", "/metrics"]) expect(await statusOf(url)).toBe(404);
   for (const url of ["/v1/kv/livez", "/livez/x/y", "/v1/kv?prefix=/livez"]) {
     expect(await statusOf(url)).toBe(421);

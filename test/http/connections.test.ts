@@ -309,7 +309,7 @@ test("concurrent uploads share one memory budget", async () => {
     first.send(head);
     await eventually(() => expect(small.site.requests.memory.bytes).toBeGreaterThan(80_000));
     const second = await small.site.connect();
-    // The upload that has stopped is evicted, and its client gets an error at once.
+    // The stalled upload is evicted, and its client gets an error immediately.
     second.send(head);
     expect(errorIn(await first.until(/details/))).toMatchObject({
       status: 503,

@@ -25,10 +25,13 @@ afterEach(async () => {
   await lab.close();
 });
 
-/** No contact with a leader can be older than the cluster. */
+/** The last leader contact cannot be older than the cluster itself. */
 const age = () => performance.now() - startedAt;
 
-/** Runs `requests`, and expects them to end before an earlier one with the default timeout. */
+/**
+ * Runs `requests`, and expects them to finish before an earlier request that has the default
+ * timeout.
+ */
 async function beforeDefaultTimeout(requests: () => Promise<void>): Promise<void> {
   const withDefault = site.send("/keys/k/");
   const first = await Promise.race([

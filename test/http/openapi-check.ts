@@ -25,7 +25,7 @@ function methodsOf({ methods, isStream }: Operation): readonly Method[] {
   return hasHead ? [...methods, "head"] : methods;
 }
 
-/** Every method of every path that the document has, and each HEAD that goes with a GET. */
+/** Every method and path in the document, plus HEAD for each GET. */
 export const described = OPERATIONS.flatMap((operation) =>
   methodsOf(operation).map((method) => ({ operation, method, name: nameOf(operation, method) })),
 );

@@ -242,7 +242,7 @@ describe("limits and invalid input", () => {
     // Wait out the timeout three times, measured by other connections that do time out.
     for (let i = 0; i < 3; i++) {
       const idle = await quick.connect();
-      // The timeout begins when the first bytes have shown the protocol.
+      // The idle timeout starts only after the first bytes have identified the protocol.
       idle.send("GET /livez HTTP/1.1\r\n");
       await idle.untilClosed();
     }

@@ -1,4 +1,4 @@
-/** Wide initial windows, and their budget. */
+/** Enlarged initial flow-control windows, and their memory budget. */
 import { expect, onTestFinished, test } from "vitest";
 import { once } from "node:events";
 import { Flag, FrameType, Setting, WINDOW_BYTES } from "../../src/http2/protocol.ts";

@@ -35,7 +35,7 @@ beforeAll(async () => {
   cluster = await Cluster.start({ size: 1 });
   s3 = await starting;
   source = cluster.member("n1");
-  // The backups of the releases have the same three writes.
+  // The backups made by earlier releases contain the same three writes.
   await put(source, "color", "red");
   await put(source, "color", "blue");
   const body = { value: "for an hour" };

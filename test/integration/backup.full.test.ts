@@ -212,7 +212,8 @@ test("new nodes can join a recovered member that was not a founder", async () =>
   const survivor = await cluster.createJoiner("n2");
   survivor.start();
   await until("it is ready", () => survivor.isReady());
-  // More than one append holds, so the joining node sees the old configuration first.
+  // Writes more than fits into one append, so that the joining node sees the old configuration
+  // first.
   for (let at = 0; at < 8; at++) await put(survivor, `large/${at}`, "x".repeat(700_000));
   await Promise.all(cluster.members.map((member) => member.kill()));
   const flags = ["--name", survivor.name, "--data-dir", survivor.dataDir];

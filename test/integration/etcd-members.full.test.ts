@@ -1,4 +1,6 @@
-/** Members of `quorate etcd` join, move and leave as those of etcd do, with users enabled. */
+/**
+ * Members of `quorate etcd` join, move and leave like etcd members, with authentication enabled.
+ */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -84,7 +86,7 @@ test("a cluster grows from one member to three, recovers, moves a member and shr
   await until("it is promoted", async () => (await member("promote", { ID })).ok);
   await b.ready();
 
-  // This member has the name of another member, and is promoted automatically.
+  // This member has the same name as another member, and is promoted automatically.
   const idOfC = (await member("add", { peerURLs: [c.peerUrl] })).member.ID;
   const forC = existing(`x=${a.peerUrl},y=${b.peerUrl},a=${c.peerUrl}`);
   let third = c.start("a", forC);

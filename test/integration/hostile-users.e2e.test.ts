@@ -211,7 +211,7 @@ test("watches do not retain their large requests in memory", async () => {
     await once(watch.stream, "drain");
   }
   expect(await watch.response(199)).toMatchObject({ created: true, canceled: false });
-  // The requests had 400 MB, and the garbage collector may need some time.
+  // The requests totaled 400 MB, and the garbage collector may need some time.
   await expect.poll(() => memoryMiB() - before).toBeLessThan(244);
 });
 

@@ -348,7 +348,7 @@ test("a membership change times out at its deadline while the leader hangs", asy
   leader.process.signal("SIGSTOP");
   const path = `${asker.url}/v1/cluster/members/${leader.name}?timeout=100ms`;
   const reply = await call(path, { method: "DELETE" });
-  // With more time, the next leader would have made the change.
+  // With a longer timeout, the next leader would have applied the change.
   expect(reply.status).toBe(504);
   leader.process.signal("SIGCONT");
 });

@@ -37,7 +37,7 @@ class Load {
   constructor(scheme: "http" | "https") {
     const endpoints = cluster.members.map(({ url }) => (scheme === "http" ? url : secured(url)));
     const files = scheme === "https" ? certificates.identity("alice") : {};
-    // A busy machine may need long, but nothing may fail.
+    // Uses a long timeout, because a busy machine may be slow and no write may fail.
     this.#client = new QuorateClient({ endpoints, timeoutMs: 60_000, ...files });
     this.#key = scheme;
     this.#ended = this.#run();

@@ -8,7 +8,7 @@ const ALL: readonly User[] = USERS;
 const READERS: readonly User[] = ["reader", "root"];
 const WRITERS: readonly User[] = ["writer", "root"];
 const OPERATORS: readonly User[] = ["operator", "root"];
-/** For most of these rows, a user with both read and write permission would be allowed too. */
+/** Only root. For most of these rows, a user who can both read and write would pass too. */
 const ROOT: readonly User[] = ["root"];
 /** Marks the only operations that unauthenticated clients may use. */
 export const OPEN = "open";

@@ -7,7 +7,7 @@ import { until } from "../support/until.ts";
 
 const READY = "ready to serve client requests";
 
-/** The first response to a stale read that is not a refusal of a starting node. */
+/** The first response to a stale read, ignoring refusals while the node is starting. */
 function firstStaleRead(node: Member) {
   return until("it serves", async () => {
     const reply = await call(`${keyUrl(node, "k")}?consistency=stale`).catch(() => null);

@@ -1,4 +1,4 @@
-/** On slow links, raising the election timeout is all that an operator has to do. */
+/** On slow links, raising the election timeout is the only setting that an operator needs. */
 import { expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { Cluster } from "../support/cluster.ts";

@@ -90,7 +90,7 @@ test("HTTP responds with NOT_READY before there is a leader", async () => {
   });
   expect(reply.headers["retry-after"]).toBeDefined();
   expect(await lonely.isReady()).toBe(false);
-  // It can be stopped while it waits.
+  // The node can be stopped while it waits.
   expect(await lonely.stop()).toEqual({ code: 0, signal: null });
 });
 

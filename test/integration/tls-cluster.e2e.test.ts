@@ -107,7 +107,7 @@ test("HTTP/2 without ALPN is accepted, and does not affect the next connection",
   const [frame] = await once(socket, "data");
   expect(frame[3], "the type of a SETTINGS frame").toBe(4);
   socket.destroy();
-  // The next connection must not inherit that one's state, or its calls would run twice.
+  // The next connection must not inherit the previous one's state, or its calls would run twice.
   expect([await health(), await health()]).toEqual(["0", "0"]);
   expect(nodes[0]?.exit).toBeNull();
 });

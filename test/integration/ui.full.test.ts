@@ -103,7 +103,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
 
     await first.kill();
     await ui.shows(new RegExp(`Connected to (?!${first.name})`), ".foot");
-    // Other members refuse this origin, so the page itself moves.
+    // Other members reject this origin, so the page navigates to another member.
     await aliased.page.waitForURL(
       ({ hostname, hash }) => hostname === "127.0.0.1" && hash === "#/leases",
     );

@@ -79,7 +79,7 @@ test("three version 0.1 nodes are upgraded under load, and no request fails", as
     expect((await load.client.get(`count/${at}`))?.value).toBe(String(count));
   }
 
-  // From now on, 0.1 cannot read what the members have on disk.
+  // From now on, version 0.1 cannot read the members' data directories.
   expect((await call(`${first.url}/v1/admin/snapshot`, { method: "POST" })).status).toBe(200);
   await first.stop();
   first.program = oldProgram;

@@ -92,7 +92,7 @@ describe("idempotency keys", () => {
     for (const each of [store, other]) {
       expect(apply(each, once("i0", { type: "clock" })).isReplay).toBe(true);
       apply(each, putOnce("one-more"));
-      expect(apply(each, putOnce("i0")).ok).toBe(true); // Forgotten: no conflict.
+      expect(apply(each, putOnce("i0")).ok).toBe(true); // Evicted, so there is no conflict.
       expect(apply(each, putOnce("i2"))).toMatchObject({ code: "IDEMPOTENCY_CONFLICT" });
     }
     expect(sums(chunksOf(other))).toEqual(sums(chunksOf(store)));

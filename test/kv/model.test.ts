@@ -113,7 +113,7 @@ function shownResult(result: KvResult): unknown {
   return result.ok ? { ...result, previous: withTextValue(result.previous) } : result;
 }
 
-/** A store that is frozen and restored all the time, and one that only applies commands. */
+/** A pair of stores: one is frozen and restored repeatedly, and the other only applies commands. */
 class Pair {
   readonly model = new Model();
   readonly plain = new KvStore();

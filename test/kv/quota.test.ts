@@ -28,7 +28,7 @@ function txn(...success: readonly Operation[]): PlainCommand {
   return { type: "txn", compares: [], success, failure: [] };
 }
 
-/** A store with a lease, a lock-like key with a time to live, and no room for anything more. */
+/** A store at its quota, with a lease and a lock-like key with a TTL. */
 function fullStore(isDiskLow = false): KvStore {
   const store = new KvStore();
   apply(store, { type: "grant", id: 7, ttlMs: 60_000 });

@@ -1,4 +1,7 @@
-/** No step of the store grows with the amount of data. `make bench` times the same steps. */
+/**
+ * The work of one store step does not grow with the amount of data. `make bench` times the same
+ * steps.
+ */
 import { expect, test } from "vitest";
 import { workOf } from "../support/work-done.ts";
 import { manyKeys, manyKeysOnOneLease, manyLeases, type Meter } from "./large-stores.ts";
@@ -6,7 +9,9 @@ import { manyKeys, manyKeysOnOneLease, manyLeases, type Meter } from "./large-st
 /** Enough to fill a chunk of a snapshot and a batch of leases. */
 const SMALL = 2_500;
 const LARGE = 4 * SMALL;
-/** For short steps whose work varies. It is much less than one block for each added item. */
+/**
+ * The tolerance for short steps whose work varies. It is far below one code block per added item.
+ */
 const SLACK = 2_000;
 
 /** The most work in one step, for each kind. Counting is slow, so frequent kinds are sampled. */

@@ -124,7 +124,7 @@ test("all commands match the model, with or without restores", () => {
       fc.array(someQuery, { maxLength: 5 }),
       (steps, max, queries) => {
         const [model, plain] = [new WholeModel(), new KvStore()];
-        // Deletes of more keys than `max` are one change of the history here.
+        // In this store, a delete of more than `max` keys is one history change.
         let store = new KvStore(max);
         let time = 0;
         for (const { command, waitMs, restarts, purges } of steps) {

@@ -15,7 +15,7 @@ import type { KeyRange, Query } from "../../src/kv/mvcc/query.ts";
 import type { LeaseId } from "../../src/kv/mvcc/version.ts";
 import { valueOf } from "./model.ts";
 
-/** A key as results show it, its value as text. */
+/** A key as it appears in results, with its value as text. */
 interface Entry {
   readonly key: string;
   readonly value: string;
@@ -59,7 +59,7 @@ export class WholeModel {
   /** The oldest readable revision. */
   oldest = 0;
   keys = new Map<string, Entry>();
-  /** All keys as they were, by revision. */
+  /** The state of all keys at each revision. */
   private readonly past = new Map<number, ReadonlyMap<string, Entry>>();
   readonly leases = new Map<LeaseId, ModelLease>();
   readonly events: ModelEvent[] = [];
@@ -75,7 +75,7 @@ export class WholeModel {
     return result;
   }
 
-  /** Answers a query. */
+  /** Runs a query. */
   query({ limit, keysOnly, countOnly, order, bounds, revision, ...range }: Query) {
     const found = inRange(revision === undefined ? this.keys : this.keysAt(revision), range);
     const told = found.filter((entry) => isWithin(entry, bounds)).sort(comparison(order));

@@ -1,4 +1,4 @@
-/** The checksum is CRC-32C, whichever way it is computed. */
+/** Every implementation of the checksum computes CRC-32C. */
 import { execFileSync } from "node:child_process";
 import crc from "crc-32/crc32c.js";
 import { expect, test } from "vitest";
@@ -28,7 +28,7 @@ test("the SIMD fast path matches the table-based CRC at any length and seed", ()
 
 test("is the same in a process without WebAssembly", () => {
   const urlOf = (name: string) => JSON.stringify(new URL(`../../src/lib/${name}`, import.meta.url));
-  // Node.js itself needs WebAssembly to load TypeScript, and keeps it after the first file.
+  // Node.js needs WebAssembly to load TypeScript, but keeps its own reference after the first file.
   const script = `await import(${urlOf("assert.ts")});
     delete globalThis.WebAssembly;
     const { crc32c } = await import(${urlOf("crc32c.ts")});

@@ -1,4 +1,4 @@
-/** Durations and counts, since the start and in the last seconds. */
+/** Histograms and meters: totals since startup, and rates over the last seconds. */
 import { describe, expect, test } from "vitest";
 import { Histogram } from "../../src/lib/histogram.ts";
 import { Meter } from "../../src/lib/sliding-window.ts";

@@ -28,7 +28,7 @@ async function socketPair(): Promise<{ near: Socket; far: Socket }> {
   return { near, far };
 }
 
-/** Holds up the event loop, as a stopped process or a long collection does. */
+/** Blocks the event loop, as a paused process or a long garbage collection would. */
 function block(ms: number): void {
   const end = performance.now() + ms;
   while (performance.now() < end);

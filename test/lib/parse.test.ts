@@ -1,4 +1,4 @@
-/** The parsers for values that people type, and the reader for their text. */
+/** The parsers for user-supplied values, and the text file reader. */
 import { Buffer } from "node:buffer";
 import { expect, test } from "vitest";
 import { decodeText, parseJson } from "../../src/lib/node-text.ts";

@@ -1,4 +1,4 @@
-/** The transient collections behave like those of JavaScript. */
+/** The transient collections behave like Map and Set. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { TransientMap, TransientSet } from "../../src/lib/transient.ts";

@@ -262,8 +262,8 @@ interface Place {
 }
 
 /**
- * Whether a message can have no further effect. That is the case if its receiver is durably past
- * its term, and would either not respond or tell the sender nothing new.
+ * Whether a message can have no further effect. That is the case if its receiver has durably moved
+ * past its term, and would either not respond or send a response without effect.
  */
 function isObsolete(m: Message, nodes: readonly NodeState[], terms: number): boolean {
   const to = nodes[NODES.indexOf(m.to)] as NodeState;

@@ -1,5 +1,5 @@
 /**
- * Explores three nodes exhaustively within small bounds. Raft's safety invariants (I1, I3 to I8)
+ * Explores three nodes exhaustively within small bounds. Raft's safety invariants (docs/TESTING.md)
  * must hold, and every planted bug must be found.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";

@@ -1,11 +1,11 @@
 /**
- * Plants one bug after another and sees that the tests find it: `make mutants`.
+ * `make mutants`: plants one bug at a time, and checks that the tests find it.
  *
- * The record is a shortcut: it names the test that found each bug, and that test runs first. If it
- * was renamed or no longer fails, the layers run in the order of their cost until one finds the
- * bug. A bug that the simulator found must be found by it again. `--record` runs every layer that
- * reaches the code. Each run updates the record and writes test/mutants/MUTANTS.md. Exits with 1
- * if a bug is not found.
+ * The record file names the test that found each bug, and that test runs first. If it was renamed
+ * or no longer fails, the test layers run from cheapest to most expensive until one finds the bug.
+ * A bug that the simulator found must be found by the simulator again. `--record` runs every layer
+ * that covers the code. Each run updates the record and writes test/mutants/MUTANTS.md. Exits with
+ * 1 if a bug is not found.
  */
 import { join } from "node:path";
 import { parseArgs } from "node:util";

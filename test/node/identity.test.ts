@@ -80,7 +80,7 @@ test("a rolled-back data directory is detected by its start number", () => {
     scheduler.settle();
     expect(registry.admit(n2, peer)).toBe("yes");
   }
-  // The copy was made before the second start, and begins the same segment.
+  // The copy was made before the second start, so its start creates the same log segment.
   for (const chance of [6, 8]) {
     const copy = { ...first, start: startOf(2, chance) };
     expect(registry.admit(n2, copy)).toBe("older");

@@ -28,7 +28,7 @@ function serving() {
   const cutPower = () => {
     for (const each of cluster.nodes) if (each.isRunning) each.stop("power");
   };
-  /** What the node serves if it starts alone. */
+  /** Restarts the node without its peers, and returns what it serves. */
   const restart = () => {
     cutPower();
     node.start();

@@ -162,7 +162,7 @@ test("a large state is freed before the received snapshot is loaded from disk", 
   const file = peerSnapshotFile();
   send(file, sendAllButLast(file));
   rig.scheduler.settle();
-  // The first chunk says whether this version can read the state.
+  // The first chunk has the format version, which is checked immediately.
   expect(calls.splice(0)).toEqual(["feed"]);
   snapshots.install(inputs[0].message.meta);
   expect(calls).toEqual(["clear", "feed", "feed"]);

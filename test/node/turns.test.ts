@@ -87,7 +87,7 @@ class SingleNode {
     return node;
   }
 
-  /** `isWritten`: the disk has finished what it was writing. */
+  /** `isWritten`: whether the disk completes its pending write first. */
   turn(isWritten = true): void {
     if (isWritten) this.#scheduler.settle();
     this.applied.push(0);

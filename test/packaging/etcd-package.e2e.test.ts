@@ -1,4 +1,4 @@
-/** The Debian package that offers the name `etcd`, installed by dpkg into a folder. */
+/** The Debian package that provides the `etcd` command, installed by dpkg into a folder. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -61,7 +61,7 @@ describe.skipIf(registryMissing !== null)(
     let files: readonly string[];
 
     beforeAll(async () => {
-      // What an earlier build has left behind must not be packed.
+      // Leftovers of an earlier build must not be packed.
       mkdirSync(join(ROOT, "dist"), { recursive: true });
       writeFileSync(join(ROOT, "dist", "left-behind.js"), "");
       await run("npm", ["run", "build"], { cwd: ROOT });

@@ -1,4 +1,4 @@
-/** Compiled code is kept only where no other user can change it. */
+/** The compile cache is kept only in a directory that no other user can modify. */
 import { chmodSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

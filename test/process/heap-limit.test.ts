@@ -1,4 +1,4 @@
-/** When a process replaces itself to get a larger heap. */
+/** When a process re-executes itself to get a larger heap. */
 import { expect, test } from "vitest";
 import { environmentFor, type Launch } from "../../src/process/heap-limit.ts";
 

@@ -1,4 +1,4 @@
-/** A node sets only flags that its V8 has. */
+/** A node sets only flags that its V8 version supports. */
 import { execFileSync } from "node:child_process";
 import { describe, expect, test } from "vitest";
 import { compilerFlags, gcFlags } from "../../src/process/v8-flags.ts";

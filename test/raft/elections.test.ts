@@ -76,7 +76,7 @@ describe("election timeouts", () => {
     }
     expect(Math.min(...timeouts)).toBeGreaterThanOrEqual(ELECTION_MS);
     expect(Math.max(...timeouts)).toBeLessThanOrEqual(2 * ELECTION_MS + TICK_MS);
-    // Spread over the whole range, not bunched.
+    // The timeouts are spread over the whole range.
     const quarters = new Set(timeouts.map((ms) => Math.floor((ms - ELECTION_MS) / 250)));
     expect(quarters.size).toBeGreaterThanOrEqual(4);
   });

@@ -98,7 +98,7 @@ test("an implausible term, index or time is rejected", () => {
 });
 
 test("many small increments cannot bypass the plausibility limits", () => {
-  /** The node's term and time after 100 appends a minute, each ahead of the node by `step`. */
+  /** The node's term and time after 100 appends per minute, each ahead of the node by `step`. */
   const reached = (step: { readonly terms: number; readonly ms: number }, minutes: number) => {
     const options = {
       bootstrap: configurationOf({ voters: ids }),

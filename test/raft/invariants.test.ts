@@ -1,6 +1,6 @@
 /**
- * Tests of the invariant checker: each case corrupts a healthy node in one way, and must be
- * detected. I2: no state regresses. I3, I4: committed entries and a leader's own log never change.
+ * Tests of the invariant checker. Each case corrupts a healthy node in one way, which must be
+ * detected: no state may regress, and committed entries and a leader's own log must never change.
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";

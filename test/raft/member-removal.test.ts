@@ -1,5 +1,6 @@
 /**
- * A leader leaves a joint configuration only after a removed member learns its clients' commits.
+ * A leader leaves a joint configuration only after a removed member has learned that its clients'
+ * writes are committed.
  */
 import { expect, test } from "vitest";
 import { isJoint } from "../../src/raft/membership.ts";

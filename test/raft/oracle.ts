@@ -1,9 +1,10 @@
 /**
- * Checks the cross-node invariants while a script runs, with access to every disk.
+ * Checks the cross-node invariants of docs/TESTING.md while a script runs, with access to every
+ * disk.
  *
- * I1: a term has one leader. I5: all nodes apply the same entry at an index. I6: every applied
- * entry is durable on a quorum. I7, I8: acknowledgements, votes and vote requests are sent only
- * once the state that they promise is durable.
+ * A term has one leader (I1). All nodes apply the same entry at an index (I5). Every applied entry
+ * is durable on a quorum (I6). Acknowledgements, votes and vote requests are sent only once the
+ * state that they promise is durable (I7, I8).
  */
 import { assert } from "../../src/lib/assert.ts";
 import type { Entry } from "../../src/raft/entry.ts";

@@ -17,7 +17,7 @@ function respond(leader: TestLeader, from: string): Ready {
   return leader.receive(from, { type: "heartbeatResponse", readSeq: leader.raft.core.reads.seq });
 }
 
-/** A leader whose first round of reads the `quick` followers have confirmed. */
+/** A leader whose first read round was confirmed by the `quick` followers. */
 function leaderAfterRound(nodes: string, ...quick: string[]): TestLeader {
   const leader = new TestLeader(nodes, { readHedgeMs: HEDGE_MS });
   leader.tick();

@@ -9,7 +9,9 @@ import { eventually } from "../support/eventually.ts";
 import { allTargets, bodyOfCall, send, type Target } from "./targets.ts";
 
 const BUG = new Error("an injected bug");
-/** A request that has not reached the fault within this time is treated as an idle stream. */
+/**
+ * A request that has not reached the injected fault within this time is treated as an idle stream.
+ */
 const QUIET_MS = 40;
 
 /** Throws at the `left`-th injection point. 0 disables the fault. */
@@ -73,7 +75,7 @@ test("an exception fails only its request, is reported once, and leaks no memory
   const connection = { port: await site.listen(), session: etcd.session() };
   const fault = new Fault();
   gate.serve(fault.in(etcd.service));
-  // Requests have a path in their names, and slices do not.
+  // Request labels contain a path, and slice labels do not.
   requests.scheduler.onWork = (what) => what.includes("/") && fault.pass();
   // Routes that have no description, such as /metrics, come from the server's own table.
   const described = allTargets();

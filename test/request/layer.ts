@@ -19,7 +19,7 @@ export function testLayer({
   return new RequestLayer({ scheduler, memory: { bytesMax, stallTimeoutMs }, onError });
 }
 
-/** A request whose client reads only when the test says so. */
+/** A request whose client reads only when the test triggers it. */
 export function openRequest(layer: RequestLayer, client = "192.0.2.1") {
   const seen = { written: [] as Uint8Array[], errors: [] as Error[], isAborted: false };
   const scope = runRequest(layer, {

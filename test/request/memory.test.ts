@@ -59,7 +59,8 @@ test("requests that grow their reservations never deadlock, and memory stays bou
       scope.close();
     };
     await Promise.all(all.map(run));
-    // Twice the pool, the amount that overdraws it, and the request that proceeds without room.
+    // The bound is twice the pool, plus one allocation beyond it, plus the request that proceeds
+    // without room.
     expect(most).toBeLessThanOrEqual((600 + 200 + 800) * KB);
     expect(layer.memory.bytes).toBe(0);
   });

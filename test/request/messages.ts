@@ -1,4 +1,4 @@
-/** Makes a message of any schema, so that a new method is covered without an edit. */
+/** Builds a message for any schema, so that new methods are covered automatically. */
 import { create, type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 
 export interface Values {

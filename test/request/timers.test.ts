@@ -1,4 +1,4 @@
-/** Exceptions in the timers and callbacks of requests, where no scope is on the stack. */
+/** Exceptions in request timers and callbacks, which run outside any request scope. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { readIndexCalls } from "../../src/cluster/leader-calls.ts";
 import { LeaderWatch } from "../../src/cluster/leader-watch.ts";

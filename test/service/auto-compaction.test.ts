@@ -17,7 +17,7 @@ function nodeWith(autoCompaction: CompactionPolicy) {
   const scheduler = new Scheduler(clock);
   const node = { submit: ([bytes]: Uint8Array[]) => store.apply(bytes, 0) };
   startCompaction({ node, store, leaders, scheduler, retention: null, autoCompaction } as never);
-  // `clock.pass` stops just before its end, so start 1 ms late to include each second's timer.
+  // `clock.pass` stops just before its end time, so start 1 ms late to include each second's timer.
   clock.pass(1);
   /** Lets time pass, with one write each second if `isBusy`. */
   const pass = (seconds: number, isBusy = true) => {

@@ -22,7 +22,7 @@ test("a password from an earlier release gets a bcrypt hash at the next sign-in"
   expect(passwordHash?.startsWith(`${old}$`)).toBe(true);
   expect(compareSync("pw", bcryptIn(passwordHash ?? "") ?? "")).toBe(true);
   expect(users.status.revision).toBe(revision);
-  // An import from an etcd that has this password changes nothing either.
+  // Importing the same password from etcd changes nothing either.
   const user = { name: "root", passwordHash: bcryptIn(passwordHash ?? ""), roles: ["root"] };
   expect(await importUsers(site.service, { user, role: undefined, replaces: true }, asRoot)).toBe(
     false,

@@ -1,4 +1,4 @@
-/** The keys of lock waiters: their leases, their places, and who counts as the holder. */
+/** The queue keys of lock waiters: their leases, their positions, and which one holds the lock. */
 import { afterEach, expect, test } from "vitest";
 import { mayHaveFirstRelease } from "../../src/kv/quota.ts";
 import type { LockRequest } from "../../src/service/locks/layout.ts";

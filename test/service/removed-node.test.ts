@@ -43,7 +43,7 @@ test("appended writes fail promptly with outcome unknown", async () => {
   await lab.leader();
   const node = await lab.follower();
   const isTaken = vi.spyOn(node.node, "whenApplied");
-  lab.isLost = ({ type }) => type === "appended"; // So that nothing is committed.
+  lab.isLost = ({ type }) => type === "appended"; // Drops messages, so that nothing is committed.
   const taken = outcomeOf(node.service.write(putOf("k", "v"), within(LONG_TIMEOUT_MS)));
   await eventually(() => expect(isTaken).toHaveBeenCalled());
   leave(node);

@@ -104,7 +104,7 @@ describe("a lock", () => {
     await eventually(async () => {
       expect(await locks.state("l", byRoot(node))).toMatchObject({ waiting: 1 });
     });
-    // The first request owns the key, so this one ends without a write.
+    // The first request owns the queue key, so this one ends without a write.
     const call = { ...by(author), scope };
     const second = failure(locks.acquire(wanted("eve", LONG_MS), call));
     await eventually(() => expect(node.store.get(keyFor("locks/l/eve"))?.version).toBe(2));

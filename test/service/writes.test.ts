@@ -181,7 +181,7 @@ describe("when the leader is lost", () => {
       const leader = await lab.leader();
       const { service } = await lab[where]();
       const index = leader.node.status().lastIndex + 1;
-      lab.isLost = ({ type }) => type === "appended"; // So that it cannot commit anything.
+      lab.isLost = ({ type }) => type === "appended"; // The leader cannot commit anything.
       const write = service.write(putOf("k", "v"), within(10_000));
       await eventually(() => {
         for (const { node } of lab.nodes) expect(node.status().lastIndex).toBe(index);

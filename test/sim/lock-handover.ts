@@ -136,10 +136,10 @@ export class LockHandover {
         })
         .catch(() => {});
       await this.#runFor(POLL_INTERVAL_MS);
-      // Lease time does not advance during an election.
+      // Cluster time does not advance during an election.
       if (leaderOf(this.#nodes) !== null) passedMs += POLL_INTERVAL_MS;
     }
-    // A waiter's response can come a moment after another node has applied its claim.
+    // A waiter's response can arrive shortly after another node has applied its lock acquisition.
     await this.#runFor(ELECTION_MS);
     const wrong = [...reported].filter((owner) => !this.#holders.includes(owner));
     assert(wrong.length === 0, () => `${wrong.join()} is reported as the holder`);

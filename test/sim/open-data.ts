@@ -42,7 +42,7 @@ export function openData(
   const voters = bootstrap.voters.length;
   const fresh = { cluster: "sim", id, incarnation, joined: false, since, voters, bootstrap };
   recoverIdentity(disk, { ...fresh, incarnation: newIncarnation() }, (found) => {
-    // Peers would recognize that the node had a different data directory before.
+    // Peers would detect that the node previously had a different data directory.
     const unknown = machine.hasRun ? recoveringIdentity(fresh, newIncarnation()) : fresh;
     openOrRepair({ ...options, identity: found ?? unknown, newIncarnation }, (repaired) => {
       if (repaired instanceof StorageError) throw repaired;

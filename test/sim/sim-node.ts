@@ -169,7 +169,7 @@ export class SimNode {
     const { leaseMs = 0 } = deps;
     this.generation += 1;
     const { generation } = this;
-    // Nodes store deleted ranges differently, which must not affect any result.
+    // The threshold for bulk deletions varies between nodes, which must not affect any result.
     const store = new KvStore(this.id === "n1" ? undefined : 0);
     const transport = deps.network.transportOf({
       id: this.id,

@@ -41,7 +41,7 @@ const save =
   (index: number): Step =>
   (machine) =>
     machine.save(index);
-/** As when entries of a deposed leader are replaced. */
+/** Overwrites entries, as when a deposed leader's entries are replaced. */
 const replace =
   (term: number, by: readonly Entry[]): Step =>
   (machine) =>

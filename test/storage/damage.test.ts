@@ -131,7 +131,7 @@ test("a zeroed sector is detected, except in the last append", () => {
       const damaged = bytes.slice();
       damaged.fill(0, offset, offset + SECTOR_BYTES);
       const line = recoverSummary(withFile(name, damaged));
-      // Documented: zeros in the last append look as if it had never finished.
+      // Documented limitation: zeros in the last append look like a torn write.
       const isInLastAppend = name === lastName && offset >= lastAppend;
       if (isInLastAppend) expect(line).toBe(prefixes[1]);
       else expect(refuses(line, name), line).toBe(true);

@@ -70,7 +70,7 @@ test("an intact disk is read in slices, with a pause between rounds", () => {
   expect(found).toEqual([]);
   const files = rig.disk.list().filter((name) => /^(wal|snapshot)-/.test(name));
   expect(new Set(reads().slice(before))).toEqual(new Set(files.map((name) => `read ${name}`)));
-  // Some are read in more than one slice.
+  // Some files take more than one slice to read.
   expect(reads().length - before).toBeGreaterThan(files.length);
   const steps = round(2);
   expect(steps * SCRUB_STEP_MS).toBeGreaterThan(60_000);

@@ -1,4 +1,4 @@
-/** The space of a file system, from what statfs reports. */
+/** Computing the free and total disk space from the result of statfs. */
 import fs, { type StatsFs } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { expect, onTestFinished, test, vi } from "vitest";

@@ -85,7 +85,7 @@ test("large writes are split into bounded batches, to keep the event loop respon
     wal.write(write({ entries: [entry(index, 1, data)] }), () => {});
   }
   scheduler.settle();
-  // The first one began at once.
+  // The first write started immediately.
   expect(wal.counters().batches).toBe(1 + 3);
 });
 

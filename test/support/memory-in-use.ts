@@ -9,7 +9,7 @@ export const collect = runInNewContext("gc") as () => void;
 /** Heap and external memory in bytes, after garbage collection. */
 export function memoryInUse(): number {
   collect();
-  // Buffers that the first call found to be garbage are freed by the second at the latest.
+  // Collects twice, because unreachable buffers may be freed only by the second collection.
   collect();
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external;

@@ -22,7 +22,10 @@ export function throwOnInternalError(line: string): void {
   if (line.includes("internal error in ")) throw new Error(`a node has a bug: ${line}`);
 }
 
-/** Keeps only QUORATE_TIMEOUT of the settings, and drops extra CAs, which slow down each start. */
+/**
+ * Keeps only QUORATE_TIMEOUT from the QUORATE_* variables, and drops extra CAs, which slow down
+ * startup.
+ */
 export function cleanEnv(): NodeJS.ProcessEnv {
   const isKept = (name: string) => !/^(QUORATE_(?!TIMEOUT$)|NODE_EXTRA_CA_CERTS$)/.test(name);
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => isKept(name)));

@@ -1,6 +1,6 @@
 /**
- * Counts work in blocks of JavaScript that were executed, by V8's coverage counters. Unlike time,
- * the count does not depend on the machine. Work inside native functions is not counted.
+ * Measures work as the number of executed JavaScript blocks, using V8's coverage counters. Unlike
+ * time, the count does not depend on the machine. Work inside native functions is not counted.
  */
 import type { Profiler } from "node:inspector";
 import { Session } from "node:inspector";
@@ -9,7 +9,8 @@ import { must } from "../../src/lib/assert.ts";
 /** The project's own code, and the B-tree library of the store. */
 const COUNTED = /^file:(?!.*\/node_modules\/)|\/sorted-btree\//;
 
-// Only functions that are compiled from now on get counters, so this starts at the import.
+// Only functions compiled after this point get counters, so coverage starts when this module is
+// imported.
 const session = new Session();
 session.connect();
 session.post("Profiler.enable");

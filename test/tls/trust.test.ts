@@ -1,5 +1,5 @@
 /** Which certificates, TLS versions and cipher suites a node accepts, by real handshakes. */
-import "reflect-metadata"; // First, since the next module needs it.
+import "reflect-metadata"; // Must be imported first, because the next module depends on it.
 import * as x509 from "@peculiar/x509";
 import { KeyObject, randomBytes, webcrypto, X509Certificate } from "node:crypto";
 import { once } from "node:events";

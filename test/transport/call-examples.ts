@@ -33,7 +33,7 @@ const withProfiles = [
 const alone = configurationOf({ voters: [n1] });
 const configuration = { ...alone, members: [{ ...alone.members[0], profile }] };
 
-/** The first reply of a call fits its first request. */
+/** The first reply of each call is valid for its first request. */
 export const CALL_EXAMPLES = {
   messages: {
     request: [

@@ -1,4 +1,4 @@
-/** Everything that lists the members can be read back for the largest cluster that is accepted. */
+/** Every message that lists the members can be decoded for the largest allowed cluster. */
 import { expect, test } from "vitest";
 import { PEER_URL_CHARS_MAX } from "../../src/lib/node-url.ts";
 import { foundingConfiguration, MEMBERS_MAX } from "../../src/raft/membership.ts";

@@ -87,7 +87,7 @@ interface TransportPlan {
 export class Lab {
   readonly #closers: (() => Promise<unknown>)[] = [];
 
-  /** The peer server of n2, unless the plan says otherwise. */
+  /** Starts a peer server, by default for n2. */
   async server(plan: ServerPlan = {}): Promise<RunningServer> {
     const received: Message[] = [];
     const mistaken: string[] = [];

@@ -115,7 +115,7 @@ describe("a stream ends", () => {
     const earlier = transport.calls.forward(n2, put, 10_000);
     await until(() => onForward.mock.calls.length === 1, "asked");
     const closed = server.app.close();
-    // The peer has begun to close when it refuses a call.
+    // The peer refuses calls once it has begun to close.
     const refusal = (): Promise<unknown> =>
       transport.calls.readIndex(n2, false, 10_000).then(refusal);
     expect(await failure(refusal())).toMatchObject({ sent: false });

@@ -92,7 +92,7 @@ describe("events", () => {
     for (let i = 0; i < 5; i++) fixture.put("k", `${i}`);
     fixture.clock.pass(SETTLE_MS);
     const [first, ...others] = opened.map(({ client }) => client.chunks);
-    expect(first).toHaveLength(1); // Five changes, one write.
+    expect(first).toHaveLength(1); // The five changes arrive in one write.
     for (const chunks of others) expect(chunks[0]).toBe(first?.[0]);
   });
 });

@@ -24,7 +24,7 @@ var (
 	ctx     = context.Background()
 )
 
-// connect returns a client for each endpoint, as if each node had an API server of its own.
+// connect returns one client per endpoint, as if each node had its own Kubernetes API server.
 func connect() (all []*etcd.Client) {
 	for _, url := range endpoints() {
 		client, err := etcd.New(etcd.Config{Endpoints: []string{url}, TLS: tlsConfig()})
@@ -34,7 +34,7 @@ func connect() (all []*etcd.Client) {
 	return all
 }
 
-// A registry stores objects as the API server of Kubernetes does.
+// A registry stores objects the way the Kubernetes API server does.
 type registry struct {
 	servers []*etcd.Client
 	value   string
@@ -51,9 +51,10 @@ func newRegistry() *registry {
 
 func (r *registry) server(client int) *etcd.Client { return r.servers[client%len(r.servers)] }
 
-// writeNext writes another object if it is unchanged, and tries again with the revision that it has.
+// writeNext updates the next object with a compare-and-swap, and retries with its current revision
+// on a conflict.
 func (r *registry) writeNext(client int) {
-	// A prime step visits all objects, and not in the order of their keys.
+	// A prime stride visits every object, in an order other than key order.
 	key := fmt.Sprintf("%s%09d", objectPrefix, r.turn.Add(1)*104729%int64(*objects))
 	for {
 		known, _ := r.revisions.LoadOrStore(key, int64(0))
@@ -102,7 +103,7 @@ func (r *registry) readRevisions() int64 {
 	return r.list(0, keep, etcd.WithKeysOnly())
 }
 
-// An audience counts the events that its watches receive.
+// An audience counts the events that a group of watches receives.
 type audience struct {
 	watches int
 	events  atomic.Int64
@@ -120,7 +121,7 @@ func (a *audience) watch(server *etcd.Client, key string, options ...etcd.OpOpti
 	}()
 }
 
-// await returns when every watch has received so many events.
+// await blocks until every watch has received the given number of events.
 func (a *audience) await(each int) {
 	deadline := time.Now().Add(time.Minute)
 	for a.events.Load() < int64(each*a.watches) {
@@ -168,7 +169,7 @@ func updateBesideLists() {
 	run.print(1)
 }
 
-// fanOut writes a key that all clients watch, in bursts, and waits for their events after each.
+// fanOut writes a key that all clients watch, in bursts, and waits for the events after each burst.
 func fanOut() {
 	const key, burst = "fan-out", 20
 	servers, watchers := connect(), &audience{}

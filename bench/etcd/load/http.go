@@ -40,7 +40,8 @@ func getOf(key string) request {
 	return request{"GET", "/keys/" + key + "/", "", *authorization}
 }
 
-// sender returns a function that sends a request on a kept connection, and returns its status.
+// sender returns a function that sends a request on a keep-alive connection, and returns its
+// status.
 func sender() func(request) int {
 	url := endpoints()[0]
 	transport := &http.Transport{
@@ -63,7 +64,8 @@ func sender() func(request) int {
 	}
 }
 
-// loopByHTTP writes the key that reads use, and then repeats requests that must succeed.
+// loopByHTTP writes the key for the read loads, and then sends requests in a loop. Each must
+// succeed.
 func loopByHTTP(next func() request) {
 	send := sender()
 	mustSucceed := func(r request) {
@@ -86,7 +88,7 @@ func readByHTTP() {
 	loopByHTTP(func() request { return get })
 }
 
-// guessPasswords sends up to four wrong passwords a second from each client.
+// guessPasswords sends up to four wrong passwords per second from each client.
 func guessPasswords() {
 	send, run := sender(), newRun()
 	run.loop(*clients, 250*time.Millisecond, func(int) {

@@ -1,5 +1,6 @@
-// The loads that etcd's benchmark tool lacks. It runs one, and prints its figures as a line of JSON.
-// A failed request or a missing event ends it with exit code 1. programs.ts builds it.
+// Load generators that etcd's benchmark tool lacks. The program runs one load, and prints the
+// results as a JSON line. It exits with 1 on a failed request or a missing event. programs.ts
+// builds it.
 package main
 
 import (
@@ -60,7 +61,7 @@ func tlsConfig() *tls.Config {
 	return config
 }
 
-// A run records the latency of each request since its start.
+// A run records the latency of every request.
 type run struct {
 	start     time.Time
 	lock      sync.Mutex
@@ -78,10 +79,11 @@ func (r *run) measure(request func()) {
 	r.lock.Unlock()
 }
 
-// loop sends requests from so many clients, each with a pause after a response, until the time is up.
+// loop sends requests from the given number of clients until the duration has passed. Each client
+// pauses after each response.
 func (r *run) loop(clients int, pause time.Duration, request func(client int)) {
 	parallel(clients, func(client int) {
-		// Clients that pause must not all send at the same moment.
+		// Staggers the start, so that clients with a pause do not all send at the same moment.
 		time.Sleep(pause * time.Duration(client) / time.Duration(clients))
 		for time.Since(r.start) < *duration {
 			r.measure(func() { request(client) })
@@ -90,7 +92,7 @@ func (r *run) loop(clients int, pause time.Duration, request func(client int)) {
 	})
 }
 
-// print counts each request as so many operations.
+// print outputs the results, counting each request as the given number of operations.
 func (r *run) print(operations int) {
 	count := operations * len(r.latencies)
 	rate := float64(count) / time.Since(r.start).Seconds()

@@ -1,4 +1,4 @@
-/** The program under the name `etcd`, as a real process. */
+/** Runs the program as a real process under the name `etcd`. */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** The table of flags, against the help of the etcd that is installed. */
+/** Compares the table of flags with the help text of the installed etcd. */
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { etcdFlags } from "../../../src/config/etcd/flags.ts";

@@ -159,7 +159,7 @@ test.each([
   ["--tls-min-version=TLS1.3 --tls-max-version=TLS1.2", "is higher than"],
   ["--discovery-srv=example.com", "Discovery is not supported"],
   ["--enable-v2", "The v2 API is not supported"],
-  // A restriction that cannot be enforced stops the start.
+  // A security restriction that cannot be enforced fails startup.
   [`${TLS} --client-cert-auth`, "needs --trusted-ca-file"],
   [`${PEER_HTTPS} --peer-auto-tls --peer-client-cert-auth`, "needs --peer-cert-file"],
   [`${PEER_HTTPS} --peer-auto-tls --peer-cert-allowed-cn=a`, "need --peer-cert-file"],

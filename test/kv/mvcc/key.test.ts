@@ -1,4 +1,4 @@
-/** Keys are bytes: any bytes, in bytewise order, on every machine. */
+/** Keys may contain any bytes, and sort in bytewise order on every machine. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../../src/lib/bytes.ts";
@@ -34,8 +34,8 @@ const ORDERED = [
   "\x7f",
   "\x80",
   "\xc3\xa9", // é in UTF-8.
-  "\xef\xbc\xa1", // Ａ, a single UTF-16 unit, …
-  "\xf0\x9f\x98\x80", // … before 😀, which is two smaller ones.
+  "\xef\xbc\xa1", // Ａ is one UTF-16 code unit.
+  "\xf0\x9f\x98\x80", // 😀 is two smaller code units, but sorts later.
   "\xff",
   "\xff\xff",
 ];

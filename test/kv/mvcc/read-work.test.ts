@@ -10,13 +10,13 @@ const READS = 127;
 
 test.each([false, true])("unpurged tombstones add no work to counts (compacted: %s)", (is) => {
   const store = filled(5_000);
-  const view = store.freeze(); // As long as it is open, nothing is purged.
+  const view = store.freeze(); // An open view prevents purging.
   apply(store, DELETE_ALL);
   apply(store, readsOfAll(0));
   if (is) apply(store, compact(store.revision));
   const counts = readsOfAll(READS, { countOnly: true });
   const work = workOf(() => expect(apply(store, counts).ok).toBe(true));
-  // A pass over the deleted keys for each count would be at least five times as much.
+  // Scanning the deleted keys for each count would cost at least five times as much.
   expect(work).toBeLessThan(READS * 1_000);
   view.release();
 });

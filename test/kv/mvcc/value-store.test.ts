@@ -76,7 +76,7 @@ test("deleting a range frees its slabs, and defragments the surviving values", (
   for (const name of filled.expected.keys()) if (name < "k") filled.expected.delete(name);
   filled.compact();
   filled.check();
-  // A response or a watch may still have these.
+  // A response or a watch may still hold these views.
   expect(valueOf(keyspace.get(key("kept/0"))).buffer).not.toBe(view.buffer);
   expect([byteString(valueOf(before)), byteString(view)]).toEqual([deleted, moved]);
 });

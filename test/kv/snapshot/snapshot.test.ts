@@ -34,7 +34,7 @@ const PART = 7;
 /** The end of a header: a command count of zero, and a zero state hash. */
 const noCommands = [0, 0, 0, 0, 0, 0, 0, 0, 0];
 
-/** How many chunks of a frozen state are only pauses. */
+/** Counts the empty chunks (yield points) of a frozen state. */
 function pausesOf(store: KvStore): number {
   const frozen = store.freeze();
   const all = [...{ [Symbol.iterator]: () => frozen.chunks() }];
@@ -83,7 +83,7 @@ describe("equal states encode to identical bytes", () => {
 
   test("whether the store has purged or not", () => {
     const [purged, kept] = [new KvStore(), new KvStore()];
-    const view = kept.freeze(); // As long as it is open, nothing is purged.
+    const view = kept.freeze(); // An open view prevents purging.
     for (let i = 0; i < 9000; i++) {
       for (const store of [purged, kept]) apply(store, put(`k${i}`, "v"), del(`k${i}`));
     }
@@ -183,10 +183,10 @@ describe("values of every size", () => {
         expect(value === String.fromCharCode(at).repeat(size)).toBe(true);
       }
     };
-    sameValues(restored(chunksOf(store))); // As changes, …
+    sameValues(restored(chunksOf(store))); // The values are stored as changes.
     apply(store, compact(store.revision), put("last", ""), compact(store.revision + 1));
     expect(chunksOf(store).map(kindOf).lastIndexOf(BASES)).toBeGreaterThan(sizes.length / 3);
-    sameValues(restored(chunksOf(store))); // … and as bases.
+    sameValues(restored(chunksOf(store))); // The values are stored as base versions.
   });
 
   test("produce chunks of bounded size", () => {
@@ -336,7 +336,7 @@ describe("invalid snapshots", () => {
   });
 
   const key1 = [CHANGES, 6, 1, 0x6b, 1, 0]; // The key k on lease 1.
-  const ofResult = [6, 0, 1, 0, 0, 0, 0]; // Done, at revision 1.
+  const ofResult = [6, 0, 1, 0, 0, 0, 0]; // A successful result at revision 1.
   const reply = [1, 0x6b, 0, 0, 0, 0, 0, ...ofResult];
   const header2 = [1, 3, 2, 0, 0, 2, ...noCommands];
   const deep = Array.from({ length: 300_000 }, () => [4, 1, 1]).flat();

@@ -1,4 +1,4 @@
-/** Planted bugs: the store, and what clients are told. */
+/** Planted bugs: the store, and the outcomes reported to clients. */
 import type { Mutation } from "../mutation.ts";
 
 const chain = "src/kv/state-hash.ts";

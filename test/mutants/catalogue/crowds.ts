@@ -1,4 +1,4 @@
-/** Planted bugs: clients that take nothing, or send more than is served, in the way of others. */
+/** Planted bugs: clients that do not read, or send too much, and so block other clients. */
 import type { Mutation } from "../mutation.ts";
 
 export const crowds: readonly Mutation[] = [

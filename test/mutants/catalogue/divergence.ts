@@ -1,4 +1,4 @@
-/** Planted bugs: states that differ, and who finds that out. */
+/** Planted bugs: divergent states and their detection. */
 import type { Mutation } from "../mutation.ts";
 
 const check = "src/cluster/divergence.ts";

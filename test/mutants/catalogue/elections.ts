@@ -1,4 +1,4 @@
-/** Planted bugs: elections, and what time may and may not do. */
+/** Planted bugs: elections and timers. */
 import type { Mutation } from "../mutation.ts";
 
 const candidate = "src/raft/candidate.ts";

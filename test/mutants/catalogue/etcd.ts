@@ -1,4 +1,4 @@
-/** Planted bugs: the API of etcd. */
+/** Planted bugs: the etcd API. */
 import type { Mutation } from "../mutation.ts";
 
 const tests = ["test/etcd", "test/grpc"];

@@ -1,4 +1,4 @@
-/** Planted bugs: how leadership is handed over, who may take it, and how long a lease lasts. */
+/** Planted bugs: leadership transfers and leader leases. */
 import type { Mutation } from "../mutation.ts";
 
 const core = "src/raft/core.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs: who the members are, and how that changes. */
+/** Planted bugs: membership changes. */
 import type { Mutation } from "../mutation.ts";
 
 const change = "src/raft/change.ts";
@@ -120,7 +120,7 @@ export const members: readonly Mutation[] = [
     breaks: "A configuration stays in force though its entry was cut off.",
     edits: [
       { file: core, from: "    this.configurations.truncateFrom(asIndex(index));\n", to: "" },
-      // The assert that stands guard against just this.
+      // Also removes the assertion that would catch this bug.
       {
         file: history,
         from: "assert(index > this.last().index, () =>",

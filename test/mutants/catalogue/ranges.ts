@@ -1,4 +1,4 @@
-/** Planted bugs: ranges of many keys that are deleted as one change. */
+/** Planted bugs: bulk deletions, which record a range of keys as one change. */
 import type { Mutation } from "../mutation.ts";
 
 const newest = "src/kv/mvcc/key-index.ts";

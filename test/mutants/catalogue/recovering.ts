@@ -1,4 +1,4 @@
-/** Planted bugs: a node that has lost its log, and must not count until it has recovered. */
+/** Planted bugs: a node that lost its log must not count toward a quorum until it has recovered. */
 import type { Mutation } from "../mutation.ts";
 
 const core = "src/raft/core.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs: the boundary around requests, their memory budget, and the gate before the log. */
+/** Planted bugs: request isolation, the memory budget, and command validation. */
 import type { Mutation } from "../mutation.ts";
 
 export const requests: readonly Mutation[] = [

@@ -1,4 +1,4 @@
-/** Planted bugs: clients know more than a state that was put back. */
+/** Planted bugs: after a restore, clients have seen newer data than the restored state. */
 import type { Mutation } from "../mutation.ts";
 
 const apply = "src/kv/commands/apply.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs: where there is no room for more. */
+/** Planted bugs: quotas and full disks. */
 import type { Mutation } from "../mutation.ts";
 
 const keeper = "src/cluster/quota-manager.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs: transactions, leases, and what is remembered for those who ask again. */
+/** Planted bugs: transactions, leases, and the response cache for retries. */
 import type { Mutation } from "../mutation.ts";
 
 const apply = "src/kv/commands/apply.ts";

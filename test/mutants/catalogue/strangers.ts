@@ -1,4 +1,4 @@
-/** Planted bugs: what a stranger at the peer port can do, and a leader whose disk is slow. */
+/** Planted bugs: unauthenticated peers, and a leader with a slow disk. */
 import type { Mutation } from "../mutation.ts";
 
 const plausible = "src/raft/plausibility.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs: streams between nodes, and requests that wait for each other. */
+/** Planted bugs: peer streams and request batching. */
 import type { Mutation } from "../mutation.ts";
 
 export const streams: readonly Mutation[] = [

@@ -1,4 +1,4 @@
-/** Planted bugs: work that keeps heartbeats and other clients waiting, and who tells of it. */
+/** Planted bugs: work that delays heartbeats and other clients, and how it is reported. */
 import type { Mutation } from "../mutation.ts";
 
 const tests = ["test/http/large-work.test.ts", "test/process/event-loop-monitor.test.ts"];

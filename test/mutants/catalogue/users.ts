@@ -1,4 +1,4 @@
-/** Planted bugs in who may do what. */
+/** Planted bugs: authentication and authorization. */
 import type { Mutation } from "../mutation.ts";
 
 const needs = "src/kv/auth/authorize.ts";

@@ -1,4 +1,4 @@
-/** Planted bugs: what web pages can do to a node. */
+/** Planted bugs: cross-origin requests from web pages. */
 import type { Mutation } from "../mutation.ts";
 
 const access = "src/http/access.ts";
