@@ -21,7 +21,7 @@ afterEach(async () => {
 });
 
 async function termOf(member: Member): Promise<number> {
-  const status = await until(`${member.name} answers`, () => member.status());
+  const status = await until(`${member.name} responds`, () => member.status());
   return status.term;
 }
 
@@ -47,7 +47,7 @@ test("pausing a follower for a second causes no election", async () => {
     for (const follower of await cluster.followers()) {
       follower.process.signal("SIGSTOP");
       const pausedAt = performance.now();
-      await until("it was a second", () => performance.now() - pausedAt > PAUSE_MS);
+      await until("the pause has elapsed", () => performance.now() - pausedAt > PAUSE_MS);
       follower.process.signal("SIGCONT");
       const isFollowing = async () => (await follower.status())?.leader === leader.name;
       await until(`${follower.name} follows`, isFollowing);

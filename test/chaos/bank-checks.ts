@@ -93,7 +93,7 @@ function stateProblems(readings: readonly BankRead[], changes: readonly Change[]
     const isSame =
       values.size === state.size && [...values].every(([key, value]) => state.get(key) === value);
     if (!isSame) {
-      problems.push(`${how} at ${revision} told ${show(values)}, and it was ${show(state)}`);
+      problems.push(`${how} at ${revision} returned ${show(values)}, not ${show(state)}`);
     }
   }
   return problems;

@@ -152,13 +152,13 @@ export class ChaosNode {
     const startedAt = performance.now();
     const isBack = async () =>
       performance.now() - startedAt > REJOIN_TIMEOUT_MS || (await this.member.isReady());
-    await until(`${this.name} has come back`, isBack, 2 * REJOIN_TIMEOUT_MS);
+    await until(`${this.name} has rejoined`, isBack, 2 * REJOIN_TIMEOUT_MS);
   }
 
   /** Resolves once the node has started and responds to status requests. */
   async waitUntilResponsive(): Promise<void> {
     const responds = async () => (await this.member.status()) !== null;
-    await until(`${this.name} answers`, responds, STATUS_TIMEOUT_MS);
+    await until(`${this.name} responds`, responds, STATUS_TIMEOUT_MS);
   }
 
   /** Cuts the power to the process and its volume, then remounts the volume. */

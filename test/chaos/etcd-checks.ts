@@ -101,7 +101,7 @@ function contradictions(
   const ofRanges = ranges.map(({ how, revision, items }) => ({
     revision,
     isTrue: (state: State) => show(items) === show([...state.values()]),
-    what: `${how} at ${revision} told ${show(items)}`,
+    what: `${how} at ${revision} returned ${show(items)}`,
   }));
   const ofTxns = txns.flatMap(({ name, outcome, revision, compares }) => {
     if (revision === null) return [];
@@ -122,7 +122,7 @@ function contradictions(
         at += 1;
         next = changes[at];
       }
-      return isTrue(state) ? [] : [`${what}, and it was ${show([...state.values()])}`];
+      return isTrue(state) ? [] : [`${what}, not ${show([...state.values()])}`];
     });
 }
 

@@ -109,7 +109,7 @@ export class EtcdWorkload implements Workload {
       { name: "etcd ranges", count: this.#ranges.length, isRequired: true },
       { name: "etcd lease renewals", count: renewals, isRequired: true },
       { name: "etcd events", count: messages.length - progress, isRequired: true },
-      { name: "etcd progress told", count: progress, isRequired: true },
+      { name: "etcd progress events", count: progress, isRequired: true },
     ];
   }
 
@@ -228,13 +228,13 @@ export class EtcdWorkload implements Workload {
       const result = await client.send(Lease.method.leaseLeases, {});
       return result.outcome === "ok" && !result.response.leases.some(isOwn);
     };
-    await until("all leases of etcd's clients have ended", haveEnded, END_MS);
+    await until("all etcd leases have expired", haveEnded, END_MS);
     const read = async () => (await this.#read(client, false)) !== null;
-    await until("etcd's clients can read", read, END_MS);
+    await until("etcd reads succeed", read, END_MS);
     const last = this.#ranges.at(-1)?.revision ?? 0;
     this.#last = last;
     const haveCaughtUp = () => this.#positions.flat().every((position) => position >= last);
-    await until("etcd's watches are told of everything", haveCaughtUp, END_MS);
+    await until("all etcd watches have caught up", haveCaughtUp, END_MS);
   }
 
   /**

@@ -33,7 +33,7 @@ beforeEach(async () => {
     clientReceived += chunk.toString();
   });
   client.write(GREETING);
-  await until("the greeting is answered", () => clientReceived !== "");
+  await until("the client receives a reply", () => clientReceived !== "");
   serverReceived = "";
   clientReceived = "";
 });
@@ -52,7 +52,7 @@ function isClosed(socket: Socket): Promise<void> {
 test("dropping responses still delivers requests", async () => {
   proxy.dropResponses("n1");
   client.write("one");
-  await until("it arrives", () => serverReceived === "one");
+  await until("the server receives the data", () => serverReceived === "one");
   expect(proxy.deliversFrom("n1")).toBe(true);
   expect(clientReceived).toBe("");
 });
@@ -76,7 +76,7 @@ test("delayed data arrives in order, even after the delay is removed", async () 
     if (letter === "m") proxy.slowDown(null);
     await new Promise((resolve) => setImmediate(resolve));
   }
-  await until("all arrived", () => serverReceived.length === letters.length);
+  await until("the server receives all chunks", () => serverReceived.length === letters.length);
   expect(serverReceived).toBe(letters);
   expect(performance.now() - startedAt).toBeGreaterThan(55);
 });

@@ -58,7 +58,7 @@ export function contradictions(
     const [wanted, got] = [show(onDisk[at]), show(known[at])];
     if (wanted === got) continue;
     // Later differences would only repeat this one.
-    return [...problems, `the disk has ${wanted}, and watchers were told ${got}`];
+    return [...problems, `the disk has ${wanted}, and watchers received ${got}`];
   }
   return problems;
 }
@@ -78,7 +78,7 @@ export function missingEvents(
   const places = new Set(history.map((each) => placeOf(each.key, each.now?.value, each.revision)));
   return writes
     .filter(({ key, value, revision }) => !places.has(placeOf(key, value, revision)))
-    .map(({ key, value, revision }) => `${key} = ${value} at ${revision} was told to nobody`);
+    .map(({ key, value, revision }) => `${key} = ${value} at ${revision} reached no watcher`);
 }
 
 /**

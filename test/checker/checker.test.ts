@@ -103,7 +103,7 @@ describe("the revision-based check", () => {
 
   test("rejects two writes with the same revision", () => {
     const b = { ...putAt([0, 1], "b", [1, 2]), key: "k1" };
-    expect(checkWitness([putAt([0, 1], "a", [1, 2]), b])?.what).toMatch(/both told revision 2/);
+    expect(checkWitness([putAt([0, 1], "a", [1, 2]), b])?.what).toMatch(/both report revision 2/);
   });
 
   test("rejects keys that are linearizable separately but not together", () => {

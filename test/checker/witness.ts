@@ -52,7 +52,7 @@ function ownersOf(tasks: readonly Task[]): Map<number, Task> | Contradiction {
     if (task.revision === null) continue;
     const other = owners.get(task.revision);
     if (other !== undefined) {
-      const what = `two writes were both told revision ${task.revision}`;
+      const what = `two writes both report revision ${task.revision}`;
       return { what, operations: [other.operation, task.operation] };
     }
     owners.set(task.revision, task);

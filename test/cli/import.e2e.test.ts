@@ -83,7 +83,7 @@ test("--follow skips a dead endpoint, blocks other writes, and keeps leases aliv
   await source.lease.leaseGrant({ TTL: 30n, ID: 78n });
   await source.put("live/a", "1", 78n);
   await source.kv.deleteRange({ key: bytes("app/a") });
-  await until("it is gone", async () => (await call(`${to}/v1/kv/app/a`)).status === 404);
+  await until("the key is deleted", async () => (await call(`${to}/v1/kv/app/a`)).status === 404);
   const left = async () => (await target.lease.leaseTimeToLive({ ID: 78n })).TTL;
   expect(await left()).toBeGreaterThan(30n);
   running.signal("SIGINT");
@@ -103,11 +103,11 @@ test("copies a new snapshot if the source compacts uncopied revisions", async ()
   running.signal("SIGSTOP");
   await old.members[0]?.kill();
   old.members[0]?.start();
-  await until("it serves", () => source.put("later", "1").catch(() => null));
+  await until("the source accepts writes", () => source.put("later", "1").catch(() => null));
   await source.kv.deleteRange({ key: bytes("other") });
   await source.kv.compact({ revision: await source.put("later", "2") });
   running.signal("SIGCONT");
-  await until("it is there", async () => (await read("later"))["value"] === "2");
+  await until("the change is copied", async () => (await read("later"))["value"] === "2");
   running.signal("SIGINT");
   expect(await running.ended).toMatchObject({
     code: 0,
@@ -147,7 +147,7 @@ test("copies and follows keys without revisions through a proxy that has no HTTP
   await source.put("plain/a", "1", 88n);
   expect((await quorate([...flags, "--delete-extra"])).code).toBe(3);
   const running = start([...flags, "--follow"]);
-  await until("it follows", () => running.stderr.includes("following"));
+  await until("the import follows changes", () => running.stderr.includes("following"));
   await source.put("plain/b", "2");
   await until("the change is copied", async () => (await read("plain/b")).value === "2");
   running.signal("SIGINT");

@@ -52,7 +52,10 @@ test.skipIf(!hasScript)("with data in a pipe, the password comes from the termin
   const closed = once(child, "close");
   let shown = "";
   child.stdout.on("data", (text: Buffer) => (shown += text.toString()));
-  await until("it asks", () => shown.includes("the password of root: ") || child.exitCode !== null);
+  await until(
+    "the prompt appears",
+    () => shown.includes("the password of root: ") || child.exitCode !== null,
+  );
   child.stdin.write("pw\r");
   expect(await closed).toEqual([0, null]);
   expect(shown).not.toContain("pw");

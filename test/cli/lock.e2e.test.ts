@@ -83,10 +83,10 @@ describe("lock", () => {
     expect(stderr).toContain('the lock "l5" is held by another owner; wait longer with --wait');
     // An interrupted waiter must remove its key from the queue.
     const waiter = fixture.start(["lock", "l5", "--wait", "forever", "--", "pwd"]);
-    await until("two want it", async () => (await countOf("l5")) === 2);
+    await until("the lock has a waiter", async () => (await countOf("l5")) === 2);
     waiter.signal("SIGINT");
     expect(await waiter.ended).toMatchObject({ code: 130, stdout: "" });
-    await until("one is left", async () => (await countOf("l5")) === 1);
+    await until("the waiter has left", async () => (await countOf("l5")) === 1);
     holder.signal("SIGTERM");
     expect((await holder.ended).code).toBe(143);
     expect(await countOf("l5")).toBe(0);
@@ -184,7 +184,7 @@ describe("lease", () => {
     expect(shown).toMatchObject({ id: granted["id"], ttl_ms: 60_000, keys: ["leased"] });
     expect(shown["left_ms"]).toBeLessThan(60_000);
     // Retried, because the response's remaining TTL already excludes the renewal's commit time.
-    await until("a renewal extends it", async () => {
+    await until("a renewal extends the lease", async () => {
       const renewed = printed(await fixture.call(["lease", "renew", id]));
       return Number(renewed["left_ms"]) > Number(shown["left_ms"]);
     });
@@ -219,11 +219,14 @@ describe("lease", () => {
     const { id, running } = await until("a lease is kept alive", async () => {
       const { id } = printed(await fixture.call(["lease", "grant", "5s"]));
       const running = fixture.start(["lease", "keep-alive", String(id)]);
-      await until("it renews or fails", () => running.stdout !== "" || running.stderr !== "");
+      await until(
+        "keep-alive renews or fails",
+        () => running.stdout !== "" || running.stderr !== "",
+      );
       return running.stdout.includes("ttl_ms") && { id, running };
     });
     const begun = performance.now();
-    await until("it has outlived its time", () => performance.now() - begun > 5_500);
+    await until("the original TTL has passed", () => performance.now() - begun > 5_500);
     expect((await fixture.call(["lease", "get", String(id)])).code).toBe(0);
     running.signal("SIGINT");
     expect(await running.ended).toMatchObject({ code: 130, stderr: "" });

@@ -68,7 +68,7 @@ test("replace waits for the new member to catch up, and prints its progress", as
   expect(unknown.stderr).toContain("n4 is not a member: start it with --join");
   await fixture.call(["member", "add", "n4", n4.peerUrl, "--learner"]);
   const replacing = fixture.start(["member", "replace", "n1", "n4"], { terminal: true });
-  await until("it says what it waits for", () => /to be started/.test(replacing.stderr));
+  await until("replace prints its progress", () => /to be started/.test(replacing.stderr));
   n4.start();
   const { code, stdout } = await replacing.ended;
   expect({ code, stdout }).toEqual({ code: 0, stdout: "n4 has replaced n1\n" });
@@ -100,7 +100,7 @@ test("the client fails over from a removed node, which status shows as removed",
   const { cluster } = fixture;
   const gone = cluster.member("n1");
   printed(await fixture.call(["member", "remove", "n1"]));
-  await until("n1 knows", () => gone.process.messages("error").length > 0);
+  await until("n1 logs its removal", () => gone.process.messages("error").length > 0);
   const set = printed(await fixture.call(["put", "color", "blue"]));
   expect(set).toMatchObject({ value: "blue" });
   const { stdout } = await fixture.call(["status"]);

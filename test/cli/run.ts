@@ -55,7 +55,7 @@ export class CliProcess {
 
   /** Waits until standard output contains the text. */
   async printed(text: string): Promise<void> {
-    await until(`it prints ${text}`, () => this.stdout.includes(text));
+    await until(`the command prints ${text}`, () => this.stdout.includes(text));
   }
 
   signal(name: NodeJS.Signals): void {
@@ -72,7 +72,7 @@ export class CliProcess {
     const { stdout } = this.#child;
     stdout.pause();
     this.#child.once("exit", () => stdout.resume());
-    await until("it prints something", () => stdout.readableLength > 0);
+    await until("the command prints something", () => stdout.readableLength > 0);
   }
 
   async kill(): Promise<void> {

@@ -96,7 +96,7 @@ test("prints one document in a pipe", async () => {
 
 test("exits on q, and restores the terminal", async () => {
   const args = ["top", "--endpoints", cluster.members[0]?.url ?? ""];
-  await until("it shows HEALTHY", async () => {
+  await until("top shows HEALTHY", async () => {
     const { code, stdout } = await quorate(args, { terminal: true, input: "q" });
     expect(code).toBe(0);
     expect(stdout.endsWith("\u001b[?25h\u001b[?1049l")).toBe(true);

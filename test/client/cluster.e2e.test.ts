@@ -91,7 +91,7 @@ test("the client fails over to another node after MEMBER_REMOVED", async () => {
   // timeout.
   await client.cluster.transfer("n1");
   await client.cluster.remove("n1");
-  await until("n1 knows", () => gone.process.messages("error").length > 0);
+  await until("n1 logs its removal", () => gone.process.messages("error").length > 0);
   const fresh = clientOf({ endpoints: [gone.url, ...others] });
   expect(await fresh.put("k", "v")).toMatchObject({ version: 1 });
   const alone = clientOf({ endpoints: [gone.url], timeoutMs: 1_000 });

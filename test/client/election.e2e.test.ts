@@ -39,7 +39,10 @@ async function leadersOf(election: string) {
 
 function untilQueued(length: number): Promise<unknown> {
   const queue = { prefix: `locks/${encodeURIComponent(name)}/` };
-  return until("all wait", async () => (await fixture.client.count(queue)) === length);
+  return until(
+    "all candidates are queued",
+    async () => (await fixture.client.count(queue)) === length,
+  );
 }
 
 test("the next candidate leads after a resignation, and observers see each leader", async () => {
@@ -59,7 +62,7 @@ test("the next candidate leads after a resignation, and observers see each leade
   expect(await client.txn({ compare: [alice.guard] })).toMatchObject({ succeeded: false });
   await sees("bob");
   await bob[Symbol.asyncDispose]();
-  await until("nobody leads", () => seen.at(-1) === null);
+  await until("there is no leader", () => seen.at(-1) === null);
   observed.close();
   await reading;
   // Joining the queue must not notify observers. There may be a null between two leaders.
@@ -95,7 +98,7 @@ test("a campaign survives an outage, unless no node was ever reachable", async (
   let hasEnded = false;
   const campaign = election.campaign("alice").finally(() => (hasEnded = true));
   const gaveUpAt = performance.now() + 2_500; // Waits for more than twice the client's timeout.
-  await until("a call would have failed", () => performance.now() > gaveUpAt);
+  await until("the call timeout has passed", () => performance.now() > gaveUpAt);
   expect(hasEnded).toBe(false);
   await proxy.listen(port);
   await (await campaign).resign(LONG_TIMEOUT);
@@ -112,7 +115,7 @@ test("a candidate's first campaign survives an outage, and then wins", async () 
   await untilQueued(2);
   proxy.close();
   const gaveUpAt = performance.now() + 2_000;
-  await until("a call would have failed", () => performance.now() > gaveUpAt);
+  await until("the call timeout has passed", () => performance.now() > gaveUpAt);
   expect(hasEnded).toBe(false);
   await proxy.listen(Number(new URL(endpoint).port));
   await alice.resign();
@@ -128,12 +131,14 @@ test("observers do not see a dead candidate that is first in the queue", async (
   const waiting = client.election(name).campaign("bob");
   await untilQueued(3);
   await alice.resign();
-  await until("nobody leads", () => early.observed.value === null);
+  await until("there is no leader", () => early.observed.value === null);
   const late = await leadersOf(name);
   expect(late.observed.value).toBeNull();
   await client.delete(deadKey);
   const bob = await waiting;
-  await until("bob is seen", () => [early, late].every(({ seen }) => seen.at(-1) !== null));
+  await until("both observers see a leader", () =>
+    [early, late].every(({ seen }) => seen.at(-1) !== null),
+  );
   expect(early.seen.map((leader) => leader?.candidate)).toEqual(["alice", undefined, "bob"]);
   expect(late.seen.map((leader) => leader?.candidate)).toEqual([undefined, "bob"]);
   await bob.resign();

@@ -44,12 +44,12 @@ class Example {
   }
 
   async printed(line: string): Promise<void> {
-    await until(`it prints: ${line}`, () => this.lines.includes(line));
+    await until(`the example prints: ${line}`, () => this.lines.includes(line));
   }
 
   /** Waits until this is the latest line of output. Earlier matching lines do not count. */
   async shows(line: string): Promise<void> {
-    await until(`its last line is: ${line}`, () => this.lines.at(-1) === line);
+    await until(`the last line is: ${line}`, () => this.lines.at(-1) === line);
   }
 
   signal(name: NodeJS.Signals): void {
@@ -93,7 +93,7 @@ test("service-discovery: instances see each other join, leave and fail", async (
 
 test("fenced-lock: the write of a process that was paused for too long is refused", async () => {
   const late = new Example("fenced-lock", ["0"], [STOP]);
-  await until("it has the lock", () => late.lines.length === 1);
+  await until("the example has the lock", () => late.lines.length === 1);
   const next = new Example("fenced-lock", ["0"]);
   await next.printed("written");
   expect(await next.end()).toBe(0);
@@ -111,7 +111,10 @@ test("configuration-reload: a valid configuration is applied, an invalid one ign
   const example = new Example("configuration-reload");
   await example.shows('configuration: {"logLevel":"info","workers":8}');
   await fixture.client.put(key, "{");
-  await until("it ignores that", () => example.lines.at(-1)?.includes("is ignored") === true);
+  await until(
+    "the invalid value is ignored",
+    () => example.lines.at(-1)?.includes("is ignored") === true,
+  );
   await fixture.client.put(key, '{"logLevel":"debug"}');
   await example.shows('configuration: {"logLevel":"debug","workers":4}');
   await fixture.client.delete(key);

@@ -58,7 +58,7 @@ test("500 increments are each applied once when the leader is killed", async () 
     }
   };
   const workers = Promise.all(Array.from({ length: 8 }, work));
-  await until("150 increments", () => values.length >= 150);
+  await until("150 increments are done", () => values.length >= 150);
   await killForTest(cluster, leader);
   await workers;
   expect(values.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 500 }, (_, at) => at + 1));
@@ -79,7 +79,10 @@ test("a write whose response is lost is retried, and applied once", async () => 
   expect(await client.increment("lossy")).toMatchObject({ value: 1 });
   proxy.dropResponses("");
   const second = client.increment("lossy");
-  await until("it is applied", async () => (await fixture.client.get("lossy"))?.value === "2");
+  await until(
+    "the write is applied",
+    async () => (await fixture.client.get("lossy"))?.value === "2",
+  );
   proxy.close();
   expect(await second).toMatchObject({ value: 2, version: 2 });
   expect(await fixture.client.get("lossy")).toMatchObject({ value: "2" });

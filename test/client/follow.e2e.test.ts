@@ -48,7 +48,7 @@ test("followPrefix is stale during an outage, and catches up afterwards", async 
   const values = () => Array.from(followed.value.values(), ({ value }) => value).join();
   expect(values()).toBe("1");
   proxy.close();
-  await until("it is stale", () => followed.isStale);
+  await until("the value is stale", () => followed.isStale);
   // Writes through the watched node, so that it has applied them when the watch resumes.
   const direct = clientOf({ endpoints: fixture.client.endpoints.slice(0, 1) });
   await direct.delete(key);
@@ -56,7 +56,7 @@ test("followPrefix is stale during an outage, and catches up afterwards", async 
   await direct.put(`${prefix}c`, "3");
   expect(values()).toBe("1");
   await proxy.listen(Number(new URL(endpoint).port));
-  await until("it is current again", () => !followed.isStale);
+  await until("the value is current again", () => !followed.isStale);
   expect(values()).toBe("2,3");
 });
 

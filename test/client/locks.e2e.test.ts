@@ -37,7 +37,7 @@ afterAll(() => fixture.end());
 
 async function elapse(ms: number): Promise<void> {
   const end = performance.now() + ms;
-  await until("time passes", () => performance.now() > end, 2 * ms + 1_000);
+  await until("the delay has elapsed", () => performance.now() > end, 2 * ms + 1_000);
 }
 
 describe("leases", () => {
@@ -57,7 +57,10 @@ describe("leases", () => {
     const older = await keep(name);
     const newer = await keep(`${name}/newer`);
     await newer.stop();
-    await until("its key is gone", async () => (await client.get(`${name}/newer`)) === null);
+    await until(
+      "the lease's key is deleted",
+      async () => (await client.get(`${name}/newer`)) === null,
+    );
     expect(await failureOf(newer.lease.renew())).toMatchObject({ code: "LEASE_NOT_FOUND" });
     // Without renewals the older lease would have expired first.
     const { lease } = older;
@@ -175,10 +178,10 @@ describe("locks", () => {
       const { items } = await client.list({ prefix: `locks/${name}/` });
       return items.map(({ value }) => value);
     };
-    await until("another one waits", async () => (await queuedOwners()).length === 2);
+    await until("a second client is queued", async () => (await queuedOwners()).length === 2);
     const before = await queuedOwners();
     await killForTest(cluster, follower);
-    await until("its queue key is replaced", async () => {
+    await until("the queue key is replaced", async () => {
       const now = await queuedOwners();
       return now.length === 2 && now.join() !== before.join();
     });
@@ -195,9 +198,9 @@ describe("locks", () => {
       const { items } = await client.list({ prefix: `locks/${name}/` });
       return items.find(({ key }) => key !== held.guard.key);
     };
-    await until("it waits", async () => (await waiter()) !== undefined);
+    await until("the waiter is queued", async () => (await waiter()) !== undefined);
     const entered = await waiter();
-    await until("it asks again", async () => ((await waiter())?.version ?? 0) > 1);
+    await until("the waiter repeats its request", async () => ((await waiter())?.version ?? 0) > 1);
     await held.release();
     const lock = await waiting;
     expect(lock.token).toBe(entered?.createRevision);
@@ -219,7 +222,7 @@ describe("locks", () => {
     const dead = clientOf({ endpoints: [endpoint] });
     const waiting = failureOf(dead.lock(name, options));
     const queue = { prefix: `locks/${name}/` };
-    await until("it waits", async () => (await client.count(queue)) === 2);
+    await until("the waiter is queued", async () => (await client.count(queue)) === 2);
     proxy.cut("");
     await until("only the holder is left", async () => (await client.count(queue)) === 1);
     await dead.close();
@@ -233,7 +236,7 @@ describe("locks", () => {
     const reason = new Error("enough");
     const waiting = client.lock(name, { ttlMs: 120_000, waitMs: 60_000, signal: stop.signal });
     const found = { prefix: `locks/${name}/` };
-    await until("another one waits", async () => (await client.count(found)) === 2);
+    await until("a second client is queued", async () => (await client.count(found)) === 2);
     stop.abort(reason);
     await expect(waiting).rejects.toBe(reason);
     await until("only the holder is left", async () => (await client.count(found)) === 1);
@@ -258,7 +261,7 @@ test("after a lost response, a client deletes its old key before it waits again"
   const waiter = clientOf({ endpoints: [endpoint] });
   proxy.dropResponses("");
   const waiting = waiter.lock(name, { ttlMs: 600_000, waitMs: 600_000 });
-  await until("it holds the lock unknowingly", async () => {
+  await until("the lost request holds the lock", async () => {
     const { items } = await client.list({ prefix: `locks/${name}/` });
     return items.some(({ version }) => version > 1);
   });
@@ -279,7 +282,7 @@ describe("lock loss", () => {
     const aborted = abortTimeOf(lock);
     const revision = async () => (await other.get(lock.guard.key))?.modRevision ?? 0;
     const first = await revision();
-    await until("it is renewed", async () => (await revision()) > first);
+    await until("the lock is renewed", async () => (await revision()) > first);
     expect(lock.signal.aborted).toBe(false);
     injectFault();
     const next = await other.lock(name, { ttlMs: 5_000, waitMs: 20_000 });

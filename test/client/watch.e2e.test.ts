@@ -132,7 +132,7 @@ class PairWriter {
     // Raises the target further than needed, so that a write is in flight during the test's next
     // step.
     this.#target = target + 5;
-    await until(`${pairs} more pairs`, () => this.written >= target);
+    await until(`${pairs} more pairs are written`, () => this.written >= target);
   }
 
   async stop(): Promise<number> {
@@ -175,7 +175,7 @@ test("no event is lost or repeated when the leader and the watched node are kill
   await killForTest(cluster, reading);
   await writer.more(30);
   const pairs = await writer.stop();
-  await until("all events", () => found.length >= 2 * pairs);
+  await until("all events arrive", () => found.length >= 2 * pairs);
   const wanted = Array.from({ length: pairs }, (_, at) => [`a=${at}`, `b=${at}`]).flat();
   const received = found.map((event) =>
     event.type === "put" ? `${event.key}=${event.value}` : "",

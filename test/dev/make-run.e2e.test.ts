@@ -42,7 +42,10 @@ describe.skipIf(toolMissing !== null)(
       expect(await make(running, "start")).toBe("error: every node is running");
       expect(await make(running, "start", `NODE=${killed}`)).toBe(`error: ${killed} is running`);
       const url = `http://127.0.0.1:${running.clientPort + Number(killed.slice(1)) - 1}/readyz`;
-      await until("it is ready", async () => (await fetch(url).catch(() => null))?.ok === true);
+      await until(
+        "the node is ready",
+        async () => (await fetch(url).catch(() => null))?.ok === true,
+      );
     });
 
     test("a port in use gives a one-line error, and leaves no node running", async () => {
@@ -82,7 +85,7 @@ describe.skipIf(toolMissing !== null)(
       expect(await make(running, "add-node")).toMatch(/^n4 is joining at /);
       const members = `http://127.0.0.1:${running.clientPort + 1}/v1/cluster/members/n4`;
       await until(
-        "n4 votes",
+        "n4 is a voter",
         async () => ((await (await fetch(members)).json()) as { role: string }).role === "voter",
       );
       const n1 = running.nodes().find((line) => line.includes("--name n1 "));

@@ -34,7 +34,7 @@ const faults: Readonly<Record<string, Fault>> = {
   pause: async (_cluster, { container }) => {
     // With cgroup v1, freezing a busy process sometimes fails.
     const isPaused = () => container.pause().then(() => true, isNotFrozen);
-    await until("it is paused", isPaused);
+    await until("the container is paused", isPaused);
     await sleep(1_500);
     await container.unpause();
   },

@@ -18,7 +18,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
    * have stalled since `next` was elected, at which point their stall count was `stalls`.
    */
   async function expectToFollow(node: DockerNode, next: DockerNode, stalls: number) {
-    const status = await until("it knows a leader", async () => {
+    const status = await until("the node knows a leader", async () => {
       const found = await node.status();
       return found.leader !== null && found;
     });
@@ -61,7 +61,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
 
     await old.start();
     const reads = async () => (await old.get("k")) === "after";
-    await until("the killed one reads what it missed", reads);
+    await until("the killed node has caught up", reads);
     await expectToFollow(old, next, stalls);
   });
 
@@ -72,12 +72,12 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     const next = await cluster.leader(cluster.others(old));
     await next.put("k", "while it was away");
     const hasSteppedDown = async () => (await old.status()).role !== "leader";
-    await until("it no longer thinks that it leads", hasSteppedDown);
+    await until("the old leader steps down", hasSteppedDown);
     expect(await old.get("k", "2s")).toBeNull();
 
     await cluster.plug(old);
     const reads = async () => (await old.get("k")) === "while it was away";
-    await until("it reads what it missed", reads);
+    await until("the node has caught up", reads);
     await expectToFollow(old, next, stalls);
   });
 

@@ -39,7 +39,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
       HostConfig: { ReadonlyRootfs: true },
     });
     const isHealthy = async () => (await container.inspect()).State.Health?.Status === "healthy";
-    await until("it is healthy", isHealthy);
+    await until("the container is healthy", isHealthy);
     await container.stop();
     expect((await container.inspect()).State.ExitCode).toBe(0);
   });
@@ -49,7 +49,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     onTestFinished(() => hosts.remove());
     await hosts.start(IMAGE);
     const isWritten = async () => (await hosts.quorate("put", "k", "v")).code === 0;
-    await until("the hosts take writes", isWritten);
+    await until("the cluster accepts writes", isWritten);
     const nodes = parseJsonLines(await hosts.quorate("status"));
     expect(nodes.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
   });
@@ -75,7 +75,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     expect(await stays.quorate("member", "remove", old.name)).toMatchObject({ code: 0 });
     for (const node of cluster.others(old)) await votersAre(node, names);
     const knowsRemoval = async () => (await old.quorate("get", "k")).code !== 0;
-    await until("the removed one is told so, and answers no more", knowsRemoval);
+    await until("the removed node refuses requests", knowsRemoval);
     await cluster.remove(old);
     expect(await stays.quorate("member", "remove", "n5")).toMatchObject({ code: 0 });
     await votersAre(

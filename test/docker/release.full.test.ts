@@ -103,7 +103,7 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
     const isWritten = async () => {
       return (await machine.exec(["quorate", "put", "greeting", "hello"])).exitCode === 0;
     };
-    await until("the service takes writes", isWritten);
+    await until("the service accepts writes", isWritten);
     await until("there is a backup", async () =>
       (await runInContainer("ls /mnt/backups")).endsWith("backup"),
     );

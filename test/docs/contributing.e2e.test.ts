@@ -30,7 +30,7 @@ test.skipIf(toolMissing !== null).each(commands)("%s", async (command) => {
     });
   }
   if (command.includes("--inspect")) {
-    await until("it waits for a debugger", () => output.includes("Debugger listening"));
+    await until("the process waits for a debugger", () => output.includes("Debugger listening"));
   } else {
     const [code] = (await closed) as [number | null];
     expect(code, output).toBe(0);

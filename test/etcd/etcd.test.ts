@@ -22,10 +22,7 @@ beforeAll(async () => {
   // A new cluster needs about a second to confirm that all members support these commands.
   const body = JSON.stringify({ key: "eA==", ignore_lease: true });
   const isKnown = async () => (await fetch(`${url}/v3/kv/put`, { method: "POST", body })).status;
-  await until(
-    "there is no key x, and nothing else is wrong",
-    async () => (await isKnown()) === 400,
-  );
+  await until("a read of x fails with 400", async () => (await isKnown()) === 400);
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 beforeEach(() => {
@@ -82,14 +79,14 @@ describe("a watch", () => {
     await client.call(KV.method.put, { key: bytes("w/1"), value: bytes("b") });
     await client.call(KV.method.deleteRange, { key: bytes("w/1") });
     const events = () => watch.received.flatMap((each) => each.events);
-    await until("three events", () => events().length === 3);
+    await until("three events arrive", () => events().length === 3);
     expect(events().map(({ type, kv, prevKv }) => [type, text(kv), text(prevKv)])).toEqual([
       [0, "a", null],
       [0, "b", "a"],
       [1, "", "b"],
     ]);
     watch.send({ requestUnion: { case: "cancelRequest", value: { watchId: 0n } } });
-    await until("it is canceled", () => watch.received.at(-1)?.canceled === true);
+    await until("the watch is canceled", () => watch.received.at(-1)?.canceled === true);
   });
 
   test("reports stream progress after all earlier events", async () => {
@@ -100,7 +97,7 @@ describe("a watch", () => {
     await watch.response(1);
     const put = await client.call(KV.method.put, { key: bytes("p"), value: bytes("1") });
     watch.send({ requestUnion: { case: "progressRequest", value: {} } });
-    await until("progress", () => watch.received.at(-1)?.watchId === -1n);
+    await until("a progress event arrives", () => watch.received.at(-1)?.watchId === -1n);
     const revision = "header" in put ? (put.header?.revision ?? 0n) : 0n;
     expect(watch.received.at(-1)?.header?.revision).toBeGreaterThanOrEqual(revision);
     expect(watch.received.flatMap(({ events }) => events)).toHaveLength(1);
@@ -117,7 +114,7 @@ describe("a watch", () => {
     }
     watch.send({ requestUnion: { case: "progressRequest", value: {} } });
     const isProgress = ({ watchId }: { watchId: bigint }) => watchId === -1n;
-    await until("progress", () => watch.received.some(isProgress));
+    await until("a progress event arrives", () => watch.received.some(isProgress));
     const before = watch.received.slice(0, watch.received.findIndex(isProgress));
     expect(before.flatMap(({ events }) => events)).toHaveLength(101);
   });
@@ -128,7 +125,7 @@ describe("a watch", () => {
     watch.send({ requestUnion: { case: "createRequest", value: createRequest } });
     await watch.response(0);
     const { revision } = headerOf(await client.call(KV.method.put, { key: bytes("busy") }));
-    const told = await until("progress", () => watch.received[1] ?? null);
+    const told = await until("a progress event arrives", () => watch.received[1] ?? null);
     expect(told).toMatchObject({ watchId: 0n, events: [], header: { revision } });
   });
 
@@ -230,7 +227,7 @@ describe("a watch from a past revision", () => {
     }
     watch.stream.uncork();
     const events = () => watch.received.flatMap((each) => each.events);
-    await until("all events", () => events().length === 8 + 8 + 8 + 8 + 8);
+    await until("all events arrive", () => events().length === 8 + 8 + 8 + 8 + 8);
     const { received } = watch;
     expect(received.filter(({ fragment }) => fragment).length).toBeGreaterThan(1);
     for (const [at, { fragment, watchId }] of received.entries()) {
@@ -286,7 +283,7 @@ test("a client can wait for a lock that was acquired before the last compaction"
   const next = client.open(Lock.method.lock).send({ name });
   next.stream.end();
   const queue = { key: bytes("old/"), rangeEnd: bytes("old0") };
-  await until("the next one waits, or has failed", async () => {
+  await until("the next client waits or fails", async () => {
     const { count } = (await client.call(KV.method.range, queue)) as { count: bigint };
     return count === 2n || next.status !== null;
   });
@@ -332,7 +329,7 @@ test("the npm package etcd3 can read, write, watch and lock", async () => {
   const watcher = await etcd.watch().prefix("npm/").create();
   watcher.on("put", ({ value }) => seen.push(value.toString()));
   await etcd.put("npm/b").value("2");
-  await until("the event", () => seen.length === 1);
+  await until("the event arrives", () => seen.length === 1);
   await watcher.cancel();
   const result = await etcd.lock("npm/lock").do(() => "held");
   expect(result).toBe("held");

@@ -82,7 +82,7 @@ export class RpcStream<In extends DescMessage, Out extends DescMessage> {
 
   /** Resolves to the response with this zero-based index. */
   async response(at: number): Promise<MessageShape<Out>> {
-    return until(`response ${at}`, () => this.received[at] ?? null);
+    return until(`response ${at} arrives`, () => this.received[at] ?? null);
   }
 }
 

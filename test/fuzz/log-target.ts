@@ -16,7 +16,7 @@ const MIB = 1024 * 1024;
 export function assertRecovers(input: Uint8Array): boolean {
   const found = recoverLog([{ sequence: SEGMENT, read: () => input }]);
   if (found.kind === "problem") {
-    assert(/^[\x20-\x7e]{10,200}$/.test(found.line), "a problem is told in one line");
+    assert(/^[\x20-\x7e]{10,200}$/.test(found.line), "a problem is one line");
     return false;
   }
   const { hardState, base, entries, next } = found;

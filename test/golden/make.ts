@@ -90,11 +90,11 @@ async function write(node: GoldenName, path: string, request: Omit<Step, "path">
 async function replaceMember(nodes: GoldenNodes): Promise<void> {
   nodes.start("n4", { join: clientUrl("n1") });
   await nodes.ready();
-  await until("n4 votes", async () => {
+  await until("n4 is a voter", async () => {
     const { body } = await call(`${clientUrl("n4")}/v1/status`);
     return body["voters"] instanceof Array && body["voters"].includes("n4");
   });
-  await until("that is through", async () => {
+  await until("the membership change is complete", async () => {
     const { body } = await call(`${clientUrl("n1")}/v1/cluster`);
     return body["changing"] === false;
   });
@@ -104,7 +104,7 @@ async function replaceMember(nodes: GoldenNodes): Promise<void> {
 
 /** Waits until all remaining nodes have applied the same entries. */
 async function settled(): Promise<void> {
-  await until("all have the same", async () => {
+  await until("all nodes have converged", async () => {
     const statuses = await Promise.all(KEPT.map((name) => call(`${clientUrl(name)}/v1/status`)));
     const seen = statuses.map(({ body: { log, voters, digest } }) => {
       return JSON.stringify([log, voters, digest], ["0", "1", "2", "last", "applied", "commands"]);
@@ -123,7 +123,7 @@ async function make(folder: string, target: string): Promise<void> {
     await replaceMember(nodes);
     for (const name of KEPT) await write(name, "/v1/admin/snapshot", { method: "POST" });
     await runSteps(LATER);
-    await until("a key has ended by itself", async () => {
+    await until("a key has expired", async () => {
       return (await call(`${clientUrl("n1")}/v1/kv/expired`)).status === 404;
     });
     await runSteps([put("last", "of all")]);

@@ -122,7 +122,7 @@ test("a request that is reset before its end writes nothing", async () => {
   });
   // The ping acknowledgement shows that all earlier frames were processed.
   connection.send({ type: Type.ping, payload: Buffer.alloc(8) });
-  await until("the ping is answered", () =>
+  await until("the ping is acknowledged", () =>
     connection.frames.some(({ type }) => type === Type.ping),
   );
   connection.socket.destroy();

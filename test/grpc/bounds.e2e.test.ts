@@ -114,7 +114,7 @@ describe("a connection is closed if it floods the node with", () => {
       if (!connection.send(...frames)) await sleep(1);
     }
     connection.socket.resume();
-    await until("it is closed", () => connection.isClosed);
+    await until("the connection is closed", () => connection.isClosed);
     await expectServed();
   });
 });
@@ -131,7 +131,7 @@ test("a connection stays open after it cancels thousands of calls", async () => 
   }
   connection.send({ type: Type.ping, payload: Buffer.alloc(8) });
   const isAcknowledged = () => connection.frames.some(({ type }) => type === Type.ping);
-  await until("the ping is answered, or the connection closed", () => {
+  await until("the ping is acknowledged, or the connection closes", () => {
     return isAcknowledged() || connection.isClosed;
   });
   expect(isAcknowledged()).toBe(true);
@@ -149,7 +149,7 @@ test("an HPACK bomb is refused", async () => {
   ]);
   for (let at = 0; at < 200; at++) connection.send({ ...call(2 * at + 1), payload });
   const ENHANCE_YOUR_CALM = 11;
-  await until("all are refused", () => connection.resets(ENHANCE_YOUR_CALM) === 200);
+  await until("all streams are refused", () => connection.resets(ENHANCE_YOUR_CALM) === 200);
   await expectServed();
 });
 
@@ -160,7 +160,7 @@ test("calls beyond the stream limit are refused, and other clients are still ser
     if (!connection.send(...calls)) await sleep(1);
   }
   const REFUSED_STREAM = 7;
-  await until("some are refused", () => connection.resets(REFUSED_STREAM) > 0);
+  await until("some streams are refused", () => connection.resets(REFUSED_STREAM) > 0);
   await expectServed();
 });
 
@@ -201,12 +201,12 @@ test("incomplete requests are refused when they use too much memory", async () =
     Array.from({ length: 50 }, () => client.open(KV.method.put)),
   );
   for (const { stream } of calls) stream.write(part);
-  await until("one is refused", () =>
+  await until("one call is refused", () =>
     calls.some(({ status }) => status?.code === Code.resourceExhausted),
   );
   // Disconnect the remaining calls in mid-request.
   for (const end of cleanups.splice(0)) end();
-  await until("their memory is free", async () => {
+  await until("the memory is released", async () => {
     const metrics = await (await fetch(`${node.url}/metrics`)).text();
     return /^quorate_request_memory_bytes 0$/m.test(metrics);
   });
@@ -238,9 +238,9 @@ test("a watch ends when its client disconnects abruptly", async () => {
     const metrics = await (await fetch(`${node.url}/metrics`)).text();
     return Number(/^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec(metrics)?.[1]);
   };
-  await until("it has begun", async () => (await watches()) === 1);
+  await until("the watch has started", async () => (await watches()) === 1);
   connection.socket.destroy();
-  await until("it has ended", async () => (await watches()) === 0);
+  await until("the watch has ended", async () => (await watches()) === 0);
 });
 
 test("a node shuts down even if a client keeps its connection open", async () => {

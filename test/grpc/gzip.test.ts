@@ -40,7 +40,7 @@ test("many highly compressible puts all succeed", async () => {
     open(KV.method.put, { key, value: document(MIB) }),
   );
   for (const call of calls) expect(await call.ended()).toMatchObject({ code: Code.ok });
-  await until("their memory is released", () => memory.bytes === 0);
+  await until("the memory is released", () => memory.bytes === 0);
 });
 
 test("a request may consist of several gzip members", async () => {
@@ -73,7 +73,7 @@ test("a watch accepts a highly compressible request, and its events are compress
   const requestUnion = { case: "createRequest", value: { key, rangeEnd } };
   const watch = open(Watch.method.watch, { requestUnion });
   await watch.response(0);
-  await until("its reservation is released", () => memory.bytes < 30_000);
+  await until("the reservation is released", () => memory.bytes < 30_000);
   const value = document(50_000);
   // A busy node leaves an event uncompressed.
   for (let at = 1; !watch.frames.flags.includes(true); at++) {

@@ -78,7 +78,7 @@ export class RawConnection {
     await once(socket, "connect");
     socket.write(PREFACE);
     connection.send({ type: Type.settings });
-    await until("the settings of the server", () => connection.frames.length > 0);
+    await until("the server's SETTINGS arrive", () => connection.frames.length > 0);
     connection.send({ type: Type.settings, flags: Flag.ack });
     return connection;
   }

@@ -56,10 +56,10 @@ test("no response is sent after the server destroys its connections", async () =
   onTestFinished(() => client.close());
   const call = client.open(Health.method.check).send({});
   call.stream.end();
-  await until("it is asked", () => isCalled);
+  await until("the handler is called", () => isCalled);
   server.destroyConnections();
   resolve({ status: 1 });
-  await until("the call is over", () => call.stream.closed);
+  await until("the call has ended", () => call.stream.closed);
   expect([call.status, call.received]).toEqual([null, []]);
 });
 
@@ -97,7 +97,10 @@ test("a call whose headers expand beyond the limit is reset", async () => {
   call(1, remembered);
   await until("the first call has begun", () => begun === 1);
   call(3, Buffer.alloc(100, 0x80 | 62));
-  await until("the second is decided", () => begun + connection.resets(ENHANCE_YOUR_CALM) === 2);
+  await until(
+    "the second call starts or is reset",
+    () => begun + connection.resets(ENHANCE_YOUR_CALM) === 2,
+  );
   expect(begun).toBe(1);
 });
 
@@ -129,11 +132,11 @@ async function nonReadingCall(responseBytes: number) {
 test("a stream whose responses are not read handles no more requests", async () => {
   const { connection, memory, sendRequests, handled } = await nonReadingCall(200_000);
   sendRequests(1, 1);
-  await until("the response waits", () => handled() === 1);
+  await until("the first request is handled", () => handled() === 1);
   sendRequests(1, 1_000);
   await until("the requests are counted", () => memory.bytes > 300_000);
   connection.socket.destroy();
-  await until("its memory is free", () => memory.bytes === 0);
+  await until("the memory is released", () => memory.bytes === 0);
   expect(handled()).toBe(1);
 });
 
@@ -154,7 +157,10 @@ test.for([
     const prefix = Buffer.alloc(5);
     prefix.writeUInt32BE(message.length, 1);
     connection.send({ ...data, payload: prefix }, ...Array<Frame>(message.frames).fill(data));
-    await until("it is counted", () => memory.bytes >= message.frames * data.payload.length);
+    await until(
+      "the message is counted",
+      () => memory.bytes >= message.frames * data.payload.length,
+    );
   },
 );
 

@@ -61,7 +61,7 @@ async function expectConverged(): Promise<void> {
   const places = three();
   const leader = await cluster.leader();
   for (const place of places) {
-    await until(`${place.name} has all on record`, async () => {
+    await until(`${place.name} knows all addresses`, async () => {
       const { body } = await call(`${place.url}/v1/cluster`);
       const members = body["members"] as { peer_url: string; client_url: string | null }[];
       const urls = members.map(({ peer_url, client_url }) => [peer_url, client_url]);

@@ -22,7 +22,7 @@ test("all nodes agree on one leader", async () => {
     const statuses = await Promise.all(cluster.members.map((member) => member.status()));
     return statuses.every((status) => status?.leader === leader.name) && statuses;
   };
-  const statuses = await until("all agree", everyoneAgrees);
+  const statuses = await until("all nodes agree on a leader", everyoneAgrees);
   expect(new Set(statuses.map((status) => status?.term)).size).toBe(1);
   expect(statuses.filter((status) => status?.role === "leader")).toHaveLength(1);
 });
@@ -52,7 +52,7 @@ describe.each(["n1", "n2", "n3"])("through %s", (name) => {
     const leader = await cluster.leader();
     const find = async () => (await call(`${cluster.member(name).url}/v1/status`)).headers;
     const known = async () => (await find())["quorate-leader"] === leader.url;
-    await until(`${name} knows where clients find the leader`, known);
+    await until(`${name} knows the leader's client URL`, known);
   });
 
   test("a client that disables forwarding is redirected to the leader", async () => {
@@ -74,7 +74,7 @@ test("a follower that is paused for a second does not start an election", async 
     return follower.process.messages("info").filter((line) => line.includes("candidate last="));
   };
   // If the leader stalls too, the follower is right to campaign, and the pause proves nothing.
-  const campaigns = await until("a pause during which the leader runs", async () => {
+  const campaigns = await until("a pause without a leader stall", async () => {
     const stalls = await countStalls([leader]);
     const earlier = candidacies().length;
     follower.process.signal("SIGSTOP");

@@ -57,7 +57,7 @@ test("the audit log records user, action, result and revision, and no secrets", 
   await call(`${node.url}/v1/tokens/${id}`, { method: "DELETE", headers: root });
   await call(`${node.url}/keys/secret/`);
 
-  const lines = await until("the last line", () => {
+  const lines = await until("the last line is logged", () => {
     const all = wholeLines(path).map((line) => JSON.parse(line) as Record<string, string>);
     return all.at(-1)?.["result"] === "AUTH_REQUIRED" ? all : null;
   });
@@ -99,7 +99,7 @@ test("unauthenticated requests are logged at a limited rate, and drops are count
   for (let i = 0; i < 20; i += 1) await Promise.all(Array.from({ length: 10 }, () => ask()));
   await ask(basic("root", "root"));
   type Line = { readonly user: string | null; readonly omitted?: number };
-  const lines = await until("the line of a user is there", () => {
+  const lines = await until("the user's line is logged", () => {
     const all = wholeLines(path).slice(1);
     const found = all.map((line) => JSON.parse(line) as Line);
     return found.at(-1)?.user === "root" ? found : null;
@@ -148,9 +148,13 @@ test("with --audit-failure refuse, every write is logged even under heavy output
   const success = [1, 2, 3].map((at) => ({ request_put: { key: btoa(`hidden${at}${long}`) } }));
   const txn = () => call(`${node.url}/v3/kv/txn`, { method: "POST", body: { compare, success } });
   // These transactions log more than the buffer holds.
-  for (let at = 0; at < 6; at++) await until("it is done", async () => (await txn()).status < 300);
-  await until("all is written", async () => (await call(`${node.url}/keys/end/`)).status === 200);
-  await until("the last line", () => readFileSync(path, "utf8").includes('"key":"end"'));
+  for (let at = 0; at < 6; at++)
+    await until("the txn succeeds", async () => (await txn()).status < 300);
+  await until(
+    "a request succeeds",
+    async () => (await call(`${node.url}/keys/end/`)).status === 200,
+  );
+  await until("the last line is logged", () => readFileSync(path, "utf8").includes('"key":"end"'));
   expect(readFileSync(path, "utf8").match(/hidden/g)).toHaveLength(18);
 });
 
@@ -160,9 +164,9 @@ test("no line is lost when the file is rotated, or when the node stops", async (
   const path = join(folder, "audit.jsonl");
   const node = await nodeWith({ "audit-log": path });
   await put(node, "before", "1");
-  await until("its line is there", () => readFileSync(path, "utf8").includes("before"));
+  await until("the line is logged", () => readFileSync(path, "utf8").includes("before"));
   renameSync(path, `${path}.1`);
-  await until("a new file", () => existsSync(path));
+  await until("a new file exists", () => existsSync(path));
   const keys = Array.from({ length: 500 }, (_, at) => `after-${at}-`);
   const written: string[] = [];
   const writing = keys.map(async (key) => {
@@ -182,7 +186,7 @@ test("with --audit-failure refuse, requests fail while the log cannot be written
   const node = await nodeWith({ "audit-log": "/dev/full", "audit-failure": "refuse" });
   // The first request triggers the write error.
   await call(`${node.url}/keys/a/`);
-  const refused = await until("a refusal", async () => {
+  const refused = await until("a write is refused", async () => {
     const reply = await call(`${node.url}/keys/a/`, { method: "PUT", body: { value: "1" } });
     return reply.status === 503 ? reply : null;
   });
@@ -200,5 +204,5 @@ test("a rate-limited client gets 429 with Retry-After, and health checks pass", 
   expect(refused[0]?.body).toMatchObject({ code: "TOO_MANY_REQUESTS", retryable: true });
   // Health checks are exempt from the rate limit.
   expect((await fetch(`${node.url}/livez`)).status).toBe(200);
-  await until("its turn again", async () => (await ask()).status === 200);
+  await until("the rate limit resets", async () => (await ask()).status === 200);
 });

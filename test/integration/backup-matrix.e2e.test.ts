@@ -61,8 +61,8 @@ async function scheduled(place: string): Promise<Buffer> {
   const process = source.start({ "backup-to": place, "backup-every": "1s", "backup-keep": 1 });
   const made = () => process.messages("info").filter((line) => line.startsWith("backup to "));
   const target = await openTarget(place);
-  await until("there were two backups", () => made().length >= 2);
-  return until("one is left", async () => {
+  await until("two backups were made", () => made().length >= 2);
+  return until("only one backup is left", async () => {
     const [only, ...others] = await target.list();
     if (only === undefined || others.length > 0) return null;
     // The next backup may replace it meanwhile.

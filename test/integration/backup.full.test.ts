@@ -182,7 +182,7 @@ test("a recovered survivor forms a cluster of one, isolated from its former peer
     "election-ms": ELECTION_MS,
   });
   onTestFinished(() => alone.kill());
-  await until("it is ready", () => survivor.isReady());
+  await until("the node is ready", () => survivor.isReady());
   const after = await json(survivor, "/v1/admin/hash");
   expect(after["hash"]).toBe(before["hash"]);
   // Clients may have seen revisions that the survivor lacks, so all old revisions are refused.
@@ -193,7 +193,7 @@ test("a recovered survivor forms a cluster of one, isolated from its former peer
 
   // The abandoned members form their own cluster, without the survivor.
   for (const other of others) other.start();
-  await until("they have a leader", async () => {
+  await until("the others have a leader", async () => {
     const statuses = await Promise.all(others.map((other) => other.status()));
     return statuses.some((status) => status?.role === "leader");
   });
@@ -211,7 +211,7 @@ test("new nodes can join a recovered member that was not a founder", async () =>
   if (founder === undefined) throw new Error("none");
   const survivor = await cluster.createJoiner("n2");
   survivor.start();
-  await until("it is ready", () => survivor.isReady());
+  await until("the node is ready", () => survivor.isReady());
   // Writes more than fits into one append, so that the joining node sees the old configuration
   // first.
   for (let at = 0; at < 8; at++) await put(survivor, `large/${at}`, "x".repeat(700_000));
@@ -219,10 +219,10 @@ test("new nodes can join a recovered member that was not a founder", async () =>
   const flags = ["--name", survivor.name, "--data-dir", survivor.dataDir];
   expect((await quorate(["recover", ...flags, LOSS])).code).toBe(0);
   survivor.start({}, ["join"]);
-  await until("it leads alone", () => survivor.isReady());
+  await until("the survivor is ready", () => survivor.isReady());
   const joiner = await cluster.createJoiner("n3");
   joiner.start();
-  await until("the other one is ready", () => joiner.isReady());
+  await until("the joining node is ready", () => joiner.isReady());
   await put(joiner, "after", "all");
   expect(await get(survivor, "after")).toBe("all");
   expect((await get(joiner, "large/7")).length).toBe(700_000);

@@ -42,12 +42,12 @@ describe("three nodes", () => {
     await member.process.waitForLog(
       /^recovery is complete, up to entry \d+: this node votes and counts/,
     );
-    await until("it is ready", () => member.isReady());
+    await until("the node is ready", () => member.isReady());
     const [gone] = cluster.members.filter((other) => other !== member);
     await gone?.kill();
     // The first write may still go to the killed leader, and have an unknown outcome.
     const isWritten = () => put(member, "with two", "of three").then(Boolean, () => null);
-    await until("two are enough", isWritten);
+    await until("two nodes commit a write", isWritten);
     gone?.start();
     await cluster.ready();
   }
@@ -67,7 +67,7 @@ describe("three nodes", () => {
     // The peers have recorded the new incarnation, so the next restart is a normal one.
     await wiped.kill();
     const again = wiped.start();
-    await until("it is ready again", () => wiped.isReady());
+    await until("the node is ready again", () => wiped.isReady());
     expect(again.warnings()).toEqual([]);
   });
 
@@ -77,7 +77,7 @@ describe("three nodes", () => {
     await follower.stop();
     cpSync(follower.dataDir, copy, { recursive: true });
     follower.start();
-    await until("it is ready", () => follower.isReady());
+    await until("the node is ready", () => follower.isReady());
     for (let i = 0; i < 10; i++) await put(follower, `k${i}`, "after the copy");
     await Promise.all(cluster.members.map((member) => member.kill()));
     follower.wipe();
@@ -103,7 +103,7 @@ describe("three nodes", () => {
     leader.start();
     await process.waitForLog(/^the data directory is empty, but this node has run before/);
     const end = performance.now() + 4 * ELECTION_MAX_MS;
-    await until("there could have been an election", () => performance.now() > end);
+    await until("an election timeout has passed", () => performance.now() > end);
     expect((await leader.status())?.role).not.toBe("leader");
     stopped.start();
     await expectRecovered(wiped);
@@ -134,7 +134,7 @@ describe("three nodes", () => {
     // Once the first segment is deleted, the log cannot replace the lost snapshots.
     const hasOldLog = () => filesOf(damaged, /^wal-0+1\.log$/).length > 0;
     await until("there are snapshots", () => filesOf(damaged, /\.snap$/).length > 1);
-    await until("the beginning of the log is gone", () => !hasOldLog());
+    await until("the first segment is deleted", () => !hasOldLog());
     await damaged.kill();
     const snapshots = filesOf(damaged, /\.snap$/);
     flip(snapshots.pop() as string, 0.5);
@@ -161,8 +161,8 @@ describe("three nodes", () => {
       /^snapshot-\S+ is damaged on disk \(.*\): it is being rewritten from memory/,
     );
     await process.waitForLog(/^snapshot-\S+ was replaced: nothing was lost/);
-    await until("the damaged one is gone", () => !snapshots().includes(older as string));
-    await until("it is ready", () => node.isReady());
+    await until("the damaged snapshot is removed", () => !snapshots().includes(older as string));
+    await until("the node is ready", () => node.isReady());
     expect(process.warnings()).toEqual([]);
     expect(await get(node, "key/0")).toBe("300");
     expect(await node.status()).toMatchObject({ in_doubt: false, scrub: { damages: 1 } });
@@ -175,13 +175,13 @@ describe("three nodes", () => {
     for (let i = 1; i <= 300; i++) await put(leader, `key/${i % 20}`, String(i));
     const process = late.start();
     await process.waitForLog(/^snapshot \d+ installed/);
-    await until("it is ready", () => late.isReady());
+    await until("the node is ready", () => late.isReady());
     for (let i = 281; i <= 300; i++) expect(await get(late, `key/${i % 20}`)).toBe(String(i));
 
     // The received snapshot is durable.
     await late.kill();
     late.start();
-    await until("it is ready again", () => late.isReady());
+    await until("the node is ready again", () => late.isReady());
     expect(await get(late, "key/0")).toBe("300");
   });
 

@@ -56,21 +56,24 @@ describe.skipIf(!canInject())("with strace", () => {
     try {
       const hungAt = performance.now();
       const others = cluster.members.filter((member) => member !== leader);
-      await until("it leads no more", async () => (await leader.status())?.role === "follower");
+      await until(
+        "the leader steps down",
+        async () => (await leader.status())?.role === "follower",
+      );
       const roles = () => Promise.all(others.map(async (each) => (await each.status())?.role));
-      await until("another leads", async () => (await roles()).includes("leader"));
+      await until("another node is the leader", async () => (await roles()).includes("leader"));
       expect((await leader.status())?.role).toBe("follower");
-      await until("it is not ready", async () => !(await leader.isReady()));
+      await until("the old leader is not ready", async () => !(await leader.isReady()));
       await writers.more(300);
       // During the hang, the node neither becomes leader again nor causes elections.
       const { term } = await now(others);
-      await until("time passes", () => performance.now() - hungAt > 8 * ELECTION_MS);
+      await until("the delay has elapsed", () => performance.now() - hungAt > 8 * ELECTION_MS);
       expect((await now(others)).term).toBe(term);
       expect((await leader.status())?.role).toBe("follower");
     } finally {
       await injector.detach();
     }
-    await until("the disk works again, and so does the node", () => leader.isReady());
+    await until("the node is ready again", () => leader.isReady());
     await writers.more(100);
     await expectNoLostWrites();
   });

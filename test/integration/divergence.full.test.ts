@@ -29,7 +29,7 @@ async function waitForQuarantine(member: Member): Promise<void> {
     const answer = await staleRead(member).catch(() => null);
     return answer?.code === "CORRUPT";
   };
-  await until(`${member.name} is found out`, isCorrupt);
+  await until(`${member.name} is quarantined`, isCorrupt);
 }
 
 function othersThan(member: Member): readonly Member[] {
@@ -45,9 +45,9 @@ async function expectQuarantined(member: Member): Promise<void> {
   const ready = await fetch(`${member.url}/readyz?verbose`);
   expect(await ready.text()).toMatch(/^\[-\] same-state: this node's state differs/m);
   // A node that has just started reports no role until it has caught up.
-  await until("it follows", async () => (await member.status())?.role === "follower");
+  await until("the node is a follower", async () => (await member.status())?.role === "follower");
   const errors = () => member.process.messages("error");
-  await until("it says so in its log", () => errors().some((line) => LINE.test(line)));
+  await until("the divergence is logged", () => errors().some((line) => LINE.test(line)));
 }
 
 async function expectServing(members: readonly Member[]): Promise<void> {
@@ -146,6 +146,6 @@ test("without a majority digest, divergence is logged but no node is quarantined
 
   third.start();
   await waitForQuarantine(victim);
-  await until("the third is ready", () => third.isReady());
+  await until("the third node is ready", () => third.isReady());
   expect((await staleRead(leader)).status).toBe(200);
 });

@@ -83,7 +83,7 @@ test("a cluster grows from one member to three, recovers, moves a member and shr
   await until("the learner serves", async () => (await member("list", {}, b)).ok);
   expect(await b.readiness()).toBe(503);
   await second.waitForLog(/established TCP streaming connection with remote peer/);
-  await until("it is promoted", async () => (await member("promote", { ID })).ok);
+  await until("the learner is promoted", async () => (await member("promote", { ID })).ok);
   await b.ready();
 
   // This member has the same name as another member, and is promoted automatically.
@@ -110,7 +110,7 @@ test("a cluster grows from one member to three, recovers, moves a member and shr
   });
   await b.ready();
 
-  await until("it has removed itself", async () => (await member("remove", { ID }, b)).ok);
+  await until("the member removes itself", async () => (await member("remove", { ID }, b)).ok);
   expect((await second.exited).code).toBe(0);
   expect(JSON.stringify(second.lines)).toContain("has been permanently removed from the cluster");
   expect((await member("list", { linearizable: true })).members).toHaveLength(2);

@@ -72,7 +72,7 @@ test("600 increments apply exactly once across three leader kills and a restart"
   const responses: Responses = new Map();
   const tasks = Array.from({ length: TASKS }, (_, task) => count(task, responses));
   for (const killAt of [100, 250, 400]) {
-    await until(`${killAt} are counted`, () => responses.size >= killAt);
+    await until(`${killAt} increments are done`, () => responses.size >= killAt);
     const leader = await cluster.leader();
     await leader.kill();
     leader.start();
@@ -86,7 +86,7 @@ test("600 increments apply exactly once across three leader kills and a restart"
   await expectReplays(first, someOf(responses, 5));
   await expectConflicts("task-0-0");
 
-  await until("the counting is in snapshots", () => cluster.members.every(hasSnapshots));
+  await until("all nodes have snapshots", () => cluster.members.every(hasSnapshots));
   await Promise.all(cluster.members.map((member) => member.kill()));
   for (const member of cluster.members) member.start();
   await cluster.ready();
@@ -106,7 +106,7 @@ test("a node restored from a snapshot replays responses to writes that it missed
   }
   const process = late.start();
   await process.waitForLog(/^snapshot \d+ installed/);
-  await until("it is ready", () => late.isReady());
+  await until("the node is ready", () => late.isReady());
   await expectReplays(late, someOf(responses, 20));
   await expectConflicts("missed-1");
 

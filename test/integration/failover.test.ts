@@ -13,7 +13,7 @@ afterEach(() => cluster[Symbol.asyncDispose]());
 
 test("writes continue and none is lost when the leader is killed under load", async () => {
   const leader = await cluster.leader();
-  const { term } = await until("it responds", () => leader.status());
+  const { term } = await until("the leader responds", () => leader.status());
   const writers = new Writers(cluster.members, sized(16, 64));
   onTestFinished(() => writers.stop());
   const count = sized(100, 500);
@@ -30,5 +30,5 @@ test("writes continue and none is lost when the leader is killed under load", as
   await writers.more(count);
   await writers.stop();
   for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
-  expect((await until("it responds", () => leader.status())).term).toBeGreaterThan(term);
+  expect((await until("the leader responds", () => leader.status())).term).toBeGreaterThan(term);
 });

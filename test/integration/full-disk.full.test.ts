@@ -19,13 +19,13 @@ test("a node over its lowered quota accepts writes again after deletes", async (
   node.start({ "disk-quota-bytes": 16 * MIB });
   await cluster.ready();
   const add = () => call(keyUrl(node, "new"), { method: "POST", body: { value: "v" } });
-  await until("what adds is refused", async () => (await add()).status === 507);
+  await until("puts are refused", async () => (await add()).status === 507);
   for (let i = 0; i < 20; i++) await call(keyUrl(node, `key${i}`), { method: "DELETE" });
   const { body } = await call(`${node.url}/v1/status`);
   const { revision } = body;
   // Without a compaction, deleted values would stay on disk for some minutes.
   await call(`${node.url}/v1/admin/compact`, { method: "POST", body: { revision } });
-  await until("there is room again", async () => (await add()).status < 300);
+  await until("puts succeed again", async () => (await add()).status < 300);
 });
 
 describe.skipIf(!canMount())("three nodes with small disks (needs root)", () => {
@@ -70,7 +70,7 @@ describe.skipIf(!canMount())("three nodes with small disks (needs root)", () => 
   }
 
   async function canWrite(): Promise<void> {
-    await until("there is room again", async () => {
+    await until("puts succeed again", async () => {
       const url = keyUrl(anyMember(0), "again");
       return (await call(url, { method: "POST", body: { value: LARGE } })).status === 200;
     });
@@ -95,14 +95,16 @@ describe.skipIf(!canMount())("three nodes with small disks (needs root)", () => 
 
   test("nodes restart, delete and recover after other files fill the disk", async () => {
     for (let i = 0; i < 5; i++) await put(anyMember(i), `key${i}`, LARGE);
-    await until("all have a reserve", () => disks.every((disk) => disk.freeBytes < 55 * MIB));
+    await until("all nodes have a reserve file", () =>
+      disks.every((disk) => disk.freeBytes < 55 * MIB),
+    );
     for (const disk of disks) disk.fill();
     await remove(keyUrl(anyMember(0), "key0"));
     await Promise.all(cluster.members.map((member) => member.kill()));
     for (const member of cluster.members) member.start();
     await cluster.ready();
     await remove(keyUrl(anyMember(0), "key1"));
-    await until("what adds is refused", async () => {
+    await until("puts are refused", async () => {
       const reply = await call(keyUrl(anyMember(1), "new"), {
         method: "POST",
         body: { value: "v" },
@@ -119,7 +121,7 @@ describe.skipIf(!canMount())("three nodes with small disks (needs root)", () => 
     const [disk] = disks;
     disk?.fill();
     for (const [at] of cluster.members.entries()) {
-      await until("what adds is refused", async () => {
+      await until("puts are refused", async () => {
         const url = keyUrl(anyMember(at), "new");
         return (await call(url, { method: "POST", body: { value: "v" } })).status === 507;
       });

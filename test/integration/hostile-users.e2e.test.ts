@@ -116,7 +116,7 @@ test("values are not queued for an election observer that stops reading", async 
   observed.stream.pause();
   for (let at = 0; at < 20; at++) await proclaim();
   observed.stream.resume();
-  await until("the last value is told", () => observed.received.at(-1)?.kv?.version === 21n);
+  await until("the last value arrives", () => observed.received.at(-1)?.kv?.version === 21n);
   expect(observed.received.length).toBeLessThan(10);
 });
 
@@ -230,7 +230,7 @@ test("long-running calls cannot exhaust memory with large requests", async () =>
   while (calls.length < 40 && !calls.at(-1)?.code) calls.push(await observe());
   expect([calls[0]?.code, calls.at(-1)?.code]).toEqual([Code.ok, Code.resourceExhausted]);
   for (const { stream } of calls) stream.close(constants.NGHTTP2_CANCEL);
-  await until("there is room again", async () => (await observe()).code === Code.ok);
+  await until("a new call is accepted", async () => (await observe()).code === Code.ok);
 });
 
 test("an empty password never authenticates, even after it is set", async () => {
@@ -264,7 +264,7 @@ test("a starting node serves no data before it has loaded its users", async () =
   await member?.kill();
   member?.start();
   const seen = new Set<number>();
-  await until("a stranger is refused", async () => {
+  await until("an anonymous client is refused", async () => {
     for (const path of ["/keys/a/?", "/v1/admin/backup?", "/v1/kv?prefix=&"]) {
       const reply = await ask(`${path}consistency=stale`).catch(() => null);
       if (reply !== null) seen.add(reply.status);

@@ -44,7 +44,7 @@ test("a node that cannot join reports the reason in its log and its responses", 
   const n2 = await cluster.createJoiner("n2");
   const process = n2.start({ join: [nobody, n1.peerUrl, n2.url].join(",") });
   const isAsked = () => process.messages("info").some((line) => line.includes("this node itself"));
-  await until("it has asked all of them", isAsked);
+  await until("the node has tried all members", isAsked);
   const reply = await call(keyUrl(n2, "k"));
   expect(reply.status).toBe(503);
   const waiting = "waiting for a member to accept this node";
@@ -70,7 +70,7 @@ test("both the leader and an unreachable new member log a warning", async () => 
   await n2.process.waitForLog(/^no leader has reached this node: can the others reach /);
   await n1.process.waitForLog(/^n2 has been silent for 10 s/);
   const toldAt = performance.now();
-  await until("two more seconds go by", () => performance.now() > toldAt + 2_000);
+  await until("two more seconds have passed", () => performance.now() > toldAt + 2_000);
   expect(n2.process.warnings()).toEqual([
     `no leader has reached this node: can the others reach ${peerUrl}?`,
   ]);
@@ -93,7 +93,7 @@ test("joining a cluster with authentication requires an operator's token", async
   expect((await stranger.start().exited).code).toBe(1);
   expect(stranger.process.messages("fatal").at(-1)).toContain("with --join-token");
   const node = stranger.start({ "join-token": token });
-  await until("it is a voter", async () => {
+  await until("n2 is a voter", async () => {
     return (await client.cluster.members()).some(
       ({ name, role }) => name === "n2" && role === "voter",
     );
@@ -111,7 +111,7 @@ test("a joining node serves no data before it has received the users", async () 
   const n2 = await cluster.createJoiner("n2", { "join-token": String(made.body["token"]) });
   n2.start();
   const seen = new Set<number>();
-  await until("a stranger is refused", async () => {
+  await until("an anonymous client is refused", async () => {
     const reply = await call(`${keyUrl(n2, "k")}?consistency=stale`).catch(() => null);
     if (reply !== null) seen.add(reply.status);
     return seen.has(401);

@@ -65,7 +65,7 @@ test("leader changes neither expire a key early nor restart its TTL", async () =
     const { body } = await callWithRetry(cluster.running, `/v1/kv/${put.key}`);
     return Number(body["ttl_ms"] ?? 0);
   };
-  await until("some of its time has passed", async () => (await leftMs()) < put.ttlMs - 4_000);
+  await until("part of the TTL has passed", async () => (await leftMs()) < put.ttlMs - 4_000);
   // Stop changing leaders well before the key expires.
   for (let change = 0; change < CHANGES_MAX; change++) {
     const before = await leftMs();
@@ -95,9 +95,9 @@ test("a leader paused for longer than a TTL revokes no live lease (etcd #15247)"
   expect(performance.now() - confirmedAt).toBeGreaterThan(2 * kept.ttlMs);
   paused.process.signal("SIGCONT");
   const follows = async () => (await paused.status())?.role === "follower";
-  await until("the woken node follows", follows);
+  await until("the resumed node is a follower", follows);
   const target = renewer.renewals + 10;
-  await until("the lease is renewed again and again", () => renewer.renewals >= target);
+  await until("the lease is renewed repeatedly", () => renewer.renewals >= target);
   for (const member of cluster.members) {
     const { status, body } = await call(`${member.url}/v1/kv/${kept.key}`);
     expect({ status, body }).toMatchObject({
@@ -107,7 +107,7 @@ test("a leader paused for longer than a TTL revokes no live lease (etcd #15247)"
   }
   await expectFullTtl(renewer, kept);
   const expired = () => watch.messages.filter(({ event }) => event === "expire");
-  await until("both ends were told", () => expired().length >= 2);
+  await until("both expire events arrive", () => expired().length >= 2);
   await watch.close();
   expect(expired().map(({ data }) => data["key"])).toEqual([put.key, kept.key]);
 });

@@ -101,7 +101,7 @@ test("waiters acquire the lock in arrival order across a leader failure", async 
   const tokens = [first.token];
   const waits = owners.map(async (owner, at) => {
     const isNext = async () => (await lockState())["waiting"] === at;
-    await until(`it is the turn of ${owner} to come`, isNext);
+    await until(`${owner} is next to enqueue`, isNext);
     // Every third client waits at the leader, loses its connection, and retries elsewhere.
     const nodes = at % 3 === 0 ? [leader, ...survivors] : survivors;
     // The fourth client crashes while it holds the lock, and neither renews nor releases it.
@@ -112,7 +112,7 @@ test("waiters acquire the lock in arrival order across a leader failure", async 
     expect(await guardedWrite(survivors[0] as Member, held, owner)).toMatchObject({ status: 200 });
     if (!dies) await release(survivors, held.token);
   });
-  await until("all wait", async () => (await lockState())["waiting"] === 5);
+  await until("all clients are queued", async () => (await lockState())["waiting"] === 5);
 
   await leader.process.kill();
   await release(survivors, first.token);
@@ -143,7 +143,7 @@ test("waiters at a stopping node get 503 and leave the queue", async () => {
     ];
   };
   await until("b waits", async () => (await lockState())["waiting"] === 1);
-  await until("so do two clients of etcd", async () => (await keysIn("etcd/")) === 3);
+  await until("two etcd clients wait too", async () => (await keysIn("etcd/")) === 3);
   expect(await follower.stop()).toEqual({ code: 0, signal: null });
   const replies = await Promise.all(waiting);
   expect(replies.map(({ status }) => status)).toEqual([503, 503, 503]);

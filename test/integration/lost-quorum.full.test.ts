@@ -20,9 +20,9 @@ test("no write is acknowledged while two of three nodes are down, and none is lo
 
   await Promise.all([leader.kill(), follower.kill()]);
   const killedAt = performance.now();
-  await until("time passes", () => performance.now() - killedAt > 2 * ELECTION_MAX_MS);
+  await until("the delay has elapsed", () => performance.now() - killedAt > 2 * ELECTION_MAX_MS);
   // A stall of the survivor does not count towards its election timeout.
-  await until("it has no leader", async () => (await survivor.status())?.leader === null);
+  await until("the survivor has no leader", async () => (await survivor.status())?.leader === null);
   expect(writers.acknowledged.filter(({ sentAt }) => sentAt > killedAt)).toEqual([]);
   expect(await survivor.isReady()).toBe(false);
 

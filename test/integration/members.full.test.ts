@@ -96,7 +96,7 @@ test("a node killed during its first start resumes joining, and becomes a voter"
   // Kill it after each stage: it stored its incarnation, became a member, and met its peers.
   for (const file of ["joining.txt", "identity.json", "peers.json"]) {
     n4.start();
-    await until(`there is ${file}`, () => existsSync(join(n4.dataDir, file)));
+    await until(`${file} exists`, () => existsSync(join(n4.dataDir, file)));
     await n4.kill();
   }
   n4.start();
@@ -131,7 +131,7 @@ test("a member is replaced in one step under load", async () => {
   expect(replaced.body).toMatchObject({ changing: false });
   const names = [leader.name, other.name, "n4"].sort().join(" ");
   await waitForMembers(n4, names);
-  await until("it is told that it was removed", () => isRemoved(old));
+  await until("the node learns of its removal", () => isRemoved(old));
   await writers.more(200);
   await writers.stop();
   expect([...writers.failures]).toEqual([]);
@@ -152,7 +152,7 @@ test("removing the leader fails no request elsewhere, and causes no later electi
   });
   expect(removed.status).toBe(200);
   await writers.more(200);
-  await until("it is told that it was removed", () => isRemoved(leader));
+  await until("the node learns of its removal", () => isRemoved(leader));
   const reply = await call(keyUrl(leader, "k"));
   expect(reply.status).toBe(410);
   expect(reply.body).toMatchObject({ code: "MEMBER_REMOVED", outcome: "not_applied" });
@@ -161,7 +161,7 @@ test("removing the leader fails no request elsewhere, and causes no later electi
   const term = await termOf(others);
   expect(term).toBeGreaterThan(0);
   const until3s = performance.now() + 3_000;
-  await until("three seconds go by", () => performance.now() > until3s);
+  await until("three seconds have passed", () => performance.now() > until3s);
   expect(await termOf(others)).toBe(term);
   await writers.stop();
   expect([...writers.failures]).toEqual([]);
@@ -179,7 +179,7 @@ test("a removed member's name can be reused only with a new data directory", asy
   expect(removed.status).toBe(200);
   const left = removed.body["members"] as readonly MemberBody[];
   expect(left.map(({ name }) => name)).toEqual(rest.map(({ name }) => name));
-  await until("it is told that it was removed", () => isRemoved(gone));
+  await until("the node learns of its removal", () => isRemoved(gone));
   expect((await gone.stop()).code).toBe(0);
 
   const again = await cluster.createJoiner(gone.name, { "data-dir": gone.dataDir });
@@ -203,7 +203,7 @@ test("a removal that would lose the quorum fails with UNSAFE_CHANGE", async () =
   const [dead, other] = await cluster.followers();
   if (dead === undefined || other === undefined) throw new Error("no followers");
   await dead.kill();
-  await until("it is noticed", async () => {
+  await until("the leader notices the dead node", async () => {
     const found = (await membersAt(leader)).find(({ name }) => name === dead.name);
     return (found?.last_contact_ms ?? 0) > ELECTION_MS;
   });
@@ -281,7 +281,7 @@ test("a wiped sole founder starts a separate cluster, and can rejoin with --join
   await Promise.all(cluster.members.map((member) => member.kill()));
   founder.wipe();
   founder.start();
-  await until("it is a cluster of its own", () => founder.isReady());
+  await until("the founder forms its own cluster", () => founder.isReady());
   for (let at = 0; at < 9; at++) await put(founder, `stray/${at}`, "v");
   for (const member of [n2, n3]) member.start();
   await cluster.ready();
@@ -337,7 +337,7 @@ test("--join with the data directory of another cluster is ignored and logged", 
   await used.process.waitForLog(
     /--join names nodes of another cluster \(\w+\), but this --data-dir belongs/,
   );
-  await until("it is what it was", () => used.isReady());
+  await until("the node is ready in its own cluster", () => used.isReady());
 });
 
 test("a membership change times out at its deadline while the leader hangs", async () => {

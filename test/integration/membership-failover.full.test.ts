@@ -168,7 +168,7 @@ async function syncProcesses(before: Roles, now: Roles): Promise<void> {
     // The node may have just been restarted, and may not be listening yet.
     const knowsRemoval = async () =>
       (await call(keyUrl(gone, "any")).catch(() => null))?.status === 410;
-    await until(`${name} is told that it was removed`, knowsRemoval, SETTLED_MS);
+    await until(`${name} learns of its removal`, knowsRemoval, SETTLED_MS);
     await gone.kill();
   }
   for (const name of Object.keys(now)) {
@@ -179,7 +179,7 @@ async function syncProcesses(before: Roles, now: Roles): Promise<void> {
     const { members } = await clusterAt(await cluster.leader());
     return members.every(({ joining, keeps_up }) => !joining && keeps_up !== false);
   };
-  await until("all keep up", areAllThere, SETTLED_MS);
+  await until("all members have caught up", areAllThere, SETTLED_MS);
   writers.setNodes(cluster.running);
 }
 
@@ -202,13 +202,12 @@ async function round(number: number): Promise<void> {
 
   const isApplied = textOf(now) === textOf(change.after);
   if (!isApplied) expect(textOf(now), `${what}: not at all`).toBe(textOf(before));
-  if (reported === "done")
-    expect(isApplied, `${what}: the asker was told that it is done`).toBe(true);
-  if (reported === "not_applied") expect(isApplied, `${what}: told that it is not`).toBe(false);
-  count(`told ${reported}, ${isApplied ? "there" : "not there"}`);
+  if (reported === "done") expect(isApplied, `${what}: reported as applied`).toBe(true);
+  if (reported === "not_applied") expect(isApplied, `${what}: reported not applied`).toBe(false);
+  count(`reported ${reported}, ${isApplied ? "applied" : "not applied"}`);
   await syncProcesses(before, now);
   const target = writers.written.length + MORE;
-  await until(`${what}: writes go on`, () => writers.written.length >= target, SETTLED_MS);
+  await until(`${what}: writes continue`, () => writers.written.length >= target, SETTLED_MS);
 }
 
 function count(what: string): void {

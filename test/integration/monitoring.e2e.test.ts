@@ -81,7 +81,7 @@ test("gRPC calls and HTTP requests are counted by status", async () => {
     'quorate_http_requests_total{method="GET",route="/v1/kv/*",code="404"} 1',
   ];
   // A call is counted only when its connection reports that it has ended.
-  await until("all are counted", async () => {
+  await until("all requests are counted", async () => {
     const text = await (await fetch(`${url}/metrics`)).text();
     return lines.every((line) => text.includes(`\n${line}\n`));
   });
@@ -89,7 +89,7 @@ test("gRPC calls and HTTP requests are counted by status", async () => {
 
 test("the overview shows the write rate, and the new leader after a failover", async () => {
   // Rates cover only the last seconds, so a stall could hide a single write.
-  await until("writes are seen", async () => {
+  await until("the overview shows writes", async () => {
     await put(cluster.member("n1"), "k", "v");
     return (await overviewAt(cluster.member("n2"))).rates.writes_per_s > 0;
   });
@@ -118,11 +118,14 @@ test("the overview shows the write rate, and the new leader after a failover", a
   });
   leader.start();
   await cluster.ready();
-  await until("all is well", async () => (await overviewAt(witness)).health.state === "healthy");
+  await until(
+    "the cluster is healthy",
+    async () => (await overviewAt(witness)).health.state === "healthy",
+  );
   // A leader also reports that a member is back, unless it was elected in the meantime.
   const isStartEvent = ({ text }: { readonly text: string }) =>
     text === `${leader.name} has started`;
-  await until("its start is told", async () =>
+  await until("the restart event appears", async () =>
     (await overviewAt(witness)).events.some(isStartEvent),
   );
 });
@@ -167,7 +170,7 @@ describe.skipIf(toolMissing)(toolMissing ? `${toolMissing} is missing` : "Promet
       if (answer === null || !answer.ok) return [];
       return ((await answer.json()) as { data: { result: [] } }).data.result;
     };
-    await until("all are scraped", async () => (await ask("up == 1")).length === 3);
+    await until("all nodes are scraped", async () => (await ask("up == 1")).length === 3);
     // These two alerts depend on the machine's speed, and stay active for minutes after a stall.
     const alerts = 'ALERTS{alertname!~"QuorateSlowDisk|QuorateManyElections"}';
     // Alerts may fire until the first scrapes report a leader.

@@ -19,9 +19,9 @@ afterEach(() => cluster[Symbol.asyncDispose]());
 async function cutOffWithWrite() {
   const old = await cluster.leader();
   cluster.isolate(old);
-  const before = await until("it responds", () => old.status());
+  const before = await until("the leader responds", () => old.status());
   const lost = call(`${keyUrl(old, "k")}?timeout=2s`, { method: "POST", body: { value: "lost" } });
-  const after = await until("it steps down", async () => {
+  const after = await until("the leader steps down", async () => {
     const status = await old.status();
     return status?.role !== "leader" && status;
   });
@@ -35,9 +35,9 @@ test("an isolated leader steps down, and serves neither writes nor reads", async
   for (const member of cluster.members) member.start();
   await cluster.ready();
   await eventually(async () => put(await cluster.leader(), "k", "before"));
-  const { old, lost } = await until("a leader is cut off with a write", cutOffWithWrite);
+  const { old, lost } = await until("an isolated leader has a pending write", cutOffWithWrite);
   const [follower = old] = cluster.members.filter((member) => member !== old);
-  const next = await until("the others elect another", async () => {
+  const next = await until("the others elect a new leader", async () => {
     const found = (await follower.status())?.leader ?? null;
     return found !== old.name && found;
   });
@@ -58,11 +58,14 @@ test("an isolated follower rejoins without an election", async () => {
   const follower = cluster.member("n1");
   const term = (await leader.status())?.term;
   cluster.isolate(follower);
-  await until("it misses its leader", async () => (await follower.status())?.leader === null);
+  await until("the follower has no leader", async () => (await follower.status())?.leader === null);
   await put(leader, "k", "while it was away");
 
   cluster.heal();
-  await until("it follows again", async () => (await follower.status())?.leader === leader.name);
+  await until(
+    "the follower has its leader again",
+    async () => (await follower.status())?.leader === leader.name,
+  );
   expect(await get(follower, "k")).toBe("while it was away");
   expect(await leader.status()).toMatchObject({ role: "leader", term });
 });

@@ -55,7 +55,7 @@ test("a cluster that crashes on a committed entry recovers all earlier writes", 
   const recovered = await quorate([...advice, ...flags]);
   expect(recovered.stderr).toContain(`after entry ${index - 1} of term ${term}`);
   leader.start({}, ["initial-cluster"]);
-  await until("it leads alone", () => leader.isReady());
+  await until("the survivor is ready", () => leader.isReady());
   const joiner = await cluster.createJoiner("n4", { join: leader.url });
   joiner.start();
   await until("the new member is ready", () => joiner.isReady());

@@ -58,7 +58,8 @@ export class NodeReplacement {
     for (const member of joiners) member.start();
     this.members = [...this.members, ...joiners];
     for (const member of this.members) await waitForVoters(member, this.members);
-    for (const member of joiners) await until("it is ready", () => member.isReady(), CHANGE_MS);
+    for (const member of joiners)
+      await until("the node is ready", () => member.isReady(), CHANGE_MS);
     this.writers.setNodes(this.members);
   }
 
@@ -71,7 +72,7 @@ export class NodeReplacement {
     const { status, body } = await call(path, { method: "DELETE", timeoutMs: CHANGE_MS });
     if (status !== 200) throw new Error(`${member.name} stays: ${String(body["error"])}`);
     const knowsRemoval = async () => (await call(keyUrl(member, "any"))).status === 410;
-    await until("it is told that it was removed", knowsRemoval);
+    await until("the node learns of its removal", knowsRemoval);
     this.writers.setNodes(this.members);
     this.endedAt.set(member.name, performance.now());
     const { code } = await member.stop();

@@ -9,7 +9,7 @@ const READY = "ready to serve client requests";
 
 /** The first response to a stale read, ignoring refusals while the node is starting. */
 function firstStaleRead(node: Member) {
-  return until("it serves", async () => {
+  return until("the node serves reads", async () => {
     const reply = await call(`${keyUrl(node, "k")}?consistency=stale`).catch(() => null);
     return reply !== null && reply.status !== 503 && reply;
   });
@@ -43,7 +43,7 @@ test("a restarted node serves its old state, and is ready only once caught up", 
 
   // The node receives the leader's messages, but its own requests are dropped.
   node.proxy.heal();
-  await until("it knows a leader", async () => (await node.status())?.leader);
+  await until("the node knows a leader", async () => (await node.status())?.leader);
   const linearizable = await call(`${keyUrl(node, "k")}?timeout=200ms`);
   expect(linearizable.status).not.toBe(200);
   expect(restarted.messages("info")).not.toContain(READY);

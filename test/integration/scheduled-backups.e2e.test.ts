@@ -49,8 +49,8 @@ test("scheduled backups continue after the node that made them is killed", async
   const leader = await cluster.leader();
   await eventually(() => put(leader, "late", "is there"));
   const before = made(cluster).length;
-  await until("others make more", () => made(cluster).length >= before + 2);
-  await until("old ones are removed", () => files().length === 2);
+  await until("other nodes make backups", () => made(cluster).length >= before + 2);
+  await until("old backups are removed", () => files().length === 2);
   const { body } = await call(`${leader.url}/v1/overview`);
   expect(body["store"]).toMatchObject({ last_backup: expect.stringMatching(/Z$/) });
   const metrics = await fetch(`${leader.url}/metrics`).then((reply) => reply.text());
@@ -65,7 +65,9 @@ test("a failed scheduled backup is logged and retried", async () => {
   const cluster = await start({ "backup-to": place, "backup-every": "1s" }, { size: 1 });
   const { process } = cluster.member("n1");
   const line = /^backup to \S+later failed: EEXIST.*; retrying in 1 s$/;
-  await until("it says so", () => process.messages("warn").some((each) => line.test(each)));
+  await until("the failure is logged", () =>
+    process.messages("warn").some((each) => line.test(each)),
+  );
   const metrics = await fetch(`${cluster.member("n1").url}/metrics`).then((reply) => reply.text());
   expect(metrics).toMatch(/^quorate_backup_last_success_timestamp_seconds 0$/m);
   rmSync(place);

@@ -87,7 +87,7 @@ async function expectServed(): Promise<void> {
 describe("clients that never read", () => {
   test("watches of a busy prefix use bounded memory, and are eventually closed", async () => {
     const reader = new WatchClient([node], "/v1/watch?prefix=busy/");
-    await until("the reader watches", () => reader.messages.length > 0);
+    await until("the reader's watch has started", () => reader.messages.length > 0);
     // Each watch has a different filter, so that none shares encoded events with another.
     for (const prefix of ["b", "bu", "bus", "busy", "busy/"]) {
       for (const events of ["put", "put,delete", "put,expire"]) {
@@ -104,9 +104,9 @@ describe("clients that never read", () => {
     expect(memory() - before).toBeLessThan(GROWTH_MAX_BYTES);
     await expectServed();
     const puts = () => reader.messages.filter(({ event }) => event === "put");
-    await until("the reader is told everything", () => puts().length === 640);
+    await until("the reader has all events", () => puts().length === 640);
     const stalled = 2 * watchLimits.stallMs;
-    await until("those who never read are closed", () => connections() === 0, stalled);
+    await until("the stalled watches are closed", () => connections() === 0, stalled);
     await expectServed();
     await reader.close();
   });
@@ -123,14 +123,14 @@ describe("clients that never read", () => {
     await call(`${node.url}/v1/kv/${name}`, { method: "PUT", body: { value } });
     let most = 0;
     const isFull = async () => (await statusOfRead()) === 503 || connections() < name.length;
-    await until("there is no room for more, or the first watches give way", isFull);
+    await until("the response memory budget is full", isFull);
     for (let round = 0; round < 50; round++) {
       await expectServed();
       most = Math.max(most, memory());
     }
     expect(most - before).toBeLessThan(UNSENT_GROWTH_MAX_BYTES);
     for (const socket of sockets.splice(0)) socket.destroy();
-    await until("their connections are closed", () => connections() === 0);
+    await until("the connections are closed", () => connections() === 0);
     await expectServed();
   });
 
@@ -161,7 +161,7 @@ test("abandoned long polls release their connections", async () => {
   for (let at = 0; at < 200; at++) await connectWithoutReading(poll);
   await until("all have arrived", () => connections() === 200);
   for (const socket of sockets.splice(0)) socket.destroy();
-  await until("their connections are closed", () => connections() === 0);
+  await until("the connections are closed", () => connections() === 0);
   await expectServed();
 });
 
@@ -177,9 +177,9 @@ test("connections beyond the cap are closed, the node stays responsive, and reco
   }
   const beyond = addresses * perAddress - connectionsMax;
   const ended = () => counts.reduce((sum, count) => sum + count(), 0);
-  await until("those beyond are closed", () => ended() >= beyond);
+  await until("the excess connections are closed", () => ended() >= beyond);
   for (const socket of sockets.splice(0)) socket.destroy();
-  await until("the others left", () => connections() === 0);
+  await until("the connections are closed", () => connections() === 0);
   await expectServed();
 });
 

@@ -21,11 +21,11 @@ afterEach(() => cluster[Symbol.asyncDispose]());
 
 test("a single node works alone, and keeps its data", async () => {
   node.start();
-  await until("it is ready", () => node.isReady());
+  await until("the node is ready", () => node.isReady());
   await put(node, "k", "v");
   await node.kill();
   node.start();
-  await until("it is ready", () => node.isReady());
+  await until("the node is ready", () => node.isReady());
   expect(await call(keyUrl(node, "k"))).toMatchObject({ body: { value: "v" } });
 });
 
@@ -46,7 +46,7 @@ test.each(["client-listen", "peer-listen"])("a --%s port in use is fatal", async
 
 test("an etcd client that connects during startup gets a response", async () => {
   node.start();
-  await until("it listens", async () => {
+  await until("the port is open", async () => {
     const probe = connect(Number(new URL(node.url).port), "127.0.0.1");
     const isThere = await once(probe, "connect").then(
       () => true,
@@ -96,7 +96,7 @@ test("HTTP responds with NOT_READY before there is a leader", async () => {
 
 test("on SIGTERM, idle connections are closed while running requests may finish", async () => {
   node.start();
-  await until("it is ready", () => node.isReady());
+  await until("the node is ready", () => node.isReady());
   const port = Number(new URL(node.url).port);
   const silent = connect(port, "127.0.0.1");
   await once(silent, "connect");
@@ -118,7 +118,7 @@ test("on SIGTERM, idle connections are closed while running requests may finish"
 
 test("on SIGTERM, a write that was refused to an etcd client is never applied", async () => {
   node.start();
-  await until("it is ready", () => node.isReady());
+  await until("the node is ready", () => node.isReady());
   const client = new RpcClient(node.url);
   onTestFinished(() => client.close());
   const refused: string[] = [];
@@ -128,17 +128,17 @@ test("on SIGTERM, a write that was refused to an etcd client is never applied", 
       const key = `${count++}`;
       const put = client.open(KV.method.put).send({ key: Buffer.from(key) });
       put.stream.end();
-      await until("an answer, or none", () => put.status !== null || put.stream.destroyed);
+      await until("the put ends or is reset", () => put.status !== null || put.stream.destroyed);
       isOver = put.status?.code !== 0;
       if (isOver && put.status !== null) refused.push(key);
     }
   };
   const workers = Promise.all(Array.from({ length: 50 }, work));
-  await until("they write", () => count > 100);
+  await until("writes are running", () => count > 100);
   expect(await node.stop()).toEqual({ code: 0, signal: null });
   await workers;
   node.start();
-  await until("it is ready", () => node.isReady());
+  await until("the node is ready", () => node.isReady());
   const found = refused.map(async (key) => (await call(`${node.url}/v1/kv/${key}`)).status);
   expect((await Promise.all(found)).filter((status) => status !== 404)).toEqual([]);
 });

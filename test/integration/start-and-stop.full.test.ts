@@ -22,7 +22,7 @@ async function steadyThree() {
 
 test("a new cluster accepts a large lease id as soon as it is ready", async () => {
   const [first] = (await clusterOfThree()).members as [Member];
-  await until("it is ready", () => first.isReady());
+  await until("the node is ready", () => first.isReady());
   await put(first, "k", "v");
   const body = { TTL: 60, ID: String(2n ** 60n) };
   const reply = await call(`${first.url}/v3/lease/grant`, { method: "POST", body });

@@ -75,7 +75,7 @@ test("under systemd, SIGHUP does not stop a node without certificates", async ()
   const { child, exited } = await startSingleNode("the journal of systemd", "service");
   child.kill("SIGHUP");
   const journal = () => readFileSync(join(folder, "journal"), "utf8");
-  await until("it has heard that", () => journal().includes("no certificates to reload"));
+  await until("the signal is logged", () => journal().includes("no certificates to reload"));
   child.kill("SIGTERM");
   expect(await exited).toEqual([0, null]);
 });

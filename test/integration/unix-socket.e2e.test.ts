@@ -28,7 +28,10 @@ async function statusOf(url: string, identity?: Identity): Promise<number> {
 }
 
 const ready = () => {
-  return until("it is ready", async () => (await statusOf("http://localhost/readyz")) === 200);
+  return until(
+    "the node is ready",
+    async () => (await statusOf("http://localhost/readyz")) === 200,
+  );
 };
 
 test("a node reclaims its socket after a kill, and cannot take one that is in use", async () => {

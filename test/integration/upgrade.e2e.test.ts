@@ -69,7 +69,9 @@ test("three version 0.1 nodes are upgraded under load, and no request fails", as
     member.start();
     await cluster.ready();
     const before = [...load.counts];
-    await until("all go on writing", () => load.counts.every((n, i) => n > (before[i] ?? 0)));
+    await until("all writers make progress", () =>
+      load.counts.every((n, i) => n > (before[i] ?? 0)),
+    );
     if (at < 2) expect(await putLarge(member)).toBe(503);
   }
   const [first] = cluster.members as [Member];
@@ -103,7 +105,9 @@ test("a version 0.1 node that joins a newer cluster is refused until it is upgra
   late.start();
   const hasLogged = ({ process }: Member, text: string) =>
     process.messages("error").some((line) => line.includes(text));
-  await until("it logs why", () => hasLogged(late, "than n2 can read: upgrade n2"));
+  await until("the old node logs the reason", () =>
+    hasLogged(late, "than n2 can read: upgrade n2"),
+  );
   await until("the leader logs it too", () => hasLogged(leader, "n2 runs an older version"));
   await late.kill();
   late.program = PROGRAM;

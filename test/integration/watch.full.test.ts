@@ -35,7 +35,7 @@ async function expectEventsMatchHistory(
 ): Promise<void> {
   const { history } = writers;
   const completeTo = history.at(-1)?.revision ?? 0;
-  await until("the last change is told", () => watch.revision >= completeTo);
+  await until("the last event arrives", () => watch.revision >= completeTo);
   await watch.close();
   const kinds = new Set(["put", "delete", "expire"] as const);
   const { messages } = watch;
@@ -63,7 +63,7 @@ test("no event is lost or duplicated when the leader and the serving node die", 
     victim.start();
     await cluster.ready();
   }
-  await until("it was resumed at another node", () => watch.streams > 1);
+  await until("the watch resumes on another node", () => watch.streams > 1);
   await (await cluster.leader()).kill();
   await writers.more(100);
   await writers.stop();
@@ -79,7 +79,7 @@ test("events stay complete and ordered when the serving node installs a snapshot
   const writers = new RecordingWriters([other, leader], WRITERS);
   const watch = watchFrom([serving], 0);
   await writers.more(50);
-  await until("it is told of changes", () => watch.revision > 10);
+  await until("the watch receives events", () => watch.revision > 10);
   serving.process.signal("SIGSTOP");
   await writers.more(1_000);
   serving.process.signal("SIGCONT");
@@ -131,7 +131,7 @@ async function endOfCompaction(): Promise<number> {
     const [revision, ...others] = new Set(statuses.map((status) => status["compact_revision"]));
     return isSmall && others.length === 0 && Number(revision);
   };
-  return until("nothing more is forgotten", revisionAtEnd);
+  return until("compaction has finished", revisionAtEnd);
 }
 
 function storeStatuses(): Promise<Reply["body"][]> {

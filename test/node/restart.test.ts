@@ -12,13 +12,13 @@ function serving() {
   const cluster = new RepairCluster("restart");
   cluster.startAll();
   cluster.write("k", "old");
-  cluster.waitFor("whole", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   for (const { life } of cluster.nodes) life.node.commitRecorder.start();
   const node = cluster.nodes.find((each) => each !== cluster.leader);
   const idle = (ms) => cluster.runUntil(() => false, ms);
   const write = (value) => {
     cluster.write("k", value);
-    cluster.waitFor("applied", () => cluster.read(node, "k") === value);
+    cluster.waitFor("the write is applied", () => cluster.read(node, "k") === value);
   };
   const shutDown = () => {
     let isDone = false;

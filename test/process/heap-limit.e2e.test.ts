@@ -35,7 +35,7 @@ test.each([
       rmSync(folder, { recursive: true, force: true });
     });
     const errors = child.stderr.toArray();
-    const quota = await until("a quota", async () => {
+    const quota = await until("the node reports a quota", async () => {
       const response = await fetch(`http://127.0.0.1:${client}/v1/status`).catch(() => null);
       return response?.ok ? (await response.json()).space.quota : null;
     });

@@ -179,6 +179,6 @@ export function populatedCluster(): {
     assert(cluster.write(key, value), () => cluster.lines.join("\n"));
     acknowledged.set(key, value);
   }
-  cluster.waitFor("all have the same", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   return { disks: cluster.shutDown(), acknowledged };
 }

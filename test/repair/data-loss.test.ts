@@ -10,7 +10,7 @@ function healthyCluster(seed: string): RepairCluster {
   const cluster = new RepairCluster(seed);
   cluster.startAll();
   for (let i = 0; i < 5; i++) cluster.write("key", `value ${i}`);
-  cluster.waitFor("all have the same", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   return cluster;
 }
 
@@ -38,7 +38,7 @@ function clusterAfterLoss(
   if (!lost || !holder || !away) throw new Error("three nodes");
   cluster.network.partition(linksOf(cluster, away));
   const isFollowed = () => cluster.leader !== null && cluster.leader !== away;
-  cluster.waitFor("one of the two leads", isFollowed);
+  cluster.waitFor("one of the other two nodes leads", isFollowed);
   expect(cluster.write("key", "acknowledged by two")).toBe(true);
   lost.stop("power");
   holder.stop("power");
@@ -46,7 +46,7 @@ function clusterAfterLoss(
   else damageLog(lost);
   cluster.network.partition([]);
   lost.start();
-  cluster.waitFor("it is up", () => lost.isUp);
+  cluster.waitFor("the node is up", () => lost.isUp);
   return cluster;
 }
 
@@ -72,7 +72,7 @@ describe.each(["disk", "bit"] as const)(
         expect(cluster.read(absent, "key")).toBe("value 4");
 
         cluster.node(part.stopped).start();
-        cluster.waitFor("all are whole", () => cluster.isConverged);
+        cluster.waitFor("all nodes have converged", () => cluster.isConverged);
         for (const node of cluster.nodes) {
           expect(["acknowledged by two", "too early"]).toContain(cluster.read(node, "key"));
         }
@@ -96,7 +96,7 @@ describe("two of three nodes lose data", () => {
         else damageLog(node);
       }
       cluster.startAll();
-      cluster.waitFor("all are up", () => cluster.nodes.every(({ isUp }) => isUp));
+      cluster.waitFor("all nodes are up", () => cluster.nodes.every(({ isUp }) => isUp));
       expect(cluster.write("key", "never", 20_000)).toBe(false);
       expect([first, second].map((node) => coreOf(node).recovering !== null)).toEqual([true, true]);
       expect(coreOf(third).recovering).toBe(null);
@@ -114,7 +114,7 @@ test("nodes that lose their disks one after another each recover", () => {
     node.lose("disk");
     expect(cluster.write("key", `while ${node.id} was away`)).toBe(true);
     node.start();
-    cluster.waitFor("all are whole", () => cluster.isConverged);
+    cluster.waitFor("all nodes have converged", () => cluster.isConverged);
     expect(cluster.read(node, "key")).toBe(`while ${node.id} was away`);
   }
 });
@@ -132,9 +132,9 @@ function clusterWithCopy(seed: string, id: string): { cluster: RepairCluster; no
   node.stop("power");
   node.copies.make(node.disk);
   node.start();
-  cluster.waitFor("all have the same again", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   expect(cluster.write("key", "acknowledged by all")).toBe(true);
-  cluster.waitFor("all have that", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   return { cluster, node };
 }
 
@@ -144,8 +144,8 @@ describe("a disk is rolled back to an older copy", () => {
     rollBack(node);
     expect(cluster.write("key", "while it was away")).toBe(true);
     node.start();
-    cluster.waitFor("it is in doubt", () => node.isUp && coreOf(node).recovering !== null);
-    cluster.waitFor("all are whole", () => cluster.isConverged);
+    cluster.waitFor("the node is recovering", () => node.isUp && coreOf(node).recovering !== null);
+    cluster.waitFor("all nodes have converged", () => cluster.isConverged);
     expect(cluster.read(node, "key")).toBe("while it was away");
   });
 
@@ -156,7 +156,7 @@ describe("a disk is rolled back to an older copy", () => {
       const [holder, behind] = [cluster.node(part.stopped), cluster.node(part.absent)];
       cluster.network.partition(linksOf(cluster, behind));
       const isFollowed = () => cluster.leader !== null && cluster.leader !== behind;
-      cluster.waitFor("one of the two leads", isFollowed);
+      cluster.waitFor("one of the other two nodes leads", isFollowed);
       expect(cluster.write("key", "acknowledged by two")).toBe(true);
       for (const each of cluster.nodes) if (each !== node) each.stop("power");
       rollBack(node);
@@ -167,7 +167,7 @@ describe("a disk is rolled back to an older copy", () => {
       expect(coreOf(node).recovering).not.toBe(null);
 
       holder.start();
-      cluster.waitFor("all are whole", () => cluster.isConverged);
+      cluster.waitFor("all nodes have converged", () => cluster.isConverged);
       for (const each of cluster.nodes) {
         expect(["acknowledged by two", "too early"]).toContain(cluster.read(each, "key"));
       }

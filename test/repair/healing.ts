@@ -14,18 +14,18 @@ export const intactFiles = must(first ?? null, "three");
 export function expectRecovery(seed: string, damaged: Files): void {
   const cluster = new RepairCluster(seed, [damaged, ...others]);
   cluster.startAll();
-  cluster.waitFor("all are whole", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   expectAll(cluster, usual.acknowledged);
   // Stop n3, so that the next write needs the recovered node.
   cluster.node("n3").stop("power");
   const more = new Map([...usual.acknowledged, ["key1", "one more"]]);
   expect(cluster.write("key1", "one more"), cluster.lines.join("\n")).toBe(true);
   cluster.node("n3").start();
-  cluster.waitFor("all are whole again", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   expectAll(cluster, more);
   const n1 = cluster.node("n1");
   const { scrub } = must(n1.life, "it runs");
-  cluster.waitFor("all of it was read", () => scrub.counters().rounds > 0);
+  cluster.waitFor("a scrub round is complete", () => scrub.counters().rounds > 0);
   expectNoDamage(n1);
 }
 

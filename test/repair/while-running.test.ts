@@ -25,9 +25,9 @@ function running(seed: string): RepairCluster {
   const cluster = new RepairCluster(seed);
   cluster.startAll();
   for (let i = 0; i < 20; i++) cluster.write(`key${i % 4}`, `value ${i}`);
-  cluster.waitFor("all have the same", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   const isOnce = ({ life }: SimNode) => life?.scrub.counters().rounds === 1;
-  cluster.waitFor("each has looked once", () => cluster.nodes.every(isOnce));
+  cluster.waitFor("each node has scrubbed once", () => cluster.nodes.every(isOnce));
   const { now } = cluster.events;
   cluster.runUntil(() => cluster.events.now > now + PAUSE_MS, PAUSE_MS);
   for (const node of cluster.nodes) node.hasFlipped = true;
@@ -49,7 +49,7 @@ function awaitRepair(cluster: RepairCluster, node: SimNode): void {
   cluster.waitFor("the damage is found", () => damagesOf(node) > 0);
   const { scrub } = must(node.life, "it never stopped");
   const { rounds } = scrub.counters();
-  cluster.waitFor("everything was read again", () => scrub.counters().rounds > rounds);
+  cluster.waitFor("another scrub round is complete", () => scrub.counters().rounds > rounds);
   expect(scrub.counters().damages).toBe(1);
   expect(cluster.lines.filter((line) => line.includes('"type":"healed"')).length).toBe(1);
   expectNoDamage(node);
@@ -67,7 +67,7 @@ test(`a running leader or follower repairs a random damaged byte, ${BYTES} times
     try {
       expect(cluster.write("key1", "written meanwhile")).toBe(true);
       awaitRepair(cluster, node);
-      cluster.waitFor("all have the same", () => cluster.isConverged);
+      cluster.waitFor("all nodes have converged", () => cluster.isConverged);
       expect(cluster.nodes.map((each) => cluster.read(each, "key1"))).toEqual(
         cluster.nodes.map(() => "written meanwhile"),
       );
@@ -83,10 +83,10 @@ function expectCleanRestart(cluster: RepairCluster, node: SimNode): void {
   const { lastIndex } = coreOf(node).log;
   node.stop("power");
   node.start();
-  cluster.waitFor("it is up", () => node.isUp);
+  cluster.waitFor("the node is up", () => node.isUp);
   expect(coreOf(node).recovering).toBe(null);
   expect(coreOf(node).log.lastIndex).toBeGreaterThanOrEqual(lastIndex);
-  cluster.waitFor("all are whole", () => cluster.isConverged);
+  cluster.waitFor("all nodes have converged", () => cluster.isConverged);
 }
 
 describe("a crash during repair leaves either detectable damage or all acknowledged data", () => {
@@ -109,7 +109,7 @@ describe("a crash during repair leaves either detectable damage or all acknowled
         submittedAt = cluster.events.now;
         return cluster.lines.some((line) => line.includes('"type":"healed"'));
       };
-      cluster.waitFor("it is healed", isOver);
+      cluster.waitFor("the damage is repaired", isOver);
       // The repair must hold, whichever removals a crash undoes.
       for (let i = 0; i < 200; i++) {
         if (i % 7 === 0) cluster.submit("key3", `afterwards ${i}`);

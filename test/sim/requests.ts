@@ -159,7 +159,7 @@ async function txn(
   const { revision, txn: told } = isReadOnly(whole)
     ? await service.reads.txn(whole, call)
     : await service.write({ type: "txn", ...whole }, call);
-  const { succeeded, results } = must(told, "a transaction tells of itself");
+  const { succeeded, results } = must(told, "a transaction result");
   const out = { succeeded, revision, results: results.map(stepOut) };
   return { outcome: "ok", out };
 }

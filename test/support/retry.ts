@@ -31,5 +31,5 @@ export function callWithRetry(
     const reply = await call(`${node.url}${path}`, options).catch(() => null);
     return reply !== null && reply.status < 500 && { ...reply, attempts };
   };
-  return until(`an answer to ${options.method ?? "GET"} ${path}`, attempt, RETRY_TIMEOUT_MS);
+  return until(`a response to ${options.method ?? "GET"} ${path}`, attempt, RETRY_TIMEOUT_MS);
 }

@@ -99,7 +99,7 @@ export async function startS3(): Promise<S3Server> {
       new PutBucketPolicyCommand({ Bucket: BUCKET, Policy: JSON.stringify(POLICY) }),
     );
     const probe = () => clientOf("quorate").send(new PutObjectCommand(object));
-    await until("it stores objects", () => probe().catch(() => false));
+    await until("the S3 server accepts objects", () => probe().catch(() => false));
   } catch (error) {
     await stop();
     throw error;

@@ -40,7 +40,7 @@ export async function stableCluster(): Promise<Cluster> {
     const newcomers = [await cluster.createJoiner("n2"), await cluster.createJoiner("n3")];
     for (const member of newcomers) member.start();
     await cluster.ready();
-    await until("the newcomers vote", async () => {
+    await until("the new members are voters", async () => {
       const response = await fetch(`${cluster.member("n1").url}/v1/cluster`);
       const { changing, members } = await response.json();
       return !changing && members.filter(({ role }) => role === "voter").length === 3;

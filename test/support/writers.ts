@@ -55,7 +55,7 @@ export class Writers {
     const target = this.count + count;
     // Overshoot, so that writes are still in flight during the test's next step.
     this.runAtFullSpeed(count + 2 * this.#running.length);
-    await until(`${count} more writes`, () => this.count >= target);
+    await until(`${count} more writes are acknowledged`, () => this.count >= target);
   }
 
   /** Runs at full speed for this many more writes. */

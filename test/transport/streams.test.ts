@@ -135,7 +135,7 @@ describe("a stream ends", () => {
       sent: false,
     });
     transport.send(n2, [heartbeatOf(0, 1)]);
-    await until(() => onRefused.mock.calls.length === 1, "told");
+    await until(() => onRefused.mock.calls.length === 1, "the refusal is reported");
     expect(onRefused.mock.calls[0]?.[1]).toBe("REMOVED");
     expect(server.received).toHaveLength(1);
   });

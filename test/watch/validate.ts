@@ -80,7 +80,7 @@ export function validateStream(
   const { completeTo } = stream;
   const missing = expected[at];
   if (completeTo !== undefined && missing !== undefined && missing.revision <= completeTo) {
-    problems.push(`${nameOf(missing)} was never told`);
+    problems.push(`${nameOf(missing)} was never sent`);
   }
   return problems;
 }

@@ -66,7 +66,7 @@ export const leaseRoutes = [
     example: { url: "/v1/leases", body: { id: 7, ttl: 30 } },
     async handle({ service, call, body }) {
       const done = await service.write({ type: "grant", id: body.id ?? 0, ttlMs: body.ttl }, call);
-      const granted = must(done.leases?.[0], "a lease that was granted is told");
+      const granted = must(done.leases?.[0], "a lease that was granted");
       const headers = { ...replayHeaders(done), location: `${LEASES}/${granted.id}` };
       return { ...jsonResponse(serializeLease(service, granted), headers), status: 201 };
     },

@@ -222,7 +222,7 @@ export function decodeLease(source: ByteReader): LeaseChoice {
 
 export function decodeSigned(source: ByteReader): number {
   const isNegative = source.u8();
-  if (isNegative > 1) throw new MalformedError("a number with a strange sign");
+  if (isNegative > 1) throw new MalformedError("a number with an invalid sign");
   const absolute = source.varint();
   if (isNegative === 1 && absolute === 0) throw new MalformedError("a zero with a sign");
   return isNegative === 1 ? -absolute : absolute;

@@ -25,7 +25,7 @@ async function start(folder: string, args: readonly string[], env = {}) {
   onTestFinished(() => void child.kill("SIGKILL"));
   let log = "";
   child.stderr.on("data", (text) => (log += text));
-  await until("it is ready", () => {
+  await until("the node is ready", () => {
     if (child.exitCode !== null) throw new Error(log);
     return log.includes("ready to serve client requests");
   });
@@ -93,7 +93,7 @@ test("a node serves all its addresses, and a survivor can run --force-new-cluste
   const read = async () => (await post(`${own}/v3/kv/range`, { key: pair.key })).body.kvs;
   expect(await read()).toMatchObject([pair]);
   // A new member starts as a learner, and stopping a learner would not break the quorum.
-  await until("the survivor votes", async () => {
+  await until("the survivor is a voter", async () => {
     const member = await (await fetch(`${own}/v1/cluster/members/survivor`)).json();
     return member.role === "voter";
   });

@@ -15,7 +15,7 @@ const writes = "src/service/writes.ts";
 export const clients: readonly Mutation[] = [
   {
     id: "X1-sent-twice",
-    breaks: "A write is forwarded again after a first call that may have arrived.",
+    breaks: "A write is forwarded again although the first call may have arrived.",
     edits: [
       {
         file: writes,
@@ -27,7 +27,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X1-again-after-unknown",
-    breaks: "A write whose fate a snapshot has hidden is proposed again.",
+    breaks: "A write whose outcome is unknown because of a snapshot is proposed again.",
     edits: [
       {
         file: writes,
@@ -39,7 +39,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X3-late-is-not-applied",
-    breaks: "A write that a leader was asked to take is called not applied at the deadline.",
+    breaks: "A write that was sent to a leader is reported as not applied at the deadline.",
     edits: [
       {
         file: writes,
@@ -51,7 +51,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X3-refused-and-done",
-    breaks: "A write that a leader refuses, as too many are under way, gets into the log.",
+    breaks: "A write that a leader refuses as overloaded still enters the log.",
     edits: [
       {
         file: "src/raft/leader.ts",
@@ -63,7 +63,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X3-taken-is-not-applied",
-    breaks: "A write that is in a leader's log is called not applied at the deadline.",
+    breaks: "A write that is in a leader's log is reported as not applied at the deadline.",
     edits: [
       {
         file: writes,
@@ -75,13 +75,13 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X3-unanswered-is-not-applied",
-    breaks: "A write that was sent to a leader that never answered is called not applied.",
+    breaks: "A write whose leader never responded is reported as not applied.",
     edits: [{ file: errors, from: "FORWARD_FAILED: unknown(", to: "FORWARD_FAILED: later(" }],
     tests: ["test/service"],
   },
   {
     id: "X3-skipped-is-lost",
-    breaks: "A write whose place a snapshot has skipped over is called lost.",
+    breaks: "A write whose index is covered by an installed snapshot is reported as lost.",
     edits: [
       {
         file: waiters,
@@ -93,7 +93,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X3-refused-yet-proposed",
-    breaks: "A proposal that was refused as too much goes into the log all the same.",
+    breaks: "A proposal that was refused as too large a backlog still enters the log.",
     edits: [
       {
         file: "src/raft/leader.ts",
@@ -108,7 +108,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X9-answer-of-another-term",
-    breaks: "A write gets the answer of the one that replaced it in its place.",
+    breaks: "A write gets the result of the entry that replaced it.",
     edits: [
       {
         file: waiters,
@@ -120,7 +120,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X9-first-waiter-gets-all",
-    breaks: "Writes that were appended together all get the answer of the first.",
+    breaks: "Writes that were appended together all get the result of the first.",
     edits: [
       {
         file: forward,
@@ -132,7 +132,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X9-old-answer-remembered",
-    breaks: "What is told of a place applied before is the answer to its neighbour.",
+    breaks: "A proposal that was already applied gets the result of a neighboring entry.",
     edits: [
       {
         file: waiters,
@@ -158,7 +158,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X5-conditions-are-ignored",
-    breaks: "Only the first of several conditions is looked at.",
+    breaks: "Only the first of several conditions is checked.",
     edits: [
       {
         file: compare,
@@ -170,7 +170,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X6-version-survives-a-delete",
-    breaks: "A key that was deleted and written again goes on with its old version numbers.",
+    breaks: "A key that was deleted and recreated continues its old version numbers.",
     edits: [
       {
         file: keyspace,
@@ -182,7 +182,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "X6-revision-used-again",
-    breaks: "After a restore the store counts on from its newest key, and repeats revisions.",
+    breaks: "After a restore, the revision continues from the newest key, so revisions repeat.",
     edits: [
       {
         file: snapshotReader,
@@ -197,7 +197,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "R13-compacted-is-read",
-    breaks: "A revision that was forgotten is read as if it were all there.",
+    breaks: "A compacted revision can be read, with incomplete results.",
     edits: [
       {
         file: keyspace,
@@ -221,7 +221,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "D1-restored-state-differs",
-    breaks: "A restored state counts the versions of its keys anew.",
+    breaks: "A restored state resets the versions of its keys.",
     edits: [
       {
         file: kvSnapshot,
@@ -233,7 +233,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "L10-applied-twice",
-    breaks: "Every command is applied twice where a restart replays the log.",
+    breaks: "Every command is applied twice when a restart replays the log.",
     edits: [
       {
         file: "src/raft/log.ts",
@@ -244,7 +244,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "R1-lost-read-is-answered",
-    breaks: "Reads that were lost with the leadership are answered from this node's state.",
+    breaks: "Reads that were pending when leadership was lost are served from local state.",
     edits: [
       {
         file: node,
@@ -256,7 +256,7 @@ export const clients: readonly Mutation[] = [
   },
   {
     id: "L14-busy-is-final",
-    breaks: "A write that finds the leader's log full is refused, though it is soon short again.",
+    breaks: "A write that finds the leader's log full fails instead of being retried.",
     edits: [
       {
         file: writes,

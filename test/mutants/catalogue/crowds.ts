@@ -4,7 +4,7 @@ import type { Mutation } from "../mutation.ts";
 export const crowds: readonly Mutation[] = [
   {
     id: "B1-reads-on",
-    breaks: "A connection is read on while its requests wait for each other.",
+    breaks: "A connection is still read while its pipelined requests are queued.",
     edits: [
       {
         file: "src/net/pipelining.ts",
@@ -16,7 +16,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B2-one-has-all",
-    breaks: "One client can have all connections, watches, backups and room for answers.",
+    breaks: "One client can take all connections, watches, backups and response memory.",
     edits: [
       {
         file: "src/lib/fair-shares.ts",
@@ -28,7 +28,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B2-given-back-twice",
-    breaks: "What a watcher holds is counted on after it was taken, where others hold it, too.",
+    breaks: "Bytes that a watcher shares with others stay counted after it has sent them.",
     edits: [
       {
         file: "src/request/memory.ts",
@@ -40,7 +40,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B2-others-give-way",
-    breaks: "What another client has is given up for one who has too much.",
+    breaks: "Another client's request is evicted for a client that already holds more.",
     edits: [
       {
         file: "src/request/memory.ts",
@@ -64,7 +64,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B5-silence-stays",
-    breaks: "Silent connections at the peer port keep out those that speak.",
+    breaks: "Idle connections at the peer port keep out active ones.",
     edits: [
       {
         file: "src/net/connection-limits.ts",
@@ -76,7 +76,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B5-stranger-stays",
-    breaks: "Connections that ask what anybody may ask keep out those of members.",
+    breaks: "Unauthenticated connections that make a permitted call keep out members.",
     edits: [
       {
         file: "src/transport/peer-server.ts",
@@ -88,7 +88,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B6-backup-without-end",
-    breaks: "A backup that nobody reads keeps all that is replaced meanwhile in memory.",
+    breaks: "An unread backup keeps all versions replaced since its start in memory.",
     edits: [
       {
         file: "src/service/backups.ts",
@@ -100,7 +100,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B7-reads-all",
-    breaks: "All connections that bring something at the same moment are read in one turn.",
+    breaks: "All connections with pending input are read in one turn.",
     edits: [
       {
         file: "src/net/pipelining.ts",
@@ -112,7 +112,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B7-all-at-once",
-    breaks: "All requests that come at the same moment begin in one turn of the event loop.",
+    breaks: "All requests that arrive together start in one turn of the event loop.",
     edits: [
       {
         file: "src/net/pipelining.ts",
@@ -124,7 +124,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B7-all-accepted-at-once",
-    breaks: "All connections of gRPC that came while the node started are set up in one turn.",
+    breaks: "All gRPC connections queued during startup are set up in one turn.",
     edits: [
       {
         file: "src/server/open-gate.ts",
@@ -136,13 +136,13 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B7-all-let-in-at-once",
-    breaks: "All requests that came while the node started are begun in one turn.",
+    breaks: "All requests queued during startup start in one turn.",
     edits: [{ file: "src/server/open-gate.ts", from: "defer(run);", to: "run();" }],
     tests: ["test/server/open-gate.test.ts"],
   },
   {
     id: "B8-page-ends-the-node",
-    breaks: "A request for the API description ends the node if no thread can be started.",
+    breaks: "A request for the OpenAPI document crashes the node if no thread can be started.",
     edits: [
       {
         file: "src/http/documents.ts",
@@ -154,7 +154,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B8-watch-outlives-its-client",
-    breaks: "A watch behind another answer goes on when its connection is closed.",
+    breaks: "A pipelined watch keeps running after its connection is closed.",
     edits: [
       {
         file: "src/net/client.ts",
@@ -166,7 +166,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B11-strangers-fill-the-disk",
-    breaks: "Requests without a password or token write lines to the audit log without bound.",
+    breaks: "Unauthenticated requests write to the audit log without a rate limit.",
     edits: [
       {
         file: "src/server/audit-log.ts",
@@ -178,7 +178,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B2-large-headers-are-kept",
-    breaks: "A stranger sends a few bytes, and the call keeps half a megabyte of headers.",
+    breaks: "An unauthenticated call expands a few bytes to 512 KiB of retained headers.",
     edits: [
       {
         file: "src/http2/hpack.ts",
@@ -190,7 +190,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B2-waiting-calls-buffer-freely",
-    breaks: "A call of gRPC that waits to be let in takes a megabyte that nothing counts.",
+    breaks: "A gRPC call that waits for admission buffers a megabyte that is not counted.",
     edits: [
       {
         file: "src/etcd/inbound-queue.ts",
@@ -202,7 +202,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B2-backlog-is-not-counted",
-    breaks: "A stranger leaves a megabyte of requests in each of thousands of paused calls.",
+    breaks: "Thousands of paused, unauthenticated calls each hold a megabyte of requests.",
     edits: [
       {
         file: "src/etcd/inbound-queue.ts",
@@ -214,7 +214,7 @@ export const crowds: readonly Mutation[] = [
   },
   {
     id: "B2-small-responses-are-not-counted",
-    breaks: "A stranger leaves thousands of small responses unread in each of its calls.",
+    breaks: "An unauthenticated client leaves thousands of small responses unread in each call.",
     edits: [
       {
         file: "src/request/response-stream.ts",

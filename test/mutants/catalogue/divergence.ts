@@ -16,13 +16,13 @@ const integration = ["test/integration/divergence.full.test.ts"];
 export const divergence: readonly Mutation[] = [
   {
     id: "D4-chain-without-results",
-    breaks: "The chain covers the commands, and nothing of what came of them.",
+    breaks: "The state hash covers the commands, but not their results.",
     edits: [{ file: hash, from: "    digest.bytes(out.finish());\n", to: "" }],
     tests: kv,
   },
   {
     id: "D4-places-mixed-up",
-    breaks: "The chain of an older place is told for one that is forgotten.",
+    breaks: "The hash of an older command count is returned for one that is no longer retained.",
     edits: [
       {
         file: hash,
@@ -34,7 +34,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D4-page-without-values",
-    breaks: "The walk does not look at the values.",
+    breaks: "The page digest does not cover values.",
     edits: [{ file: page, from: "    digest.bytes(value);\n", to: "" }],
     tests: kv,
   },
@@ -52,7 +52,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D4-walk-of-one-page",
-    breaks: "The walk looks at the first page, again and again.",
+    breaks: "The consistency check compares only the first page, repeatedly.",
     edits: [
       {
         file: check,
@@ -64,7 +64,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D4-verdict-is-not-told",
-    breaks: "The leader finds out who is wrong, and tells nobody.",
+    breaks: "The leader detects a divergent node, but never sends it the majority's digest.",
     edits: [
       {
         file: check,
@@ -76,7 +76,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D4-minority-is-right",
-    breaks: "What anybody answers is right, whoever says otherwise or nothing.",
+    breaks: "Any reported digest counts as correct, even without a majority.",
     edits: [
       {
         file: check,
@@ -88,7 +88,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D4-silence-is-another-state",
-    breaks: "A node that has no answer of its own takes the majority's for a contradiction.",
+    breaks: "A node without a digest of its own treats the majority's as a mismatch.",
     edits: [
       {
         file: consistencyCheck,
@@ -100,7 +100,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D4-verdict-of-another-round",
-    breaks: "A verdict about an older question is held against the answer to the last one.",
+    breaks: "The majority's digest of an older round is compared with that of the latest round.",
     edits: [
       {
         file: consistencyCheck,
@@ -112,7 +112,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D4-wrong-state-is-served",
-    breaks: "A node that is known to be wrong goes on to answer clients.",
+    breaks: "A node with known divergence keeps serving clients.",
     edits: [
       {
         file: gate,
@@ -124,13 +124,13 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D4-wrong-leader-leads-on",
-    breaks: "A leader that is known to be wrong goes on leading.",
+    breaks: "A leader with known divergence does not step down.",
     edits: [{ file: quarantine, from: "  parts.opened.node.retire();\n", to: "" }],
     tests: integration,
   },
   {
     id: "D4-restart-forgets",
-    breaks: "A node that was found to be wrong is forgiven by a restart.",
+    breaks: "A restart ends the quarantine of a divergent node.",
     edits: [
       {
         file: quarantine,
@@ -142,7 +142,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D5-chain-begins-anew",
-    breaks: "A restored node begins the chain of its state anew.",
+    breaks: "A restored node restarts its state hash from zero.",
     edits: [
       { file: store, from: "      this.hash = new StateHash({ commands, hash });\n", to: "" },
     ],
@@ -150,7 +150,7 @@ export const divergence: readonly Mutation[] = [
   },
   {
     id: "D5-chain-of-a-later-moment",
-    breaks: "A snapshot has the chain of when it is written, and not of when it was frozen.",
+    breaks: "A snapshot has the state hash from when it was written, not when it was frozen.",
     edits: [{ file: hash, from: "hash: this.digest.copy()", to: "hash: this.digest" }],
     tests: kv,
   },

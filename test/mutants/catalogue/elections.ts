@@ -12,7 +12,7 @@ const runtime = "src/lib/node-clock.ts";
 export const elections: readonly Mutation[] = [
   {
     id: "E1-vote-before-disk",
-    breaks: "A granted vote leaves before it is on disk.",
+    breaks: "A vote is sent before it is durable.",
     edits: [
       {
         file: follower,
@@ -34,7 +34,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E1-two-votes",
-    breaks: "Every candidate gets a vote, also a second one in the same term.",
+    breaks: "A node grants a second vote in the same term.",
     edits: [
       {
         file: follower,
@@ -45,7 +45,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E1-promises-pass-writes",
-    breaks: "A promise that needs no write of its own does not wait for the writes before it.",
+    breaks: "A response that needs no write of its own is sent before earlier writes are durable.",
     edits: [
       {
         file: "src/node/node.ts",
@@ -56,7 +56,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E2-own-vote-before-disk",
-    breaks: "A candidate asks for votes, counts its own and leads before any of it is on disk.",
+    breaks: "A candidate counts its own vote and becomes the leader before that vote is durable.",
     edits: [
       {
         file: candidate,
@@ -93,7 +93,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E3-late-vote",
-    breaks: "A vote of an older term counts in the present one.",
+    breaks: "A vote from an older term counts in the current one.",
     edits: [
       {
         file: raft,
@@ -104,7 +104,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E3-late-prevote",
-    breaks: "An answer to an older round of pre-votes counts in the present one.",
+    breaks: "A response to an older pre-vote round counts in the current one.",
     edits: [
       {
         file: candidate,
@@ -115,7 +115,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E4-length-before-term",
-    breaks: "The longer log wins, though its last entry is of an older term.",
+    breaks: "The longer log wins, although its last entry has an older term.",
     edits: [
       {
         file: follower,
@@ -131,7 +131,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E4-any-log-wins",
-    breaks: "Votes and pre-votes are granted whatever the candidate's log lacks.",
+    breaks: "Votes and pre-votes are granted without comparing logs.",
     edits: [
       {
         file: follower,
@@ -147,7 +147,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E5-no-prevote",
-    breaks: "A node that hears nobody raises its term without asking whether it could win.",
+    breaks: "A partitioned node increments its term without a pre-vote.",
     edits: [
       {
         file: candidate,
@@ -160,7 +160,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E6-prevote-despite-leader",
-    breaks: "A node that hears its leader consents to replacing it.",
+    breaks: "A node with a live leader grants a pre-vote.",
     edits: [
       {
         file: follower,
@@ -171,7 +171,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E6-vote-despite-leader",
-    breaks: "A request for a vote raises the term of a node that hears its leader.",
+    breaks: "A vote request raises the term of a node with a live leader.",
     edits: [
       {
         file: raft,
@@ -182,7 +182,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E6-resigned-leader-is-heard",
-    breaks: "Repeated messages of a leader that has stepped down keep its followers from voting.",
+    breaks: "Duplicate messages from a leader that stepped down keep its followers from voting.",
     edits: [
       {
         file: follower,
@@ -194,7 +194,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E7-no-check-of-quorum",
-    breaks: "A leader that hears nobody goes on leading.",
+    breaks: "A leader without contact to a quorum does not step down.",
     edits: [
       {
         file: leader,
@@ -206,7 +206,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E10-refusal-resets-timer",
-    breaks: "Refusing a vote puts off the node's own election.",
+    breaks: "Denying a vote resets the node's election timer.",
     edits: [
       {
         file: follower,
@@ -232,7 +232,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E11-equal-timers",
-    breaks: "All nodes wait equally long before they campaign.",
+    breaks: "Election timeouts are not randomized.",
     edits: [
       {
         file: core,
@@ -243,7 +243,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E12-restarted-voter-forgets",
-    breaks: "A restarted node votes at once, though it may have just heard the leader.",
+    breaks: "A restarted node votes at once, although it may have just heard from the leader.",
     edits: [
       {
         file: core,
@@ -254,7 +254,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E13-timers-before-sockets",
-    breaks: "After a pause the timer acts before the heartbeats in the sockets are read.",
+    breaks: "After a pause, the election timer fires before queued heartbeats are read.",
     edits: [
       {
         file: runtime,
@@ -266,7 +266,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E13-pause-is-others-fault",
-    breaks: "A process that stood still takes its own pause for the leader's silence.",
+    breaks: "A paused process counts its own pause toward the election timeout.",
     edits: [
       {
         file: core,
@@ -277,12 +277,12 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E13-slow-process-waits-for-ever",
-    breaks: "A process that pauses again and again never campaigns.",
+    breaks: "A process that pauses repeatedly never campaigns.",
     edits: [{ file: core, from: "gap - heartbeatMs)", to: "gap - tickMs)" }],
   },
   {
     id: "E14-hung-disk-leads",
-    breaks: "A leader whose disk hangs goes on leading.",
+    breaks: "A leader whose disk hangs does not step down.",
     edits: [
       {
         file: leader,
@@ -316,7 +316,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E15-other-cluster-is-heard",
-    breaks: "A node listens to the members of another cluster.",
+    breaks: "A node accepts messages from another cluster.",
     edits: [
       {
         file: identity,
@@ -328,7 +328,7 @@ export const elections: readonly Mutation[] = [
   },
   {
     id: "E15-meant-for-another",
-    breaks: "A node takes what was sent to another one.",
+    breaks: "A node accepts messages that are addressed to another node.",
     edits: [{ file: identity, from: "if (to !== self.id) return", to: 'if (to === "") return' }],
     tests: ["test/transport"],
   },

@@ -18,7 +18,7 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "I3-etcd-clients-come-too-early",
-    breaks: "Clients of etcd that come while a node starts are refused, and give up.",
+    breaks: "etcd clients that connect during startup are refused, and give up.",
     edits: [
       {
         file: "src/http/server.ts",
@@ -30,7 +30,7 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "I2-watches-cancelled-too-fast",
-    breaks: "A connection of gRPC is closed when it has cancelled a thousand calls.",
+    breaks: "A gRPC connection is closed after it cancels a thousand calls.",
     edits: [
       {
         file: "src/http2/flood-guard.ts",
@@ -42,7 +42,7 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "R1-etcd-reads-are-stale",
-    breaks: "Clients of etcd that ask for the newest state get that of their node.",
+    breaks: "Linearizable reads through the etcd API return the node's local state.",
     edits: [
       {
         file: "src/etcd/kv.ts",
@@ -54,7 +54,7 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "X3-etcd-write-was-not-made",
-    breaks: "Clients of etcd are told of no leader when the outcome of their write is unknown.",
+    breaks: "etcd clients get a no-leader error when the outcome of their write is unknown.",
     edits: [
       {
         file: "src/etcd/errors.ts",
@@ -66,7 +66,7 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "K1-etcd-progress-is-ahead",
-    breaks: "Progress for a stream of etcd is told when its first watch is there, not the slowest.",
+    breaks: "A stream's progress is reported for its first watch instead of its slowest.",
     edits: [
       {
         file: "src/etcd/watch.ts",
@@ -78,7 +78,7 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "X5-etcd-compare-of-a-range",
-    breaks: "A transaction of etcd's clients compares one key, where they named a range.",
+    breaks: "An etcd transaction compares only one key of a range.",
     edits: [
       {
         file: "src/etcd/txn.ts",
@@ -90,7 +90,7 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "B8-compare-ends-the-node",
-    breaks: "A transaction that compares too long a key ends the node.",
+    breaks: "A transaction that compares an oversized key crashes the node.",
     edits: [
       {
         file: "src/kv/commands/validate.ts",
@@ -102,19 +102,19 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "B8-gateway-writes-after-the-end",
-    breaks: "A response is written to a stream of the gateway after its end.",
+    breaks: "The gateway writes a response to a stream that has ended.",
     edits: [{ file: "src/etcd/call.ts", from: "    if (this.isOver) return true;\n", to: "" }],
     tests: ["test/grpc/server.test.ts"],
   },
   {
     id: "B8-snapshot-is-read-after-the-end",
-    breaks: "A client of etcd that cancels a snapshot ends the node.",
+    breaks: "An etcd client that cancels a snapshot crashes the node.",
     edits: [{ file: "src/service/backups.ts", from: "if (!isOpen) throw cancelled();", to: "" }],
     tests: ["test/etcd/snapshot.test.ts"],
   },
   {
     id: "B8-gateway-body-counts-once",
-    breaks: "A hundred messages in a body of the gateway count as one request.",
+    breaks: "A hundred messages in one gateway body count as one request.",
     edits: [
       {
         file: "src/etcd/call.ts",
@@ -126,7 +126,7 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "B8-gateway-begins-every-message",
-    breaks: "The gateway takes every message of a body for a method that has one request.",
+    breaks: "The gateway handles every message of a body for a single-request method.",
     edits: [
       {
         file: "src/etcd/json-transport.ts",

@@ -10,7 +10,7 @@ const transfer = "src/raft/transfer.ts";
 export const leadership: readonly Mutation[] = [
   {
     id: "R6-lease-from-the-answer",
-    breaks: "A lease counts from when the response came, not from when the heartbeat was sent.",
+    breaks: "A lease starts when the response arrives, instead of when the heartbeat was sent.",
     edits: [
       {
         file: leader,
@@ -21,12 +21,12 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "R6-lease-by-an-old-clock",
-    breaks: "Whether there is a lease is judged by the time of the last event before the read.",
+    breaks: "The lease is checked against the time of the last event, instead of the read's time.",
     edits: [{ file: raft, from: "    if (lease !== null) this.core.now = lease.now;\n", to: "" }],
   },
   {
     id: "R15-slow-leader-never-ready",
-    breaks: "A node that starts asks a slow leader again and again before it can have answered.",
+    breaks: "A starting node times out repeatedly before a slow leader can respond.",
     edits: [
       {
         file: "src/service/kv-service.ts",
@@ -38,7 +38,7 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "R10-lease-over-a-sleep",
-    breaks: "A leader reads by a lease that ended while its machine slept.",
+    breaks: "A leader uses a lease that expired while its machine was suspended.",
     edits: [
       {
         file: "src/node/node.ts",
@@ -50,7 +50,7 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "R6-term-ends-loyalty",
-    breaks: "A term that is learned from an answer lets a node vote that a leader counts on.",
+    breaks: "A new term from a response lets a node vote while a leader's lease depends on it.",
     edits: [
       {
         file: core,
@@ -61,17 +61,17 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "R7-lease-while-it-hands-over",
-    breaks: "A leader that has asked another node to campaign goes on reading by its lease.",
+    breaks: "A leader keeps using its lease after it has asked another node to campaign.",
     edits: [{ file: transfer, from: "  dropLease(role);\n", to: "  void dropLease;\n" }],
   },
   {
     id: "R7-lease-after-it-handed-over",
-    breaks: "A leader that has asked another node to campaign gets a lease again in the same term.",
+    breaks: "A leader regains its lease in the same term after asking another node to campaign.",
     edits: [{ file: transfer, from: "  leader.mayLease = false;\n", to: "" }],
   },
   {
     id: "E16-hands-over-for-ever",
-    breaks: "A leader never takes a proposal again after a transfer to a node that is down.",
+    breaks: "A leader refuses proposals forever after a transfer to a node that is down.",
     edits: [
       { file: transfer, from: "if (core.now >= transfer.until) leader", to: "if (false) leader" },
     ],
@@ -90,7 +90,7 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "R15-confirmed-by-the-founders",
-    breaks: "Reads are confirmed by those who were members in the beginning.",
+    breaks: "Reads are confirmed by a quorum of the initial members.",
     edits: [
       {
         file: leader,
@@ -101,7 +101,7 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "E8-removed-node-stands",
-    breaks: "A node that is no voter campaigns.",
+    breaks: "A node that is not a voter campaigns.",
     edits: [
       {
         file: core,
@@ -112,7 +112,7 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "M4-leaver-never-stands",
-    breaks: "A removed voter does not campaign, though only its log has the end of the change.",
+    breaks: "A removed voter does not campaign, although only its log has the final configuration.",
     edits: [
       {
         file: core,
@@ -123,7 +123,7 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "E9-learner-refuses-its-vote",
-    breaks: "Who does not know yet that it is a voter does not vote when it is asked.",
+    breaks: "A node that has not yet learned of its promotion refuses to vote.",
     edits: [
       {
         file: follower,
@@ -134,7 +134,7 @@ export const leadership: readonly Mutation[] = [
   },
   {
     id: "E12-vote-in-the-same-term",
-    breaks: "A restarted node denies its vote in a new term only, not in the one that it knows.",
+    breaks: "A restarted node delays voting only for a new term, and not in its current term.",
     edits: [
       {
         file: follower,

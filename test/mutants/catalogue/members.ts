@@ -13,7 +13,7 @@ const reconfigure = "src/raft/reconfigure.ts";
 export const members: readonly Mutation[] = [
   {
     id: "M1-before-an-own-commit",
-    breaks: "A new leader changes members before it has committed an entry of its own.",
+    breaks: "A new leader changes members before it has committed an entry of its own term.",
     edits: [
       {
         file: reconfigure,
@@ -24,7 +24,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M1-voters-change-at-once",
-    breaks: "Voters change in one step, so that old and new ones can decide without each other.",
+    breaks: "Voters change without joint consensus, so old and new quorums can be disjoint.",
     edits: [
       { file: change, from: "if (isSame) return target;", to: "void isSame;\n  return target;" },
     ],
@@ -42,7 +42,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M3-only-who-began-ends-it",
-    breaks: "A change whose leader is lost in the middle of it never ends.",
+    breaks: "A change never completes if its leader fails during the joint configuration.",
     edits: [
       {
         file: reconfigure,
@@ -54,7 +54,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M3-lost-change-is-called-done",
-    breaks: "A change that was lost with its leader is answered as done.",
+    breaks: "A change that was lost in a leader change is reported as successful.",
     edits: [
       {
         file: "src/node/node.ts",
@@ -66,7 +66,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M4-leaver-calls-all-done",
-    breaks: "A node that was removed answers every change as done that it had asked for.",
+    breaks: "A removed node reports all its pending changes as successful.",
     edits: [
       {
         file: "src/cluster/members.ts",
@@ -78,7 +78,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M4-leaver-counts-itself",
-    breaks: "A leader that is to leave counts itself for a commit.",
+    breaks: "A leader that is being removed counts itself toward a commit.",
     edits: [
       {
         file: leader,
@@ -91,7 +91,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M4-leaver-leads-on",
-    breaks: "A leader that was removed goes on leading.",
+    breaks: "A removed leader does not step down.",
     edits: [
       {
         file: reconfigure,
@@ -103,7 +103,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M4-leaves-too-early",
-    breaks: "A leader that is to leave does so before anybody else has the last step.",
+    breaks: "A leader that is being removed steps down before the final entry is replicated.",
     edits: [
       {
         file: reconfigure,
@@ -117,7 +117,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M5-cut-off-and-in-force",
-    breaks: "A configuration stays in force though its entry was cut off.",
+    breaks: "A configuration stays in effect although its entry was truncated.",
     edits: [
       { file: core, from: "    this.configurations.truncateFrom(asIndex(index));\n", to: "" },
       // Also removes the assertion that would catch this bug.
@@ -130,7 +130,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M6-installed-without-the-change",
-    breaks: "Who gets a snapshot from the middle of a change believes that the change is through.",
+    breaks: "A snapshot of a joint configuration is installed as if the change were complete.",
     edits: [
       {
         file: history,
@@ -141,7 +141,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M6-snapshot-of-what-is-to-come",
-    breaks: "A snapshot carries a configuration that was not committed where it ends.",
+    breaks: "A snapshot carries a configuration from after its last entry.",
     edits: [
       {
         file: raft,
@@ -152,7 +152,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M6-begins-as-founded",
-    breaks: "A node that begins with a snapshot believes in the founders.",
+    breaks: "A node that starts from a snapshot uses the initial configuration.",
     edits: [
       {
         file: core,
@@ -163,7 +163,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M7-new-ones-decide-alone",
-    breaks: "In the middle of a change the new members decide without the old ones.",
+    breaks: "In a joint configuration, the new voters decide without the old ones.",
     edits: [
       {
         file: quorum,
@@ -179,7 +179,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M7-demoted-decides-no-more",
-    breaks: "A voter that becomes a learner is none of the old members any more.",
+    breaks: "A demoted voter is left out of the outgoing voters.",
     edits: [
       {
         file: change,
@@ -190,7 +190,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M8-next-life-inherits",
-    breaks: "What was known of a name's earlier directory is believed of its new one.",
+    breaks: "A re-added member inherits what was known about the previous member of that name.",
     edits: [
       { file: reconfigure, from: "isSame ? before.get(id) : undefined", to: "before.get(id)" },
       { file: reconfigure, from: "const isSame = memberOf", to: "void memberOf" },
@@ -198,7 +198,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M8-earlier-life-is-taken-for-the-next",
-    breaks: "A message to a removed machine reaches the next one with its name.",
+    breaks: "A message to a removed member is accepted by a later member of the same name.",
     edits: [
       {
         file: "src/transport/identity.ts",
@@ -210,7 +210,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M8-earlier-life-is-spoken-to",
-    breaks: "A message to a member is addressed to an earlier machine with its name.",
+    breaks: "Messages to a member are addressed to an earlier member of the same name.",
     edits: [
       {
         file: "src/cluster/peers.ts",
@@ -222,7 +222,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M11-new-address-is-not-tried",
-    breaks: "A member is asked at its old address only, whatever the operator says.",
+    breaks: "A member is called only at its old address, although the operator gave a new one.",
     edits: [
       {
         file: "src/cluster/peers.ts",
@@ -234,7 +234,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M11-old-list-hides-the-new-address",
-    breaks: "A member that speaks from its new address is still asked where a list has it.",
+    breaks: "A listed address overrides the new address that a member advertises.",
     edits: [
       {
         file: "src/cluster/peers.ts",
@@ -246,7 +246,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M8-earlier-life-goes-on",
-    breaks: "A node that was removed counts as a member when its name is used again.",
+    breaks: "A removed node counts as a member when its name is reused.",
     edits: [
       {
         file: reconfigure,
@@ -257,7 +257,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M8-decides-before-it-has-joined",
-    breaks: "A new machine decides by what the log says of an earlier one of its name.",
+    breaks: "A new node acts on log entries about an earlier member of the same name.",
     edits: [
       {
         file: core,
@@ -268,13 +268,12 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M9-votes-though-behind",
-    breaks: "A node that lacks most of the log becomes a voter, and commits wait for it.",
+    breaks: "A node that lacks most of the log becomes a voter, and delays commits.",
     edits: [{ file: reconfigure, from: "if (behind.length > 0) return", to: "if (false) return" }],
   },
   {
     id: "M9-votes-though-silent",
-    breaks:
-      "A node that is not there becomes a voter, as it had everything when it was last heard.",
+    breaks: "An unreachable node becomes a voter, because it was caught up at its last contact.",
     edits: [
       {
         file: reconfigure,
@@ -285,7 +284,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M9-any-round-will-do",
-    breaks: "A node keeps up with the log, however long it takes.",
+    breaks: "A node counts as caught up, however long its catch-up round took.",
     edits: [
       {
         file: progress,
@@ -296,7 +295,7 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M10-majority-is-away",
-    breaks: "Members are removed though those who are left are no majority.",
+    breaks: "Members are removed although the remaining live voters are not a majority.",
     edits: [
       {
         file: reconfigure,
@@ -318,15 +317,14 @@ export const members: readonly Mutation[] = [
   },
   {
     id: "M10-leaver-without-a-part",
-    breaks:
-      "A learner that leaves together with a voter makes a configuration that nobody can read.",
+    breaks: "Removing a learner together with a voter creates an undecodable configuration.",
     edits: [
       { file: change, from: "isVoter(config, member.id) && isGone(member)", to: "isGone(member)" },
     ],
   },
   {
     id: "M10-no-room-on-the-way",
-    breaks: "The members of a change, with those who leave, are more than can be read.",
+    breaks: "A joint configuration has more members than can be decoded.",
     edits: [
       {
         file: change,

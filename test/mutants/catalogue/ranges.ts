@@ -7,7 +7,7 @@ const tests = ["test/kv/whole-model.test.ts", "test/kv/mvcc/deleted-range.test.t
 export const ranges: readonly Mutation[] = [
   {
     id: "D6-first-bound-stays",
-    breaks: "Keys before all that were there are not found, and a list of them never ends.",
+    breaks: "Keys inserted before the first key are not found, and listing them never ends.",
     edits: [
       {
         file: "src/kv/mvcc/version-tree.ts",
@@ -19,7 +19,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "D6-key-has-a-node",
-    breaks: "Keys that come in reverse order take a node each, far more memory than is counted.",
+    breaks: "Keys inserted in reverse order take one tree node each, far more than is counted.",
     edits: [
       {
         file: "src/kv/mvcc/version-tree.ts",
@@ -31,7 +31,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "D6-newer-range-counts",
-    breaks: "Of a key that was in two ranges, reads of the past see what it was in the newer one.",
+    breaks: "For a key in two bulk deletions, historical reads use the newer one.",
     edits: [
       {
         file: newest,
@@ -43,7 +43,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "D6-list-has-newer-range",
-    breaks: "Of a key that was deleted twice, lists of the past have what it was the last time.",
+    breaks: "For a key that was deleted twice, historical lists show its latest version.",
     edits: [
       {
         file: newest,
@@ -55,7 +55,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "D6-write-looks-into-all-ranges",
-    breaks: "Reading a key takes longer with each deleted range.",
+    breaks: "Reading a key takes longer with each bulk deletion.",
     edits: [
       {
         file: newest,
@@ -67,7 +67,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "D6-restored-range-takes-others",
-    breaks: "A restored node takes keys for one range between which there were others.",
+    breaks: "A restore merges deletions into one range across surviving keys.",
     edits: [
       {
         file: "src/kv/mvcc/deletion-run.ts",
@@ -79,7 +79,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "X8-range-keeps-its-leases",
-    breaks: "Keys that were deleted in a large range still hang on their leases.",
+    breaks: "Keys removed by a bulk deletion stay attached to their leases.",
     edits: [
       {
         file: "src/kv/commands/changes.ts",
@@ -91,7 +91,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "K8-small-events-count-nothing",
-    breaks: "A part of a revision has as many events as there are, if their keys are small.",
+    breaks: "A fragment may hold any number of events if their keys are small.",
     edits: [
       {
         file: "src/watch/batch.ts",
@@ -103,7 +103,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "T1-turn-applies-all",
-    breaks: "A turn applies all that is committed, however long that takes.",
+    breaks: "A turn applies all committed entries, however long that takes.",
     edits: [
       {
         file: "src/node/node.ts",
@@ -115,8 +115,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "T1-snapshot-does-all-at-once",
-    breaks:
-      "A snapshot right after a large delete does all the work that is left of it in one turn.",
+    breaks: "A snapshot right after a large delete does all the deferred work in one turn.",
     edits: [
       {
         file: "src/node/snapshots.ts",
@@ -128,7 +127,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "X8-lease-takes-others",
-    breaks: "With a lease of many keys, those between them end that hang on another lease.",
+    breaks: "Ending a large lease also deletes interleaved keys of other leases.",
     edits: [
       {
         file: "src/kv/mvcc/version-tree.ts",

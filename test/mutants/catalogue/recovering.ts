@@ -58,7 +58,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-recovering-commits-unverified",
-    breaks: "A node commits what its leader took it to have before a loss.",
+    breaks: "A node commits entries based on the leader's match index from before its data loss.",
     edits: [
       {
         file: follower,
@@ -69,8 +69,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-copy-outlives-a-commit",
-    breaks:
-      "A commit past the end of an older log does not tell the node that it has lost something.",
+    breaks: "A commit index past the end of a rolled-back log does not reveal the rollback.",
     edits: [
       {
         file: follower,
@@ -82,7 +81,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-copy-is-mended-in-silence",
-    breaks: "A node takes in place of its own what it had acknowledged, and goes on voting.",
+    breaks: "A rolled-back node silently replaces entries that it acknowledged, and keeps voting.",
     edits: [
       {
         file: follower,
@@ -106,7 +105,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-recovery-ends-too-early",
-    breaks: "A recovery ends when the request is in the node's log, though it is not committed.",
+    breaks: "Recovery ends when its request is in the node's log, before it is committed.",
     edits: [
       {
         file: follower,
@@ -145,7 +144,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-forgotten-vote-is-given-again",
-    breaks: "A node that has recovered votes again in the term of the leader that it has elected.",
+    breaks: "A recovered node votes again in the term of a leader that it may have elected.",
     edits: [
       {
         file: follower,
@@ -156,7 +155,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-end-of-recovery-is-told-once",
-    breaks: "A leader that has missed the end of a recovery does not ask for it again.",
+    breaks: "A leader that missed the end of a recovery never probes the follower again.",
     edits: [
       {
         file: leader,
@@ -167,7 +166,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-recovering-counts",
-    breaks: "A leader counts the entries that a recovering node has.",
+    breaks: "A leader counts a recovering node toward commits.",
     edits: [
       {
         file: leader,
@@ -178,7 +177,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-late-promise-counts-for-copies",
-    breaks: "An acknowledgement from before a loss makes later entries of the node count too.",
+    breaks: "An acknowledgement from before a data loss makes the node's later entries count too.",
     edits: [
       {
         file: progress,
@@ -189,7 +188,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-leader-does-not-forget",
-    breaks: "A leader goes on counting what a follower had before it lost its log.",
+    breaks: "A leader keeps a follower's match index from before it lost its log.",
     edits: [
       {
         file: progress,
@@ -202,7 +201,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-older-copy-ends-as-it-was",
-    breaks: "A node with an older copy ends, and its next start passes for one that has it all.",
+    breaks: "A rolled-back node exits without recording that, and then restarts as if intact.",
     edits: [
       {
         file: "src/server/damage.ts",
@@ -214,7 +213,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-copy-beside-the-node-takes-its-name",
-    breaks: "A copy of a data directory takes the place of the node that still runs with its own.",
+    breaks: "A copy of a data directory displaces the original node, which is still running.",
     edits: [
       {
         file: "src/cluster/admission.ts",
@@ -226,8 +225,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-copy-in-use-forgets",
-    breaks:
-      "A node that is told of newer data under its name goes on as before when started again.",
+    breaks: "A node that learns of newer data under its name forgets that after a restart.",
     edits: [
       {
         file: "src/server/damage.ts",
@@ -252,7 +250,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-hello-hides-the-older-copy",
-    breaks: "A node with an older copy is greeted, and votes before it learns what it has lost.",
+    breaks: "A rolled-back node gets a hello reply, and votes before it detects the rollback.",
     edits: [
       {
         file: "src/transport/peer-server.ts",
@@ -264,7 +262,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M13-first-words-are-lost",
-    breaks: "What a node says while its peers write down its start is lost, elections among it.",
+    breaks: "Messages sent while peers persist a node's start number are lost, including votes.",
     edits: [
       {
         file: "src/transport/message-sender.ts",
@@ -276,7 +274,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M8-recovery-is-always-heard",
-    breaks: "A recovering node is admitted, though another machine has its name now.",
+    breaks: "A recovering node is admitted, although another member now has its name.",
     edits: [
       {
         file: "src/cluster/admission.ts",
@@ -288,7 +286,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M8-rescued-as-before",
-    breaks: "Who is rescued alone says it is a founder, and new members read that it was removed.",
+    breaks: "A force-recovered node claims to be a founder, so new members see it as removed.",
     edits: [
       {
         file: "src/bootstrap/recover.ts",
@@ -300,7 +298,7 @@ export const recoveringNodes: readonly Mutation[] = [
   },
   {
     id: "M12-alone-by-the-same-name",
-    breaks: "Who founds alone, and again after it has lost all, founds the same cluster again.",
+    breaks: "A single founder that lost its data founds a cluster with the same id again.",
     edits: [
       {
         file: "src/bootstrap/first-start.ts",

@@ -13,7 +13,7 @@ const readIndex = "src/raft/read-index.ts";
 export const replication: readonly Mutation[] = [
   {
     id: "L1-older-term-by-counting",
-    breaks: "An entry of an older term is committed by counting who has it (figure 8).",
+    breaks: "An entry of an older term is committed by counting replicas (figure 8).",
     edits: [
       {
         file: leader,
@@ -24,12 +24,12 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L1-no-entry-of-its-own",
-    breaks: "A new leader does not begin with an entry of its own term.",
+    breaks: "A new leader does not append an entry of its own term.",
     edits: [{ file: leader, from: '  core.appendNew("noop", NO_DATA);\n', to: "" }],
   },
   {
     id: "L2-late-append-truncates",
-    breaks: "A late append cuts off what was appended, and acknowledged, after it.",
+    breaks: "A delayed append truncates later entries that were already acknowledged.",
     edits: [
       {
         file: follower,
@@ -53,7 +53,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L3-heartbeat-commits-unmatched",
-    breaks: "A heartbeat tells of the commit beyond what the follower is known to match.",
+    breaks: "A heartbeat carries a commit index beyond the follower's match index.",
     edits: [
       {
         file: leader,
@@ -75,7 +75,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L4-match-goes-back",
-    breaks: "A late acknowledgement lowers what the follower is known to have.",
+    breaks: "A delayed acknowledgement lowers the follower's match index.",
     edits: [
       {
         file: progress,
@@ -99,7 +99,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L5-any-answer-ends-a-probe",
-    breaks: "An answer to a heartbeat ends a probe, and the whole log is sent again.",
+    breaks: "A heartbeat response ends a probe, and the whole log is sent again.",
     edits: [
       {
         file: progress,
@@ -110,7 +110,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L6-back-one-by-one",
-    breaks: "A leader goes back over a conflict by one entry in each round trip.",
+    breaks: "A leader backtracks over a conflict by only one entry per round trip.",
     edits: [
       {
         file: leader,
@@ -121,7 +121,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L7-leader-counts-memory",
-    breaks: "A leader counts itself for entries that its own disk does not have yet.",
+    breaks: "A leader counts itself for entries that are not durable on its own disk.",
     edits: [
       {
         file: leader,
@@ -132,7 +132,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L7-acknowledged-before-disk",
-    breaks: "A follower acknowledges entries before its disk has them.",
+    breaks: "A follower acknowledges entries before they are durable.",
     edits: [
       {
         file: follower,
@@ -143,7 +143,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L7-minority-commits",
-    breaks: "Half of the nodes are taken for a majority.",
+    breaks: "Half of the nodes count as a majority.",
     edits: [
       {
         file: "src/raft/quorum.ts",
@@ -154,7 +154,8 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L11-write-of-replaced-entry",
-    breaks: "A finished write of entries that were replaced meanwhile counts for the new ones.",
+    breaks:
+      "A completed write of since replaced entries makes their replacements count as durable.",
     edits: [
       {
         file: core,
@@ -165,7 +166,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L11-replaced-still-durable",
-    breaks: "What replaces durable entries is taken for durable itself.",
+    breaks: "Entries that replace durable entries count as durable without a write.",
     edits: [
       {
         file: log,
@@ -176,7 +177,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L13-follower-takes-proposals",
-    breaks: "A node takes proposals into its log though another one leads.",
+    breaks: "A follower appends proposals to its log.",
     edits: [
       {
         file: leader,
@@ -187,7 +188,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L14-tail-without-bound",
-    breaks: "A leader without a quorum takes proposals without end.",
+    breaks: "A leader without a quorum accepts proposals without limit.",
     edits: [
       {
         file: leader,
@@ -198,12 +199,12 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "L15-message-without-bound",
-    breaks: "All that a follower lacks goes into one message.",
+    breaks: "All entries that a follower lacks are sent in one message.",
     edits: [{ file: log, from: "(full || isNewer) && end", to: "isNewer && end" }],
   },
   {
     id: "L18-numbers-beyond-exact",
-    breaks: "A peer may send a number that cannot be told from its neighbours.",
+    breaks: "A peer may send an integer beyond 2^53, which loses precision.",
     edits: [
       {
         file: "src/transport/msgpack.ts",
@@ -215,7 +216,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "R1-read-without-round",
-    breaks: "A leader answers reads without asking whether it still leads.",
+    breaks: "A leader serves reads without confirming its leadership.",
     edits: [
       {
         file: leader,
@@ -226,7 +227,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "R1-read-joins-a-sent-round",
-    breaks: "A round vouches for reads that arrived after it was sent.",
+    breaks: "A read round confirms reads that arrived after it was sent.",
     edits: [
       {
         file: readIndex,
@@ -239,7 +240,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "R1-heartbeat-answer-confirms",
-    breaks: "Any answer to a heartbeat confirms the newest round, whatever round it names.",
+    breaks: "Any heartbeat response confirms the newest read round, regardless of its number.",
     edits: [
       {
         file: leader,
@@ -250,7 +251,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "R2-read-before-own-commit",
-    breaks: "A new leader answers reads before it has committed an entry of its own.",
+    breaks: "A new leader serves reads before it has committed an entry of its own term.",
     edits: [
       {
         file: leader,
@@ -261,7 +262,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "R2-index-of-what-is-applied",
-    breaks: "A read gets the index that the leader has applied, not the one it has committed.",
+    breaks: "A read gets the leader's applied index instead of its commit index.",
     edits: [
       {
         file: leader,
@@ -272,7 +273,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "R3-round-number-used-again",
-    breaks: "Numbers of read rounds begin anew with each leadership, and old answers count.",
+    breaks: "Read round numbers restart with each leadership, so old responses count.",
     edits: [
       {
         file: readIndex,
@@ -293,7 +294,7 @@ export const replication: readonly Mutation[] = [
   },
   {
     id: "R4-read-before-applied",
-    breaks: "A read is answered when its index is committed here, though not yet applied.",
+    breaks: "A read is served when its index is committed, but not yet applied.",
     edits: [
       {
         file: node,

@@ -16,7 +16,7 @@ export const requests: readonly Mutation[] = [
   },
   {
     id: "B8-core-failure-is-hidden",
-    breaks: "A request catches an exception that has left the leases half changed.",
+    breaks: "A request catches an exception that has left the leases partially changed.",
     edits: [
       {
         file: "src/kv/store.ts",
@@ -76,7 +76,7 @@ export const requests: readonly Mutation[] = [
   },
   {
     id: "B2-watches-take-all-requests",
-    breaks: "The watches of an address leave no room for its writes.",
+    breaks: "The watches of an address leave no request slots for its writes.",
     edits: [
       {
         file: "src/request/scope.ts",
@@ -88,7 +88,7 @@ export const requests: readonly Mutation[] = [
   },
   {
     id: "B2-events-are-collected-at-once",
-    breaks: "One revision makes all events of all overlapping watches at once.",
+    breaks: "One revision creates the events of all overlapping watches at once.",
     edits: [
       { file: "src/watch/live.ts", from: "this.#pendingCount > limits.eventsMax", to: "false" },
     ],
@@ -96,7 +96,7 @@ export const requests: readonly Mutation[] = [
   },
   {
     id: "B2-history-is-read-for-all",
-    breaks: "Watches that catch up make all events of a large revision at once.",
+    breaks: "Watches that catch up create all events of a large revision at once.",
     edits: [
       {
         file: "src/watch/catch-up.ts",

@@ -8,7 +8,7 @@ const tests = ["test/http/restored.test.ts", "test/watch/hub.test.ts"];
 export const restores: readonly Mutation[] = [
   {
     id: "K5-restore-reuses-revisions",
-    breaks: "A restored cluster goes on from the revision of the backup.",
+    breaks: "A restored cluster continues from the backup's revision, without a bump.",
     edits: [
       {
         file: "src/bootstrap/restore.ts",
@@ -20,7 +20,7 @@ export const restores: readonly Mutation[] = [
   },
   {
     id: "K5-old-place-fits",
-    breaks: "After a restore a long poll takes the revision of a lost write for one that it knows.",
+    breaks: "After a restore, a long poll accepts the revision of a lost write.",
     edits: [
       {
         file: "src/request/revisions.ts",
@@ -44,7 +44,7 @@ export const restores: readonly Mutation[] = [
   },
   {
     id: "K2-bump-is-a-change",
-    breaks: "Watchers that are in step go on over a bump as if it were a change like any other.",
+    breaks: "Synced watchers continue across a revision bump as if it were a normal change.",
     edits: [
       {
         file: "src/kv/store.ts",
@@ -56,7 +56,7 @@ export const restores: readonly Mutation[] = [
   },
   {
     id: "X8-lease-ids-come-again",
-    breaks: "After a restore, leases get ids that clients still have from before it.",
+    breaks: "After a restore, new leases reuse ids that clients still hold.",
     edits: [
       {
         file: apply,
@@ -68,7 +68,7 @@ export const restores: readonly Mutation[] = [
   },
   {
     id: "S7-bump-is-forgotten",
-    breaks: "A node that starts from a snapshot does not know of the restore any more.",
+    breaks: "A node that starts from a snapshot loses the revision of the last bump.",
     edits: [
       {
         file: "src/kv/snapshot/reader.ts",

@@ -7,7 +7,7 @@ const quota = "src/kv/quota.ts";
 export const room: readonly Mutation[] = [
   {
     id: "W4-restored-without-space",
-    breaks: "A backup that a disk has no space for is said to be restored there.",
+    breaks: "A restore reports success although the disk has no space for the backup.",
     edits: [
       {
         file: "src/bootstrap/first-state.ts",
@@ -19,7 +19,7 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-quota-beyond-memory",
-    breaks: "Nobody is warned of a quota that needs more memory than the node has.",
+    breaks: "A quota that exceeds the node's memory causes no warning.",
     edits: [
       {
         file: "src/config/sizing.ts",
@@ -31,7 +31,7 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-full-is-not-full",
-    breaks: "Where the memory for data is used up, more is added all the same.",
+    breaks: "Writes that add data are accepted beyond the quota.",
     edits: [{ file: quota, from: " + added <= quota.bytes", to: " <= quota.bytes" }],
     tests: ["test/kv/quota.test.ts"],
   },
@@ -49,7 +49,7 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-nothing-can-be-deleted",
-    breaks: "Where there is no room, deletes are refused like all else.",
+    breaks: "At the quota, deletes are refused too.",
     edits: [
       {
         file: quota,
@@ -61,7 +61,7 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-space-of-the-past",
-    breaks: "A node that is behind refuses a write for a lack of space that has ended.",
+    breaks: "A lagging node refuses a write although space has been freed.",
     edits: [
       {
         file: "src/service/writes.ts",
@@ -73,7 +73,7 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-history-does-not-give-way",
-    breaks: "History takes as much memory as it likes beside a quota.",
+    breaks: "History is not trimmed to its share of the quota.",
     edits: [
       {
         file: quota,
@@ -85,7 +85,7 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-large-delete-stays",
-    breaks: "All that one change has deleted stays in memory, and counts as nothing.",
+    breaks: "The versions removed by one large delete stay in memory, and are not counted.",
     edits: [
       {
         file: "src/kv/mvcc/history.ts",
@@ -97,7 +97,7 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-gone-leases-count",
-    breaks: "Writes are refused for the space of leases whose keys were all deleted.",
+    breaks: "Leases whose keys were all deleted still count against the quota.",
     edits: [
       {
         file: "src/kv/store.ts",
@@ -122,14 +122,13 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-largest-member-decides",
-    breaks: "The quota is what the member with the most memory can hold.",
+    breaks: "The quota follows the member with the most memory.",
     edits: [{ file: keeper, from: "Math.min(...capacities", to: "Math.max(...capacities" }],
     tests: ["test/cluster/quota-manager.test.ts"],
   },
   {
     id: "W4-low-disk-is-forgotten",
-    breaks:
-      "A new leader lets writes go on before it has heard whether the disk of a member is low.",
+    breaks: "A new leader clears the low-disk flag before all members have responded.",
     edits: [
       { file: keeper, from: "isComplete ? capacities : [...capacities, quota]", to: "capacities" },
     ],
@@ -137,7 +136,7 @@ export const room: readonly Mutation[] = [
   },
   {
     id: "Q1-leased-keys-count-half",
-    breaks: "The name of a key with a lease is in memory twice, and counts once.",
+    breaks: "The name of a leased key is stored twice, but counted once.",
     edits: [
       {
         file: "src/kv/commands/changes.ts",

@@ -12,7 +12,7 @@ const txn = "src/kv/commands/txn.ts";
 export const sessions: readonly Mutation[] = [
   {
     id: "X1-retry-counts-again",
-    breaks: "A request that comes again under its idempotency key is carried out again.",
+    breaks: "A retry with the same idempotency key is applied again.",
     edits: [
       {
         file: apply,
@@ -24,7 +24,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X1-other-request-is-answered",
-    breaks: "Another request under a used idempotency key gets the answer to the first one.",
+    breaks: "A different request with a used idempotency key gets the first request's response.",
     edits: [
       {
         file: "src/kv/idempotency.ts",
@@ -36,7 +36,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X2-replies-are-not-restored",
-    breaks: "What was answered under idempotency keys is not in a restored state.",
+    breaks: "A restored state lacks the cached responses of idempotency keys.",
     edits: [
       {
         file: snapshotReader,
@@ -48,13 +48,13 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X8-renewed-and-ended",
-    breaks: "A lease that was renewed after it was proposed to end it is ended.",
+    breaks: "A lease expires although it was renewed after its expiry was proposed.",
     edits: [{ file: apply, from: " || leases.of(id).deadline > time", to: "" }],
     tests: ["test/kv"],
   },
   {
     id: "X8-renewal-counts-for-nothing",
-    breaks: "A renewal is answered, and the lease ends as if there had been none.",
+    breaks: "A renewal is acknowledged, but does not extend the lease.",
     edits: [
       {
         file: leases,
@@ -66,7 +66,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X8-leases-begin-anew",
-    breaks: "After a restore every lease has all of its time before it again.",
+    breaks: "A restore restarts the TTL of every lease.",
     edits: [
       {
         file: snapshotReader,
@@ -78,7 +78,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X8-stall-counts",
-    breaks: "The time for which a leader stood still counts, though nobody could renew with it.",
+    breaks: "A leader's pause counts toward lease TTLs, although no client could renew.",
     edits: [
       {
         file: leader,
@@ -90,7 +90,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X11-half-a-transaction",
-    breaks: "A transaction whose lease is not there is carried out up to there.",
+    breaks: "A transaction with a missing lease is partially applied.",
     edits: [
       {
         file: txn,
@@ -102,13 +102,13 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X11-reads-without-end",
-    breaks: "A transaction that would read more than it may is carried out all the same.",
+    breaks: "A transaction that exceeds the read budget is applied anyway.",
     edits: [{ file: txn, from: 'if (budget.isSpent) return "TXN_TOO_LARGE";', to: "" }],
     tests: ["test/kv"],
   },
   {
     id: "X11-purged-keys-count",
-    breaks: "Whether a transaction reads too much depends on what a node has purged already.",
+    breaks: "Whether a transaction exceeds the read budget depends on what a node has purged.",
     edits: [
       {
         file: "src/kv/commands/read-budget.ts",
@@ -120,7 +120,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X2-reply-is-larger-than-a-chunk",
-    breaks: "What a transaction read is remembered, and no snapshot has room for it.",
+    breaks: "A transaction's read values are cached, and exceed the size of a snapshot chunk.",
     edits: [
       {
         file: "src/kv/idempotency.ts",
@@ -137,7 +137,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X1-values-drive-keys-out",
-    breaks: "What a key was before is remembered, and large ones drive the keys of others out.",
+    breaks: "Previous values are cached, and large ones evict the responses of other clients.",
     edits: [
       {
         file: "src/kv/idempotency.ts",
@@ -154,8 +154,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X7-place-is-old",
-    breaks:
-      "Who asks again for the lock it holds is told that it has it, and has only what is left.",
+    breaks: "A repeated request by the lock holder succeeds without restarting the TTL.",
     edits: [
       {
         file: acquisition,
@@ -167,8 +166,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X7-gone-waiter-takes-all-with-it",
-    breaks:
-      "A request for a lock that is given up takes the place of a later one of the same owner.",
+    breaks: "An abandoned lock request removes the queue key of the same owner's later request.",
     edits: [
       {
         file: acquisition,
@@ -182,13 +180,13 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X7-late-request-removes-the-lock",
-    breaks: "A late request of the holder, whose client is gone, gives the lock back.",
+    breaks: "A delayed request of the holder releases the lock when its client disconnects.",
     edits: [{ file: acquisition, from: "if (this.#isOwn) {", to: "{" }],
     tests: ["test/http/locks.test.ts"],
   },
   {
     id: "X7-late-request-shortens",
-    breaks: "A late request of the holder that asked for less time shortens that of the lock.",
+    breaks: "A delayed request of the holder with a shorter TTL shortens the lock's TTL.",
     edits: [
       {
         file: acquisition,
@@ -213,7 +211,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X7-waiter-is-not-renewed",
-    breaks: "A living waiter loses its place in the queue after one TTL.",
+    breaks: "A live waiter loses its place in the queue after one TTL.",
     edits: [
       {
         file: acquisition,
@@ -233,7 +231,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X7-all-wait-for-any-change",
-    breaks: "Every change of the store has all who wait for a lock look at their queue.",
+    breaks: "Every change in the store makes all lock waiters read their queues.",
     edits: [
       {
         file: lockQueues,
@@ -245,7 +243,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X7-snapshot-wakes-nobody",
-    breaks: "Who waits for a lock never hears that it came free in what a snapshot skipped.",
+    breaks: "A waiter is not woken if the release is covered by an installed snapshot.",
     edits: [
       {
         file: lockQueues,
@@ -257,7 +255,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X7-each-looks-for-itself",
-    breaks: "A thousand whose wait is over look at the whole queue, one after the other.",
+    breaks: "Waiters that wake together each read the whole queue.",
     edits: [
       {
         file: lockQueues,
@@ -269,13 +267,13 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "X7-row-is-of-the-past",
-    breaks: "A node never sees what has changed in the queue that it has looked at last.",
+    breaks: "A node's cached lock queue is never invalidated.",
     edits: [{ file: lockQueues, from: "      this.#last = null;\n", to: "" }],
     tests: ["test/service/lock-queues.test.ts"],
   },
   {
     id: "B8-token-zero-ends-the-node",
-    breaks: "To release a lock with the token 0 and an idempotency key ends the node.",
+    breaks: "Releasing a lock with the token 0 and an idempotency key crashes the node.",
     edits: [
       { file: "src/service/locks/layout.ts", from: "Math.max(0, token - 1)", to: "token - 1" },
     ],
@@ -283,13 +281,13 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "B8-wait-ends-the-node",
-    breaks: "To wait for a lock for a part of a millisecond ends the node.",
+    breaks: "A sub-millisecond wait for a lock crashes the node.",
     edits: [{ file: "src/http/routes/locks.ts", from: ".transform(Math.ceil)", to: "" }],
     tests: ["test/http/unusual-requests.test.ts"],
   },
   {
     id: "B8-owner-has-any-length",
-    breaks: "Large values below `locks/` make a list of locks so long that it ends the node.",
+    breaks: "Large values under `locks/` make a list of locks so long that it crashes the node.",
     edits: [
       {
         file: "src/service/locks/layout.ts",
@@ -301,7 +299,7 @@ export const sessions: readonly Mutation[] = [
   },
   {
     id: "B8-replay-ends-the-node",
-    breaks: "A request with the idempotency key and the checksum of another one ends the node.",
+    breaks: "A request with another request's idempotency key and checksum crashes the node.",
     edits: [
       {
         file: "src/service/replays.ts",

@@ -20,7 +20,7 @@ const repairTests = ["test/repair/crash.test.ts"];
 export const snapshots: readonly Mutation[] = [
   {
     id: "S1-counts-before-it-is-whole",
-    breaks: "A snapshot gets its final name when its first part is on disk.",
+    breaks: "A snapshot gets its final name when only its first part is on disk.",
     edits: [
       {
         file: store,
@@ -31,7 +31,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S1-taken-before-it-has-its-name",
-    breaks: "Raft takes a received snapshot before the file has its name for good.",
+    breaks: "Raft installs a received snapshot before its rename is durable.",
     edits: [
       {
         file: sending,
@@ -47,7 +47,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S2-log-goes-before-the-snapshot",
-    breaks: "The log is removed when a snapshot is begun, before it is durable.",
+    breaks: "The log is removed when a snapshot starts, before the snapshot is durable.",
     edits: [
       {
         file: sending,
@@ -60,7 +60,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S2-log-only-behind-the-newest",
-    breaks: "The log goes on from the newest snapshot only: if that is damaged, nothing helps.",
+    breaks: "The log is kept only from the newest snapshot, so the older one is no fallback.",
     edits: [
       {
         file: store,
@@ -89,12 +89,12 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S2-replaced-log-stays",
-    breaks: "A log that a snapshot has replaced is appended to without saying so.",
+    breaks: "A log that a snapshot has replaced is appended to without a reset record.",
     edits: [{ file: open, from: "reset: isReplaced ? base : null,", to: "reset: null," }],
   },
   {
     id: "S3-conflicting-suffix-stays",
-    breaks: "A follower that takes a snapshot keeps entries that conflict with it.",
+    breaks: "A follower that installs a snapshot keeps entries that conflict with it.",
     edits: [
       {
         file: follower,
@@ -105,7 +105,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S3-matching-suffix-is-dropped",
-    breaks: "A follower that takes a snapshot drops the acknowledged entries after it.",
+    breaks: "A follower that installs a snapshot drops the acknowledged entries after it.",
     edits: [
       {
         file: follower,
@@ -132,7 +132,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S4-own-snapshot-goes-back",
-    breaks: "A snapshot of its own that is done late replaces a newer one that was received.",
+    breaks: "A local snapshot that completes late replaces a newer received one.",
     edits: [
       {
         file: raft,
@@ -143,7 +143,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S8-read-twice",
-    breaks: "A part that comes again while it is read is read twice.",
+    breaks: "A chunk that is resent while it is being decoded is decoded twice.",
     edits: [
       {
         file: "src/node/snapshots.ts",
@@ -155,7 +155,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S5-failed-transfer-is-for-ever",
-    breaks: "A leader whose snapshot did not arrive never sends to that follower again.",
+    breaks: "After a failed snapshot transfer, the leader never replicates to that follower again.",
     edits: [
       {
         file: leader,
@@ -166,8 +166,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S5-any-transfer-ends-the-newest",
-    breaks:
-      "That an older transfer was ended for a newer one is taken for the newer one's failure.",
+    breaks: "The cancellation of an older transfer is treated as a failure of the newer one.",
     edits: [
       {
         file: leader,
@@ -178,7 +177,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S5-log-runs-away",
-    breaks: "The log forgets what a follower lacks that has just got a snapshot.",
+    breaks: "The leader compacts entries that a follower needs right after a snapshot.",
     edits: [
       {
         file: "src/raft/raft.ts",
@@ -189,7 +188,8 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S5-large-log-runs-away",
-    breaks: "A log of large values forgets at once what a follower lacks after its snapshot.",
+    breaks:
+      "With large values, the leader compacts entries that a follower needs after a snapshot.",
     edits: [
       {
         file: "src/node/snapshots.ts",
@@ -201,7 +201,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S8-chunk-is-not-checked",
-    breaks: "Parts of a snapshot are believed without their checksums.",
+    breaks: "The checksums of snapshot chunks are not verified.",
     edits: [
       {
         file: format,
@@ -212,7 +212,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S8-cut-off-snapshot-counts",
-    breaks: "A snapshot file that ends too early is taken for a whole one.",
+    breaks: "A truncated snapshot file is accepted as complete.",
     edits: [
       {
         file: format,
@@ -223,7 +223,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "S8-name-is-not-checked",
-    breaks: "A snapshot is believed under the name of another.",
+    breaks: "A snapshot is accepted although its file name does not match its content.",
     edits: [
       {
         file: files,
@@ -234,7 +234,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "M13-lost-disk-starts-again",
-    breaks: "A node with an empty directory takes part, though others know another one of it.",
+    breaks: "A node with an empty directory starts, although peers know an earlier incarnation.",
     edits: [
       {
         file: identity,
@@ -246,7 +246,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "M13-too-few-are-asked",
-    breaks: "A node with an empty directory starts when one peer has never heard of it.",
+    breaks: "A node with an empty directory starts as soon as one peer does not know it.",
     edits: [
       {
         file: identity,
@@ -258,7 +258,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "M13-other-directory-is-heard",
-    breaks: "A peer is listened to though its data directory is another than before.",
+    breaks: "A peer is accepted although its incarnation has changed.",
     edits: [
       {
         file: identity,
@@ -270,7 +270,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "M13-heard-before-written-down",
-    breaks: "A peer is listened to before its data directory is written down.",
+    breaks: "A peer is accepted before its incarnation is durable.",
     edits: [
       {
         file: identity,
@@ -282,7 +282,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "M13-missing-log-starts-again",
-    breaks: "A node that has lost its log begins with an empty one.",
+    breaks: "A node that has lost its log starts normally with an empty one.",
     edits: [
       {
         file: repair,
@@ -294,7 +294,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "M13-older-incarnation-is-heard",
-    breaks: "A data directory that was replaced long ago is listened to again.",
+    breaks: "An incarnation that was replaced is accepted again.",
     edits: [
       {
         file: identity,
@@ -306,7 +306,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "M13-older-start-is-heard",
-    breaks: "A node whose data directory was put back to an older copy is listened to.",
+    breaks: "A peer whose data directory was rolled back is accepted.",
     edits: [
       {
         file: identity,
@@ -318,7 +318,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "M13-recovery-is-forgotten",
-    breaks: "A recovering node forgets that when it restarts.",
+    breaks: "A recovering node loses that status when it restarts.",
     edits: [
       {
         file: repair,
@@ -330,7 +330,7 @@ export const snapshots: readonly Mutation[] = [
   },
   {
     id: "W2-set-aside-before-the-recovery",
-    breaks: "A damaged log is set aside before it is on disk that the node is recovering.",
+    breaks: "A damaged log is set aside before the recovering status is durable.",
     edits: [
       {
         file: repair,

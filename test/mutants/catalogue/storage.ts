@@ -13,7 +13,7 @@ const wal = "src/storage/wal.ts";
 export const storage: readonly Mutation[] = [
   {
     id: "W1-tear-is-left",
-    breaks: "What an unfinished append left behind is not cut off.",
+    breaks: "A torn append is not truncated.",
     edits: [
       {
         file: open,
@@ -24,14 +24,14 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W1-tear-stops-the-node",
-    breaks: "An append that a power cut left unfinished keeps the node from starting.",
+    breaks: "A torn append after a power cut keeps the node from starting.",
     edits: [
       { file: recovery, from: "if (!isLast) return problem(", to: "if (isLast) return problem(" },
     ],
   },
   {
     id: "W2-damage-is-a-tear",
-    breaks: "A batch with a wrong checksum is taken for an unfinished append, and cut off.",
+    breaks: "A batch with a wrong checksum is mistaken for a torn append, and truncated.",
     edits: [
       {
         file: batch,
@@ -42,7 +42,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W2-foreign-sector-is-a-tear",
-    breaks: "A sector of another batch is taken for one that was never written.",
+    breaks: "A sector of another batch is mistaken for an unwritten one.",
     edits: [
       {
         file: batch,
@@ -58,7 +58,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W2-hole-is-a-tear",
-    breaks: "A batch that misses a part is cut off, with all that follows it.",
+    breaks: "A batch with a missing sector is truncated, along with all later batches.",
     edits: [
       {
         file: batch,
@@ -69,7 +69,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W2-checksum-not-checked",
-    breaks: "What a batch contains is believed without its checksum.",
+    breaks: "The content checksum of a batch is not verified.",
     edits: [
       {
         file: batch,
@@ -80,7 +80,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W3-fsync-is-tried-again",
-    breaks: "A failed fsync is tried again, and the second one believed.",
+    breaks: "A failed fsync is retried, and the retry's success is trusted.",
     edits: [
       {
         file: nodeDisk,
@@ -93,7 +93,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W3-start-only-syncs",
-    breaks: "A start syncs what it has read, which a failed fsync may have made impossible.",
+    breaks: "Startup only syncs the log's tail, which has no effect after a failed fsync.",
     edits: [
       {
         file: open,
@@ -109,7 +109,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W3-fsync-error-is-ignored",
-    breaks: "A failed fsync is taken for a good one.",
+    breaks: "A failed fsync is treated as successful.",
     edits: [
       {
         file: nodeDisk,
@@ -121,7 +121,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W3-acknowledged-before-fsync",
-    breaks: "The disk says that an append is durable when it is only written.",
+    breaks: "An append is reported as durable before its fsync.",
     edits: [
       {
         file: nodeDisk,
@@ -134,7 +134,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W6-new-file-without-directory",
-    breaks: "A new file is called durable before its name in the directory is.",
+    breaks: "A new file is reported as durable before its directory is synced.",
     edits: [
       {
         file: nodeDisk,
@@ -146,7 +146,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W6-rename-without-directory",
-    breaks: "A file is called renamed for good before the directory is on disk.",
+    breaks: "A rename is reported as durable before the directory is synced.",
     edits: [
       {
         file: nodeDisk,
@@ -165,7 +165,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W8-place-is-not-checked",
-    breaks: "A batch is believed wherever it is found: no checksum covers its place.",
+    breaks: "No checksum covers a batch's location, so a misplaced batch is accepted.",
     edits: [
       {
         file: batch,
@@ -189,7 +189,7 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W8-chain-is-not-checked",
-    breaks: "A batch does not say which one it follows, so one may be left out unnoticed.",
+    breaks: "Batches are not chained, so a missing one goes unnoticed.",
     edits: [
       {
         file: batch,
@@ -205,7 +205,8 @@ export const storage: readonly Mutation[] = [
   },
   {
     id: "W9-segment-without-hard-state",
-    breaks: "A new segment does not repeat term and vote, which are lost with the older ones.",
+    breaks:
+      "A new segment omits the term and vote, which are lost when older segments are removed.",
     edits: [
       {
         file: wal,
@@ -222,7 +223,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W9-segment-used-again",
-    breaks: "After a restart the log goes on in the segment that was the last before.",
+    breaks: "After a restart, the log continues in the previous segment.",
     edits: [
       { file: recovery, from: "this.sequence = sequence + 1;", to: "this.sequence = sequence;" },
     ],
@@ -245,7 +246,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W10-older-vote-wins",
-    breaks: "Of two votes in one batch the older is written.",
+    breaks: "Of two votes in one batch, the older one is written.",
     edits: [
       {
         file: wal,
@@ -256,7 +257,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W10-vote-not-recovered",
-    breaks: "Recovery finds the term, but not the vote in it.",
+    breaks: "Recovery restores the term, but not the vote.",
     edits: [
       {
         file: recovery,
@@ -267,7 +268,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W6-lost-file-is-durable",
-    breaks: "What was written to a file that has no name any more is called durable.",
+    breaks: "A write to a deleted file is reported as durable.",
     edits: [
       {
         file: openFiles,
@@ -278,7 +279,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W6-wrong-directory-is-durable",
-    breaks: "A file that was made in another directory, put in place of this one, is durable.",
+    breaks: "A file created after the data directory was replaced is reported as durable.",
     edits: [
       {
         file: openFiles,
@@ -289,7 +290,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W11-removed-lock-is-none",
-    breaks: "If the file of the lock is removed, a second process can use the directory.",
+    breaks: "If the lock file is removed, a second process can use the directory.",
     edits: [
       {
         file: nodeLock,
@@ -300,7 +301,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W11-lost-lock-goes-unnoticed",
-    breaks: "A process whose lock is gone, alone or with its directory, goes on.",
+    breaks: "A process keeps running after its lock or its directory is gone.",
     edits: [
       {
         file: nodeLock,
@@ -311,7 +312,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W14-others-are-told-too",
-    breaks: "When an append is durable, writes are told so that are not part of it.",
+    breaks: "A durable append also completes writes that are not part of it.",
     edits: [
       {
         file: wal,
@@ -327,12 +328,12 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W14-two-appends-at-once",
-    breaks: "An append begins while another is under way.",
+    breaks: "An append begins while another is in flight.",
     edits: [{ file: wal, from: "if (!this.busy) this.flush();", to: "this.flush();" }],
   },
   {
     id: "U3-ops-change-places",
-    breaks: "An op means another command than it did when older logs were written.",
+    breaks: "The op codes of commands differ from those in existing logs.",
     edits: [
       {
         file: "src/kv/commands/command.ts",
@@ -344,7 +345,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "U4-newer-is-damage",
-    breaks: "A log that a newer version has written is taken for damaged, and set aside.",
+    breaks: "A log from a newer version is treated as damaged, and set aside.",
     edits: [
       {
         file: open,
@@ -356,24 +357,24 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W4-disk-is-never-low",
-    breaks: "Nobody is told that a disk fills, so that it takes writes until there is no room.",
+    breaks: "Low disk space is never reported, so writes are accepted until the disk is full.",
     edits: [
       { file: headroom, from: "this.low = free < needed", to: "this.low = free < 0 * needed" },
     ],
   },
   {
     id: "W4-two-snapshots-on-a-full-disk",
-    breaks: "The older snapshot is kept where its room is needed.",
+    breaks: "The older snapshot is kept although its space is needed.",
     edits: [{ file: headroom, from: "keep(isFilling ? 1 : 2)", to: "keep(2)" }],
   },
   {
     id: "W4-half-a-write-twice",
-    breaks: "A write that has waited for room begins anew, behind what it had written before.",
+    breaks: "A write that waited for space restarts from the beginning, and duplicates its data.",
     edits: [{ file: nodeDisk, from: "() => write(rest))", to: "() => write(left))" }],
   },
   {
     id: "W4-refused-before-it-was-asked",
-    breaks: "A snapshot for which there is no room at all ends the node that begins with it.",
+    breaks: "A snapshot that finds no space at all crashes the node.",
     edits: [
       {
         file: nodeDisk,
@@ -385,7 +386,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   },
   {
     id: "W4-quota-ignores-the-disk",
-    breaks: "Fast clients store more than the disk can hold twice, so that no snapshot fits.",
+    breaks: "The quota ignores the disk size, so the data grows until no snapshot fits.",
     edits: [
       {
         file: "src/config/sizing.ts",

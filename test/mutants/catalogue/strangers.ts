@@ -15,14 +15,14 @@ const revocations = "src/tls/revocations.ts";
 export const strangers: readonly Mutation[] = [
   {
     id: "E15-absurd-term-is-believed",
-    breaks: "A term that nobody can have come to is believed, and no later one is left.",
+    breaks: "An implausibly high term is accepted, after which the term cannot be incremented.",
     edits: [
       { file: plausible, from: "m.term > core.baseline.term + TERMS_AHEAD_MAX", to: "m.term < 0" },
     ],
   },
   {
     id: "E15-absurd-in-many-steps",
-    breaks: "Many messages, each a little further ahead, lead to a time that none can follow.",
+    breaks: "Many small increments push cluster time to its maximum.",
     edits: [
       {
         file: plausible,
@@ -35,7 +35,7 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-name-is-proof-enough",
-    breaks: "Who knows the name of a member speaks for it, and gets what is meant for it.",
+    breaks: "Knowing a member's name is enough to impersonate it.",
     edits: [
       { file: admission, from: 'if (!deps.isProven(sender)) return "later";', to: "void deps;" },
     ],
@@ -43,7 +43,7 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-anybody-is-vouched-for",
-    breaks: "A sender is believed as soon as the members have answered, whatever they said.",
+    breaks: "A sender is verified once the members respond, even if they deny its identity.",
     edits: [
       {
         file: proofs,
@@ -55,13 +55,13 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-forged-term-stays",
-    breaks: "`quorate recover` goes on from a term that nothing can follow.",
+    breaks: "`quorate recover` keeps a forged term that cannot be incremented.",
     edits: [{ file: recover, from: "< FORGED_THRESHOLD) return saved;", to: "> 0) return saved;" }],
     tests: ["test/bootstrap/recover.test.ts"],
   },
   {
     id: "E15-any-certificate-speaks-for-a-node",
-    breaks: "A certificate for something else speaks for a member at the peer port.",
+    breaks: "A certificate issued for another name is accepted for a member at the peer port.",
     edits: [
       {
         file: peerServer,
@@ -73,13 +73,13 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-bad-certificate-is-good-enough",
-    breaks: "Any certificate will do, also one that has expired or was revoked.",
+    breaks: "Expired and revoked certificates are accepted.",
     edits: [{ file: tlsListener, from: "= socket.authorized", to: "= socket" }],
     tests: ["test/integration/tls.test.ts"],
   },
   {
     id: "E15-revoked-client-stays",
-    breaks: "A client whose certificate was revoked goes on, as it is connected already.",
+    breaks: "An open connection survives the revocation of its certificate.",
     edits: [
       { file: revocations, from: "if (this.#hasRevoked(chain)) socket", to: "if (!chain) socket" },
     ],
@@ -93,7 +93,7 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-early-upgrade-ends-the-node",
-    breaks: "A stranger ends a node by an upgrade behind another request.",
+    breaks: "An unauthenticated upgrade behind a pipelined request crashes the node.",
     edits: [
       {
         file: "src/transport/stream-server.ts",
@@ -105,7 +105,7 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-upgrade-with-body-ends-the-node",
-    breaks: "A stranger ends a node by an upgrade whose body breaks off.",
+    breaks: "An unauthenticated upgrade with a truncated body crashes the node.",
     edits: [
       {
         file: "src/transport/stream-server.ts",
@@ -129,13 +129,13 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-socket-is-taken-over",
-    breaks: "A second node takes the Unix socket of one that runs, and gets its clients.",
+    breaks: "A second node takes over the Unix socket of a running node, and gets its clients.",
     edits: [{ file: "src/bootstrap/listen.ts", from: " && !(await isListening(path))", to: "" }],
     tests: ["test/integration/unix-socket.e2e.test.ts"],
   },
   {
     id: "E15-token-for-a-removed-member",
-    breaks: "A node sends its token for joining to the address that a removed member had.",
+    breaks: "A node sends its join token to the former address of a removed member.",
     edits: [
       {
         file: "src/server/members/moved-members.ts",
@@ -147,31 +147,31 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-error-tells-the-path",
-    breaks: "A stranger learns from an error where the program is installed.",
+    breaks: "An error reveals the installation path to an unauthenticated client.",
     edits: [{ file: "src/http/asset-files.ts", from: "{1,40}", to: "+" }],
     tests: ["test/http/openapi.test.ts"],
   },
   {
     id: "E15-cacert-without-tls",
-    breaks: "A password goes to host:port in plain text, in spite of --cacert.",
+    breaks: "A password is sent to host:port in plaintext, despite --cacert.",
     edits: [{ file: "src/cli/session.ts", from: '? "https" : "http"', to: '? "http" : "http"' }],
     tests: ["test/integration/tls-cluster.e2e.test.ts"],
   },
   {
     id: "E15-long-list-ends-the-node",
-    breaks: "A long revocation list ends the node that reads it anew.",
+    breaks: "Reloading a long revocation list crashes the node.",
     edits: [{ file: "src/tls/certs/revoked.ts", from: "rawData, ANY_SIZE", to: "rawData" }],
     tests: ["test/cli/certs.e2e.test.ts"],
   },
   {
     id: "B8-token-ends-the-node",
-    breaks: "A node starts with keys that do not fit their method, and ends at the first token.",
+    breaks: "A node starts with keys of the wrong type, and crashes at the first JWT.",
     edits: [{ file: signedTokens, from: "  await checkKeys({", to: "  void checkKeys, ({" }],
     tests: ["test/server/signed-tokens.test.ts"],
   },
   {
     id: "E14-slow-disk-leads",
-    breaks: "A leader whose disk is behind all others keeps the lead.",
+    breaks: "A leader whose disk is slower than all others keeps the leadership.",
     edits: [{ file: transfer, from: "if (isBehind) startTransfer(core, null);", to: "" }],
   },
   {

@@ -4,7 +4,7 @@ import type { Mutation } from "../mutation.ts";
 export const streams: readonly Mutation[] = [
   {
     id: "E15-removed-node-keeps-its-stream",
-    breaks: "A node that was removed is still heard on the connection that it has.",
+    breaks: "A removed node's messages are still accepted on its open stream.",
     edits: [
       {
         file: "src/transport/stream-server.ts",
@@ -16,7 +16,7 @@ export const streams: readonly Mutation[] = [
   },
   {
     id: "L16-hung-peer-is-not-noticed",
-    breaks: "A peer that reads nothing any more seems to be well.",
+    breaks: "A peer that has stopped reading is not reported as unreachable.",
     edits: [
       {
         file: "src/transport/peer-stream.ts",
@@ -28,7 +28,7 @@ export const streams: readonly Mutation[] = [
   },
   {
     id: "M13-recovered-node-speaks-as-before",
-    breaks: "A node that has recovered goes on with the identity of one that must not vote.",
+    breaks: "A node that has recovered keeps sending its identity from during recovery.",
     edits: [
       {
         file: "src/transport/peer-link.ts",

@@ -6,13 +6,13 @@ const tests = ["test/http/large-work.test.ts", "test/process/event-loop-monitor.
 export const turns: readonly Mutation[] = [
   {
     id: "T1-all-in-one-turn",
-    breaks: "All large answers that are asked for are made before anything else is done.",
+    breaks: "All pending large responses are built before any other work runs.",
     edits: [{ file: "src/lib/scheduler.ts", from: "if (now >= this.slicesEndAt) return;", to: "" }],
     tests: ["test/request/scheduler.test.ts"],
   },
   {
     id: "T1-spaces-without-bound",
-    breaks: "A body of 8 MiB of spaces holds the event loop while it is looked through.",
+    breaks: "Scanning a body with 8 MiB of whitespace blocks the event loop.",
     edits: [
       {
         file: "src/lib/json-scanner.ts",
@@ -24,13 +24,13 @@ export const turns: readonly Mutation[] = [
   },
   {
     id: "T1-pairs-cut",
-    breaks: "A character beyond the first 65,536 is escaped where two pieces of an answer meet.",
+    breaks: "A surrogate pair is escaped if it spans two pieces of a response.",
     edits: [{ file: "src/http/json-pieces.ts", from: "to += 1;", to: "to += 0;" }],
     tests,
   },
   {
     id: "T2-blames-for-pauses",
-    breaks: "A node says that it held its event loop while the whole machine stood still.",
+    breaks: "A pause of the whole machine is reported as a blocked event loop.",
     edits: [
       {
         file: "src/lib/work-profiler.ts",
@@ -42,7 +42,7 @@ export const turns: readonly Mutation[] = [
   },
   {
     id: "T2-last-is-blamed",
-    breaks: "Who held the event loop last is named, and not who held it longest.",
+    breaks: "The last task of a long turn is reported instead of the longest.",
     edits: [
       { file: "src/lib/work-profiler.ts", from: "if (ms > this.#longest.ms)", to: "if (ms > 0)" },
     ],
@@ -50,7 +50,7 @@ export const turns: readonly Mutation[] = [
   },
   {
     id: "T2-many-are-one",
-    breaks: "Small requests that come together after a pause are taken for one that takes long.",
+    breaks: "Many small requests after a pause are reported as one long task.",
     edits: [
       {
         file: "src/process/event-loop-monitor.ts",
@@ -62,7 +62,7 @@ export const turns: readonly Mutation[] = [
   },
   {
     id: "T2-snapshot-parts-are-one",
-    breaks: "The parts of a received snapshot are added up, and blamed on the request before them.",
+    breaks: "The slices of a received snapshot are added up, and attributed to an earlier request.",
     edits: [
       { file: "src/node/open-node.ts", from: 'runtime.labelWork("a received snapshot");', to: "" },
     ],
@@ -82,13 +82,13 @@ export const turns: readonly Mutation[] = [
   },
   {
     id: "T2-busy-is-held",
-    breaks: "A busy node says that it held its event loop, although timers ran all the time.",
+    breaks: "A busy node reports a blocked event loop, although its timers ran on time.",
     edits: [{ file: "src/lib/work-profiler.ts", from: "this.#ms = 0;", to: "" }],
     tests: ["test/process/event-loop-monitor.test.ts"],
   },
   {
     id: "T1-watch-slices-stay-small",
-    breaks: "A late watcher reads the history more slowly than it grows, and never catches up.",
+    breaks: "A lagging watcher reads the history more slowly than it grows, and never catches up.",
     edits: [{ file: "src/watch/catch-up.ts", from: "changes: 4_000", to: "changes: Infinity" }],
     tests: ["test/watch/hub.test.ts"],
   },
@@ -106,7 +106,7 @@ export const turns: readonly Mutation[] = [
   },
   {
     id: "T1-large-batches",
-    breaks: "The log encodes 16 MiB at once, which holds the event loop for a tenth of a second.",
+    breaks: "The log encodes 16 MiB at once, which blocks the event loop for 100 ms.",
     edits: [{ file: "src/storage/wal.ts", from: "_MAX = 2 * 1024", to: "_MAX = 16 * 1024" }],
     tests: ["test/storage/wal.test.ts"],
   },
@@ -118,7 +118,7 @@ export const turns: readonly Mutation[] = [
   },
   {
     id: "T1-all-leases-end-at-once",
-    breaks: "A thousand leases that are over end in one turn, however many keys they have.",
+    breaks: "A thousand overdue leases expire in one turn, however many keys they have.",
     edits: [
       {
         file: "src/kv/leases.ts",

@@ -10,7 +10,7 @@ const taken = ["test/service/revoked-permissions.test.ts"];
 export const userRights: readonly Mutation[] = [
   {
     id: "X12-other-list-is-not-judged",
-    breaks: "A transaction is judged by the list that it does if its compares hold.",
+    breaks: "Only the success branch of a transaction is authorized.",
     edits: [
       {
         file: needs,
@@ -22,19 +22,19 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X12-previous-value-is-for-all",
-    breaks: "Who may write a key gets its old value, too.",
+    breaks: "Write permission is enough to get a key's previous value.",
     edits: [{ file: needs, from: "|| operation.returnPrevious;", to: ";" }],
     tests: judged,
   },
   {
     id: "X12-condition-tells",
-    breaks: "Who may write a key finds out its version by conditions.",
+    breaks: "Write permission is enough to learn a key's version through conditions.",
     edits: [{ file: needs, from: " || command.conditions.length > 0", to: "" }],
     tests: judged,
   },
   {
     id: "X12-anonymous-after-the-switch",
-    breaks: "What was sent before users were needed is carried out afterwards.",
+    breaks: "An anonymous command proposed before auth was enabled is applied afterwards.",
     edits: [
       {
         file: needs,
@@ -46,26 +46,25 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X12-names-of-any-length",
-    breaks:
-      "User names have no limit of length, and a write by a user with a very long name ends nodes.",
+    breaks: "User names have no length limit, and a write with a very long one crashes nodes.",
     edits: [{ file: "src/kv/commands/validate.ts", from: "length <= USER_BYTES_MAX", to: "true" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "X13-old-password-still-counts",
-    breaks: "Who has shown an old password goes on with it.",
+    breaks: "A login with an old password stays valid after the password changes.",
     edits: [{ file: users, from: "user.authRevision > author.authRevision", to: "false" }],
     tests: judged,
   },
   {
     id: "X13-revoked-token-still-counts",
-    breaks: "A write with a revoked token is carried out.",
+    breaks: "A write with a revoked token is applied.",
     edits: [{ file: users, from: "this.tokens.any(author.token) === null", to: "false" }],
     tests: judged,
   },
   {
     id: "X13-token-has-children",
-    breaks: "A leaked token makes another one, which outlives it.",
+    breaks: "A leaked token can create another token, which outlives it.",
     edits: [
       {
         file: needs,
@@ -77,7 +76,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X12-lack-of-room-tells",
-    breaks: "Where space is short, anybody finds out how long the value of a key is.",
+    breaks: "Near the quota, errors reveal the size of a value to unauthorized clients.",
     edits: [
       {
         file: "src/kv/store.ts",
@@ -89,13 +88,13 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X12-locks-from-anywhere",
-    breaks: "Who may list locks learns names of other keys by a made-up cursor.",
+    breaks: "A forged cursor in a lock listing reveals the names of other keys.",
     edits: [{ file: locks, from: "...ALL_LOCKS, key, right", to: "...ALL_LOCKS, right" }],
     tests: taken,
   },
   {
     id: "X14-judged-before-the-wait",
-    breaks: "A read that waits for its turn shows what was written after its right was taken.",
+    breaks: "A queued read returns data written after its permission was revoked.",
     edits: [
       {
         file: "src/service/reads.ts",
@@ -112,7 +111,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X14-holder-is-told-after-the-wait",
-    breaks: "Who waits for a lock is told its holder, also without the right to know.",
+    breaks: "A lock waiter learns the holder after its permission was revoked.",
     edits: [
       { file: "src/service/locks/acquisition.ts", from: "writer.authorizeRead(name);", to: "" },
     ],
@@ -120,7 +119,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X14-renewal-by-old-rights",
-    breaks: "A node that is behind renews leases by the rights of the past.",
+    breaks: "A lagging node renews leases with outdated permissions.",
     edits: [
       {
         file: "src/service/kv-service.ts",
@@ -132,19 +131,19 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X14-strangers-at-the-start",
-    breaks: "A node that starts or joins lets anybody read before it knows that there are users.",
+    breaks: "A starting or joining node serves anonymous reads before it has loaded the users.",
     edits: [{ file: "src/server/open-gate.ts", from: "  probe.run();", to: "  open();" }],
     tests: ["test/server/open-gate.test.ts"],
   },
   {
     id: "K7-watch-outlives-the-right",
-    breaks: "A watch goes on when its user may not see the keys any more.",
+    breaks: "A watch continues after its user has lost read permission.",
     edits: [{ file: "src/watch/hub.ts", from: "if (!watcher.isPermitted())", to: "if (!watcher)" }],
     tests: ["test/watch/hub.test.ts"],
   },
   {
     id: "B11-lines-of-any-length",
-    breaks: "A range with a very long bound is not recorded, and stops a node that must record.",
+    breaks: "A range with a very long bound cannot be audited, and blocks a node in strict mode.",
     edits: [
       { file: "src/server/audit-log.ts", from: "bound.slice(0, BOUND_BYTES_MAX)", to: "bound" },
     ],
@@ -152,7 +151,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X12-unknown-users-share-a-check",
-    breaks: "One guess tells a stranger which of thousands of names are users.",
+    breaks: "One password guess reveals which of thousands of names are users.",
     edits: [
       { file: "src/service/auth/passwords.ts", from: "client, user, hash", to: "client, hash" },
     ],
@@ -160,7 +159,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "B8-gateway-misses-the-close",
-    breaks: "A watch of the gateway stays if its client has gone before it began.",
+    breaks: "A gateway watch stays open if its client disconnects before it starts.",
     edits: [
       {
         file: "src/request/scope.ts",
@@ -172,7 +171,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "B9-decompression-is-free",
-    breaks: "Some kilobytes of compressed requests hold up a node for seconds.",
+    breaks: "A few kilobytes of compressed requests block a node for seconds.",
     edits: [
       {
         file: "src/grpc/decompressor.ts",
@@ -184,7 +183,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "B9-observer-piles-up",
-    breaks: "Each value of a leader is kept for an observer that reads nothing.",
+    breaks: "Every leader value is queued for an election observer that does not read.",
     edits: [
       {
         file: "src/etcd/election.ts",
@@ -196,13 +195,13 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "B9-watch-keeps-long-bounds",
-    breaks: "Each watch keeps megabytes that no limit counts.",
+    breaks: "Each watch retains megabytes of range bounds that no limit counts.",
     edits: [{ file: "src/etcd/watch.ts", from: "bound.subarray(0, BOUND_BYTES_MAX)", to: "bound" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B9-fields-are-not-counted",
-    breaks: "One request with a million fields holds up the event loop.",
+    breaks: "One request with a million fields blocks the event loop.",
     edits: [
       {
         file: "src/etcd/message-format.ts",
@@ -214,7 +213,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "B9-waiting-calls-are-not-counted",
-    breaks: "Each call that waits for a lock or observes an election keeps megabytes.",
+    breaks: "Each call that waits for a lock or observes an election retains megabytes.",
     edits: [
       { file: "src/etcd/call.ts", from: "OPEN_CALL_BYTES + 2 * bytes", to: "OPEN_CALL_BYTES" },
     ],
@@ -222,13 +221,13 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X12-write-hides-from-the-audit",
-    breaks: "A node that must record everything drops the line of a write behind many others.",
+    breaks: "In strict audit mode, the line of a write is dropped when the buffer is full.",
     edits: [{ file: "src/server/audit-log.ts", from: "sink.writeAlways(", to: "sink.write(" }],
     tests: ["test/integration/audit.e2e.test.ts"],
   },
   {
     id: "X12-cache-answers-guesses",
-    breaks: "A password that somebody uses can be guessed from anywhere without a limit.",
+    breaks: "A cached password can be guessed from any address without a rate limit.",
     edits: [
       {
         file: "src/service/auth/credential-cache.ts",
@@ -240,7 +239,7 @@ export const userRights: readonly Mutation[] = [
   },
   {
     id: "X12-any-text-is-an-address",
-    breaks: "What another node names as the address of a member is tried, even if it is no URL.",
+    breaks: "A member address from another node is used even if it is not a URL.",
     edits: [{ file: "src/cluster/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
     tests: ["test/cluster/peers.test.ts"],
   },

@@ -8,7 +8,7 @@ const tests = ["test/watch"];
 export const watch: readonly Mutation[] = [
   {
     id: "K1-progress-ahead-of-events",
-    breaks: "Progress is told up to what was applied, ahead of events that are still to be told.",
+    breaks: "Progress reports the applied revision, ahead of events that are still unsent.",
     edits: [
       {
         file: live,
@@ -20,7 +20,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K2-synced-with-another-state",
-    breaks: "After a snapshot was installed, watchers go on as if they had seen all that is in it.",
+    breaks: "After a snapshot is installed, watchers skip the changes that it covers.",
     edits: [
       {
         file: live,
@@ -32,7 +32,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K3-full-and-forgotten",
-    breaks: "What a slow watcher could not take in time is never told.",
+    breaks: "Events that a slow watcher could not accept are never sent.",
     edits: [
       {
         file: live,
@@ -44,7 +44,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K3-half-a-revision",
-    breaks: "Of a large revision only the first part is told.",
+    breaks: "Only the first fragment of a large revision is sent.",
     edits: [
       {
         file: "src/watch/watcher.ts",
@@ -56,7 +56,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K8-watches-hold-without-bound",
-    breaks: "Watchers are told of changes while others leave no room for what they are told.",
+    breaks: "Events are sent although the memory for unread events is used up.",
     edits: [
       {
         file: "src/watch/watcher.ts",
@@ -68,7 +68,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K8-held-back-is-stalled",
-    breaks: "A watcher for which others leave no room is closed as if it took nothing.",
+    breaks: "A watcher that is paused by memory pressure is closed as stalled.",
     edits: [
       {
         file: "src/watch/watcher.ts",
@@ -80,7 +80,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K8-answers-without-bound",
-    breaks: "Answers are made, however much of others their clients leave unread.",
+    breaks: "Responses are built regardless of how much memory unread responses use.",
     edits: [
       {
         file: "src/request/response-stream.ts",
@@ -92,7 +92,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K8-round-kept",
-    breaks: "All that is told in a round stays in memory until the last watcher is told.",
+    breaks: "All events of a round stay in memory until the last watcher is served.",
     edits: [
       {
         file: live,
@@ -104,7 +104,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K9-cut-off-and-quiet",
-    breaks: "Watches go on forever at a node that hears of nothing.",
+    breaks: "Watches never end on a partitioned node.",
     edits: [
       {
         file: "src/watch/hub.ts",
@@ -116,7 +116,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K4-gap-at-the-compaction",
-    breaks: "A watcher that needs the change right before the compaction goes on without it.",
+    breaks: "A watcher that needs the last compacted change continues without it.",
     edits: [
       {
         file: "src/watch/hub.ts",
@@ -128,7 +128,7 @@ export const watch: readonly Mutation[] = [
   },
   {
     id: "K6-told-twice",
-    breaks: "A watcher is sent again what it got before it was synced.",
+    breaks: "A watcher gets events again that it received before it was synced.",
     edits: [
       {
         file: live,

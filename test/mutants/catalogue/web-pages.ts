@@ -7,7 +7,7 @@ const tests = ["test/http/access.test.ts"];
 export const webPages: readonly Mutation[] = [
   {
     id: "H1-pages-write",
-    breaks: "A web page of any origin may write, as long as its browser does not ask first.",
+    breaks: "A web page of any origin may write, if the request needs no preflight.",
     edits: [
       {
         file: access,
@@ -19,7 +19,7 @@ export const webPages: readonly Mutation[] = [
   },
   {
     id: "H1-star-writes",
-    breaks: "Where pages of any origin may read, they may write, too.",
+    breaks: "The wildcard origin allows writes as well as reads.",
     edits: [
       {
         file: access,
@@ -31,13 +31,13 @@ export const webPages: readonly Mutation[] = [
   },
   {
     id: "H1-frames-are-links",
-    breaks: "A page of another origin shows answers in a frame.",
+    breaks: "A page of another origin can show responses in a frame.",
     edits: [{ file: access, from: ' && target === "document"', to: " && target !== undefined" }],
     tests,
   },
   {
     id: "H1-only-routes-are-guarded",
-    breaks: "A page is answered where the server finds no route for what it asks.",
+    breaks: "Cross-origin requests are not checked if they match no route.",
     edits: [
       {
         file: "src/http/server.ts",
@@ -49,7 +49,7 @@ export const webPages: readonly Mutation[] = [
   },
   {
     id: "H2-any-host",
-    breaks: "A page whose name is bound to the node after it was loaded reads everything.",
+    breaks: "A page can read everything through DNS rebinding.",
     edits: [
       {
         file: access,
@@ -61,13 +61,13 @@ export const webPages: readonly Mutation[] = [
   },
   {
     id: "H2-public-names-are-private",
-    breaks: "A node that listens on all addresses goes by names that anybody can register.",
+    breaks: "A node that listens on all addresses accepts publicly registrable host names.",
     edits: [{ file: access, from: "isIPv4(name) ||", to: 'name.includes(".") ||' }],
     tests,
   },
   {
     id: "H3-page-speaks-as-a-node",
-    breaks: "A page whose name is bound to the peer port can speak as a member.",
+    breaks: "A page can impersonate a member at the peer port through DNS rebinding.",
     edits: [
       {
         file: "src/transport/identity.ts",
