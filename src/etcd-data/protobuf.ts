@@ -1,4 +1,9 @@
-/** A minimal protobuf codec for the internal messages that etcd stores on disk. */
+/**
+ * A minimal protobuf codec for the internal messages that etcd stores on disk.
+ *
+ * A database has millions of records, and `@bufbuild/protobuf` takes two to four times as long for
+ * each. It also cannot compute the size of a record without encoding it, which the writer needs.
+ */
 import { ByteReader, ByteWriter, byteString, MalformedError, type Uint64 } from "../lib/bytes.ts";
 
 const VARINT = 0;
