@@ -67,6 +67,7 @@ const TABLE: Readonly<Record<number, readonly Code[]>> = {
     "TOO_STALE",
     "SHUTTING_DOWN",
     "CORRUPT",
+    "IMPORT_IN_PROGRESS",
   ],
   504: ["COMMIT_TIMEOUT", "FORWARD_FAILED", "REVISION_NOT_REACHED", "READ_TIMEOUT"],
   507: ["NO_SPACE"],

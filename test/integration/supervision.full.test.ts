@@ -114,7 +114,7 @@ test("a second signal forces an exit while the disk hangs", async () => {
   const node = cluster.members[0] as Member;
   mkdirSync(node.dataDir);
   // Opening a FIFO blocks until its other end is opened.
-  execFileSync("mkfifo", [join(node.dataDir, "wal-0000000000000001.log")]);
+  execFileSync("mkfifo", [join(node.dataDir, "identity.json.tmp")]);
   const process = node.start();
   await process.waitForLog(/^quorate .* starts: /);
   process.signal("SIGTERM");

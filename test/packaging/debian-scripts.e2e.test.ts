@@ -28,7 +28,7 @@ function run(script: string, ...args: string[]): string {
   const env = { PATH: `${join(root, "bin")}:${process.env["PATH"]}` };
   const { status, stdout, stderr } = spawnSync("sh", ["-c", moved, script, ...args], { env });
   expect(status, String(stderr)).toBe(0);
-  return `${stdout}${stderr}`;
+  return String(stdout) + String(stderr);
 }
 
 test("removal stops the service, and only a purge disables it", () => {

@@ -65,7 +65,7 @@ test("a node serves all its addresses, and a survivor can run --force-new-cluste
     "--election-timeout=500",
     "--strict-reconfig-check=false",
   ];
-  const script = '#!/bin/sh\necho "$1" >notified.tmp && /bin/mv notified.tmp notified\n';
+  const script = '#!/bin/sh\necho "$*" >notified.tmp && /bin/mv notified.tmp notified\n';
   writeFileSync(join(folder, "systemd-notify"), script, { mode: 0o755 });
   const stop = await start(folder, args, { NOTIFY_SOCKET: "@test", PATH: folder });
   await until("systemd is notified", () => existsSync(join(folder, "notified")));

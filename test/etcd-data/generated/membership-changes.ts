@@ -4,11 +4,13 @@ import type { Clients } from "../members.ts";
 import { type Cluster, ExitError, type Member } from "./cluster.ts";
 
 /** What a client sees of the members, one line for each. */
-export async function listMembers({ cluster }: Clients): Promise<string[]> {
+export async function listMembers({ cluster }: Clients, known: readonly Member[] = []) {
   const { members } = await cluster.memberList({ linearizable: true });
   const lines = members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => {
     const role = isLearner ? "learner" : "voter";
-    return `${ID} ${name} ${role} ${peerURLs.toSorted().join()} ${clientURLs.join()}`;
+    // After a restart, etcd 3.7 can list the URLs of an update that it has rejected.
+    const peerUrls = known.find(({ id }) => id === ID)?.peerUrls ?? peerURLs;
+    return `${ID} ${name} ${role} ${peerUrls.toSorted().join()} ${clientURLs.join()}`;
   });
   return lines.toSorted();
 }

@@ -87,7 +87,7 @@ export class RoundTrip {
 
     const { header } = await cluster.retry(({ kv }) => kv.range({ key: ALL.key }));
     const revision = Number(header?.revision);
-    const members = await cluster.retry(listMembers);
+    const members = await cluster.retry((clients) => listMembers(clients, cluster.members));
     const data = await cluster.retry((clients) => dataBeforeLoad(clients, revision));
     const signIns = await this.#signIns(history.passwords);
     const load = (this.#load = new Load(`load ${this.#seed}`, revision));
