@@ -118,7 +118,8 @@ export default {
     },
     {
       name: "no-protocol-stops-the-process",
-      comment: "Only the replicated core and the disk may. test/tidy.test.ts bans process.exit.",
+      comment:
+        "Only the replicated core and the disk may. test/conventions.test.ts bans process.exit.",
       severity: "error",
       from: { path: "^src/(etcd|grpc|http|http2|net|request|transport)/" },
       to: { path: "^src/(process/|lib/guard\\.ts$)|^(node:)?process$" },

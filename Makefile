@@ -37,17 +37,17 @@ run: $(stamp) ## Run three nodes on ports 4001 to 4003 until Ctrl-C, keeping the
 	@node_modules/.bin/node dev/local-cluster/run.ts $(DIR) $(CLIENT_PORT) $(PEER_PORT) $(CERTS)
 
 kill-leader: $(stamp) ## Kill the leader of `make run` with kill -9
-	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) kill-leader
+	@node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR) kill-leader
 
 # npm sets NODE to the path of Node.js, which is not the name of a node.
 start: $(stamp) ## Restart the stopped nodes of `make run`, or one node: make start NODE=n1
-	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) start "$(if $(findstring /,$(value NODE)),,$$NODE)"
+	@node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR) start "$(if $(findstring /,$(value NODE)),,$$NODE)"
 
 add-node: $(stamp) ## Add a node to the cluster of `make run`
-	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) add-node
+	@node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR) add-node
 
 remove-node: $(stamp) ## Remove a node from the cluster of `make run`: make remove-node NODE=n3
-	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) remove-node "$$NODE"
+	@node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR) remove-node "$$NODE"
 
 ##@ Cluster in containers
 

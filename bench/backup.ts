@@ -16,7 +16,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "undici";
 import { SnapshotScanner } from "../src/storage/snapshot-format.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";
-import { load, putOf } from "./load.ts";
+import { load, putRequest } from "./load.ts";
 import { type LoopDelay, loopDelayOf, withLoopDelay } from "./loop-delay.ts";
 
 const MEGABYTES = Number(process.env["MEGABYTES"] ?? 1_000);
@@ -153,7 +153,7 @@ async function underWrites(leader: string, during: Promise<unknown>) {
   });
   const rounds = [];
   while (!isOver) {
-    const request = () => putOf(`busy/${writers++}`, VALUE);
+    const request = () => putRequest(`busy/${writers++}`, VALUE);
     rounds.push(await load({ urls: [leader], connections: WRITERS, seconds: 1, request }));
   }
   await ended;

@@ -48,11 +48,11 @@ export function get(): autocannon.Request {
 
 /** A write of the next key in the pool. */
 export function put(): autocannon.Request {
-  return putOf(`bench/${nextKey()}`, VALUE);
+  return putRequest(`bench/${nextKey()}`, VALUE);
 }
 
 /** A write of the given key. */
-export function putOf(key: string, value: string): autocannon.Request {
+export function putRequest(key: string, value: string): autocannon.Request {
   const headers = { "content-type": "application/octet-stream" };
   return { method: "PUT", path: `/v1/kv/${key}`, body: value, headers };
 }
@@ -70,11 +70,11 @@ export function txn(): autocannon.Request {
     ],
     failure: [{ put: { key: one, value: VALUE } }],
   };
-  return postOf("/v1/txn", body);
+  return postRequest("/v1/txn", body);
 }
 
 /** A POST of JSON. */
-export function postOf(path: string, body: unknown): autocannon.Request {
+export function postRequest(path: string, body: unknown): autocannon.Request {
   const headers = { "content-type": "application/json" };
   return { method: "POST", path, body: JSON.stringify(body), headers };
 }

@@ -1,7 +1,7 @@
 /** Measures fan-out: one key with many watchers, spread over all nodes. */
 import { startServer, cpuSeconds } from "./child.ts";
 import type { BenchCluster } from "./cluster.ts";
-import { load, putOf } from "./load.ts";
+import { load, putRequest } from "./load.ts";
 import { median, percentile } from "./median.ts";
 import { type FixedRateResult, writeAtFixedRate } from "./fixed-rate.ts";
 import { openStreams, type Sample, type Streams, type StreamStats } from "./streams.ts";
@@ -38,7 +38,7 @@ export interface FanOutRun {
 /** Runs each scenario for `seconds`. */
 export async function fanOut(cluster: BenchCluster, seconds: number): Promise<FanOutRun> {
   const leader = cluster.urls[0] as string;
-  const request = () => putOf(KEY, "x".repeat(12));
+  const request = () => putRequest(KEY, "x".repeat(12));
   const ceiling = await ceilingOf(seconds);
   const pace = { url: leader, key: KEY, perSecond: WRITES_PER_SECOND };
   // Warm up.

@@ -20,7 +20,7 @@ export function testPathsFor(changed: readonly string[]): readonly string[] {
     const [, folder] = /^src\/(\w+)\//.exec(path) ?? [];
     return folder === undefined ? [] : [`test/${folder}/`];
   });
-  return ["test/tidy.test.ts", ...new Set(places)];
+  return ["test/conventions.test.ts", ...new Set(places)];
 }
 
 function git(...args: readonly string[]): string {

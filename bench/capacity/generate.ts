@@ -6,12 +6,12 @@ import { Keyspace } from "../../src/kv/mvcc/keyspace.ts";
 import { Leases } from "../../src/kv/leases.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { encodeSnapshot } from "../../src/kv/snapshot/writer.ts";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { readIdentity } from "../../src/node/identity.ts";
 import { SEGMENT_BYTES_MAX } from "../../src/config/sizing.ts";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
-import { keyOf, VALUE } from "./load.ts";
+import { objectKey, VALUE } from "./load.ts";
 import type { Node } from "./node.ts";
 
 /** A position past the end of a new cluster's log. */
@@ -24,26 +24,28 @@ export async function generateState(nodes: readonly Node[], objects: number): Pr
   const keyspace = keyspaceOf(objects);
   const replace = async (disk) => {
     const { snapshots, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
-    await durable((done) => wal.write(null, done));
+    await waitUntilDurable((done) => wal.write(null, done));
     const meta = { ...POSITION, configuration: readIdentity(disk).bootstrap };
     const source = { meta, chunks: chunksOf(keyspace), now: () => performance.now() };
     const file = await new Promise((resolve) => snapshots.save(source, resolve));
     if (file === null) throw new Error("the disk is full");
     const hardState = { term: meta.term, vote: null };
-    await durable((done) => wal.write({ number: 0, hardState, reset: meta, entries: [] }, done));
+    await waitUntilDurable((done) =>
+      wal.write({ number: 0, hardState, reset: meta, entries: [] }, done),
+    );
   };
-  await Promise.all(nodes.map((node) => withDisk(node.dataDir, replace)));
+  await Promise.all(nodes.map((node) => withLockedDisk(node.dataDir, replace)));
 }
 
 /** All keys share one value here, so this process needs little memory. */
 function keyspaceOf(objects: number): Keyspace {
-  const stored = bytesOf(VALUE);
+  const stored = byteStringToBytes(VALUE);
   const keyspace = new Keyspace(2);
   for (let object = 0; object < objects; object++) {
-    const key = keyOf(object) as Key;
+    const key = objectKey(object) as Key;
     keyspace.load({ key, stored, version: 1, createRevision: 2, modRevision: 2, prev: null });
   }
-  keyspace.put(keyOf(0) as Key, stored, { revision: 3, lease: undefined });
+  keyspace.put(objectKey(0) as Key, stored, { revision: 3, lease: undefined });
   keyspace.compact(3);
   return keyspace;
 }

@@ -12,7 +12,7 @@ const FILL_CLIENTS = 3;
 const OVERWRITE_BATCH = 10;
 const OVERWRITE_PAUSE_MS = 10;
 
-export function keyOf(object: number): string {
+export function objectKey(object: number): string {
   return `/registry/pods/pod-${String(object).padStart(9, "0")}`;
 }
 
@@ -29,7 +29,7 @@ class Writer {
 
   async put(first: number, end: number): Promise<void> {
     const puts = Array.from({ length: end - first }, (_, at) => {
-      return `{"put":{"key":"${keyOf(first + at)}","value":"${VALUE}"}}`;
+      return `{"put":{"key":"${objectKey(first + at)}","value":"${VALUE}"}}`;
     });
     const start = performance.now();
     const { statusCode, body } = await request(this.#url, {

@@ -7,12 +7,12 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { builtInPackages, nameAt } from "./built-in.ts";
+import { bundledPackages, packageNameFromPath } from "./bundled-packages.ts";
 import { swaggerUi } from "./swagger-ui.ts";
 
 const swagger = swaggerUi();
 const shipped = [
-  ...builtInPackages().map(([path, { version }]) => ({ name: nameAt(path), version })),
+  ...bundledPackages().map(([path, { version }]) => ({ name: packageNameFromPath(path), version })),
   // Advisories use either of Swagger UI's package names.
   ...[swagger.name, "swagger-ui"].map((name) => ({ name, version: swagger.version })),
 ];

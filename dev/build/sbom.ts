@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import about from "../../package.json" with { type: "json" };
-import { builtInPackages, nameAt } from "./built-in.ts";
+import { bundledPackages, packageNameFromPath } from "./bundled-packages.ts";
 import type { Notice } from "./license-text.ts";
 import { swaggerUi } from "./swagger-ui.ts";
 
@@ -19,7 +19,7 @@ export function billOfMaterials(time: number): string {
     dependencies: { readonly ref: string; readonly dependsOn: readonly string[] }[];
   };
   const refs = new Set(
-    builtInPackages().map(([path, { version }]) => `${nameAt(path)}@${version}`),
+    bundledPackages().map(([path, { version }]) => `${packageNameFromPath(path)}@${version}`),
   );
   // npm marks them as optional development dependencies, but they are part of the program.
   bill.components = bill.components

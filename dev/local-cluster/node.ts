@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { createInterface } from "node:readline";
-import { machineBytes } from "../../src/process/heap-limit.ts";
+import { machineMemoryBytes } from "../../src/process/heap-limit.ts";
 import type { DevCerts } from "./certs.ts";
 
 export interface DevNodeOptions {
@@ -64,11 +64,11 @@ export class DevNode {
     };
     const flags = Object.entries(settings).flatMap(([flag, value]) => [`--${flag}`, value]);
     // A process with an IPC channel to its parent cannot raise its own heap limit.
-    const heap = `--max-old-space-size=${Math.floor(machineBytes() / 2 ** 20)}`;
+    const heap = `--max-old-space-size=${Math.floor(machineMemoryBytes() / 2 ** 20)}`;
     const args = [
       heap,
       "--import",
-      "./dev/local-cluster/with-parent.ts",
+      "./dev/local-cluster/exit-with-parent.ts",
       "src/main.ts",
       "serve",
       ...flags,

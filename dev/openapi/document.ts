@@ -12,7 +12,7 @@ import { watchEvent } from "../../src/http/openapi/responses.ts";
 import { errorBody } from "../../src/http/openapi/status-responses.ts";
 import { routesOf } from "../../src/http/server.ts";
 import { Gate } from "../../src/service/gate.ts";
-import { bodyOf, curlOf, headerParameters, type Operation, parametersOf } from "./requests.ts";
+import { bodyOf, curlExample, headerParameters, type Operation, parametersOf } from "./requests.ts";
 import { responseHeaders, responsesOf } from "./responses.ts";
 import { Histogram } from "../../src/lib/histogram.ts";
 
@@ -79,7 +79,7 @@ export function openApiDocument(version: string): ReturnType<typeof createDocume
 
 function describe(operation: Operation, method: Method): ZodOpenApiOperationObject {
   const { id, methods, summary, description, tag, body, example } = operation;
-  const request = curlOf(example, method);
+  const request = curlExample(example, method);
   const shell = `\`\`\`sh\n${request}\n\`\`\``;
   return {
     operationId: method === methods[0] ? id : id.replace(methods[0], method),

@@ -57,7 +57,7 @@ export function bodyOf(body: z.ZodType, { bytes = {}, isBodyOptional, example }:
 }
 
 /** Formats the example as a curl command. */
-export function curlOf({ url, body }: Example, method: string): string {
+export function curlExample({ url, body }: Example, method: string): string {
   const parts = ["curl"];
   if (method !== "get") parts.push("-X", method.toUpperCase());
   if (body !== undefined) parts.push("--json", `'${JSON.stringify(body)}'`);

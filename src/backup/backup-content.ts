@@ -2,7 +2,7 @@
 import { asIndex, asTerm } from "../raft/types.ts";
 import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import type { KvStore } from "../kv/store.ts";
-import type { FrozenState } from "../node/ports.ts";
+import type { FrozenState } from "../node/interfaces.ts";
 import type { SnapshotMeta } from "../raft/types.ts";
 
 /**
@@ -22,7 +22,7 @@ export interface BackupContent {
   readonly close?: () => void;
 }
 
-export interface ReadOptions {
+export interface ReadBackupOptions {
   /** Called with the current stage, such as "written", and the bytes processed so far. */
   readonly onProgress?: (done: string, bytes: number) => void;
   /** Called for each item that will be omitted, before anything is written. */

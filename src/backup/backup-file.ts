@@ -2,16 +2,16 @@
 import { createReadStream, existsSync, statSync } from "node:fs";
 import type { Readable } from "node:stream";
 import { isBolt, Meta } from "../etcd-data/bolt-format.ts";
-import { openFile, spool } from "../etcd-data/files.ts";
+import { openFile, spoolToTempFile } from "../etcd-data/files.ts";
 import { UnsupportedError } from "../etcd-data/limit-violations.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { describeFsError } from "../storage/node-files.ts";
 import { SLICE_BYTES } from "../storage/snapshot-files.ts";
 import { isS3, openTarget } from "./open-target.ts";
-import { clusterOf, type StoredBackup } from "./target.ts";
+import { clusterIdOfBackup, type StoredBackup } from "./target.ts";
 import { StartError } from "../process/lifetime.ts";
 import { decodeBackup } from "./backup-bytes.ts";
-import type { BackupContent, ReadOptions } from "./backup-content.ts";
+import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import { readEtcdBackup } from "./etcd-backup.ts";
 
 /** The tolerated clock skew: a backup's name has the time of the machine that made it. */
@@ -21,7 +21,10 @@ const CLOCK_SKEW_MS = 60_000;
  * Reads a file, or the newest backup in a folder or in S3, and checks it. It may be a snapshot of
  * etcd. Rejects with StartError if it cannot be read, or is damaged.
  */
-export async function readBackup(from: string, options: ReadOptions = {}): Promise<BackupContent> {
+export async function readBackup(
+  from: string,
+  options: ReadBackupOptions = {},
+): Promise<BackupContent> {
   let file = from;
   try {
     const found = await open(from);
@@ -30,7 +33,7 @@ export async function readBackup(from: string, options: ReadOptions = {}): Promi
     if (!isBolt(start)) return { file, ...(await decodeBackup(pieces, file)) };
     // A bbolt database needs random access, so a stream is first copied to a file.
     if (found.isFile) found.bytes.destroy();
-    const source = found.isFile ? openFile(from) : await spool(pieces);
+    const source = found.isFile ? openFile(from) : await spoolToTempFile(pieces);
     return { file, ...(await readEtcdBackup(source, options)) };
   } catch (cause) {
     if (cause instanceof StartError) throw cause;
@@ -95,7 +98,7 @@ async function open(from: string): Promise<Source> {
         "newest: specify the backup to restore",
     );
   }
-  const clusters = Map.groupBy(stored, clusterOf);
+  const clusters = Map.groupBy(stored, clusterIdOfBackup);
   if (clusters.size > 1) {
     const names = [...clusters.values()].map((each) => newestOf(each)?.name);
     throw new StartError(

@@ -1,7 +1,7 @@
 /** Reads an etcd snapshot so that it can be restored like a Quorate backup. */
 import { inSlices, type OpenFile, readSnapshot } from "../etcd-data/files.ts";
 import type { ClusterTime } from "../raft/types.ts";
-import type { BackupContent, ReadOptions } from "./backup-content.ts";
+import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import { ETCD_POSITION } from "./backup-content.ts";
 
 /**
@@ -10,7 +10,7 @@ import { ETCD_POSITION } from "./backup-content.ts";
  */
 export async function readEtcdBackup(
   source: OpenFile,
-  { onProgress, onWarning }: ReadOptions,
+  { onProgress, onWarning }: ReadBackupOptions,
 ): Promise<Omit<BackupContent, "file">> {
   try {
     const database = await inSlices(readSnapshot(source), (bytes) =>

@@ -30,7 +30,7 @@ const STALL_MS = 2 * 60_000;
 /** What the schedule needs from its node. */
 export interface BackupSource {
   readonly backups: Pick<Backups, "begin" | "last">;
-  /** See `rankOf`. */
+  /** See `backupPriorityOf`. */
   rank(): number | null;
   /** Null until the cluster's first command has set the id. */
   clusterId(): string | null;
@@ -50,7 +50,7 @@ export function startBackups(source: BackupSource, target: BackupTarget, options
  * This node's position in the order in which running voters attempt the next backup. The leader is
  * last, because it is the busiest. Returns null if this node should make no backups.
  */
-export function rankOf(
+export function backupPriorityOf(
   self: NodeId,
   leader: NodeId | null,
   running: readonly NodeId[],

@@ -37,6 +37,6 @@ export function parseBackupName(name: string, bytes: number): StoredBackup | nul
   return Number.isNaN(at) ? null : { name, at, bytes };
 }
 
-export function clusterOf({ name }: StoredBackup): string {
+export function clusterIdOfBackup({ name }: StoredBackup): string {
   return NAME.exec(name)?.[1] ?? "";
 }

@@ -2,7 +2,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
-  clusterIdEmbedding,
+  clusterIdFromEtcdId,
   hexId,
   idsOfSingleMemberCluster,
   embedsEtcdId,
@@ -19,7 +19,7 @@ import {
 } from "../node/identity.ts";
 import type { ClusterIds } from "../kv/format.ts";
 import { canRecover, recoverIdentity } from "../node/repair.ts";
-import { foundingConfiguration, memberOf, MEMBERS_MAX } from "../raft/membership.ts";
+import { initialConfiguration, memberOf, MEMBERS_MAX } from "../raft/membership.ts";
 import type { Member, NodeId } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
@@ -55,7 +55,7 @@ export function clusterIdOf(founders: ReadonlyMap<NodeId, string>, salt = ""): s
 }
 
 /** Adds `--initial-cluster-token` to the `salt` for `clusterIdOf`. */
-export function withToken(
+export function saltWithClusterToken(
   { initialClusterToken: token }: Pick<Config, "initialClusterToken">,
   salt = "",
 ): string {
@@ -86,15 +86,15 @@ export async function loadOrCreateIdentity(
   options: JoinRequestOptions & {
     readonly log: Log;
     /** Joins through the peer ports: see peer-join.ts. */
-    readonly joinByPeers: (incarnation: string) => Promise<NodeIdentity>;
+    readonly joinViaPeerPort: (incarnation: string) => Promise<NodeIdentity>;
   },
 ): Promise<NodeIdentity> {
   const { log } = options;
   const { name, peerUrl, initialCluster, join } = config;
-  const fresh = founderIdentity(
+  const fresh = initialMemberIdentity(
     name,
     initialCluster ?? new Map([[name, peerUrl]]),
-    withToken(config),
+    saltWithClusterToken(config),
   );
   // Only a founder can recreate a damaged identity from its settings.
   const founders = shouldJoin(config) ? 1 : (initialCluster?.size ?? 1);
@@ -102,14 +102,16 @@ export async function loadOrCreateIdentity(
   if (damage !== null)
     log.error(`${damage}; set aside as *.damaged, together with the node's old log`);
   if (found !== null) {
-    const identity = isOwner(found, config) ? found : await rename(disk, found, config);
+    const identity = identityMatchesSettings(found, config)
+      ? found
+      : await rename(disk, found, config);
     checkFounders(identity, config);
     if (join.length > 0) await logIgnoredJoin(identity, join, options);
     return identity;
   }
   let identity = config.derivesEtcdIds && founders === 1 ? withEtcdIds(fresh, config) : fresh;
   if (join.length > 0) identity = await joinCluster(disk, config, options);
-  else if (shouldJoin(config)) identity = await options.joinByPeers(await incarnationOf(disk));
+  else if (shouldJoin(config)) identity = await options.joinViaPeerPort(await incarnationOf(disk));
   await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
   return identity;
 }
@@ -124,13 +126,13 @@ function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
   const members = identity.bootstrap.members.map((member) => ({ ...member, profile }));
   return {
     ...identity,
-    cluster: clusterIdEmbedding(clusterId, identity.cluster),
+    cluster: clusterIdFromEtcdId(clusterId, identity.cluster),
     bootstrap: { ...identity.bootstrap, members },
   };
 }
 
 /** Creates the identity of a founder that has no log yet. For `salt`, see `clusterIdOf`. */
-export function founderIdentity(
+export function initialMemberIdentity(
   id: NodeId,
   founders: ReadonlyMap<NodeId, string>,
   salt?: string,
@@ -140,7 +142,7 @@ export function founderIdentity(
       `--initial-cluster lists ${founders.size} members: at most ${MEMBERS_MAX}`,
     );
   }
-  const bootstrap = foundingConfiguration(founders);
+  const bootstrap = initialConfiguration(founders);
   const incarnation = newIncarnation();
   const cluster = clusterIdOf(founders, salt);
   const voters = founders.size;
@@ -183,12 +185,14 @@ function checkFounders(found: NodeIdentity, config: Config): void {
   if (embedsEtcdId(found.cluster)) return;
   // Before the first start, a mistyped cluster token can still be detected.
   const hasToken =
-    initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));
-  if (!hasToken || !isFoundedBy(found, initialCluster)) throw wrongClusterError(found, dataDir);
+    initialCluster.size === 1 ||
+    found.cluster === clusterIdOf(initialCluster, saltWithClusterToken(config));
+  if (!hasToken || !matchesInitialMembers(found, initialCluster))
+    throw wrongClusterError(found, dataDir);
 }
 
 /** The settings that identify the node that the operator intends to run. */
-export type Owner = Pick<Config, "name"> &
+export type IdentitySettings = Pick<Config, "name"> &
   Partial<Pick<Config, "etcdName" | "allowsRename" | "peerUrl">>;
 
 /**
@@ -196,7 +200,10 @@ export type Owner = Pick<Config, "name"> &
  * had that name. Under `quorate etcd`, a member may also be renamed, but only at the same peer URL,
  * so that a copy of its directory cannot impersonate it.
  */
-export function isOwner({ id, bootstrap }: NodeIdentity, config: Owner): boolean {
+export function identityMatchesSettings(
+  { id, bootstrap }: NodeIdentity,
+  config: IdentitySettings,
+): boolean {
   const { name, etcdName, allowsRename = false, peerUrl = "" } = config;
   if (id === name) return true;
   const member = memberOf(bootstrap, id);
@@ -213,7 +220,7 @@ export function wrongClusterError({ cluster }: NodeIdentity, dataDir: string): S
 }
 
 /** Whether `founders` is consistent with what the identity records about the cluster's founders. */
-export function isFoundedBy(
+export function matchesInitialMembers(
   { cluster, bootstrap }: NodeIdentity,
   founders: ReadonlyMap<NodeId, string>,
   salt = "",

@@ -4,7 +4,7 @@ import { type Dispatcher, request as httpRequest } from "undici";
 import { z } from "zod";
 import { tlsProblem } from "../client/tls-problem.ts";
 import type { Config } from "../config/config.ts";
-import { byteString, bytesOf } from "../lib/bytes.ts";
+import { byteString, byteStringToBytes } from "../lib/bytes.ts";
 import { isPlainName } from "../lib/text.ts";
 import { timeoutsFor } from "../lib/timeouts.ts";
 import type { NodeIdentity } from "../node/identity.ts";
@@ -47,8 +47,8 @@ const errorSchema = z.object({ error: z.string(), code: z.string(), retryable: z
 export type ClusterResponse = z.output<typeof clusterSchema>;
 
 /** The id that the nodes of this cluster use among themselves. */
-export function foundingIdOf(answer: ClusterResponse): string {
-  return answer.founding_id ?? answer.cluster_id;
+export function internalClusterIdOf(clusterInfo: ClusterResponse): string {
+  return clusterInfo.founding_id ?? clusterInfo.cluster_id;
 }
 
 /** Options for HTTP requests to other nodes. */
@@ -64,15 +64,15 @@ export interface JoinRequestOptions {
 
 /** The result of one request to one member. */
 type Attempt =
-  | { readonly type: "taken"; readonly answer: ClusterResponse }
+  | { readonly type: "taken"; readonly clusterInfo: ClusterResponse }
   /** The cluster has a member of this name at this address, which has lost its data directory. */
-  | { readonly type: "known"; readonly answer: ClusterResponse }
+  | { readonly type: "known"; readonly clusterInfo: ClusterResponse }
   /** A temporary failure: another member or a later attempt may succeed. */
   | { readonly type: "later"; readonly why: string }
   /** The contacted node was removed from the cluster, so another node must be used. */
   | { readonly type: "removed"; readonly why: string };
 
-type Accepted = Extract<Attempt, { readonly answer: ClusterResponse }>;
+type Accepted = Extract<Attempt, { readonly clusterInfo: ClusterResponse }>;
 
 /** Whether the settings say to join a cluster, and not to found one. */
 export function shouldJoin({
@@ -100,7 +100,7 @@ export async function joinCluster(
   for (;;) {
     for (const url of config.join) {
       const attempt = await requestJoin(url, { config, incarnation, ...asker });
-      if ("answer" in attempt) return identityFrom(attempt, config.name, incarnation);
+      if ("clusterInfo" in attempt) return identityFrom(attempt, config.name, incarnation);
       if (attempt.type === "removed") removed.add(url);
       else removed.delete(url);
       errors.add(url, attempt.why);
@@ -123,10 +123,12 @@ export async function logIgnoredJoin(
     `already a member of the cluster ${cluster}: --join is used only to find the other members`,
   );
   const responses = await Promise.all(urls.map((url) => fetchCluster(url, asker)));
-  const other = responses.find((answer) => answer !== null && foundingIdOf(answer) !== cluster);
+  const other = responses.find(
+    (clusterInfo) => clusterInfo !== null && internalClusterIdOf(clusterInfo) !== cluster,
+  );
   if (!other) return;
   log.error(
-    `--join names nodes of another cluster (${foundingIdOf(other)}), but this --data-dir ` +
+    `--join names nodes of another cluster (${internalClusterIdOf(other)}), but this --data-dir ` +
       `belongs to ${cluster}, and stays in it: to join them, use an empty --data-dir`,
   );
 }
@@ -154,7 +156,7 @@ export async function incarnationOf(disk: Disk): Promise<string> {
     if (isPlainName(known)) return known;
   }
   const incarnation = newIncarnation();
-  const file = { name: JOIN_FILE, bytes: bytesOf(`${incarnation}\n`) };
+  const file = { name: JOIN_FILE, bytes: byteStringToBytes(`${incarnation}\n`) };
   await new Promise<void>((resolve) => replaceFile(disk, file, resolve));
   return incarnation;
 }
@@ -195,14 +197,14 @@ async function findOwnMember(url: string, context: JoinContext): Promise<Attempt
   const response = await request(`${url}/v1/cluster`, context);
   if (response.type === "later") return response;
   if (response.status >= 400) return { type: "later", why: `it responds with ${response.status}` };
-  const answer = parseClusterResponse(url, response.text);
+  const clusterInfo = parseClusterResponse(url, response.text);
   const { name, peerUrl } = context.config;
-  const isHere = answer.members.some((one) => one.name === name && one.peer_url === peerUrl);
-  return isHere ? settled("known", answer) : null;
+  const isHere = clusterInfo.members.some((one) => one.name === name && one.peer_url === peerUrl);
+  return isHere ? settled("known", clusterInfo) : null;
 }
 
-function settled(type: "taken" | "known", answer: ClusterResponse): Attempt {
-  if (!answer.changing) return { type, answer };
+function settled(type: "taken" | "known", clusterInfo: ClusterResponse): Attempt {
+  if (!clusterInfo.changing) return { type, clusterInfo };
   return { type: "later", why: "another membership change is in progress" };
 }
 
@@ -216,7 +218,7 @@ async function request(
   options: JoinRequestOptions & { readonly timeoutMs?: number },
   fields?: Readonly<Record<string, string>>,
 ): Promise<
-  | { readonly type: "answered"; readonly status: number; readonly text: string }
+  | { readonly type: "responded"; readonly status: number; readonly text: string }
   | { readonly type: "later"; readonly why: string }
 > {
   const isChange = fields !== undefined;
@@ -238,7 +240,7 @@ async function request(
       ...(dispatcher !== undefined && { dispatcher }),
       signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
     });
-    return { type: "answered", status: statusCode, text: await body.text() };
+    return { type: "responded", status: statusCode, text: await body.text() };
   } catch (error) {
     signal.throwIfAborted();
     return { type: "later", why: `it does not respond (${causeOf(error)})` };
@@ -263,20 +265,25 @@ function jsonOf(text: string): unknown {
 /**
  * A node that the cluster already knows has lost its votes and log, so it must start as recovering.
  */
-function identityFrom({ type, answer }: Accepted, id: NodeId, incarnation: string): NodeIdentity {
-  if (type === "known") return { ...sharedIdentityFields(answer), id, incarnation, since: null };
-  const own = answer.members.find((member) => member.name === id);
+function identityFrom(
+  { type, clusterInfo }: Accepted,
+  id: NodeId,
+  incarnation: string,
+): NodeIdentity {
+  if (type === "known")
+    return { ...sharedIdentityFields(clusterInfo), id, incarnation, since: null };
+  const own = clusterInfo.members.find((member) => member.name === id);
   if (own?.incarnation !== incarnation) {
     throw new StartError(
       `the cluster has ${id} with another data directory: choose another --name`,
     );
   }
-  return { ...sharedIdentityFields(answer), id, incarnation, since: own.since };
+  return { ...sharedIdentityFields(clusterInfo), id, incarnation, since: own.since };
 }
 
 /** The part of the identity that all new members share. */
-function sharedIdentityFields(answer: ClusterResponse) {
-  const { members } = answer;
+function sharedIdentityFields(clusterInfo: ClusterResponse) {
+  const { members } = clusterInfo;
   const named = (isWanted: (member: (typeof members)[number]) => boolean) =>
     members
       .filter(isWanted)
@@ -296,7 +303,7 @@ function sharedIdentityFields(answer: ClusterResponse) {
       })),
     ),
   };
-  const cluster = foundingIdOf(answer);
+  const cluster = internalClusterIdOf(clusterInfo);
   return { cluster, joined: false, voters: bootstrap.voters.length, bootstrap };
 }
 

@@ -8,7 +8,12 @@ import { must } from "../lib/assert.ts";
 import type { Listener } from "../net/listener.ts";
 import type { TlsOptions } from "../net/tls.ts";
 import { isListening } from "../storage/node-lock.ts";
-import { type Address, addressText, type Listen, type SocketFile } from "../config/values.ts";
+import {
+  type Address,
+  formatAddress,
+  type ListenTarget,
+  type SocketFile,
+} from "../config/values.ts";
 import { StartError } from "../process/lifetime.ts";
 
 /** An address of a listener. */
@@ -22,13 +27,13 @@ export interface ListenAddress {
  * Pairs each address with `tls` if it uses TLS. An address that is listed both with and without TLS
  * gets one listener, which serves both.
  */
-export function withTls(
-  addresses: readonly Listen<Address | SocketFile>[],
+export function attachTlsOptions(
+  addresses: readonly ListenTarget<Address | SocketFile>[],
   tls: TlsOptions | null,
 ): readonly ListenAddress[] {
   return addresses.flatMap((address): ListenAddress | [] => {
     const hasBoth = addresses.some((other) => {
-      return other.isTls !== address.isTls && addressText(other) === addressText(address);
+      return other.isTls !== address.isTls && formatAddress(other) === formatAddress(address);
     });
     if (!address.isTls) return hasBoth ? [] : { address, tls: null };
     const options = must(tls, "no TLS");
@@ -65,7 +70,7 @@ async function prepareSocket({ path }: SocketFile): Promise<void> {
  * anything irreversible. Returns an idempotent function that releases them. Throws StartError as
  * `listen` does.
  */
-export async function reserveAll(addresses: readonly Address[], flag: string) {
+export async function reserveAddresses(addresses: readonly Address[], flag: string) {
   const reserve = async (address: Address) => {
     const server = createServer((socket) => socket.destroy()).listen(bindingOf(address));
     await once(server, "listening").catch((cause: unknown) => {
@@ -91,7 +96,7 @@ function refused(
   const what =
     code === "EADDRINUSE"
       ? `${place} is in use: stop the process that listens there, or choose another ${flag}`
-      : `cannot listen on ${addressText(address)} (${message}): choose another ${flag}`;
+      : `cannot listen on ${formatAddress(address)} (${message}): choose another ${flag}`;
   return new StartError(what, { cause });
 }
 
@@ -100,7 +105,7 @@ function refused(
  * connections, waits up to `timeoutMs` for in-flight requests, and then closes all connections,
  * including idle ones.
  */
-export function drainable(app: FastifyInstance): (timeoutMs: number) => Promise<void> {
+export function enableDraining(app: FastifyInstance): (timeoutMs: number) => Promise<void> {
   let running = 0;
   let onIdle = () => {};
   app.server.on("request", (_request, response) => {

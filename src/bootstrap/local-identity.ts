@@ -8,7 +8,7 @@ import { memberOf } from "../raft/membership.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import type { Config } from "../config/config.ts";
-import { addressText } from "../config/values.ts";
+import { formatAddress } from "../config/values.ts";
 
 /** The default of --initial-advertise-peer-urls. */
 const ETCD_PEER_URL = "http://localhost:2380";
@@ -31,7 +31,7 @@ export function ownPeerUrl(
   const [first, now] = [self.bootstrap, configuration].map((each) => memberOf(each, self.id));
   // A newly joined node's log may still contain a previous member with the same name.
   if (!keepsRecordedPeerUrl || now === undefined || now.epoch !== first?.epoch) return peerUrl;
-  const isServed = peerListen.some((at) => peerUrl.endsWith(`//${addressText(at)}`));
+  const isServed = peerListen.some((at) => peerUrl.endsWith(`//${formatAddress(at)}`));
   const isLeftOver = peerUrl === ETCD_PEER_URL || (peerUrl === first.peerUrl && !isServed);
   return isLeftOver ? now.peerUrl : peerUrl;
 }

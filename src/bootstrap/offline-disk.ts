@@ -6,7 +6,7 @@ import { StorageError } from "../storage/storage-error.ts";
  * Creates the directory if necessary, and locks it while `work` runs. Rejects with StorageError if
  * a node is using the directory, or if the disk fails.
  */
-export async function withDisk<Result>(
+export async function withLockedDisk<Result>(
   path: string,
   work: (disk: NodeDisk) => Promise<Result>,
 ): Promise<Result> {
@@ -24,6 +24,6 @@ export async function withDisk<Result>(
 }
 
 /** Resolves when `step` calls `done`. */
-export function durable(step: (done: () => void) => void): Promise<void> {
+export function waitUntilDurable(step: (done: () => void) => void): Promise<void> {
   return new Promise(step);
 }

@@ -1,6 +1,6 @@
 /**
  * Implements `--initial-cluster-state existing`: a node whose peer URL was added to a cluster joins
- * through the members' peer ports. cluster/joins.ts handles these requests.
+ * through the members' peer ports. cluster/join-handler.ts handles these requests.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { asCallError } from "../cluster/leader-calls.ts";
@@ -17,10 +17,10 @@ import { PeerCallError } from "../transport/peer-link.ts";
 import { createJoiningServer } from "../transport/peer-server.ts";
 import type { Config } from "../config/config.ts";
 import { StartError } from "../process/lifetime.ts";
-import { listen, withTls } from "./listen.ts";
+import { listen, attachTlsOptions } from "./listen.ts";
 import type { Log } from "../process/log.ts";
 import type { Security } from "../tls/security.ts";
-import { earlyTransport } from "./early-transport.ts";
+import { createBootstrapTransport } from "./bootstrap-transport.ts";
 import { JoinErrorLog } from "./join-errors.ts";
 import { profileOf } from "./local-identity.ts";
 
@@ -43,7 +43,7 @@ const REASON_CHARS_MAX = 500;
  * StartError if the cluster has no member at this node's peer URL, and with AbortError when the
  * signal fires. If it is interrupted, it can run again with the same incarnation.
  */
-export async function joinByPeers(
+export async function joinViaPeerPort(
   incarnation: string,
   options: PeerJoinOptions,
 ): Promise<NodeIdentity> {
@@ -55,7 +55,10 @@ export async function joinByPeers(
         "the members of the cluster, or use the state new to create one",
     );
   }
-  const transport = earlyTransport({ cluster: "unknown", id: config.name, incarnation }, options);
+  const transport = createBootstrapTransport(
+    { cluster: "unknown", id: config.name, incarnation },
+    options,
+  );
   const server = createJoiningServer(incarnation, {
     electionMs: config.electionMs,
     requests: options.requests,
@@ -65,7 +68,11 @@ export async function joinByPeers(
   signal.addEventListener("abort", stop);
   try {
     await options.releasePeerPort();
-    await listen(server.listener, withTls(config.peerListen, security.peerPort), "--peer-listen");
+    await listen(
+      server.listener,
+      attachTlsOptions(config.peerListen, security.peerPort),
+      "--peer-listen",
+    );
     transport.setPeers(others);
     for (;;) {
       for (const [id, url] of others) {

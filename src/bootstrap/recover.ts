@@ -25,11 +25,11 @@ import { StorageError } from "../storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { nodeDirectoryOf } from "./directory/data-directory.ts";
-import { isOwner, newClusterId, type Owner } from "./first-start.ts";
+import { identityMatchesSettings, newClusterId, type IdentitySettings } from "./first-start.ts";
 import { newIncarnation } from "./local-identity.ts";
 import { inspectSnapshot } from "./inspect.ts";
-import { durable, withDisk } from "./offline-disk.ts";
-import { bumpEntry } from "./restore.ts";
+import { waitUntilDurable, withLockedDisk } from "./offline-disk.ts";
+import { revisionBumpEntry } from "./restore.ts";
 
 /** The result of a recovery. */
 export interface RecoverResult {
@@ -41,7 +41,9 @@ export interface RecoverResult {
   readonly wasRecovering: boolean;
 }
 
-type Survivor = Owner & Pick<Config, "dataDir"> & Partial<Pick<Config, "forcesNewCluster">>;
+type Survivor = IdentitySettings &
+  Pick<Config, "dataDir"> &
+  Partial<Pick<Config, "forcesNewCluster">>;
 
 export interface RecoverOptions {
   /** Drops this entry and all later ones. If omitted, the whole log is kept. */
@@ -61,7 +63,7 @@ export async function recover(
 ): Promise<RecoverResult> {
   const { dataDir } = config;
   if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${SURVIVOR_HINT}`);
-  return withDisk(nodeDirectoryOf(dataDir), async (disk) => {
+  return withLockedDisk(nodeDirectoryOf(dataDir), async (disk) => {
     const survivor = survivorIn(disk, config);
     const wasRecovering = survivor.since === null;
     const recoveringAs = wasRecovering ? survivor.incarnation : null;
@@ -76,14 +78,14 @@ export async function recover(
     const identity = singleMemberIdentity(survivor, saved, at);
     // Forget the old peers, because new members may reuse their names.
     disk.remove(PEERS_FILE);
-    await durable((done) => writeIdentity(disk, identity, done));
+    await waitUntilDurable((done) => writeIdentity(disk, identity, done));
     const first = recoveryEntry(saved, identity);
     // Clients may have seen later revisions than this node has.
-    const added = [first, bumpEntry({ ...first, index: asIndex(at + 1) }, revision)];
+    const added = [first, revisionBumpEntry({ ...first, index: asIndex(at + 1) }, revision)];
     const entries = isChanged ? [...saved.entries, ...added] : added;
     const hardState = { term: first.term, vote: null };
     const reset = isChanged ? saved.base : null;
-    await durable((done) => wal.write({ number: 0, hardState, reset, entries }, done));
+    await waitUntilDurable((done) => wal.write({ number: 0, hardState, reset, entries }, done));
     return { cluster: identity.cluster, lastIndex, lastTerm, wasRecovering };
   });
 }
@@ -171,7 +173,7 @@ function survivorIn(disk: Disk, config: Survivor): NodeIdentity {
     throw new StorageError(`${dataDir} is not a node's data directory: ${SURVIVOR_HINT}`);
   }
   // With etcd's --force-new-cluster, the survivor can get any name.
-  if (config.forcesNewCluster !== true && !isOwner(found, config)) {
+  if (config.forcesNewCluster !== true && !identityMatchesSettings(found, config)) {
     throw new StorageError(`${dataDir} belongs to node ${found.id}: use --name ${found.id}`);
   }
   if (disk.list().includes(QUARANTINE_FILE)) {

@@ -1,18 +1,18 @@
 /** Creates the data directory for one member of a new cluster from a backup. */
 import { relative } from "node:path";
 import { encodeCommand } from "../kv/commands/command.ts";
-import { loweredChunks } from "../kv/snapshot/oldest-format.ts";
+import { downgradedChunks } from "../kv/snapshot/downgrade.ts";
 import { type Entry, type EntryFields, makeEntry } from "../raft/entry.ts";
 import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
-import { founderIdentity, withToken } from "./first-start.ts";
-import type { BackupContent, ReadOptions } from "../backup/backup-content.ts";
+import { initialMemberIdentity, saltWithClusterToken } from "./first-start.ts";
+import type { BackupContent, ReadBackupOptions } from "../backup/backup-content.ts";
 import { readBackup } from "../backup/backup-file.ts";
-import { writeFirstState } from "./first-state.ts";
+import { writeInitialState } from "./initial-state.ts";
 import { isDirectory, memberPathsOf } from "./directory/member-directory.ts";
-import { withDisk } from "./offline-disk.ts";
+import { withLockedDisk } from "./offline-disk.ts";
 
 /** The state of a restored member. */
 export interface RestoreResult {
@@ -26,7 +26,7 @@ export interface RestoreResult {
   readonly index: number;
 }
 
-export interface RestoreOptions extends ReadOptions {
+export interface RestoreOptions extends ReadBackupOptions {
   /** Continue from the revision of the backup, with its history, instead of bumping it. */
   readonly keepRevisions?: boolean;
 }
@@ -70,21 +70,24 @@ async function restoreFrom(
   // A bump drops the history, so its times need not keep the format high.
   const dropped = keepRevisions ? {} : { times: null };
   const lowered =
-    "view" in frozen ? loweredChunks(frozen.view, { ...frozen.fields, ...dropped }) : null;
+    "view" in frozen ? downgradedChunks(frozen.view, { ...frozen.fields, ...dropped }) : null;
   // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
   const state = `${backedUp.index} ${store.revision} ${store.digest}`;
   // Members that differ in `keepRevisions` get different cluster ids. Otherwise an election would
   // decide whether the revision is bumped.
   const salt = keepRevisions ? `${state} kept` : state;
   // The restored node already has a log, so it skips the first-start check with its peers.
-  const identity = { ...founderIdentity(name, founders, withToken(config, salt)), joined: true };
+  const identity = {
+    ...initialMemberIdentity(name, founders, saltWithClusterToken(config, salt)),
+    joined: true,
+  };
   const meta = { ...backedUp, configuration: identity.bootstrap };
-  await withDisk(config.dataDir, async (disk) => {
+  await withLockedDisk(config.dataDir, async (disk) => {
     checkIsEmpty(disk, config.dataDir);
     const log = keepRevisions
       ? { hardState: { term: meta.term, vote: null }, entries: [] }
       : firstLog(meta, { name, members: [...founders.keys()] }, store.revision);
-    await writeFirstState(disk, config.dataDir, {
+    await writeInitialState(disk, config.dataDir, {
       identity,
       position: meta,
       chunks: lowered ?? frozen.chunks(),
@@ -108,7 +111,7 @@ function firstLog(
 ) {
   const own = asTerm(term + 1 + members.toSorted().indexOf(name));
   const hardState = { term: asTerm(term + members.length), vote: null };
-  const bump = bumpEntry({ index: asIndex(index + 1), term: own, time }, revision);
+  const bump = revisionBumpEntry({ index: asIndex(index + 1), term: own, time }, revision);
   return { hardState, entries: [bump] };
 }
 
@@ -116,7 +119,7 @@ function firstLog(
  * Creates an entry that raises the revision far above any that clients of the old cluster have
  * seen: see docs/DESIGN-NOTES.md#revisions-after-a-restore. `from` is the restored revision.
  */
-export function bumpEntry(
+export function revisionBumpEntry(
   position: Pick<EntryFields, "index" | "term" | "time">,
   from: number,
 ): Entry {

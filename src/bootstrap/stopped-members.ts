@@ -21,7 +21,7 @@ import { StorageError } from "../storage/storage-error.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { checkIsDirectory } from "./inspect.ts";
 import { nodeDirectoryOf } from "./directory/data-directory.ts";
-import { withDisk } from "./offline-disk.ts";
+import { withLockedDisk } from "./offline-disk.ts";
 
 export interface StoppedMember {
   readonly dataDir: string;
@@ -58,7 +58,7 @@ export async function readNewestState(dataDirs: readonly string[]): Promise<Newe
 }
 
 /** The name that the operator gave the member. A converted member's node id differs from it. */
-export function nameIn(configuration: Configuration, id: NodeId): string {
+export function configuredMemberName(configuration: Configuration, id: NodeId): string {
   return memberOf(configuration, id)?.profile?.name || id;
 }
 
@@ -67,7 +67,7 @@ export function initialClusterOf(configuration: Configuration): string {
   const voters = configuration.members.filter(({ id }) => configuration.voters.includes(id));
   const pairs = voters.flatMap(({ id, peerUrl, profile }) => {
     const urls = profile?.peerUrls.length ? profile.peerUrls : [peerUrl];
-    return urls.map((url) => `${nameIn(configuration, id)}=${url}`);
+    return urls.map((url) => `${configuredMemberName(configuration, id)}=${url}`);
   });
   return pairs.join(",");
 }
@@ -84,7 +84,9 @@ function uncheckedVoters({ configuration }: StoppedMember, members: readonly Sto
   const votes = new Map(checked.map(({ identity }) => [identity.id, true]));
   if (tally(configuration, votes) === "won") return [];
   const voters = new Set([...configuration.voters, ...configuration.outgoing]);
-  return [...voters].filter((id) => !votes.has(id)).map((id) => nameIn(configuration, id));
+  return [...voters]
+    .filter((id) => !votes.has(id))
+    .map((id) => configuredMemberName(configuration, id));
 }
 
 /** A recovering node, or a previous member with the same name, may lack committed entries. */
@@ -105,7 +107,7 @@ interface OpenMember {
 /** Locks the directory during `read`. */
 function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Result) {
   checkIsDirectory(dataDir);
-  return withDisk(nodeDirectoryOf(dataDir), async (disk) => {
+  return withLockedDisk(nodeDirectoryOf(dataDir), async (disk) => {
     try {
       return read(openMember(disk, dataDir));
     } catch (cause) {

@@ -1,8 +1,8 @@
 /** Parsers for arguments and options. They throw InvalidArgumentError, which commander prints. */
 import { Argument, InvalidArgumentError, Option } from "commander";
-import { endpointOf } from "../client/endpoint.ts";
+import { parseEndpoint } from "../client/endpoint.ts";
 import type { WatchEventKind } from "../client/index.ts";
-import { leaseIdOf } from "../client/values.ts";
+import { validateLeaseId } from "../client/values.ts";
 import { normalizeOrigin, withScheme } from "../lib/node-url.ts";
 import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts";
 
@@ -10,7 +10,7 @@ import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts"
 export const TTL_MIN_MS = 100;
 
 /** Parses a TTL of at most a hundred years. */
-export const readTtl = duration({ minMs: TTL_MIN_MS, maxMs: 100 * 366 * 86_400_000 });
+export const readTtl = durationParser({ minMs: TTL_MIN_MS, maxMs: 100 * 366 * 86_400_000 });
 
 const KINDS: readonly WatchEventKind[] = ["put", "delete", "expire"];
 
@@ -34,7 +34,10 @@ export function readUrl(text: string): string {
 }
 
 /** Returns a parser for integers from `min` to `max`. */
-export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: string) => number {
+export function integerParser(
+  min: number,
+  max = Number.MAX_SAFE_INTEGER,
+): (text: string) => number {
   return (text) => {
     const number = /^-?\d+$/.test(text) ? Number(text) : Number.NaN;
     if (Number.isSafeInteger(number) && number >= min && number <= max) return number;
@@ -47,7 +50,7 @@ export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: 
 /** Parses a lease ID. IDs from 2^53 on, such as etcd's, stay strings to avoid rounding. */
 export function readLeaseId(text: string): number | string {
   try {
-    return leaseIdOf("id", text);
+    return validateLeaseId("id", text);
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
     throw new InvalidArgumentError("Use a whole number from 1.");
@@ -55,7 +58,7 @@ export function readLeaseId(text: string): number | string {
 }
 
 /** Returns a parser from a duration such as `30s` to milliseconds. The default unit is seconds. */
-export function duration(bounds: {
+export function durationParser(bounds: {
   readonly minMs: number;
   readonly maxMs: number;
 }): (text: string) => number {
@@ -65,12 +68,14 @@ export function duration(bounds: {
       throw new InvalidArgumentError("Use a duration such as 500ms, 30s or 5m.");
     if (ms >= bounds.minMs && ms <= bounds.maxMs) return ms;
     const { minMs, maxMs } = bounds;
-    throw new InvalidArgumentError(`Use a duration from ${timeText(minMs)} to ${timeText(maxMs)}.`);
+    throw new InvalidArgumentError(
+      `Use a duration from ${formatExactDuration(minMs)} to ${formatExactDuration(maxMs)}.`,
+    );
   };
 }
 
 /** Formats a duration in the largest unit that divides it evenly. */
-export function timeText(ms: number): string {
+export function formatExactDuration(ms: number): string {
   if (ms === 0) return "0s";
   const units = Object.entries(UNIT_MS).toReversed();
   const [unit, size] = units.find(([, each]) => ms >= each && ms % each === 0) ?? ["ms", 1];
@@ -78,7 +83,7 @@ export function timeText(ms: number): string {
 }
 
 /** Parses a comma-separated list of event types. */
-export function readKinds(text: string): readonly WatchEventKind[] {
+export function readEventKinds(text: string): readonly WatchEventKind[] {
   const kinds = parseList(text, (item) => parseChoice(item, KINDS));
   if (kinds !== null) return kinds;
   throw new InvalidArgumentError("Use put, delete and expire, separated by commas.");
@@ -99,14 +104,14 @@ export function timeoutOption(): Option {
   return new Option("--timeout <time>", "request timeout, including retries")
     .env("QUORATE_TIMEOUT")
     .default(5_000, "5s")
-    .argParser(duration({ minMs: 1, maxMs: 300_000 }));
+    .argParser(durationParser({ minMs: 1, maxMs: 300_000 }));
 }
 
 /** Validates comma-separated endpoints, and returns them unchanged. The scheme is added later. */
 export function readEndpoints(text: string): readonly string[] {
   const urls = parseList(text, (url) => url) ?? [text];
   try {
-    for (const url of urls) endpointOf(withScheme(url, "http"));
+    for (const url of urls) parseEndpoint(withScheme(url, "http"));
     return urls;
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;

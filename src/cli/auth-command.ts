@@ -1,15 +1,15 @@
 /** `quorate auth …`: enables and disables authentication. */
 import type { Command } from "commander";
-import { addSubcommand, inSession, type Session } from "./session.ts";
+import { addSubcommand, sessionAction, type Session } from "./session.ts";
 
 export function addAuthCommands(program: Command): void {
   const auth = program.command("auth").description("Enable, disable and check authentication.");
   const about = "Require a user for every request. Creates root, and prompts for its password.";
-  addSubcommand(auth, "enable", [about, "enable"]).action(inSession("write", enable));
+  addSubcommand(auth, "enable", [about, "enable"]).action(sessionAction("write", enable));
   const allows = "Allow all requests without a user.";
-  addSubcommand(auth, "disable", [allows, "disable"]).action(inSession("write", disable));
+  addSubcommand(auth, "disable", [allows, "disable"]).action(sessionAction("write", disable));
   const shows = "Show whether authentication is enabled, and the current user.";
-  addSubcommand(auth, "status", [shows, "status"]).action(inSession("read", status));
+  addSubcommand(auth, "status", [shows, "status"]).action(sessionAction("read", status));
 }
 
 async function enable({ client, output, passwords }: Session): Promise<void> {

@@ -8,7 +8,7 @@ import type { Output } from "./output.ts";
 import { type WriteChunk, writeOutputFile } from "./output-file.ts";
 import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
-import { size } from "./units.ts";
+import { formatSize } from "./units.ts";
 import type { Backup } from "../client/index.ts";
 import { MalformedError } from "../lib/bytes.ts";
 
@@ -64,7 +64,7 @@ async function backUp(
     const backup = await client.backup({ signal });
     return { ...backup, bytes: await receive(backup, { write, output }) };
   });
-  output.print(`${file} has revision ${revision}, from ${node}: ${size(bytes)}`, {
+  output.print(`${file} has revision ${revision}, from ${node}: ${formatSize(bytes)}`, {
     file,
     revision,
     bytes,
@@ -92,7 +92,7 @@ async function receive(
       scanner.push(chunk);
       await write(chunk);
       bytes += chunk.length;
-      progress.show(`${size(bytes)} received`);
+      progress.show(`${formatSize(bytes)} received`);
     }
     scanner.finish();
     return bytes;

@@ -10,7 +10,7 @@ import { parseList } from "../lib/parse.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import { Output, type OutputFlags } from "./output.ts";
-import { readMember, wholeNumber } from "./argument-parsers.ts";
+import { readMember, integerParser } from "./argument-parsers.ts";
 import { lockDirectory } from "../storage/node-lock.ts";
 import { StorageError } from "../storage/storage-error.ts";
 
@@ -69,7 +69,7 @@ Examples:
 function withFlags(command: Command): Command {
   return command
     .option("--dir <path>", "the certificate directory", "certs")
-    .option("--days <n>", "validity of new certificates in days", wholeNumber(1, DAYS_MAX), DAYS)
+    .option("--days <n>", "validity of new certificates in days", integerParser(1, DAYS_MAX), DAYS)
     .addOption(outputOption());
 }
 

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, fetch, type Response } from "undici";
 import type { CallerOptions } from "../client/caller.ts";
-import { type Endpoint, endpointOf } from "../client/endpoint.ts";
+import { type Endpoint, parseEndpoint } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/index.ts";
 import { byteString, endOfPrefix } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
@@ -24,7 +24,7 @@ export interface KeyRange {
 }
 
 /** Returns the range of a prefix. In etcd, `\0` means the first key, or no upper bound. */
-export function rangeOf(prefix: string): KeyRange {
+export function gatewayPrefixRange(prefix: string): KeyRange {
   const key = byteString(Buffer.from(prefix));
   return { key: btoa(key || "\0"), range_end: btoa(endOfPrefix(key) ?? "\0") };
 }
@@ -64,8 +64,8 @@ const RETRY_DELAY_MS = 250;
 const EXCERPT_CHARS_MAX = 300;
 
 /** Returns a gateway client for the cluster that the command is connected to. */
-export function gatewayOf(access: CallerOptions): EtcdGateway {
-  const endpoints = access.endpoints.map((url) => endpointOf(url, access));
+export function createGatewayClient(access: CallerOptions): EtcdGateway {
+  const endpoints = access.endpoints.map((url) => parseEndpoint(url, access));
   return new EtcdGateway(endpoints, access);
 }
 

@@ -7,7 +7,7 @@ import type { Output, OutputFlags } from "./output.ts";
 import { type WriteChunk, writeOutputFile } from "./output-file.ts";
 import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
-import { pluralize, size } from "./units.ts";
+import { pluralize, formatSize } from "./units.ts";
 
 const NOTES = `
 Stop all members first, in any order. The snapshot has the whole log of the newest directory, and
@@ -37,9 +37,12 @@ export function addEtcdSnapshotCommand(program: Command): void {
 
 async function saveSnapshot(file: string, dataDirs: string[], output: Output): Promise<void> {
   // Imported here, as the other commands start faster without them.
-  const { hasCompleteLog, initialClusterOf, nameIn, readNewestState } = await import(
-    "../bootstrap/stopped-members.ts"
-  );
+  const {
+    hasCompleteLog,
+    initialClusterOf,
+    configuredMemberName: nameIn,
+    readNewestState,
+  } = await import("../bootstrap/stopped-members.ts");
   const { etcdSnapshot, passwordWarning } = await import("../etcd-data/snapshot-writer.ts");
   const { member, store, unchecked } = await readNewestState(dataDirs);
   const state = store.freeze();
@@ -54,7 +57,7 @@ async function saveSnapshot(file: string, dataDirs: string[], output: Output): P
   const source = { name, data_dir: dataDir, term, index };
   output.print(
     `${file} has the data of ${name} up to term ${term}, index ${index}: ` +
-      `revision ${revision}, ${pluralize(keys, "key")}, ${size(bytes)}.\n` +
+      `revision ${revision}, ${pluralize(keys, "key")}, ${formatSize(bytes)}.\n` +
       `Restore it with --initial-cluster ${cluster}`,
     { file, ...source, revision, keys, bytes, initial_cluster: cluster, unchecked },
   );
@@ -86,7 +89,7 @@ async function copy(chunks: Iterable<Uint8Array>, target: Destination): Promise<
       await target.write(chunk);
       target.signal.throwIfAborted();
       bytes += chunk.length;
-      progress.show(`${size(bytes)} written`);
+      progress.show(`${formatSize(bytes)} written`);
     }
     return bytes;
   } finally {

@@ -5,14 +5,14 @@ import type { QuorateClient } from "../client/index.ts";
 import {
   type EtcdGateway,
   type GatewayKey,
-  gatewayOf,
+  createGatewayClient,
   keyAfter,
   type KeysPage,
-  rangeOf,
+  gatewayPrefixRange,
 } from "./etcd-gateway.ts";
 import { EXIT_CODES, interruptible } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
-import { truncate, type Line, Output, valueData } from "./output.ts";
+import { truncate, type ListItem, Output, valueToJson } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 import { pluralize } from "./units.ts";
@@ -53,7 +53,7 @@ async function exportKeys(
   signal: AbortSignal,
 ): Promise<void> {
   // Uses the etcd gateway, because only its range responses include each key's lease.
-  const pages = pagesOf(gatewayOf(access), prefix);
+  const pages = pagesOf(createGatewayClient(access), prefix);
   const progress = new Progress(new Output(process.stderr));
   let leases: ReadonlyMap<string, number> | null = null;
   let count = 0;
@@ -77,7 +77,7 @@ async function* pagesOf(
   gateway: EtcdGateway,
   prefix: string,
 ): AsyncGenerator<readonly GatewayKey[]> {
-  const range = rangeOf(prefix);
+  const range = gatewayPrefixRange(prefix);
   let revision = 0;
   let count = 1;
   let bytes = FIRST_KEY_BYTES;
@@ -107,10 +107,10 @@ async function remainingLeaseTtls(client: QuorateClient): Promise<ReadonlyMap<st
 function lineOf(
   { key, value = "", lease }: GatewayKey,
   leases: ReadonlyMap<string, number> | null,
-): Line | null {
-  const name = valueData(Buffer.from(key, "base64"));
+): ListItem | null {
+  const name = valueToJson(Buffer.from(key, "base64"));
   const encoding = name.encoding === undefined ? {} : { key_encoding: name.encoding };
-  const content = valueData(Buffer.from(value, "base64"));
+  const content = valueToJson(Buffer.from(value, "base64"));
   // Lease IDs are signed in the etcd API, and unsigned in the HTTP API.
   const ttlMs = lease === undefined ? null : leases?.get(String(BigInt.asUintN(64, BigInt(lease))));
   if (ttlMs === undefined) return null;

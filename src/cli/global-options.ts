@@ -1,6 +1,6 @@
 /** The options that client commands share. They are accepted before the command, too. */
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { userOption } from "./identity.ts";
+import { userOption } from "./credentials.ts";
 import { FORMATS } from "./output.ts";
 import { endpointsOption, timeoutOption } from "./argument-parsers.ts";
 import { tlsOptions } from "./tls-flags.ts";
@@ -12,7 +12,7 @@ export function outputOption(about = "table at a terminal, json otherwise"): Opt
   return new Option("-o, --output <format>", `output format; by default ${about}`).choices(FORMATS);
 }
 
-/** Returns the shared options. `withCommandFirst` relies on each of them taking a value. */
+/** Returns the shared options. `moveGlobalOptionsAfterCommand` requires that each takes a value. */
 export function globalOptions(output = outputOption()): readonly Option[] {
   return [endpointsOption(), userOption(), ...tlsOptions(), timeoutOption(), output];
 }
@@ -37,7 +37,7 @@ export function subcommand(command: Command, word: string): Command | undefined 
  * Moves global options that precede the command to just after it, where commander parses them. An
  * option that is repeated after the command takes precedence. Throws InvalidArgumentError.
  */
-export function withCommandFirst(program: Command, args: readonly string[]): string[] {
+export function moveGlobalOptionsAfterCommand(program: Command, args: readonly string[]): string[] {
   const options = globalOptions();
   const [names, moved, rest]: [string[], string[], string[]] = [[], [], [...args]];
   let command = program;

@@ -1,12 +1,12 @@
 /** `quorate import etcd`: copies the data of a running etcd cluster. */
 import { type Command, Option } from "commander";
-import { endpointOf } from "../client/endpoint.ts";
+import { parseEndpoint } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/tls-options.ts";
 import { withScheme } from "../lib/node-url.ts";
 import { CommandError, EXIT_CODES } from "./exit.ts";
-import { accountOf } from "./identity.ts";
+import { resolveUserAndPassword } from "./credentials.ts";
 import { readEndpoints } from "./argument-parsers.ts";
-import { type CommonOptions, inSession, type Session, withCommonOptions } from "./session.ts";
+import { type CommonOptions, sessionAction, type Session, withCommonOptions } from "./session.ts";
 import { readTlsFiles } from "./tls-flags.ts";
 
 interface ImportFlags extends CommonOptions {
@@ -53,7 +53,7 @@ export function addEtcdImport(group: Command): void {
     .option("--prefix <text>", "only keys with this prefix", "")
     .option("--follow", "keep copying changes until Ctrl-C")
     .option("--delete-extra", "delete keys of this cluster that etcd never had");
-  withCommonOptions(command).addHelpText("after", NOTES).action(inSession("write", run));
+  withCommonOptions(command).addHelpText("after", NOTES).action(sessionAction("write", run));
 }
 
 async function run(session: Session, flags: ImportFlags): Promise<void> {
@@ -62,9 +62,11 @@ async function run(session: Session, flags: ImportFlags): Promise<void> {
   const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
   const exact = [flags.fromUser, flags.fromCacert, flags.fromCert, flags.deleteExtra];
   await importEtcd(session, {
-    endpoints: flags.from.map((url) => endpointOf(withScheme(url, scheme, ETCD_PORT))),
+    endpoints: flags.from.map((url) => parseEndpoint(withScheme(url, scheme, ETCD_PORT))),
     tls: sourceTls(flags, session.access),
-    account: flags.fromUser ? await accountOf(flags.fromUser, session.passwords) : null,
+    account: flags.fromUser
+      ? await resolveUserAndPassword(flags.fromUser, session.passwords)
+      : null,
     timeoutMs: flags.timeout,
     prefix: flags.prefix,
     follows: flags.follow === true,

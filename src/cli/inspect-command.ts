@@ -2,9 +2,9 @@
 import { type Command, Option } from "commander";
 import { EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
-import { showEtcdSnapshot } from "./inspect-etcd-output.ts";
+import { printEtcdSnapshotReport } from "./inspect-etcd-output.ts";
 import type { OutputFlags } from "./output.ts";
-import { wholeNumber } from "./argument-parsers.ts";
+import { integerParser } from "./argument-parsers.ts";
 import { runOffline } from "./offline-command.ts";
 
 /** How many entries are shown without --from. */
@@ -27,7 +27,7 @@ type Flags = OutputFlags & { readonly from?: number; readonly to?: number };
 
 export function addInspectCommand(program: Command): void {
   const entry = (flag: string, text: string) => {
-    return new Option(`${flag} <index>`, text).argParser(wholeNumber(1));
+    return new Option(`${flag} <index>`, text).argParser(integerParser(1));
   };
   program
     .command("inspect")
@@ -45,12 +45,12 @@ export function addInspectCommand(program: Command): void {
         const { inspectEtcdSnapshot } = await import("../bootstrap/swap/etcd-check.ts");
         const report = await inspectEtcdSnapshot(path);
         if (report !== null) {
-          showEtcdSnapshot(path, report, output);
+          printEtcdSnapshotReport(path, report, output);
           if (report.problem !== null) process.exitCode = EXIT.no;
           return;
         }
         const { inspect } = await import("../bootstrap/inspect.ts");
-        const { show } = await import("./inspect-output.ts");
+        const { printDirectoryReport: show } = await import("./inspect-output.ts");
         const found = inspect(path);
         const last = to ?? found.entries.at(-1)?.index ?? 0;
         show(found, { from: from ?? last - ENTRIES + 1, to: last }, output);

@@ -1,10 +1,14 @@
 /** Prints what `quorate inspect` has found in an etcd snapshot. */
 import type { EtcdSnapshotReport } from "../bootstrap/swap/etcd-check.ts";
 import { oneLine, type Output } from "./output.ts";
-import { pluralize, size } from "./units.ts";
+import { pluralize, formatSize } from "./units.ts";
 
 /** Prints a few lines of text, or one JSON document. */
-export function showEtcdSnapshot(path: string, report: EtcdSnapshotReport, output: Output): void {
+export function printEtcdSnapshotReport(
+  path: string,
+  report: EtcdSnapshotReport,
+  output: Output,
+): void {
   const { needs, content, warnings, problem } = report;
   output.print(linesOf(path, report).map(oneLine).join("\n"), {
     type: "etcd_snapshot",
@@ -40,10 +44,11 @@ function linesOf(path: string, { needs, content, warnings, problem }: EtcdSnapsh
   if (needs !== null) {
     const { memoryBytes, recommendedMemoryBytes, diskBytes, data } = needs;
     lines.push(
-      `Memory:  at least ${size(memoryBytes)}, ${size(recommendedMemoryBytes)} recommended`,
-      `Disk:    needs ${size(diskBytes)} of free space, besides etcd's files`,
-      `Quota:   ${size(data.backendBytes)} of --quota-backend-bytes, or ` +
-        `${size(data.memoryBytes)} of --quota-bytes`,
+      `Memory:  at least ${formatSize(memoryBytes)}, ` +
+        `${formatSize(recommendedMemoryBytes)} recommended`,
+      `Disk:    needs ${formatSize(diskBytes)} of free space, besides etcd's files`,
+      `Quota:   ${formatSize(data.backendBytes)} of --quota-backend-bytes, or ` +
+        `${formatSize(data.memoryBytes)} of --quota-bytes`,
     );
   }
   return [...lines, ...warnings.map((warning) => `Warning: ${warning}`)];

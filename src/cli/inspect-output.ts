@@ -4,12 +4,12 @@ import { truncate, oneLine, type Output, type Row, decodeUtf8 } from "./output.t
 import { decodeCommand } from "../kv/commands/command.ts";
 import { roleOf } from "../cluster/cluster-view.ts";
 import type { DirectoryReport } from "../bootstrap/inspect.ts";
-import { bytesOf, MalformedError } from "../lib/bytes.ts";
+import { byteStringToBytes, MalformedError } from "../lib/bytes.ts";
 import { decodeRecoveryRequest, type Entry } from "../raft/entry.ts";
 import { decodeConfiguration } from "../raft/membership.ts";
 
 /** Prints tables or JSON, with the entries `from` to `to`. */
-export function show(
+export function printDirectoryReport(
   { identity, configuration, snapshots, entries, problems }: DirectoryReport,
   { from, to }: { readonly from: number; readonly to: number },
   output: Output,
@@ -110,7 +110,7 @@ function toJsonValue(value: unknown): unknown {
     return decodeUtf8(value) ?? { base64: Buffer.from(value).toString("base64") };
   }
   // Each character of a key is one of its bytes.
-  if (typeof value === "string") return toJsonValue(bytesOf(value));
+  if (typeof value === "string") return toJsonValue(byteStringToBytes(value));
   if (typeof value === "bigint") return String(value);
   if (Array.isArray(value)) return value.map(toJsonValue);
   return typeof value === "object" && value !== null ? toJsonFields(value) : value;

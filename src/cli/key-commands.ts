@@ -1,13 +1,13 @@
 /** `quorate get`, `put` and `increment`. */
 import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../client/index.ts";
-import { entryData, entryLine, oneLine, displayValue, valueData } from "./output.ts";
+import { entryToJson, entryToListItem, oneLine, displayValue, valueToJson } from "./output.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { readAll, standardInput } from "./input.ts";
-import { keyArgument, readLeaseId, readTtl, wholeNumber } from "./argument-parsers.ts";
+import { keyArgument, readLeaseId, readTtl, integerParser } from "./argument-parsers.ts";
 import {
   type CommonOptions,
-  inSession,
+  sessionAction,
   type Session,
   withExamples,
   withSession,
@@ -35,7 +35,7 @@ function addGet(program: Command): void {
     .command("get")
     .description("Print the value of a key.")
     .addArgument(keyArgument())
-    .option("--revision <n>", "read at this revision", wholeNumber(1))
+    .option("--revision <n>", "read at this revision", integerParser(1))
     .addOption(
       new Option(
         "--consistency <mode>",
@@ -52,7 +52,7 @@ function addGet(program: Command): void {
     "quorate get greeting --raw > greeting.txt",
     "quorate get session/7 --ttl",
     "quorate get greeting --consistency stale",
-  ).action(inSession("read", get));
+  ).action(sessionAction("read", get));
 }
 
 function addPut(program: Command): void {
@@ -69,9 +69,9 @@ function addPut(program: Command): void {
     .option(
       "--if-version <n>",
       "only if the key has this version; 0: it must not exist",
-      wholeNumber(0),
+      integerParser(0),
     )
-    .option("--if-revision <n>", "only if the key has this mod revision", wholeNumber(1))
+    .option("--if-revision <n>", "only if the key has this mod revision", integerParser(1))
     .option("--prev", "also print the previous value");
   withExamples(
     command,
@@ -93,9 +93,9 @@ function addIncrement(program: Command): void {
     .command("increment")
     .description("Add to a counter, which starts at 0.")
     .addArgument(keyArgument())
-    .argument("[by]", "an integer (default: 1)", wholeNumber(Number.MIN_SAFE_INTEGER));
+    .argument("[by]", "an integer (default: 1)", integerParser(Number.MIN_SAFE_INTEGER));
   withExamples(command, "quorate increment visits", "quorate increment stock/apples -5").action(
-    inSession("write", increment),
+    sessionAction("write", increment),
   );
 }
 
@@ -109,9 +109,9 @@ async function get(
     const when = revision === undefined ? "" : ` at revision ${revision}`;
     throw new CommandError(`there is no key ${key}${when}`, EXIT.no);
   }
-  if (ttl) output.lines([entryLine(found, { ttl })]);
+  if (ttl) output.lines([entryToListItem(found, { ttl })]);
   else if (output.format === "raw") output.value(found.bytes);
-  else output.print(displayValue(found.bytes), entryData(found));
+  else output.print(displayValue(found.bytes), entryToJson(found));
 }
 
 async function put(
@@ -126,10 +126,10 @@ async function put(
   const before = previous === true ? (result.previous ?? null) : undefined;
   const data = {
     key,
-    ...valueData(bytes),
+    ...valueToJson(bytes),
     version,
     revision,
-    ...(before !== undefined && { prev: before === null ? null : entryData(before) }),
+    ...(before !== undefined && { prev: before === null ? null : entryToJson(before) }),
   };
   const text = `${key} is set: version ${version}, revision ${revision}${previousText(before)}`;
   output.print(text, data, before ? [revision, displayValue(before.bytes)] : [revision]);

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import type { LeaderStatus } from "../client/index.ts";
 import { readMember } from "./argument-parsers.ts";
-import { inSession, type Session, withExamples } from "./session.ts";
+import { sessionAction, type Session, withExamples } from "./session.ts";
 
 export function addLeaderCommand(program: Command): void {
   const leader = program
@@ -10,13 +10,13 @@ export function addLeaderCommand(program: Command): void {
     .description("Show the leader, or transfer leadership.")
     .addHelpText("after", "\nExamples:\n  quorate leader\n  quorate leader transfer n2");
   const showCommand = leader.command("show", { isDefault: true }).description("Show the leader.");
-  withExamples(showCommand, "quorate leader").action(inSession("read", show));
+  withExamples(showCommand, "quorate leader").action(sessionAction("read", show));
   const transferCommand = leader
     .command("transfer")
     .description("Transfer leadership, without waiting for an election timeout.")
     .argument("[target]", "the new leader; by default, the most up-to-date follower", readMember);
   withExamples(transferCommand, "quorate leader transfer", "quorate leader transfer n2").action(
-    inSession("members", transfer),
+    sessionAction("members", transfer),
   );
 }
 

@@ -3,8 +3,8 @@ import type { Command } from "commander";
 import type { LeaseState } from "../client/index.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
-import { readLeaseId, readTtl, timeText } from "./argument-parsers.ts";
-import { inSession, type Session, withExamples } from "./session.ts";
+import { readLeaseId, readTtl, formatExactDuration } from "./argument-parsers.ts";
+import { sessionAction, type Session, withExamples } from "./session.ts";
 import { formatTimeLeft } from "./units.ts";
 
 /** Adds `lease` and its subcommands. */
@@ -24,12 +24,12 @@ Examples:
     .command("grant")
     .description("Grant a new lease.")
     .argument("<ttl>", "time to live, such as 30s", readTtl);
-  withExamples(grantCommand, "quorate lease grant 30s").action(inSession("write", grant));
+  withExamples(grantCommand, "quorate lease grant 30s").action(sessionAction("write", grant));
   const listCommand = lease
     .command("list")
     .alias("ls")
     .description("List all leases. Those created by put --ttl come last.");
-  withExamples(listCommand, "quorate lease list").action(inSession("read", list));
+  withExamples(listCommand, "quorate lease list").action(sessionAction("read", list));
   for (const [name, about, purpose, work] of [
     ["renew", "Restart the time to live of a lease.", "write", renew],
     ["revoke", "Revoke a lease and delete its keys.", "write", revoke],
@@ -38,21 +38,21 @@ Examples:
   ] as const) {
     const command = lease.command(name).description(about);
     command.argument("<id>", "the lease ID", readLeaseId);
-    withExamples(command, `quorate lease ${name} 7`).action(inSession(purpose, work));
+    withExamples(command, `quorate lease ${name} 7`).action(sessionAction(purpose, work));
   }
 }
 
 /** Grants a lease and prints its ID. */
 async function grant({ client, output }: Session, ttlMs: number): Promise<void> {
   const lease = await client.leases.grant(ttlMs);
-  const message = `lease ${lease.id} is granted: it expires in ${timeText(lease.ttlMs)}`;
+  const message = `lease ${lease.id} is granted: it expires in ${formatExactDuration(lease.ttlMs)}`;
   output.print(message, { id: lease.id, ttl_ms: lease.ttlMs }, [lease.id]);
 }
 
 /** Streams one line per lease instead of a table, as there may be very many. */
 async function list({ client, output }: Session): Promise<void> {
   for await (const state of client.leases.list()) {
-    const left = `${formatTimeLeft(state.leftMs)} (TTL ${timeText(state.ttlMs)})`;
+    const left = `${formatTimeLeft(state.leftMs)} (TTL ${formatExactDuration(state.ttlMs)})`;
     output.print(`lease ${state.id} expires in ${left}`, dataOf(state));
   }
 }
@@ -77,7 +77,7 @@ async function show({ client, output }: Session, id: number | string): Promise<v
   const lease = await client.leases.find(id);
   const { keys, ...state } = await lease.get();
   const left = formatTimeLeft(state.leftMs);
-  const summary = `lease ${id} expires in ${left} (TTL ${timeText(state.ttlMs)})`;
+  const summary = `lease ${id} expires in ${left} (TTL ${formatExactDuration(state.ttlMs)})`;
   const lines = [summary, ...keys.map((key) => `  ${oneLine(key)}`)];
   output.print(lines.join("\n"), { ...dataOf(state), keys });
 }

@@ -2,9 +2,9 @@
 import { Buffer } from "node:buffer";
 import { type Command, Option } from "commander";
 import type { ListOptions, Page } from "../client/index.ts";
-import { entryLine, type Line } from "./output.ts";
-import { readName, wholeNumber } from "./argument-parsers.ts";
-import { type CommonOptions, inSession, type Session, withExamples } from "./session.ts";
+import { entryToListItem, type ListItem } from "./output.ts";
+import { readName, integerParser } from "./argument-parsers.ts";
+import { type CommonOptions, sessionAction, type Session, withExamples } from "./session.ts";
 
 interface ListFlags extends CommonOptions {
   readonly limit?: number;
@@ -25,7 +25,7 @@ export function addListCommand(program: Command): void {
     .alias("ls")
     .description("List keys and values at one revision, in byte order.")
     .argument("[prefix]", "only keys with this prefix")
-    .option("--limit <n>", "maximum number of keys (default: all)", wholeNumber(1))
+    .option("--limit <n>", "maximum number of keys (default: all)", integerParser(1))
     .option("--reverse", "in descending order")
     .option("--keys-only", "omit values")
     .option("--ttl", "add a column with the remaining time to live")
@@ -39,14 +39,14 @@ export function addListCommand(program: Command): void {
       ]),
     )
     .option("--delimiter <text>", "group keys that have this text after the prefix", readName)
-    .option("--revision <n>", "read at this revision", wholeNumber(1));
+    .option("--revision <n>", "read at this revision", integerParser(1));
   withExamples(
     command,
     "quorate list",
     "quorate list app/ --delimiter /",
     "quorate list app/ --reverse --limit 1",
     "quorate list app/ --count",
-  ).action(inSession("read", list));
+  ).action(sessionAction("read", list));
 }
 
 /** Prints the key count, or the keys and delimiter groups page by page. */
@@ -76,10 +76,10 @@ async function list(
 function linesOf(
   { items, prefixes }: Page,
   { reverse, ...shown }: Readonly<Record<"keysOnly" | "reverse" | "ttl", boolean>>,
-): Line[] {
+): ListItem[] {
   const keys = items.map((entry) => ({
     place: Buffer.from(entry.key, entry.keyEncoding),
-    ...entryLine(entry, shown),
+    ...entryToListItem(entry, shown),
   }));
   const groups = prefixes.map((prefix) => ({
     place: Buffer.from(prefix),

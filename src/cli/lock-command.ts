@@ -5,7 +5,7 @@ import type { Lock } from "../client/index.ts";
 import { runProgram, splitAtDashes } from "./run-program.ts";
 import { CommandError, EXIT, interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
-import { duration, readName, readTtl, timeText } from "./argument-parsers.ts";
+import { durationParser, readName, readTtl, formatExactDuration } from "./argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 
 interface LockFlags extends CommonOptions {
@@ -15,7 +15,7 @@ interface LockFlags extends CommonOptions {
 
 const TTL_DEFAULT_MS = 10_000;
 const WAIT_DEFAULT_MS = 60_000;
-const readDuration = duration({ minMs: 0, maxMs: Number.POSITIVE_INFINITY });
+const readDuration = durationParser({ minMs: 0, maxMs: Number.POSITIVE_INFINITY });
 
 const NOTES = `
 The program gets these variables to guard its writes with (quorate txn --help has an example):
@@ -44,12 +44,12 @@ export function addLockCommand(program: Command): void {
     .argument("[program...]", "the program to run, after --")
     .addOption(
       new Option("--ttl <time>", "how long the lock outlives this process if that is killed")
-        .default(TTL_DEFAULT_MS, timeText(TTL_DEFAULT_MS))
+        .default(TTL_DEFAULT_MS, formatExactDuration(TTL_DEFAULT_MS))
         .argParser(readTtl),
     )
     .addOption(
       new Option("--wait <time>", "how long to wait for the lock, or forever")
-        .default(WAIT_DEFAULT_MS, timeText(WAIT_DEFAULT_MS))
+        .default(WAIT_DEFAULT_MS, formatExactDuration(WAIT_DEFAULT_MS))
         .argParser(readWait),
     );
   withCommonOptions(command)

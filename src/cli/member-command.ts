@@ -1,10 +1,10 @@
 /** `quorate member …`: shows and changes the members. */
 import { Argument, type Command } from "commander";
 import type { ClusterStatus, Member } from "../client/index.ts";
-import { replace } from "./member-replacement.ts";
-import type { Line } from "./output.ts";
+import { replaceMember } from "./member-replacement.ts";
+import type { ListItem } from "./output.ts";
 import { readMember, readUrl } from "./argument-parsers.ts";
-import { inSession, type Session, withExamples } from "./session.ts";
+import { sessionAction, type Session, withExamples } from "./session.ts";
 import { formatDuration } from "./units.ts";
 
 /** A subcommand that changes the membership and has no options of its own. */
@@ -42,7 +42,7 @@ Examples:
   const listCommand = member
     .command("list")
     .description("List the members with their replication lag.");
-  withExamples(listCommand, "quorate member list").action(inSession("read", list));
+  withExamples(listCommand, "quorate member list").action(sessionAction("read", list));
   for (const each of changes) addChange(member, each);
 }
 
@@ -87,7 +87,7 @@ const changes: readonly MembershipCommand[] = [
       new Argument("<new>", "the member that replaces it").argParser(readMember),
     ],
     example: "quorate member replace n1 n4",
-    work: (session, oldName, newName) => replace(session, { oldName, newName }),
+    work: (session, oldName, newName) => replaceMember(session, { oldName, newName }),
     message: (oldName, newName) => `${newName} has replaced ${oldName}`,
   },
 ];
@@ -104,7 +104,7 @@ function addMemberAdd(member: Command): void {
     "quorate member add n4 http://10.0.0.4:5001",
     "quorate member add n4 http://10.0.0.4:5001 --learner",
   ).action(
-    inSession("members", async (session, ...given: [string, string, { learner?: boolean }]) => {
+    sessionAction("members", async (session, ...given: [string, string, { learner?: boolean }]) => {
       const [name, peerUrl, flags] = given;
       const role = flags.learner === true ? "learner" : "voter";
       const status = await session.client.cluster.add({ name, peerUrl, role });
@@ -119,7 +119,7 @@ async function list({ client, output }: Session): Promise<void> {
   output.lines(members.map((member) => lineOf(member, leader)));
 }
 
-function lineOf(member: Member, leader: string | null): Line {
+function lineOf(member: Member, leader: string | null): ListItem {
   const { name, role, joining, peerUrl, clientUrl, lag, lastContactMs, keepsUp } = member;
   const isLeader = name === leader;
   const row = {
@@ -160,7 +160,7 @@ function addChange(
   const command = member.command(name).description(about);
   for (const each of args) command.addArgument(each);
   withExamples(command, example).action(
-    inSession("members", async (session, first: string, second: string) => {
+    sessionAction("members", async (session, first: string, second: string) => {
       printChange(session, message(first, second), await work(session, first, second));
     }),
   );

@@ -19,7 +19,10 @@ const CONFLICT_CODES = new Set(["CONFIG_CHANGE_IN_PROGRESS", "INVALID_REQUEST"])
  * Waits until the new member has caught up, and prints its progress. Then promotes it and removes
  * the old member atomically. Rejects with Interrupted after Ctrl-C.
  */
-export async function replace(session: Session, replacement: Replacement): Promise<ClusterStatus> {
+export async function replaceMember(
+  session: Session,
+  replacement: Replacement,
+): Promise<ClusterStatus> {
   const { client, warn } = session;
   if (replacement.oldName === replacement.newName) {
     const text = "the old and the new member must be different";

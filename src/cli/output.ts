@@ -28,7 +28,7 @@ export interface OutputFlags {
 type Data = Readonly<Record<string, unknown>>;
 
 /** An item of a list, in each format. */
-export interface Line {
+export interface ListItem {
   readonly row: Row;
   readonly data: Data;
   /** The fields for the raw format. Defaults to the values of `data`. */
@@ -75,7 +75,7 @@ export class Output {
   }
 
   /** Like `table`, for items that have separate content for each format. */
-  lines(lines: readonly Line[]): void {
+  lines(lines: readonly ListItem[]): void {
     if (this.format !== "table") {
       for (const { data, raw } of lines) this.printUnescaped("", data, raw);
     } else if (lines.length > 0) {
@@ -147,10 +147,10 @@ export function oneLine(text: string): string {
 }
 
 /** A key with its exact value, for JSON. */
-export function entryData(entry: Entry, { keysOnly = false } = {}) {
+export function entryToJson(entry: Entry, { keysOnly = false } = {}) {
   return {
-    ...keyData(entry),
-    ...(!keysOnly && valueData(entry.bytes)),
+    ...keyToJson(entry),
+    ...(!keysOnly && valueToJson(entry.bytes)),
     version: entry.version,
     revision: entry.modRevision,
     ...(entry.lease !== undefined && { lease: entry.lease }),
@@ -159,12 +159,12 @@ export function entryData(entry: Entry, { keysOnly = false } = {}) {
 }
 
 /** The name of a key for JSON, in base64 if it is not UTF-8. */
-export function keyData({ key, keyEncoding }: NamedKey) {
+export function keyToJson({ key, keyEncoding }: NamedKey) {
   return { key, ...(keyEncoding === "base64" && { key_encoding: keyEncoding }) };
 }
 
 /** A value for JSON, in base64 if it is not UTF-8. */
-export function valueData(bytes: Uint8Array): { value: string; encoding?: "base64" } {
+export function valueToJson(bytes: Uint8Array): { value: string; encoding?: "base64" } {
   const text = decodeUtf8(bytes);
   if (text !== null) return { value: text };
   return { value: Buffer.from(bytes).toString("base64"), encoding: "base64" };
@@ -180,7 +180,7 @@ export function decodeUtf8(bytes: Uint8Array): string | null {
 }
 
 /** Formats an entry as a list item. `ttl` adds the remaining TTL, which JSON always includes. */
-export function entryLine(entry: Entry, { keysOnly = false, ttl = false } = {}): Line {
+export function entryToListItem(entry: Entry, { keysOnly = false, ttl = false } = {}): ListItem {
   const { key, version, modRevision: revision, ttlMs = null } = entry;
   const value = displayValue(entry.bytes);
   return {
@@ -189,7 +189,7 @@ export function entryLine(entry: Entry, { keysOnly = false, ttl = false } = {}):
       ...(!keysOnly && { value: truncate(value), version, revision }),
       ...(ttl && { ttl: ttlMs === null ? null : formatTimeLeft(ttlMs) }),
     },
-    data: entryData(entry, { keysOnly }),
+    data: entryToJson(entry, { keysOnly }),
     raw: [key, ...(keysOnly ? [] : [value]), ...(ttl ? [ttlMs] : [])],
   };
 }

@@ -10,7 +10,7 @@ import { addCompletionCommand } from "./completion-command.ts";
 import { addDeleteCommand } from "./delete-command.ts";
 import { CommandError, EXIT, Interrupted } from "./exit.ts";
 import { addExportCommand } from "./export-command.ts";
-import { globalOptionsHelp, withCommandFirst } from "./global-options.ts";
+import { globalOptionsHelp, moveGlobalOptionsAfterCommand } from "./global-options.ts";
 import { addImportCommand } from "./import-command.ts";
 import { addKeyCommands } from "./key-commands.ts";
 import { addLeaderCommand } from "./leader-command.ts";
@@ -93,7 +93,9 @@ export async function runCommandLine(): Promise<void> {
   try {
     const etcdArgs = etcdArguments(process);
     if (etcdArgs !== null) return await runAsEtcd(etcdArgs, program);
-    await program.parseAsync(withCommandFirst(program, process.argv.slice(2)), { from: "user" });
+    await program.parseAsync(moveGlobalOptionsAfterCommand(program, process.argv.slice(2)), {
+      from: "user",
+    });
   } catch (error) {
     // A misspelled variable may be the cause.
     if (error instanceof InputError) warnings.forEach(warn);

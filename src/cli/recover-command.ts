@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { CommandError, EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import type { OutputFlags } from "./output.ts";
-import { wholeNumber } from "./argument-parsers.ts";
+import { integerParser } from "./argument-parsers.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
 import { runOffline } from "./offline-command.ts";
 import type { RecoverOptions } from "../bootstrap/recover.ts";
@@ -32,7 +32,7 @@ export function addRecoverCommand(program: Command): void {
     .description("Turn a surviving node into a single-node cluster after quorum is lost.");
   addSettings(command, ["name", "data-dir"])
     .option("--i-accept-data-loss", "accept the loss of writes that this node did not receive")
-    .option("--before-entry <index>", "discard this log entry and all later ones", wholeNumber(1))
+    .option("--before-entry <index>", "discard this log entry and all later ones", integerParser(1))
     .addOption(outputOption())
     .addHelpText("after", NOTES)
     .action(({ iAcceptDataLoss, ...options }: Flags, self: Command) => {

@@ -4,7 +4,7 @@ import { outputOption } from "./global-options.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
-import { size } from "./units.ts";
+import { formatSize } from "./units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
 import { runOffline } from "./offline-command.ts";
 import type { RestoreOptions } from "../bootstrap/restore.ts";
@@ -50,7 +50,7 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
     const progress = new Progress(new Output(process.stderr));
     const restored = await restore(from, config, {
       ...flags,
-      onProgress: (done, bytes) => progress.show(`${size(bytes)} ${done}`),
+      onProgress: (done, bytes) => progress.show(`${formatSize(bytes)} ${done}`),
       onWarning(line) {
         progress.end();
         warn(line);

@@ -64,10 +64,10 @@ export async function start(
     import("../process/v8-flags.ts"),
     import("../process/log.ts"),
     import("../process/lifetime.ts"),
-    import("../server/open-ports.ts"),
+    import("../server/insecure-ports.ts"),
     import("../server/serve.ts"),
   ]);
-  const confirmOpenPorts = ports.checkOpenPorts(config);
+  const confirmOpenPorts = ports.checkInsecurePorts(config);
   // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
   flushCompileCache();
   setV8Flags();

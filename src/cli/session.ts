@@ -9,11 +9,11 @@ import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { checkArguments, Passwords } from "./input.ts";
 import { Output, type OutputFlags, oneLine } from "./output.ts";
 import { globalOptions } from "./global-options.ts";
-import { type IdentityFlags, identityEnvironment, identityOf } from "./identity.ts";
+import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
 import { readTlsFiles, type TlsFlags, tlsEnvironment } from "./tls-flags.ts";
 
 /** The options that all client commands have. */
-export interface CommonOptions extends TlsFlags, IdentityFlags, OutputFlags {
+export interface CommonOptions extends TlsFlags, CredentialFlags, OutputFlags {
   readonly endpoints: readonly string[];
   readonly timeout: number;
   /** Set by the command: standard input carries its data, so it cannot carry a password. */
@@ -121,13 +121,13 @@ export async function withSession(
   // As in etcdctl, certificate flags make https the default scheme.
   const scheme = flags.cacert || flags.cert ? "https" : "http";
   const endpoints = flags.endpoints.map((endpoint) => withScheme(endpoint, scheme));
-  const access = { endpoints, timeoutMs, ...tls, ...(await identityOf(flags, passwords)) };
+  const access = { endpoints, timeoutMs, ...tls, ...(await resolveCredentials(flags, passwords)) };
   const client = new QuorateClient(access);
   const caller = new Caller(access);
   const environment = {
     QUORATE_ENDPOINTS: endpoints.join(","),
     ...tlsEnvironment(flags),
-    ...identityEnvironment(flags),
+    ...credentialEnvironment(flags),
   };
   const output = new Output(process.stdout, flags.output);
   try {
@@ -141,7 +141,7 @@ export async function withSession(
 }
 
 /** Wraps `work` as a commander action. `work` gets the session, the arguments and the options. */
-export function inSession<Args extends unknown[]>(
+export function sessionAction<Args extends unknown[]>(
   commandKind: CommandKind,
   work: (session: Session, ...args: Args) => Promise<number | void>,
 ) {
@@ -157,12 +157,12 @@ function commandError(error: QuorateError, commandKind: CommandKind): CommandErr
   const isUnknown = error.outcome === "unknown" && commandKind in UNKNOWN_OUTCOME_ADVICE;
   const text = isUnknown
     ? `${error.message}; ${UNKNOWN_OUTCOME_ADVICE[commandKind]}`
-    : withAdvice(error);
+    : messageWithHint(error);
   return new CommandError(oneLine(text), exitCodeFor(error, isUnknown));
 }
 
 /** Returns the error's message, followed by its hint if there is one. */
-export function withAdvice(error: QuorateError): string {
+export function messageWithHint(error: QuorateError): string {
   const advice = adviceOn(error);
   return advice === undefined ? error.message : `${error.message}; ${advice}`;
 }

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { EndpointStatus, NodeStatus } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import type { Row } from "./output.ts";
-import { inSession, type Session, withAdvice, withCommonOptions } from "./session.ts";
+import { sessionAction, type Session, messageWithHint, withCommonOptions } from "./session.ts";
 
 export function addStatusCommand(program: Command): void {
   const command = program.command("status").description("Show the status of each endpoint.");
@@ -17,7 +17,7 @@ Examples:
 
 Exit codes: 0 all endpoints respond; 6 some do not; 3 none does; 2 usage error.`,
     )
-    .action(inSession("read", status));
+    .action(sessionAction("read", status));
 }
 
 /** Prints a row for each endpoint. Returns a nonzero exit code if any does not respond. */
@@ -27,7 +27,7 @@ async function status({ client, output, warn }: Session): Promise<number> {
   // If every node rejected the request, as for a wrong password, reports that error only once.
   if (refusals[0] !== undefined && refusals.length === all.length) throw refusals[0];
   output.table(all.map(rowOf));
-  for (const { error } of all) if (error !== null) warn(withAdvice(error));
+  for (const { error } of all) if (error !== null) warn(messageWithHint(error));
   const failedCount = all.filter(({ error }) => error !== null).length;
   if (failedCount === 0) return EXIT.done;
   if (failedCount < all.length) return EXIT.partly;

@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from "commander";
 import { parseDuration, UNIT_MS } from "../lib/parse.ts";
 import { formatTime, parseTime } from "../lib/time.ts";
-import { wholeNumber } from "./argument-parsers.ts";
+import { integerParser } from "./argument-parsers.ts";
 
 /** A state in the past. A time means the last revision in or before its second. */
 export type PointInTime = { readonly revision: number } | { readonly at: Date };
@@ -13,7 +13,7 @@ const FORMS = "Use a time such as 14:05, 10m (ten minutes ago) or 2026-05-04T14:
 
 /** Parses a revision, which is a whole number, or a time. */
 export function readPoint(text: string): PointInTime {
-  return /^\d+$/.test(text) ? { revision: wholeNumber(1)(text) } : { at: readTime(text) };
+  return /^\d+$/.test(text) ? { revision: integerParser(1)(text) } : { at: readTime(text) };
 }
 
 /** Parses an RFC 3339 time, a local time of today, or a duration before now. */

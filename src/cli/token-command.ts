@@ -1,8 +1,8 @@
 /** `quorate token …`: API tokens for programs. */
 import { type Command, Option } from "commander";
 import type { Token } from "../client/index.ts";
-import { readName, readTtl, timeText } from "./argument-parsers.ts";
-import { addSubcommand, type CommonOptions, inSession, type Session } from "./session.ts";
+import { readName, readTtl, formatExactDuration } from "./argument-parsers.ts";
+import { addSubcommand, type CommonOptions, sessionAction, type Session } from "./session.ts";
 
 interface TokenFlags extends CommonOptions {
   readonly for?: string;
@@ -18,11 +18,11 @@ export function addTokenCommands(program: Command): void {
     .option("--purpose <text>", "a description, shown by token list")
     .option("--ttl <time>", "time to live (default: 90d)", readTtl)
     .addOption(new Option("--raw", "print only the token").implies({ output: "raw" }))
-    .action(inSession("write", create));
+    .action(sessionAction("write", create));
   const lists = "List your tokens, or all tokens for root.";
-  addSubcommand(tokens, "list", [lists, "list"]).action(inSession("read", list));
+  addSubcommand(tokens, "list", [lists, "list"]).action(sessionAction("read", list));
   addSubcommand(tokens, "revoke <id>", ["Revoke a token.", "revoke 3q2-7wAAbcde"]).action(
-    inSession("write", async ({ client, output }, id: string) => {
+    sessionAction("write", async ({ client, output }, id: string) => {
       await client.users.revokeToken(readName(id));
       output.print(`${id} is revoked`, { id });
     }),
@@ -38,7 +38,7 @@ async function create({ client, output }: Session, flags: TokenFlags): Promise<v
 async function list({ client, output }: Session): Promise<void> {
   const lines = (await client.users.tokens()).map((token) => {
     const { id, user, purpose, expiresInMs } = token;
-    const ttl = timeText(Math.ceil(expiresInMs / 60_000) * 60_000);
+    const ttl = formatExactDuration(Math.ceil(expiresInMs / 60_000) * 60_000);
     return { row: { id, user, purpose, ttl }, data: dataOf(token) };
   });
   output.lines(lines);

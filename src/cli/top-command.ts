@@ -5,7 +5,7 @@ import type { Caller } from "../client/caller.ts";
 import { isTransient, QuorateError } from "../client/error.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine, Output } from "./output.ts";
-import { inSession, type Session, withCommonOptions } from "./session.ts";
+import { sessionAction, type Session, withCommonOptions } from "./session.ts";
 import { type Overview, printOverview } from "./top-screen.ts";
 
 const REDRAW_MS = 1_000;
@@ -39,7 +39,7 @@ Examples:
 
 Exit codes: 0 success; 3 no node responds; 2 usage error.`,
     )
-    .action(inSession("read", top));
+    .action(sessionAction("read", top));
 }
 
 async function top({ caller, output }: Session): Promise<void> {

@@ -1,7 +1,7 @@
 /** Renders the screen of `quorate top` from a cluster overview. */
 import type { Colour, Output, Row } from "./output.ts";
 import { oneLine } from "./output.ts";
-import { pluralize, size, formatDuration } from "./units.ts";
+import { pluralize, formatSize, formatDuration } from "./units.ts";
 
 type Maybe<T> = T | null;
 
@@ -112,5 +112,5 @@ function milliseconds(ms: Maybe<number>): Maybe<string> {
 }
 
 function sizeOf(bytes: Maybe<number>): Maybe<string> {
-  return bytes === null ? null : size(bytes);
+  return bytes === null ? null : formatSize(bytes);
 }

@@ -6,7 +6,7 @@ import { readName } from "./argument-parsers.ts";
 import {
   addSubcommand,
   type CommonOptions,
-  inSession,
+  sessionAction,
   type Session,
   withSession,
 } from "./session.ts";
@@ -38,15 +38,20 @@ function addUsers(users: Command): void {
     .option("--password", "prompt for a new password")
     .option("--role <name>", "replace the user's roles; may be repeated", collectRepeated)
     .action(
-      inSession("write", async (session, name: string, { password, role: roles }: UserFlags) => {
-        const { client, passwords, warn } = session;
-        commaWarnings("--role", roles).forEach(warn);
-        const given = password ? await passwords.readNew(`a new password for ${name}`) : undefined;
-        printUser(session, await client.users.put(readName(name), { password: given, roles }));
-      }),
+      sessionAction(
+        "write",
+        async (session, name: string, { password, role: roles }: UserFlags) => {
+          const { client, passwords, warn } = session;
+          commaWarnings("--role", roles).forEach(warn);
+          const given = password
+            ? await passwords.readNew(`a new password for ${name}`)
+            : undefined;
+          printUser(session, await client.users.put(readName(name), { password: given, roles }));
+        },
+      ),
     );
   addSubcommand(users, "get <name>", ["Show a user.", "get ann"]).action(
-    inSession("read", async (session, name: string) => {
+    sessionAction("read", async (session, name: string) => {
       printUser(
         session,
         (await session.client.users.get(readName(name))) ?? throwNotFound("user", name),
@@ -54,7 +59,7 @@ function addUsers(users: Command): void {
     }),
   );
   addSubcommand(users, "list", ["List all users.", "list"]).action(
-    inSession("read", async ({ client, output }) => {
+    sessionAction("read", async ({ client, output }) => {
       const lines = (await client.users.list()).map((user) => {
         return { row: { name: user.name, roles: user.roles.join(" ") }, data: { ...user } };
       });
@@ -66,7 +71,7 @@ function addUsers(users: Command): void {
     ["revoke", "Remove one role from a user.", "revokeRole"],
   ] as const) {
     addSubcommand(users, `${verb} <name> <role>`, [about, `${verb} ann app`]).action(
-      inSession("write", async (session, name: string, role: string) => {
+      sessionAction("write", async (session, name: string, role: string) => {
         printUser(session, await session.client.users[method](readName(name), readName(role)));
       }),
     );
@@ -77,13 +82,13 @@ function addUsers(users: Command): void {
 function addRoles(roles: Command): void {
   addRoleSet(roles);
   addSubcommand(roles, "get <name>", ["Show a role.", "get app"]).action(
-    inSession("read", async (session, name: string) => {
+    sessionAction("read", async (session, name: string) => {
       const role = await session.client.users.getRole(readName(name));
       printRole(session, role ?? throwNotFound("role", name));
     }),
   );
   addSubcommand(roles, "list", ["List all roles.", "list"]).action(
-    inSession("read", async ({ client, output }) => {
+    sessionAction("read", async ({ client, output }) => {
       const lines = (await client.users.roles()).map((role) => {
         const row = { name: role.name, rights: rightsOf(role) };
         return { row, data: { ...role }, raw: Object.values(row) };
@@ -167,7 +172,7 @@ function addDelete(
   addSubcommand(parent, "delete <name>", [`Delete a ${parent.name()}.`, `delete ${example}`])
     .aliases(["rm", "del"])
     .action(
-      inSession("write", async (session, name: string) => {
+      sessionAction("write", async (session, name: string) => {
         await remove(session, readName(name));
         session.output.print(`${name} is deleted`, { name });
       }),

@@ -11,16 +11,16 @@ import { runProgram, splitAtDashes } from "./run-program.ts";
 import {
   type Colour,
   truncate,
-  entryData,
-  keyData,
+  entryToJson,
+  keyToJson,
   oneLine,
   type Output,
   displayValue,
   decodeUtf8,
-  valueData,
+  valueToJson,
 } from "./output.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
-import { readKinds, readName, wholeNumber } from "./argument-parsers.ts";
+import { readEventKinds, readName, integerParser } from "./argument-parsers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 
 interface WatchFlags extends CommonOptions {
@@ -71,9 +71,9 @@ export function addWatchCommand(program: Command): void {
     .addArgument(new Argument("[key]").argParser(readName))
     .argument("[program...]", "a program to run for each change, after --")
     .option("--prefix <text>", "watch all keys with this prefix; '' selects all keys")
-    .option("--since <revision>", "start with the changes after this revision", wholeNumber(0))
+    .option("--since <revision>", "start with the changes after this revision", integerParser(0))
     .addOption(new Option("--initial", "start with the existing keys").conflicts("since"))
-    .option("--events <kind,…>", "only these event types: put, delete, expire", readKinds)
+    .option("--events <kind,…>", "only these event types: put, delete, expire", readEventKinds)
     .option("--prev", "also show previous values");
   withCommonOptions(command)
     .addHelpText("after", NOTES)
@@ -159,10 +159,10 @@ function dataOf(event: Change, withPrevious: boolean) {
   const { type, revision, previous } = event;
   return {
     event: type,
-    ...keyData(event),
-    ...(event.type === "put" && { ...valueData(event.bytes), version: event.version }),
+    ...keyToJson(event),
+    ...(event.type === "put" && { ...valueToJson(event.bytes), version: event.version }),
     revision,
-    ...(withPrevious && { prev: previous === null ? null : entryData(previous) }),
+    ...(withPrevious && { prev: previous === null ? null : entryToJson(previous) }),
   };
 }
 

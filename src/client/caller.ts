@@ -7,7 +7,7 @@
 import { randomUUID } from "node:crypto";
 // The global `Headers` would load a second copy of undici, which slows down every command.
 import { Headers } from "undici";
-import { type Endpoint, endpointOf, type Identity } from "./endpoint.ts";
+import { type Endpoint, parseEndpoint, type Identity } from "./endpoint.ts";
 import { badResponseError, isTransient, type Outcome, QuorateError } from "./error.ts";
 import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";
 import { backoffMs, pause, RetryBudget } from "./retries.ts";
@@ -54,9 +54,9 @@ const TIMEOUT_MAX_MS = 300_000;
  * How long a write is retried after an attempt with an unknown outcome. This is half of the minimum
  * time for which the cluster retains idempotency keys.
  */
-export const REPEAT_MAX_MS = 30_000;
+export const WRITE_RETRY_MAX_MS = 30_000;
 /** The maximum timeout of one write attempt, which leaves time for a retry. */
-const WRITE_ATTEMPT_MAX_MS = REPEAT_MAX_MS / 2;
+const WRITE_ATTEMPT_MAX_MS = WRITE_RETRY_MAX_MS / 2;
 
 /** A call that has no response yet. */
 interface PendingCall {
@@ -85,7 +85,7 @@ export class Caller {
     this.#identity = { user, password, token };
     const extra = checkedHeaders(headers);
     this.#endpoints = endpoints.map((url) => {
-      const endpoint = endpointOf(url, this.#identity);
+      const endpoint = parseEndpoint(url, this.#identity);
       return { ...endpoint, headers: { ...extra, ...endpoint.headers } };
     });
     if (endpoints.length === 0) throw new TypeError("at least one endpoint is required");
@@ -129,7 +129,7 @@ export class Caller {
         if (!(error instanceof QuorateError)) throw error;
         pending.failures.push(error);
         if (call.kind === "write" && error.outcome === "unknown") {
-          pending.endsAt = Math.min(pending.endsAt, startedAt + REPEAT_MAX_MS);
+          pending.endsAt = Math.min(pending.endsAt, startedAt + WRITE_RETRY_MAX_MS);
         }
         if (isTransient(error)) this.#failOver(turn);
         await this.#backOffOrThrow(pending, error);
@@ -187,7 +187,7 @@ export class Caller {
    * because then both the reporting node and the reported server are authenticated.
    */
   #endpointAt(text: string): Endpoint {
-    const requested = endpointOf(text);
+    const requested = parseEndpoint(text);
     const known =
       this.#endpoints.find(({ url }) => url === requested.url) ??
       this.#endpoints.find(({ origin }) => origin === requested.origin);
@@ -195,7 +195,7 @@ export class Caller {
       return { ...requested, headers: { ...known.headers, ...requested.headers } };
     }
     const isAllTls = [requested, ...this.#endpoints].every(({ url }) => url.startsWith("https:"));
-    return isAllTls ? endpointOf(text, this.#identity) : requested;
+    return isAllTls ? parseEndpoint(text, this.#identity) : requested;
   }
 
   /** Switches to the next endpoint. Concurrent calls that saw the same failure switch only once. */

@@ -37,14 +37,14 @@ import {
 import {
   type EndpointStatus,
   type NodeStatus,
-  camelCased,
+  toCamelCaseKeys,
   statusOf,
   statusOfAll,
 } from "./status.ts";
 import type { TlsOptions } from "./tls-options.ts";
 import { runTxn, type Txn, type TxnResult } from "./txn.ts";
 import { Users } from "./users.ts";
-import { type Entry, type Value, wholeNumber } from "./values.ts";
+import { type Entry, type Value, validateInteger } from "./values.ts";
 import { watch, type WatchOptions } from "./watch.ts";
 import type { WatchEvent } from "./watch-stream.ts";
 
@@ -243,9 +243,9 @@ export class QuorateClient {
    * Discards the history before a revision. Rejects with REVISION_COMPACTED if already discarded.
    */
   async compact(revision: number, options: CallOptions = {}): Promise<CompactResult> {
-    const json = { revision: wholeNumber("revision", revision, 1) };
+    const json = { revision: validateInteger("revision", revision, 1) };
     const call = { kind: "write", method: "POST", path: "/v1/admin/compact", json } as const;
-    return camelCased(await this.#caller.call<object>(call, options)) as CompactResult;
+    return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as CompactResult;
   }
 
   /** Returns the status or the error of each endpoint. */

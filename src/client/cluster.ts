@@ -2,8 +2,8 @@
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
-import { camelCased } from "./status.ts";
-import { keyOf } from "./values.ts";
+import { toCamelCaseKeys } from "./status.ts";
+import { validateKey } from "./values.ts";
 
 /** A member, as seen by the responding node. */
 export interface Member {
@@ -143,13 +143,13 @@ export class Cluster {
   /** The current leader. */
   async leader(options: CallOptions = {}): Promise<LeaderStatus> {
     const call = { kind: "read", method: "GET", path: LEADER } as const;
-    return camelCased(await this.#caller.call<object>(call, options)) as LeaderStatus;
+    return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as LeaderStatus;
   }
 
   /** Transfers leadership to `target` or, without one, to the most up-to-date follower. */
   async transfer(target?: string, options: CallOptions = {}): Promise<LeaderStatus> {
     const call = { kind: "idempotent", method: "POST", path: LEADER, json: { target } } as const;
-    return camelCased(await this.#caller.call<object>(call, options)) as LeaderStatus;
+    return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as LeaderStatus;
   }
 
   async #change(change: HttpRequest, options: CallOptions): Promise<ClusterStatus> {
@@ -158,7 +158,7 @@ export class Cluster {
 }
 
 function parseStatus(body: object): ClusterStatus {
-  return camelCased(body) as ClusterStatus;
+  return toCamelCaseKeys(body) as ClusterStatus;
 }
 
 function memberJson({ name, peerUrl, role }: NewMember) {
@@ -166,5 +166,5 @@ function memberJson({ name, peerUrl, role }: NewMember) {
 }
 
 function pathOf(name: string): string {
-  return `${MEMBERS}/${encodeURIComponent(keyOf("a name", name))}`;
+  return `${MEMBERS}/${encodeURIComponent(validateKey("a name", name))}`;
 }

@@ -1,10 +1,10 @@
 /** Leader election among client processes. The leader holds the lock with the election's name. */
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
-import { type Entries, follow, type Followed, type View } from "./follow.ts";
+import { type Entries, follow, type Followed, type Projection } from "./follow.ts";
 import { acquireLock } from "./lock-acquisition.ts";
-import { type Guard, holderToken, type Lock, ownerOf, queueOf } from "./locks.ts";
-import { type Entry, keyOf } from "./values.ts";
+import { type Guard, holderToken, type Lock, stripOwnerSuffix, lockQueuePrefix } from "./locks.ts";
+import { type Entry, validateKey } from "./values.ts";
 
 export interface CampaignOptions {
   /**
@@ -62,10 +62,10 @@ export class Election {
   readonly name: string;
   readonly #caller: Caller;
   /** Whether the cluster has ever responded. */
-  #isKnown = false;
+  #hasClusterResponded = false;
 
   constructor(caller: Caller, name: string) {
-    this.name = keyOf("the name of an election", name);
+    this.name = validateKey("the name of an election", name);
     this.#caller = caller;
   }
 
@@ -79,17 +79,17 @@ export class Election {
       ...options,
       owner: candidate,
       waitMs: Number.POSITIVE_INFINITY,
-      isClusterKnown: this.#isKnown,
+      isClusterKnown: this.#hasClusterResponded,
     });
-    this.#isKnown = true;
+    this.#hasClusterResponded = true;
     return new Leadership(lock);
   }
 
   /** Tracks the current leader. The value is null while there is none. */
   async observe(): Promise<Followed<Leader | null>> {
     const view = leaderView(this.#caller, this.name);
-    const followed = await follow(this.#caller, { prefix: queueOf(this.name) }, view);
-    this.#isKnown = true;
+    const followed = await follow(this.#caller, { prefix: lockQueuePrefix(this.name) }, view);
+    this.#hasClusterResponded = true;
     return followed;
   }
 }
@@ -99,7 +99,7 @@ export class Election {
  * put while it is the oldest, which never happens for a dead candidate. Claims from before the
  * watch started are not visible in the keys, so they are fetched from a node.
  */
-function leaderView(caller: Caller, name: string): View<Leader | null> {
+function leaderView(caller: Caller, name: string): Projection<Leader | null> {
   let claimedToken: number | null = null;
   return {
     async onEvent(event, queue, signal) {
@@ -116,7 +116,7 @@ function leaderView(caller: Caller, name: string): View<Leader | null> {
     read(queue) {
       const first = oldestIn(queue);
       if (first === null || first.createRevision !== claimedToken) return null;
-      return { candidate: ownerOf(first.value), token: first.createRevision };
+      return { candidate: stripOwnerSuffix(first.value), token: first.createRevision };
     },
     isSame: (before, now) => before?.token === now?.token,
   };

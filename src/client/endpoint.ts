@@ -18,7 +18,7 @@ export interface Identity {
 }
 
 /** Throws TypeError if the text is not an HTTP URL. A query or fragment is ignored. */
-export function endpointOf(text: string, identity: Identity = {}): Endpoint {
+export function parseEndpoint(text: string, identity: Identity = {}): Endpoint {
   const url = URL.parse(text);
   if (url?.protocol !== "http:" && url?.protocol !== "https:") {
     throw new TypeError(`an endpoint must be a URL such as http://127.0.0.1:4001, not ${text}`);

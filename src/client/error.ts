@@ -5,7 +5,7 @@
  */
 export type Outcome = "not_applied" | "unknown";
 
-export interface ErrorFacts {
+export interface ErrorFields {
   readonly code: string;
   readonly outcome: Outcome;
   readonly retryable: boolean;
@@ -36,7 +36,7 @@ export class QuorateError extends Error {
   /** Additional fields with the server's names, such as `version` and `mod_revision`. */
   readonly details: Readonly<Record<string, unknown>>;
 
-  constructor(message: string, facts: ErrorFacts) {
+  constructor(message: string, facts: ErrorFields) {
     super(message, facts.cause === undefined ? {} : { cause: facts.cause });
     this.code = facts.code;
     this.outcome = facts.outcome;

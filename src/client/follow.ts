@@ -7,7 +7,7 @@ import type { WatchEvent } from "./watch-stream.ts";
 export type Entries = ReadonlyMap<string, Entry>;
 
 /** Derives the value of a `Followed` from the watched keys. */
-export interface View<T> {
+export interface Projection<T> {
   readonly read: (entries: Entries) => T;
   /** Called before `read`, with each event from `synced` on. */
   readonly onEvent?: (event: WatchEvent, entries: Entries, signal: AbortSignal) => Promise<void>;
@@ -30,7 +30,7 @@ export class Followed<T> {
   #end: { readonly error: unknown } | null = null;
   readonly #closing = new AbortController();
 
-  constructor(caller: Caller, range: Pick<WatchOptions, "key" | "prefix">, view: View<T>) {
+  constructor(caller: Caller, range: Pick<WatchOptions, "key" | "prefix">, view: Projection<T>) {
     this.#value = view.read(new Map());
     void this.#run(caller, range, view);
   }
@@ -70,7 +70,7 @@ export class Followed<T> {
   async #run(
     caller: Caller,
     range: Pick<WatchOptions, "key" | "prefix">,
-    view: View<T>,
+    view: Projection<T>,
   ): Promise<void> {
     const { signal } = this.#closing;
     const onCurrent = (isCurrent: boolean) => (this.#isStale = !isCurrent);
@@ -102,7 +102,7 @@ export class Followed<T> {
     }
   }
 
-  #publish({ read, isSame }: View<T>, entries: Entries): void {
+  #publish({ read, isSame }: Projection<T>, entries: Entries): void {
     const before = this.#value;
     this.#value = read(entries);
     if (this.#count > 0 && isSame(before, this.#value)) return;
@@ -116,7 +116,7 @@ export class Followed<T> {
 export async function follow<T>(
   caller: Caller,
   range: Pick<WatchOptions, "key" | "prefix">,
-  view: View<T>,
+  view: Projection<T>,
 ): Promise<Followed<T>> {
   const followed = new Followed(caller, range, view);
   for await (const _ of followed) break;

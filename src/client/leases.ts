@@ -2,8 +2,8 @@
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import { listPaginated } from "./lists.ts";
-import { keepRenewed, safeUntil } from "./renewal.ts";
-import { leaseIdOf, secondsOf } from "./values.ts";
+import { keepRenewed, guaranteedValidUntil } from "./renewal.ts";
+import { validateLeaseId, durationToSeconds } from "./values.ts";
 
 /** The state of a lease, as reported by the cluster. */
 export interface LeaseState {
@@ -66,11 +66,11 @@ export class Lease {
   async keepAlive(signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
     const lifetime = { startedAt: this.#startedAt ?? performance.now(), ttlMs: this.ttlMs };
-    let until = safeUntil(lifetime);
+    let until = guaranteedValidUntil(lifetime);
     try {
       await keepRenewed(lifetime, {
         renew: (options) => this.renew(options),
-        onRenewed: (startedAt) => (until = safeUntil({ ...lifetime, startedAt })),
+        onRenewed: (startedAt) => (until = guaranteedValidUntil({ ...lifetime, startedAt })),
         isDue: this.#startedAt === null,
         signal,
       });
@@ -116,7 +116,7 @@ export class Leases {
   /** Grants a new lease, which expires after `ttlMs` unless it is renewed. */
   async grant(ttlMs: number, options: CallOptions = {}): Promise<Lease> {
     const startedAt = performance.now();
-    const json = { ttl: secondsOf("ttlMs", ttlMs) };
+    const json = { ttl: durationToSeconds("ttlMs", ttlMs) };
     const call = { kind: "write", method: "POST", path: "/v1/leases", json } as const;
     const granted = await this.#caller.call<LeaseJson>(call, options);
     return new Lease(this.#caller, { id: granted.id, ttlMs: granted.ttl_ms, startedAt });
@@ -129,7 +129,7 @@ export class Leases {
 
   /** Looks up an existing lease by ID. Rejects with LEASE_NOT_FOUND if it has ended. */
   async find(id: number | string, options: CallOptions = {}): Promise<Lease> {
-    const call = { kind: "read", method: "GET", path: pathOf(leaseIdOf("id", id)) } as const;
+    const call = { kind: "read", method: "GET", path: pathOf(validateLeaseId("id", id)) } as const;
     const found = await this.#caller.call<LeaseJson>(call, options);
     return new Lease(this.#caller, { id: found.id, ttlMs: found.ttl_ms, startedAt: null });
   }

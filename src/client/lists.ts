@@ -5,12 +5,12 @@ import { readQuery, type ReadOptions } from "./single-keys.ts";
 import {
   type Entry,
   type EntryJson,
-  entryOf,
+  entryFromJson,
   entryOrNull,
-  keyOf,
-  queryOf,
-  textOf,
-  wholeNumber,
+  validateKey,
+  buildQueryString,
+  validateString,
+  validateInteger,
 } from "./values.ts";
 
 /** Selects keys; without options, all keys. */
@@ -66,14 +66,14 @@ const PAGE_MAX = 1_000;
 export async function listPage(caller: Caller, options: ListOptions): Promise<Page> {
   const { reverse, keysOnly, delimiter, cursor } = options;
   const { items, prefixes, revision, ...page } = await readRange(caller, options, {
-    limit: wholeNumber("limit", options.limit, 1),
+    limit: validateInteger("limit", options.limit, 1),
     reverse,
     keys_only: keysOnly,
     delimiter,
     cursor,
   });
   const texts = prefixes.map(prefixText);
-  return { items: items.map(entryOf), prefixes: texts, cursor: page.cursor, revision };
+  return { items: items.map(entryFromJson), prefixes: texts, cursor: page.cursor, revision };
 }
 
 export async function countKeys(caller: Caller, options: CountOptions): Promise<number> {
@@ -95,7 +95,7 @@ export async function* listPaginated<Json, Item>(
   options: CallOptions,
 ): AsyncGenerator<Item, void, void> {
   const items = itemsOf((cursor) => {
-    const query = queryOf({ limit: PAGE_MAX, cursor });
+    const query = buildQueryString({ limit: PAGE_MAX, cursor });
     const call = { kind: "read", method: "GET", path: `${path}${query}` } as const;
     return caller.call<Paged<Json>>(call, options);
   });
@@ -121,8 +121,8 @@ export async function getMany(
   keys: readonly string[],
   options: ReadOptions,
 ): Promise<(Entry | null)[]> {
-  const path = `/v1/batch/get${queryOf(readQuery(options))}`;
-  const json = { keys: keys.map((key) => keyOf("a key", key)) };
+  const path = `/v1/batch/get${buildQueryString(readQuery(options))}`;
+  const json = { keys: keys.map((key) => validateKey("a key", key)) };
   const call = { kind: "read", method: "POST", path, json } as const;
   const { items } = await caller.call<{ readonly items: (EntryJson | null)[] }>(call, options);
   return items.map(entryOrNull);
@@ -133,12 +133,13 @@ type Parameters = Readonly<Record<string, string | number | boolean | undefined>
 function readRange(caller: Caller, options: CountOptions, more: Parameters): Promise<PageJson> {
   const { prefix, start, end } = options;
   const given = { prefix, start, end, delimiter: more["delimiter"] };
-  for (const [name, text] of Object.entries(given)) if (text !== undefined) textOf(name, text);
+  for (const [name, text] of Object.entries(given))
+    if (text !== undefined) validateString(name, text);
   if (prefix !== undefined && (start !== undefined || end !== undefined)) {
     throw new TypeError("prefix cannot be combined with start or end");
   }
-  const since = wholeNumber("since", options.since);
-  const query = queryOf({ ...readQuery(options), prefix, start, end, since, ...more });
+  const since = validateInteger("since", options.since);
+  const query = buildQueryString({ ...readQuery(options), prefix, start, end, since, ...more });
   return caller.call<PageJson>({ kind: "read", method: "GET", path: `/v1/kv${query}` }, options);
 }
 

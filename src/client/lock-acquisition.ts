@@ -5,11 +5,18 @@
 import { randomUUID } from "node:crypto";
 import type { Caller, CallOptions } from "./caller.ts";
 import { isTransient, QuorateError } from "./error.ts";
-import { Lock, type LockJson, type LockOptions, queueOf, RELEASE_MS, renewLock } from "./locks.ts";
-import { renewAt } from "./renewal.ts";
+import {
+  Lock,
+  type LockJson,
+  type LockOptions,
+  lockQueuePrefix,
+  RELEASE_TIMEOUT_MS,
+  renewLock,
+} from "./locks.ts";
+import { nextRenewalTime } from "./renewal.ts";
 import { backoffMs, pause } from "./retries.ts";
 import { runTxn } from "./txn.ts";
-import { keyOf, pathOf, secondsOf, textOf } from "./values.ts";
+import { validateKey, keyPath, durationToSeconds, validateString } from "./values.ts";
 
 export interface AcquireOptions extends LockOptions {
   /** The cluster has responded before, so unreachable endpoints mean an outage, not a wrong URL. */
@@ -30,10 +37,10 @@ export async function acquireLock(
   options: AcquireOptions,
 ): Promise<Lock> {
   const { owner, ttlMs = TTL_DEFAULT_MS, waitMs = 0 } = options;
-  keyOf("the name of a lock", name);
-  secondsOf("ttlMs", ttlMs);
-  if (waitMs !== Number.POSITIVE_INFINITY) secondsOf("waitMs", waitMs);
-  if (owner !== undefined) textOf("owner", owner);
+  validateKey("the name of a lock", name);
+  durationToSeconds("ttlMs", ttlMs);
+  if (waitMs !== Number.POSITIVE_INFINITY) durationToSeconds("waitMs", waitMs);
+  if (owner !== undefined) validateString("owner", owner);
   return new Acquisition(caller, { ...options, name, ttlMs, waitMs }).run();
 }
 
@@ -54,7 +61,7 @@ class Acquisition {
   /** Whether the lock queue may contain a key for `#owner`. */
   #mayHaveKey = false;
   /** The error of a request that may still be in flight. Its owner ID must not be reused. */
-  #unsettled: QuorateError | null = null;
+  #inDoubtError: QuorateError | null = null;
 
   constructor(caller: Caller, options: LockRequest) {
     this.#caller = caller;
@@ -70,7 +77,7 @@ class Acquisition {
     } catch (error) {
       if (!this.#mayHaveKey) throw error;
       // A leftover key would block other clients. If the delete fails, the key expires by its TTL.
-      const deleted = this.#deleteKey({ timeoutMs: RELEASE_MS });
+      const deleted = this.#deleteKey({ timeoutMs: RELEASE_TIMEOUT_MS });
       if (error instanceof QuorateError && error.code === "LOCK_HELD") await deleted;
       throw error;
     }
@@ -81,7 +88,7 @@ class Acquisition {
     const waitUntil = this.#startedAt + waitMs;
     for (let failures = 0; ; ) {
       try {
-        if (this.#unsettled !== null) await this.#replaceOwner(this.#unsettled);
+        if (this.#inDoubtError !== null) await this.#replaceOwner(this.#inDoubtError);
         const leftMs = Math.max(0, waitUntil - performance.now());
         return await this.#request(Math.min(waitMs, leftMs, this.#roundMs));
       } catch (error) {
@@ -93,7 +100,7 @@ class Acquisition {
         }
         const until = this.#isClusterKnown ? waitUntil : this.#startedAt;
         if (!isTransient(error) || performance.now() >= until + this.#caller.timeoutMs) throw error;
-        if (error.code !== "UNREACHABLE") this.#unsettled = error;
+        if (error.code !== "UNREACHABLE") this.#inDoubtError = error;
       }
       await pause(backoffMs(++failures), signal);
     }
@@ -107,7 +114,7 @@ class Acquisition {
     const { name, ttlMs, signal } = this.#options;
     const json = { owner: this.#owner, ttl: ttlMs / 1_000, wait: waitMs / 1_000 };
     const headers = this.#keepsPlace ? KEEP_PLACE : {};
-    const path = pathOf("locks", name);
+    const path = keyPath("locks", name);
     const call = { kind: "once", method: "POST", path, headers, json, waitMs } as const;
     let startedAt = performance.now();
     const held = await this.#caller.call<LockJson>(call, { signal }).catch((error: unknown) => {
@@ -116,7 +123,7 @@ class Acquisition {
       throw error;
     });
     this.#mayHaveKey = true;
-    if (performance.now() >= renewAt({ ttlMs, startedAt })) {
+    if (performance.now() >= nextRenewalTime({ ttlMs, startedAt })) {
       // After a wait, the client cannot know when the TTL started, so it renews the lock.
       startedAt = performance.now();
       await renewLock(this.#caller, { name, token: held.token, ttlMs }, { signal });
@@ -134,12 +141,12 @@ class Acquisition {
     if (failure !== null && isTransient(failure)) throw cause;
     this.#owner = uniqueOwner(this.#options.owner);
     this.#mayHaveKey = false;
-    this.#unsettled = null;
+    this.#inDoubtError = null;
   }
 
   /** Deletes the queue key, and returns any error. Uses a txn, as the key may not fit in a URL. */
   async #deleteKey(options: CallOptions): Promise<QuorateError | null> {
-    const key = `${queueOf(this.#options.name)}${encodeURIComponent(this.#owner)}`;
+    const key = `${lockQueuePrefix(this.#options.name)}${encodeURIComponent(this.#owner)}`;
     try {
       await runTxn(this.#caller, { success: [{ delete: { key } }] }, options);
       return null;

@@ -7,9 +7,9 @@
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import { listPaginated } from "./lists.ts";
-import { keepRenewed, type Lifetime, safeUntil } from "./renewal.ts";
+import { keepRenewed, type Lifetime, guaranteedValidUntil } from "./renewal.ts";
 import { TIMER_MAX_MS } from "./retries.ts";
-import { pathOf, queryOf } from "./values.ts";
+import { keyPath, buildQueryString } from "./values.ts";
 
 export interface LockOptions {
   /** A label of up to 200 characters that others see. Equal labels do not make a lock reentrant. */
@@ -31,7 +31,7 @@ export interface Guard {
 }
 
 /** The timeout of a best-effort release. If the release fails, the lock expires by its TTL. */
-export const RELEASE_MS = 2_000;
+export const RELEASE_TIMEOUT_MS = 2_000;
 
 export interface LockJson {
   readonly token: number;
@@ -87,7 +87,7 @@ export class Lock {
     this.guard = { key: held.key, createRevision: held.token };
     this.#caller = caller;
     this.signal = this.#lost.signal;
-    this.#validUntil = safeUntil(lifetime);
+    this.#validUntil = guaranteedValidUntil(lifetime);
     void this.#keepRenewing(lifetime);
   }
 
@@ -103,14 +103,14 @@ export class Lock {
   /** Releases the lock. If this rejects with QuorateError, the lock expires by its TTL. */
   async release(options: CallOptions = {}): Promise<void> {
     this.#released.abort();
-    const path = `${pathOf("locks", this.name)}${queryOf({ token: this.token })}`;
+    const path = `${keyPath("locks", this.name)}${buildQueryString({ token: this.token })}`;
     await this.#caller.call({ kind: "idempotent", method: "DELETE", path }, options);
   }
 
   /** Like `release`, but ignores a QuorateError. The lock then expires by its TTL. */
   async [Symbol.asyncDispose](): Promise<void> {
     try {
-      await this.release({ timeoutMs: RELEASE_MS });
+      await this.release({ timeoutMs: RELEASE_TIMEOUT_MS });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
     }
@@ -132,7 +132,7 @@ export class Lock {
       await keepRenewed(lifetime, {
         renew: (options) => renewLock(this.#caller, { name, token, ttlMs }, options),
         onRenewed: (startedAt) => {
-          this.#validUntil = safeUntil({ ttlMs, startedAt });
+          this.#validUntil = guaranteedValidUntil({ ttlMs, startedAt });
         },
         signal: AbortSignal.any([this.#released.signal, this.signal]),
       });
@@ -166,18 +166,18 @@ export async function holderToken(
   name: string,
   options: CallOptions,
 ): Promise<number | null> {
-  const call = { kind: "read", method: "GET", path: pathOf("locks", name) } as const;
+  const call = { kind: "read", method: "GET", path: keyPath("locks", name) } as const;
   const { holder } = await caller.call<LockState>(call, options);
   return holder?.token ?? null;
 }
 
 /** The prefix of the keys of all clients that hold the lock or wait for it. */
-export function queueOf(name: string): string {
+export function lockQueuePrefix(name: string): string {
   return `locks/${encodeURIComponent(name)}/`;
 }
 
 /** Strips the UUID suffix that makes each owner unique. */
-export function ownerOf(unique: string): string {
+export function stripOwnerSuffix(unique: string): string {
   return unique.replace(/ [\da-f-]{36}$/, "");
 }
 
@@ -187,7 +187,7 @@ export function renewLock(
   options: CallOptions,
 ): Promise<unknown> {
   const json = { token, ttl: ttlMs / 1_000 };
-  const path = pathOf("locks", name);
+  const path = keyPath("locks", name);
   return caller.call({ kind: "idempotent", method: "PUT", path, json }, options);
 }
 

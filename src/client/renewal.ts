@@ -44,40 +44,40 @@ const PAUSE_SHARE = 1 / 20;
 const TERMINAL_ERROR_CODES = new Set(["LEASE_NOT_FOUND", "LOCK_HELD", "CLOSED"]);
 
 /** The time until which the lease or lock is guaranteed to be valid, by `performance.now()`. */
-export function safeUntil({ startedAt, ttlMs }: Lifetime): number {
+export function guaranteedValidUntil({ startedAt, ttlMs }: Lifetime): number {
   return startedAt + ttlMs * SAFE_SHARE;
 }
 
 /** The time of the next renewal, by `performance.now()`. */
-export function renewAt({ startedAt, ttlMs }: Lifetime): number {
+export function nextRenewalTime({ startedAt, ttlMs }: Lifetime): number {
   return startedAt + ttlMs * RENEW_SHARE;
 }
 
 /**
  * Renews a lease or lock until the signal aborts, and then resolves. Rejects at once if it no
- * longer exists, or with the last error if no renewal succeeds before `safeUntil`.
+ * longer exists, or with the last error if no renewal succeeds before `guaranteedValidUntil`.
  */
 export async function keepRenewed(lifetime: Lifetime, options: RenewalOptions): Promise<void> {
   const { signal, onRenewed, isDue = false } = options;
   const { ttlMs } = lifetime;
   let { startedAt } = lifetime;
-  let nextAt = isDue ? startedAt : renewAt(lifetime);
+  let nextAt = isDue ? startedAt : nextRenewalTime(lifetime);
   try {
     for (;;) {
       await pause(Math.max(0, nextAt - performance.now()), signal);
       startedAt = await renewOnce({ startedAt, ttlMs }, options);
       onRenewed(startedAt);
-      nextAt = renewAt({ startedAt, ttlMs });
+      nextAt = nextRenewalTime({ startedAt, ttlMs });
     }
   } catch (error) {
     if (!signal.aborted) throw error;
   }
 }
 
-/** Retries a renewal until `safeUntil`. Returns the time when the successful attempt was sent. */
+/** Retries a renewal until `guaranteedValidUntil`. Returns when the successful attempt began. */
 async function renewOnce(lifetime: Lifetime, { renew, signal }: RenewalOptions): Promise<number> {
   const { ttlMs } = lifetime;
-  const until = safeUntil(lifetime);
+  const until = guaranteedValidUntil(lifetime);
   for (;;) {
     const startedAt = performance.now();
     const attemptMs = Math.max(ttlMs * ATTEMPT_SHARE, ATTEMPT_MIN_MS);

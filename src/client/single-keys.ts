@@ -2,21 +2,21 @@
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import {
-  bytesOf,
+  valueToBytes,
   type Entry,
   type EntryJson,
-  entryOf,
+  entryFromJson,
   entryOrNull,
-  leaseIdOf,
+  validateLeaseId,
   type Metadata,
   type MetadataJson,
-  metadataOf,
-  pathOf,
-  queryOf,
-  secondsOf,
-  textOf,
+  metadataFromJson,
+  keyPath,
+  buildQueryString,
+  durationToSeconds,
+  validateString,
   type Value,
-  wholeNumber,
+  validateInteger,
 } from "./values.ts";
 
 /** Options of reads. */
@@ -90,12 +90,12 @@ export interface IncrementResult {
 /** The query parameters that all reads have. */
 export function readQuery(options: ReadOptions) {
   const { consistency, maxStaleMs } = options;
-  secondsOf("maxStaleMs", maxStaleMs);
+  durationToSeconds("maxStaleMs", maxStaleMs);
   return {
     consistency,
     max_stale: maxStaleMs === undefined ? undefined : `${Math.ceil(maxStaleMs)}ms`,
-    min_revision: wholeNumber("minRevision", options.minRevision),
-    revision: wholeNumber("revision", options.revision),
+    min_revision: validateInteger("minRevision", options.minRevision),
+    revision: validateInteger("revision", options.revision),
   };
 }
 
@@ -104,9 +104,11 @@ export async function getKey(
   key: string,
   options: ReadOptions,
 ): Promise<Entry | null> {
-  const path = `${pathOf("kv", key)}${queryOf(readQuery(options))}`;
+  const path = `${keyPath("kv", key)}${buildQueryString(readQuery(options))}`;
   try {
-    return entryOf(await caller.call<EntryJson>({ kind: "read", method: "GET", path }, options));
+    return entryFromJson(
+      await caller.call<EntryJson>({ kind: "read", method: "GET", path }, options),
+    );
   } catch (error) {
     if (error instanceof QuorateError && error.code === "KEY_NOT_FOUND") return null;
     throw error;
@@ -141,19 +143,19 @@ export async function putKey(
   options: PutOptions,
 ): Promise<PutResult> {
   const { version, headers } = conditionsOf(options);
-  const query = queryOf({ version, ...expiryFieldsOf(options), prev: options.previous });
+  const query = buildQueryString({ version, ...expiryFieldsOf(options), prev: options.previous });
   const call = {
     kind: "write",
     method: "PUT",
-    path: `${pathOf("kv", key)}${query}`,
+    path: `${keyPath("kv", key)}${query}`,
     headers: { ...headers, "content-type": "application/octet-stream" },
-    body: bytesOf(value),
+    body: valueToBytes(value),
   } as const;
   const body = await caller.call<MetadataJson & { readonly prev?: EntryJson | null }>(
     call,
     options,
   );
-  const metadata = metadataOf(body);
+  const metadata = metadataFromJson(body);
   return {
     created: metadata.version === 1,
     ...metadata,
@@ -169,7 +171,7 @@ export async function deleteKey(
   options: DeleteOptions,
 ): Promise<DeleteResult> {
   const { version, headers } = conditionsOf(options);
-  const path = `${pathOf("kv", key)}${queryOf({ version })}`;
+  const path = `${keyPath("kv", key)}${buildQueryString({ version })}`;
   const call = { kind: "write", method: "DELETE", path, headers } as const;
   const { deleted, revision } = await caller.call<DeleteResult>(call, options);
   return { deleted, revision };
@@ -182,8 +184,8 @@ export async function deleteMany(
   options: CallOptions,
 ): Promise<DeleteResult> {
   if (prefix === "") throw new TypeError("an empty prefix matches all keys: use deleteAll");
-  const range = prefix === null ? { all: true } : { prefix: textOf("prefix", prefix) };
-  const path = `/v1/kv${queryOf(range)}`;
+  const range = prefix === null ? { all: true } : { prefix: validateString("prefix", prefix) };
+  const path = `/v1/kv${buildQueryString(range)}`;
   const call = { kind: "write", method: "DELETE", path } as const;
   const { deleted, revision } = await caller.call<DeleteResult>(call, options);
   return { deleted, revision };
@@ -195,9 +197,9 @@ export async function incrementKey(
   { by, initial, ...options }: IncrementOptions & { readonly by: number },
 ): Promise<IncrementResult> {
   const least = Number.MIN_SAFE_INTEGER;
-  wholeNumber("by", by, least);
-  wholeNumber("initial", initial, least);
-  const path = `${pathOf("kv", key)}/increment`;
+  validateInteger("by", by, least);
+  validateInteger("initial", initial, least);
+  const path = `${keyPath("kv", key)}/increment`;
   const call = { kind: "write", method: "POST", path, json: { by, initial } } as const;
   const result = await caller.call<MetadataJson & { readonly value: number }>(call, options);
   const { value, version, mod_revision: revision } = result;
@@ -208,13 +210,13 @@ export async function incrementKey(
 export function expiryFieldsOf({ ttlMs, keepTtl, lease }: LifeOptions) {
   const given = [ttlMs !== undefined, keepTtl === true, lease !== undefined].filter(Boolean);
   if (given.length > 1) throw new TypeError("specify at most one of ttlMs, keepTtl and lease");
-  const ttl = keepTtl === true ? "keep" : secondsOf("ttlMs", ttlMs);
-  return { ttl, lease: lease === undefined ? undefined : leaseIdOf("lease", lease) };
+  const ttl = keepTtl === true ? "keep" : durationToSeconds("ttlMs", ttlMs);
+  return { ttl, lease: lease === undefined ? undefined : validateLeaseId("lease", lease) };
 }
 
 function conditionsOf({ ifVersion, ifRevision }: WriteConditions) {
-  const version = wholeNumber("ifVersion", ifVersion);
-  const revision = wholeNumber("ifRevision", ifRevision, 1);
+  const version = validateInteger("ifVersion", ifVersion);
+  const revision = validateInteger("ifRevision", ifRevision, 1);
   const headers: Record<string, string> = {};
   if (revision !== undefined) headers["if-match"] = `"${revision}"`;
   return { version, headers };

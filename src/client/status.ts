@@ -73,7 +73,7 @@ export async function statusOf(
   options: CallOptions,
 ): Promise<NodeStatus> {
   const request = { method: "GET", path: "/v1/status" } as const;
-  return camelCased(await caller.callOne<object>(endpoint, request, options)) as NodeStatus;
+  return toCamelCaseKeys(await caller.callOne<object>(endpoint, request, options)) as NodeStatus;
 }
 
 /** Returns one result for each endpoint, in the order of the endpoints. */
@@ -90,12 +90,12 @@ export function statusOfAll(caller: Caller, options: CallOptions): Promise<Endpo
 }
 
 /** Recursively converts object keys from snake_case to camelCase. */
-export function camelCased(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(camelCased);
+export function toCamelCaseKeys(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(toCamelCaseKeys);
   if (typeof value !== "object" || value === null) return value;
   const renamed = Object.entries(value).map(([name, inner]) => [
     name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase()),
-    camelCased(inner),
+    toCamelCaseKeys(inner),
   ]);
   return Object.fromEntries(renamed) as unknown;
 }

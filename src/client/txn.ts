@@ -4,17 +4,17 @@ import { expiryFieldsOf, type LifeOptions } from "./single-keys.ts";
 import {
   type Entry,
   type EntryJson,
-  entryOf,
+  entryFromJson,
   entryOrNull,
-  keyOf,
-  leaseIdOf,
+  validateKey,
+  validateLeaseId,
   type Metadata,
   type MetadataJson,
-  metadataOf,
-  textOf,
+  metadataFromJson,
+  validateString,
   type Value,
-  valueJson,
-  wholeNumber,
+  valueToJson,
+  validateInteger,
 } from "./values.ts";
 
 /** The operator of a comparison. Defaults to `=`. */
@@ -112,56 +112,57 @@ export async function runTxn(caller: Caller, txn: Txn, options: CallOptions): Pr
 }
 
 function compareJson(compare: Compare) {
-  const named = { key: keyOf("a key", compare.key), op: compare.op };
-  if ("value" in compare) return { ...named, ...valueJson(compare.value) };
+  const named = { key: validateKey("a key", compare.key), op: compare.op };
+  if ("value" in compare) return { ...named, ...valueToJson(compare.value) };
   if ("exists" in compare) return { ...named, exists: compare.exists };
-  if ("version" in compare) return { ...named, version: wholeNumber("version", compare.version) };
-  if ("lease" in compare) return { ...named, lease: leaseIdOf("lease", compare.lease, 0) };
+  if ("version" in compare)
+    return { ...named, version: validateInteger("version", compare.version) };
+  if ("lease" in compare) return { ...named, lease: validateLeaseId("lease", compare.lease, 0) };
   if ("modRevision" in compare) {
-    return { ...named, mod_revision: wholeNumber("modRevision", compare.modRevision) };
+    return { ...named, mod_revision: validateInteger("modRevision", compare.modRevision) };
   }
-  return { ...named, create_revision: wholeNumber("createRevision", compare.createRevision) };
+  return { ...named, create_revision: validateInteger("createRevision", compare.createRevision) };
 }
 
 function operationJson(operation: Operation) {
   if ("put" in operation) {
     const { key, value, previous: prev, ...life } = operation.put;
     return {
-      put: { key: keyOf("a key", key), ...valueJson(value), ...expiryFieldsOf(life), prev },
+      put: { key: validateKey("a key", key), ...valueToJson(value), ...expiryFieldsOf(life), prev },
     };
   }
   if ("get" in operation) return { get: getJson(operation.get) };
   if ("delete" in operation) {
     const { key, previous: prev } = operation.delete;
-    return { delete: { key: keyOf("a key", key), prev } };
+    return { delete: { key: validateKey("a key", key), prev } };
   }
   if ("deletePrefix" in operation) {
     const { prefix, previous: prev } = operation.deletePrefix;
-    return { delete_prefix: { prefix: textOf("prefix", prefix), prev } };
+    return { delete_prefix: { prefix: validateString("prefix", prefix), prev } };
   }
   const { key, by, initial } = operation.increment;
-  return { increment: { key: keyOf("a key", key), by, initial } };
+  return { increment: { key: validateKey("a key", key), by, initial } };
 }
 
 function getJson(get: GetOperation) {
   const { limit, keysOnly: keys_only, countOnly: count_only } = get;
   const how = { limit, keys_only, count_only };
-  if ("key" in get) return { key: keyOf("a key", get.key), ...how };
-  return { prefix: textOf("prefix", get.prefix), ...how };
+  if ("key" in get) return { key: validateKey("a key", get.key), ...how };
+  return { prefix: validateString("prefix", get.prefix), ...how };
 }
 
 function resultOf(result: ResultJson): OperationResult {
   if ("put" in result) {
     const { prev } = result.put;
-    return { put: { ...metadataOf(result.put), previous: entryOrNull(prev) } };
+    return { put: { ...metadataFromJson(result.put), previous: entryOrNull(prev) } };
   }
   if ("get" in result) {
     const { items, count, more } = result.get;
-    return { get: { items: items.map(entryOf), count, more } };
+    return { get: { items: items.map(entryFromJson), count, more } };
   }
   if ("delete" in result) {
     const { deleted, prev = [] } = result.delete;
-    return { delete: { deleted, previous: prev.map(entryOf) } };
+    return { delete: { deleted, previous: prev.map(entryFromJson) } };
   }
-  return { increment: { ...metadataOf(result.increment), value: result.increment.value } };
+  return { increment: { ...metadataFromJson(result.increment), value: result.increment.value } };
 }

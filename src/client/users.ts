@@ -2,8 +2,8 @@
 import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
-import { camelCased } from "./status.ts";
-import { keyOf } from "./values.ts";
+import { toCamelCaseKeys } from "./status.ts";
+import { validateKey } from "./values.ts";
 
 /** One key, all keys with a prefix, or the keys from `start` up to, but not including, `end`. */
 export type PermissionRange =
@@ -156,7 +156,7 @@ export class Users {
   async tokens(options: CallOptions = {}): Promise<readonly Token[]> {
     const call = { kind: "read", method: "GET", path: TOKENS } as const;
     const { tokens } = await this.#caller.call<{ tokens: object[] }>(call, options);
-    return tokens.map((token) => camelCased(token) as Token);
+    return tokens.map((token) => toCamelCaseKeys(token) as Token);
   }
 
   /** Creates an API token. Its secret is returned only by this call. */
@@ -166,7 +166,9 @@ export class Users {
   ): Promise<Token & { readonly token: string }> {
     const ttl = ttlMs === undefined ? undefined : ttlMs / 1_000;
     const call = { kind: "once", method: "POST", path: TOKENS, json: { ...about, ttl } } as const;
-    return camelCased(await this.#caller.call<object>(call, options)) as Token & { token: string };
+    return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as Token & {
+      token: string;
+    };
   }
 
   async revokeToken(id: string, options: CallOptions = {}): Promise<void> {
@@ -190,5 +192,5 @@ export class Users {
 }
 
 function pathOf(kind: "users" | "roles" | "tokens", name: string): string {
-  return `/v1/${kind}/${encodeURIComponent(keyOf("a name", name))}`;
+  return `/v1/${kind}/${encodeURIComponent(validateKey("a name", name))}`;
 }

@@ -53,34 +53,34 @@ export interface EntryJson extends KeyJson, MetadataJson {
   readonly ttl_ms?: number;
 }
 
-export function entryOf(json: EntryJson): Entry {
+export function entryFromJson(json: EntryJson): Entry {
   const { value = "", encoding = "utf8", lease, ttl_ms } = json;
   const bytes = Buffer.from(value, encoding);
   return {
-    ...namedKeyOf(json),
+    ...namedKeyFromJson(json),
     value: encoding === "utf8" ? value : bytes.toString("utf8"),
     bytes,
-    ...metadataOf(json),
+    ...metadataFromJson(json),
     ...(lease !== undefined && { lease }),
     ...(ttl_ms !== undefined && { ttlMs: ttl_ms }),
   };
 }
 
 export function entryOrNull(json: EntryJson | null | undefined): Entry | null {
-  return json === null || json === undefined ? null : entryOf(json);
+  return json === null || json === undefined ? null : entryFromJson(json);
 }
 
-export function namedKeyOf({ key, key_encoding: keyEncoding = "utf8" }: KeyJson): NamedKey {
+export function namedKeyFromJson({ key, key_encoding: keyEncoding = "utf8" }: KeyJson): NamedKey {
   return { key, keyEncoding };
 }
 
-export function metadataOf(json: MetadataJson): Metadata {
+export function metadataFromJson(json: MetadataJson): Metadata {
   const { version, create_revision: createRevision, mod_revision: modRevision } = json;
   return { version, createRevision, modRevision };
 }
 
 /** A value in JSON. Throws TypeError if it cannot be stored. */
-export function valueJson(value: Value): { value: string; encoding?: "base64" } {
+export function valueToJson(value: Value): { value: string; encoding?: "base64" } {
   if (value instanceof Uint8Array) {
     const { buffer, byteOffset, length } = value;
     return {
@@ -88,22 +88,22 @@ export function valueJson(value: Value): { value: string; encoding?: "base64" } 
       encoding: "base64",
     };
   }
-  return { value: textOf("a value that is not a Uint8Array", value) };
+  return { value: validateString("a value that is not a Uint8Array", value) };
 }
 
 /** The bytes of a value. Throws TypeError if it cannot be stored. */
-export function bytesOf(value: Value): Uint8Array {
+export function valueToBytes(value: Value): Uint8Array {
   if (value instanceof Uint8Array) return value;
-  return Buffer.from(textOf("a value that is not a Uint8Array", value), "utf8");
+  return Buffer.from(validateString("a value that is not a Uint8Array", value), "utf8");
 }
 
 /** Builds the path of a key. The key is escaped as one segment, including its slashes. */
-export function pathOf(route: "kv" | "locks", key: string): string {
-  return `/v1/${route}/${encodeURIComponent(keyOf("a key", key))}`;
+export function keyPath(route: "kv" | "locks", key: string): string {
+  return `/v1/${route}/${encodeURIComponent(validateKey("a key", key))}`;
 }
 
 /** Builds a query string with a leading `?`. Omits undefined and false values. */
-export function queryOf(
+export function buildQueryString(
   given: Readonly<Record<string, string | number | boolean | undefined>>,
 ): string {
   const pairs = Object.entries(given).filter(([, value]) => value !== undefined && value !== false);
@@ -112,37 +112,37 @@ export function queryOf(
 }
 
 /** Returns `value`. Throws TypeError unless it is undefined or an integer of at least `min`. */
-export function wholeNumber<T extends number | undefined>(name: string, value: T, min = 0): T {
+export function validateInteger<T extends number | undefined>(name: string, value: T, min = 0): T {
   if (value === undefined || (Number.isSafeInteger(value) && value >= min)) return value;
   throw new TypeError(`${name} must be a whole number of at least ${min}, not ${value}`);
 }
 
 /** Validates a lease ID, and returns a number below 2^53, or else a string. Throws TypeError. */
-export function leaseIdOf(name: string, id: number | string, min = 1): number | string {
-  if (typeof id !== "string") return wholeNumber(name, id, min);
+export function validateLeaseId(name: string, id: number | string, min = 1): number | string {
+  if (typeof id !== "string") return validateInteger(name, id, min);
   if (!/^\d{1,20}$/.test(id) || BigInt(id) >= 2n ** 64n) {
     throw new TypeError(`${name} must be a whole number below 2^64, not ${JSON.stringify(id)}`);
   }
   const number = Number(id);
-  return Number.isSafeInteger(number) ? wholeNumber(name, number, min) : String(BigInt(id));
+  return Number.isSafeInteger(number) ? validateInteger(name, number, min) : String(BigInt(id));
 }
 
 /** Converts milliseconds to seconds for the HTTP API. Throws TypeError for an invalid duration. */
-export function secondsOf(name: string, ms: number | undefined): number | undefined {
+export function durationToSeconds(name: string, ms: number | undefined): number | undefined {
   if (ms === undefined) return ms;
   if (Number.isFinite(ms) && ms >= 0) return ms / 1_000;
   throw new TypeError(`${name} must be a number of milliseconds, not ${ms}`);
 }
 
 /** Returns `value`. Throws TypeError unless it is a well-formed Unicode string. */
-export function textOf(name: string, value: unknown): string {
+export function validateString(name: string, value: unknown): string {
   if (typeof value === "string" && value.isWellFormed()) return value;
   throw new TypeError(`${name} must be a string without unpaired surrogates`);
 }
 
 /** Validates a key or lock name. Throws TypeError unless it is a non-empty, well-formed string. */
-export function keyOf(name: string, value: unknown): string {
-  const text = textOf(name, value);
+export function validateKey(name: string, value: unknown): string {
+  const text = validateString(name, value);
   if (text !== "") return text;
   throw new TypeError(`${name} must not be empty`);
 }

@@ -3,10 +3,10 @@ import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { badResponseError, QuorateError } from "./error.ts";
 import {
   type Entry,
-  entryOf,
+  entryFromJson,
   entryOrNull,
   type NamedKey,
-  namedKeyOf,
+  namedKeyFromJson,
   type EntryJson,
   type KeyJson,
 } from "./values.ts";
@@ -95,7 +95,7 @@ function decodeEvent({ event: type = "message", data }: EventSourceMessage): Wat
     case "delete":
     case "expire": {
       const { mod_revision: revision, prev, ...key } = fields as unknown as GoneJson;
-      return { type, ...namedKeyOf(key), revision, previous: entryOrNull(prev) };
+      return { type, ...namedKeyFromJson(key), revision, previous: entryOrNull(prev) };
     }
     case "progress":
       return { type, revision: Number(fields["revision"]) };
@@ -116,7 +116,7 @@ interface GoneJson extends KeyJson {
 }
 
 function decodePut(fields: PutJson): PutEvent {
-  return putEventOf(entryOf(fields), entryOrNull(fields.prev));
+  return putEventOf(entryFromJson(fields), entryOrNull(fields.prev));
 }
 
 export function putEventOf(entry: Entry, previous: Entry | null): PutEvent {

@@ -9,7 +9,7 @@ import { isTransient, QuorateError } from "./error.ts";
 import type { HttpRequest, HttpStream } from "./http-client.ts";
 import { listAll, listPage } from "./lists.ts";
 import { backoffMs, pause } from "./retries.ts";
-import { keyOf, queryOf, textOf, wholeNumber } from "./values.ts";
+import { validateKey, buildQueryString, validateString, validateInteger } from "./values.ts";
 import { type Batch, decodeBatches, putEventOf, type WatchEvent } from "./watch-stream.ts";
 
 export type WatchEventKind = "put" | "delete" | "expire";
@@ -225,7 +225,7 @@ function rangeOf({ key, prefix }: WatchOptions) {
 
 function requestOf(options: WatchOptions, { revision: since, bookmark }: Position): HttpRequest {
   const { key, prefix, events, previous } = options;
-  const query = queryOf({ key, prefix, since, events: events?.join(","), prev: previous });
+  const query = buildQueryString({ key, prefix, since, events: events?.join(","), prev: previous });
   // A node waits if `since` is slightly in the future, but rejects a future Last-Event-ID.
   const isGiven = since === options.since && bookmark < 0;
   const headers = isGiven ? {} : { "last-event-id": String(since) };
@@ -236,9 +236,9 @@ function checkOptions({ key, prefix, since, initial, events }: WatchOptions): vo
   if ((key === undefined) === (prefix === undefined)) {
     throw new TypeError("specify either key or prefix; an empty prefix matches all keys");
   }
-  if (key !== undefined) keyOf("key", key);
-  if (prefix !== undefined) textOf("prefix", prefix);
-  wholeNumber("since", since);
+  if (key !== undefined) validateKey("key", key);
+  if (prefix !== undefined) validateString("prefix", prefix);
+  validateInteger("since", since);
   if (initial === true && since !== undefined) {
     throw new TypeError("initial cannot be combined with since");
   }

@@ -8,7 +8,7 @@ import type { Admission, Sender } from "../transport/identity.ts";
 
 export interface AdmissionDeps {
   readonly node: Pick<RaftNode<unknown>, "currentMembers" | "committedMembers">;
-  readonly book: Pick<PeerRegistry, "admit">;
+  readonly peerRegistry: Pick<PeerRegistry, "admit">;
   /** Whether the sender's incarnation proves its identity. */
   isProven(sender: Sender): boolean;
   /** Records the sender's address. */
@@ -23,7 +23,7 @@ export interface AdmissionDeps {
   isOutdated?(sender: Sender): boolean;
 }
 
-export function admission(deps: AdmissionDeps): Admission {
+export function createPeerAdmission(deps: AdmissionDeps): Admission {
   return {
     admit(sender) {
       const isCorrupt = deps.isOwnStateCorrupt(sender);
@@ -33,7 +33,7 @@ export function admission(deps: AdmissionDeps): Admission {
       if (verdict !== "yes") return verdict;
       // Record nothing from an unverified sender, not even its address.
       if (!deps.isProven(sender)) return "later";
-      const known = deps.book.admit(sender.from, sender);
+      const known = deps.peerRegistry.admit(sender.from, sender);
       const hasLostData = known === "older" || (known === "yes" && sender.since === null);
       if (hasLostData && deps.isInUse(sender)) return "in use";
       if (known === "no" || known === "older") return known;
@@ -56,7 +56,7 @@ function checkMembership({ node }: AdmissionDeps, { from, incarnation, since, ep
   const member =
     memberOf(node.currentMembers().configuration, from) ?? memberOf(committed.configuration, from);
   if (wasRemoved(committed, { id: from, epoch: asIndex(epoch) })) return "removed";
-  if (member === undefined) return epoch > committed.index ? "yes" : "stranger";
+  if (member === undefined) return epoch > committed.index ? "yes" : "non-member";
   // The incarnation must match the one in the configuration, unless the node has since lost data.
   const isFirst = since === member.epoch && member.incarnation !== "";
   return isFirst && incarnation !== member.incarnation ? "no" : "yes";

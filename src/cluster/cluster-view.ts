@@ -50,7 +50,7 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
 }
 
-export interface ViewSources extends Addresses {
+export interface ClusterViewInputs extends Addresses {
   readonly current: CurrentConfiguration;
   readonly status: RaftStatus;
 }
@@ -62,7 +62,7 @@ export interface Addresses {
   readonly peerUrlOf: (id: NodeId) => string | null;
 }
 
-export function clusterView(sources: ViewSources): ClusterView {
+export function clusterView(sources: ClusterViewInputs): ClusterView {
   const { current, status, clientUrlOf, peerUrlOf } = sources;
   const { configuration, changedAt, isCommitted } = current;
   const { leader, term, committed, followers, lastIndex } = status;

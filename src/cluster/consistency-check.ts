@@ -18,8 +18,8 @@ import type {
   MajorityDigests,
 } from "../transport/call-schemas.ts";
 import { ServiceError } from "../request/errors.ts";
-import { callWithin } from "../request/call.ts";
-import { inSlices, takeTurn } from "../request/slices.ts";
+import { callWithTimeout } from "../request/call.ts";
+import { inSlices, waitForFirstSlice } from "../request/slices.ts";
 
 export interface ConsistencyCheckDeps {
   readonly store: Pick<KvStore, "problemAt" | "digestAt" | "readPage">;
@@ -119,9 +119,9 @@ export class ConsistencyCheck {
   /** Null if this node does not have the revision yet, has compacted it, or is overloaded. */
   async #page({ start, revision }: DigestRequest): Promise<Page | null> {
     const { store, scheduler } = this.#deps;
-    const call = callWithin(this.#deps.timeouts.peerMs, scheduler.clock);
+    const call = callWithTimeout(this.#deps.timeouts.peerMs, scheduler.clock);
     try {
-      await takeTurn(scheduler, call);
+      await waitForFirstSlice(scheduler, call);
       return await inSlices(
         scheduler,
         call,

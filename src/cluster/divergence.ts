@@ -3,7 +3,7 @@
  * the applied commands. The other covers the keys, one page at a time, so that keys are checked
  * even if no client reads them. The majority's digest is taken as correct.
  */
-import { bytesOf } from "../lib/bytes.ts";
+import { byteStringToBytes } from "../lib/bytes.ts";
 import { checkpointFor } from "../kv/state-hash.ts";
 import { FIRST_KEY, type Key } from "../kv/mvcc/key.ts";
 import type { KvStore } from "../kv/store.ts";
@@ -137,7 +137,7 @@ export class DivergenceCheck {
       term,
       round,
       commandCount,
-      start: bytesOf(comparison.start),
+      start: byteStringToBytes(comparison.start),
       revision: hasPage ? revision : NO_REVISION,
       majority,
     };
@@ -198,5 +198,5 @@ function majorityDigest(
 }
 
 function hasMismatch(responses: readonly MemberDigests[], of: keyof Digests): boolean {
-  return new Set(responses.map((answer) => answer[of]).filter((value) => value !== null)).size > 1;
+  return new Set(responses.map((each) => each[of]).filter((value) => value !== null)).size > 1;
 }

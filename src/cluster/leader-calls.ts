@@ -2,7 +2,7 @@
 import { assert, must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Guard } from "../lib/guard.ts";
-import { TransientSet } from "../lib/transient.ts";
+import { TransientSet } from "../lib/transient-map.ts";
 import type { ReadProof } from "../node/node.ts";
 import type { ProposalRefusal } from "../raft/message.ts";
 import type { Index, NodeId, Position } from "../raft/types.ts";
@@ -123,11 +123,11 @@ export class LeaderCalls<Request, Reply> {
  * The log position of a forwarded command, or the reason why it was rejected. After a PeerCallError
  * with `sent`, the leader may or may not have appended the command.
  */
-export type Forwarded = Position | ProposalRefusal | PeerCallError;
+export type ForwardResult = Position | ProposalRefusal | PeerCallError;
 
 /** Forwards commands. Two calls run at once under load, so that the leader always has work. */
-export function forwardCalls(deps: LeaderCallsDeps): LeaderCalls<Uint8Array, Forwarded> {
-  return new LeaderCalls<Uint8Array, Forwarded>(deps, {
+export function forwardCalls(deps: LeaderCallsDeps): LeaderCalls<Uint8Array, ForwardResult> {
+  return new LeaderCalls<Uint8Array, ForwardResult>(deps, {
     callsMax: 2,
     sizeMax: 4 * 1024 * 1024,
     sizeOf: (command) => command.length,

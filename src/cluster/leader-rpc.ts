@@ -1,5 +1,5 @@
 /** The leader's handlers for client requests that other nodes forward to it. */
-import { checkForwarded } from "../kv/commands/command.ts";
+import { validateForwardedCommand } from "../kv/commands/command.ts";
 import type { RaftNode, ReadProof } from "../node/node.ts";
 import { isMemberAfterChange } from "../raft/membership.ts";
 import type { ProposalRefusal } from "../raft/message.ts";
@@ -34,7 +34,7 @@ export async function acceptForward(
   node: LeaderNode,
   { from, proposals }: ForwardedProposals,
 ): Promise<ForwardReply> {
-  for (const proposal of proposals) checkForwarded(proposal);
+  for (const proposal of proposals) validateForwardedCommand(proposal);
   const { configuration } = node.currentMembers();
   if (!isMemberAfterChange(configuration, from)) return refused(node, "not_leader");
   return new Promise((resolve) => {
@@ -72,7 +72,7 @@ export interface ForwardedMembershipRequest {
  * Resolves when this node has started or rejected the change. The sender is notified of the commit
  * even if the change removes it.
  */
-export function acceptMembers(
+export function acceptMembershipRequest(
   node: Pick<LeaderNode, "change" | "transfer" | "awaitCommit">,
   { from, request }: ForwardedMembershipRequest,
 ): Promise<MemberReply> {

@@ -1,6 +1,6 @@
 /** Tracks the current leader, and notifies listeners when it changes. */
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
-import { TransientSet } from "../lib/transient.ts";
+import { TransientSet } from "../lib/transient-map.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { NodeId, Term } from "../raft/types.ts";
 

@@ -23,7 +23,7 @@ export interface NewMember {
 }
 
 /** This function and the next three throw INVALID_PARAM for invalid input. */
-export function addChange({ name, peerUrl, role, incarnation }: NewMember): MemberChange {
+export function addMemberChange({ name, peerUrl, role, incarnation }: NewMember): MemberChange {
   if (incarnation !== null && !isPlainName(incarnation)) {
     throw invalidParam('"incarnation" must be 1 to 64 characters of A-Z a-z 0-9 . _ -');
   }
@@ -37,11 +37,14 @@ export function addChange({ name, peerUrl, role, incarnation }: NewMember): Memb
   };
 }
 
-export function namedChange(type: "promote" | "demote" | "remove", name: string): MemberChange {
+export function memberChangeByName(
+  type: "promote" | "demote" | "remove",
+  name: string,
+): MemberChange {
   return { type, id: memberName(name) };
 }
 
-export function moveChange(name: string, peerUrl: string): MemberChange {
+export function peerUrlChange(name: string, peerUrl: string): MemberChange {
   return { type: "move", id: memberName(name), peerUrl: parsePeerUrl(peerUrl) };
 }
 

@@ -1,5 +1,5 @@
 /** Derives node ids for etcd members, whose names can be any text or still unknown. */
-import { bytesOf } from "../lib/bytes.ts";
+import { byteStringToBytes } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import { isNodeId, type NodeId } from "../raft/types.ts";
 
@@ -7,14 +7,14 @@ import { isNodeId, type NodeId } from "../raft/types.ts";
 const STEM_CHARS_MAX = 96;
 
 /** Returns the name if it is a valid node id, and otherwise a readable id derived from it. */
-export function nodeIdFor(name: string): NodeId {
+export function nodeIdFromName(name: string): NodeId {
   if (isNodeId(name)) return name;
-  const hash = crc32c(bytesOf(encodeURIComponent(name.toWellFormed())));
+  const hash = crc32c(byteStringToBytes(encodeURIComponent(name.toWellFormed())));
   return `${stemOf(name)}-${hash.toString(16).padStart(8, "0")}` as NodeId;
 }
 
 /** The id for a member that is known only by its peer URL: `10.0.0.4-5001`. */
-export function nodeIdAt(peerUrl: string): NodeId {
+export function nodeIdFromPeerUrl(peerUrl: string): NodeId {
   return stemOf(peerUrl.replace(/^https?:\/\//, "")) as NodeId;
 }
 

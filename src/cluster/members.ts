@@ -2,7 +2,7 @@
 import { FORMAT_3 } from "../kv/format.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { EntryStatus, CurrentConfiguration, RaftNode } from "../node/node.ts";
-import { isDone, withoutOutgoing, type MemberChange } from "../raft/change.ts";
+import { isChangeApplied, leaveJoint, type MemberChange } from "../raft/change.ts";
 import { isJoint, memberOf } from "../raft/membership.ts";
 import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
@@ -12,7 +12,7 @@ import type { NodeId, Position } from "../raft/types.ts";
 import type { PeerCalls } from "../transport/peer-calls.ts";
 import type { MembershipRequest, MemberReply } from "../transport/call-schemas.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
-import { acceptMembers } from "./leader-rpc.ts";
+import { acceptMembershipRequest } from "./leader-rpc.ts";
 import { asCallError } from "./leader-calls.ts";
 import type { Call } from "../request/call.ts";
 import { type Addresses, type ClusterView, clusterView } from "./cluster-view.ts";
@@ -124,9 +124,9 @@ export class Members {
     return reply instanceof PeerCallError ? reply.isUnknownPath : reply;
   }
 
-  #areDone(changes: MemberChanges): boolean {
+  #areChangesApplied(changes: MemberChanges): boolean {
     const { configuration, isCommitted } = this.current();
-    return isCommitted && changes.every((change) => isDone(configuration, change));
+    return isCommitted && changes.every((change) => isChangeApplied(configuration, change));
   }
 
   /**
@@ -136,13 +136,13 @@ export class Members {
    */
   change(changes: MemberChanges, call: MemberCall): Promise<boolean> {
     const what = changes.map(({ type, id }) => `${type} member ${id}`);
-    return this.#operate(call, what, () => this.#change(changes, call));
+    return this.#runAsOperator(call, what, () => this.#change(changes, call));
   }
 
   async #change(wanted: MemberChanges, { deadline }: MemberCall): Promise<boolean> {
     const hasProfiles = this.#deps.store.format >= FORMAT_3;
     const changes = hasProfiles ? wanted : wanted.map(({ profile: _profile, ...rest }) => rest);
-    const wasDone = this.#areDone(changes);
+    const wasDone = this.#areChangesApplied(changes);
     let outcome: ChangeOutcome = "lost";
     while (outcome === "lost") {
       const begun = await this.#begin(changes, deadline);
@@ -157,7 +157,11 @@ export class Members {
   }
 
   /** The leader does not check permissions again, so this node first catches up on them. */
-  async #operate<T>(call: MemberCall, what: readonly string[], work: () => Promise<T>): Promise<T> {
+  async #runAsOperator<T>(
+    call: MemberCall,
+    what: readonly string[],
+    work: () => Promise<T>,
+  ): Promise<T> {
     await this.catchUp(call);
     return this.#deps.permissions.operate(call, what, work);
   }
@@ -176,7 +180,7 @@ export class Members {
   /** Transfers leadership; null: to the voter with the longest log. Resolves to the new leader. */
   transfer(target: NodeId | null, call: MemberCall): Promise<NodeId> {
     const what = `transfer leadership to ${target ?? "any member"}`;
-    return this.#operate(call, [what], () => this.#transfer(target, call));
+    return this.#runAsOperator(call, [what], () => this.#transfer(target, call));
   }
 
   async #transfer(target: NodeId | null, { deadline }: MemberCall): Promise<NodeId> {
@@ -189,7 +193,7 @@ export class Members {
       return parseTransferResult(reply.result, target);
     });
     const { leaders } = this.#deps;
-    return this.#until(
+    return this.#waitFor(
       () => (leaders.leader === to ? to : null),
       deadline,
       `leadership was not transferred to ${to} in time: check which node leads, and try again`,
@@ -241,7 +245,8 @@ export class Members {
     deadline: Millis,
   ): Promise<MemberReply | null> {
     const { node, leaders, calls, clock, callTimeoutMs } = this.#deps;
-    if (leader === leaders.self) return acceptMembers(node, { from: leader, request: payload });
+    if (leader === leaders.self)
+      return acceptMembershipRequest(node, { from: leader, request: payload });
     try {
       const leftMs = Math.max(1, deadline - clock.now());
       return await calls.members(leader, payload, Math.min(callTimeoutMs, leftMs));
@@ -276,7 +281,7 @@ export class Members {
       "member list";
     const stop = node.whenReached(begun.index, () => this.update());
     try {
-      return await this.#until(find, deadline, text);
+      return await this.#waitFor(find, deadline, text);
     } finally {
       stop();
     }
@@ -292,7 +297,7 @@ export class Members {
   current(): CurrentConfiguration {
     const current = this.#deps.node.currentMembers();
     if (!this.#deps.leaders.isRemoved) return current;
-    return { ...current, configuration: withoutOutgoing(current.configuration), isCommitted: true };
+    return { ...current, configuration: leaveJoint(current.configuration), isCommitted: true };
   }
 
   #requireMember(id: NodeId): void {
@@ -301,7 +306,7 @@ export class Members {
   }
 
   /** Resolves when `find` returns a result. `find` runs again after every cluster change. */
-  #until<T>(find: () => T | null, deadline: Millis, timeoutMessage: string): Promise<T> {
+  #waitFor<T>(find: () => T | null, deadline: Millis, timeoutMessage: string): Promise<T> {
     const { clock, leaders } = this.#deps;
     return new Promise((resolve, reject) => {
       const stop = () => {

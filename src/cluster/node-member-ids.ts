@@ -27,7 +27,7 @@ export function etcdClusterId(cluster: string): bigint {
 }
 
 /** Returns a cluster id for which `etcdClusterId` returns `id`. `origin` identifies the data. */
-export function clusterIdEmbedding(id: bigint, origin: string): string {
+export function clusterIdFromEtcdId(id: bigint, origin: string): string {
   return `etcd-${hexId(id)}-${hash("sha256", origin).slice(0, 16)}`;
 }
 

@@ -66,7 +66,7 @@ const EVENTS_MAX = 50;
 
 type ReportResult = Pick<MemberOverview, "name" | "isReachable" | "roundTripMs" | "report">;
 
-export class Overviews {
+export class OverviewCollector {
   readonly #deps: OverviewDeps;
   /** When each member last responded to this node. */
   readonly #respondedAt = new Map<NodeId, Millis>();

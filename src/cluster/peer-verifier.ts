@@ -6,18 +6,18 @@
  */
 import type { Guard } from "../lib/guard.ts";
 import type { NodeId } from "../raft/types.ts";
-import type { Claim } from "../transport/call-schemas.ts";
+import type { IdentityClaim } from "../transport/call-schemas.ts";
 import type { Sender } from "../transport/identity.ts";
 
 export interface PeerVerifierDeps {
   readonly guard: Pick<Guard, "reporter">;
   /** Whether this node can confirm the sender's incarnation from its own state. */
-  knows(claim: Claim): boolean;
+  knows(claim: IdentityClaim): boolean;
   peers(): Iterable<NodeId>;
   /**
    * Asks a peer to confirm the sender's incarnation. False if it denies that or does not respond.
    */
-  vouch(peer: NodeId, claim: Claim): Promise<boolean>;
+  vouch(peer: NodeId, claim: IdentityClaim): Promise<boolean>;
   /** Called when no peer has confirmed the sender's incarnation. */
   onUnknown(sender: Sender): void;
 }
@@ -37,14 +37,14 @@ export class PeerVerifier {
 
   /** Whether the sender is already verified. If not, starts a check in the background. */
   isVerified(sender: Sender): boolean {
-    if (this.#knows(sender)) return true;
+    if (this.#isKnownIncarnation(sender)) return true;
     this.verify(sender).catch(this.#deps.guard.reporter("the check of another node"));
     return false;
   }
 
   /** Resolves to whether the sender is verified. Asks the peers if necessary. */
   verify(sender: Sender): Promise<boolean> {
-    if (this.#knows(sender)) return Promise.resolve(true);
+    if (this.#isKnownIncarnation(sender)) return Promise.resolve(true);
     const key = `${sender.from} ${sender.incarnation}`;
     const known = this.#inFlight.get(key);
     if (known !== undefined) return known;
@@ -54,7 +54,7 @@ export class PeerVerifier {
     return check;
   }
 
-  #knows({ from, incarnation }: Sender): boolean {
+  #isKnownIncarnation({ from, incarnation }: Sender): boolean {
     return this.#verified.get(from) === incarnation || this.#deps.knows({ id: from, incarnation });
   }
 
@@ -69,7 +69,7 @@ export class PeerVerifier {
   /**
    * Resolves to true as soon as one peer confirms the claim, or to false when all have responded.
    */
-  #isVouchedFor(claim: Claim): Promise<boolean> {
+  #isVouchedFor(claim: IdentityClaim): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const responses = [...this.#deps.peers()].map(async (peer) => {
         if (await this.#deps.vouch(peer, claim)) resolve(true);

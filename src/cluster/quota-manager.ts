@@ -5,7 +5,7 @@
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../kv/commands/command.ts";
 import { type ClusterIds, FORMAT, FORMAT_3, FORMAT_4 } from "../kv/format.ts";
-import { mayHaveFirstRelease, NO_QUOTA } from "../kv/quota.ts";
+import { mayIncludeFirstRelease, NO_QUOTA } from "../kv/quota.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import { membersOf } from "../raft/membership.ts";
@@ -94,9 +94,9 @@ export class QuotaManager {
     // The list can be empty, because a corrupt node reports no capacity, not even its own.
     if (capacities.length === 0) return;
     // Version 0.1 would exit on a quota command.
-    if (mayHaveFirstRelease(store)) return;
+    if (mayIncludeFirstRelease(store)) return;
     const { quota } = store;
-    const wanted = this.#withInherited(
+    const wanted = this.#coverExistingData(
       smallestCapacity(isComplete ? capacities : [...capacities, quota]),
     );
     // Members that support only format 1 cannot decode this flag.
@@ -119,7 +119,7 @@ export class QuotaManager {
    * A cluster that had no quota may hold more data than the default quota allows. Its first quota
    * is set above its size, and stays until the data fits, capacity grows, or the operator sets one.
    */
-  #withInherited(capacity: Quota): Quota {
+  #coverExistingData(capacity: Quota): Quota {
     const { store, isQuotaSet } = this.#deps;
     const { quota, usedBytes, format } = store;
     const mayInherit = quota.isInherited ?? quota.bytes === NO_QUOTA.bytes;

@@ -9,7 +9,7 @@ import { asServiceError, NotLeaderError, ServiceError } from "../request/errors.
 import type { LeaderCalls, ReadIndex } from "./leader-calls.ts";
 import { LeaderRequest } from "./leader-request.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
-import type { Load } from "./load.ts";
+import type { ClientRequestStats } from "./client-request-stats.ts";
 import { checkRevisionInHistory } from "../request/revisions.ts";
 
 export interface ReadBarrierDeps {
@@ -19,7 +19,7 @@ export interface ReadBarrierDeps {
   readonly readIndexes: Pick<LeaderCalls<ReadProof, ReadIndex>, "submit">;
   readonly clock: Clock;
   readonly clientUrlOf: (id: NodeId) => string | null;
-  readonly load: Load;
+  readonly load: ClientRequestStats;
   readonly timeouts: Pick<Timeouts, "catchUpMs">;
 }
 

@@ -4,9 +4,9 @@ import type { RaftStatus } from "../raft/status.ts";
 import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
-import type { Load } from "./load.ts";
+import type { ClientRequestStats } from "./client-request-stats.ts";
 import type { Members } from "./members.ts";
-import { isQuotaNearlyFull, type Usage } from "./space-warning.ts";
+import { isQuotaNearlyFull, type QuotaUsage } from "./space-warning.ts";
 
 /** The fields of a report that come from the process rather than the service. */
 export interface ProcessStatus
@@ -15,7 +15,7 @@ export interface ProcessStatus
     "version" | "clientUrl" | "fsyncMs" | "loopDelayMs" | "memoryBytes" | "diskBytes" | "events"
   > {}
 
-export interface StoreTotals extends Usage {
+export interface StoreTotals extends QuotaUsage {
   readonly revision: number;
   readonly keys: number;
   readonly keyBytes: number;
@@ -26,7 +26,7 @@ export interface StoreTotals extends Usage {
 /** The parts of the service that reports read. */
 export interface ReportedService {
   readonly members: Pick<Members, "view">;
-  readonly load: Load;
+  readonly load: ClientRequestStats;
   readonly consistencyCheck: ConsistencyCheck;
   readonly watches: {
     readonly count: number;

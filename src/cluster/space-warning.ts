@@ -1,18 +1,18 @@
 /** Warns the operator when the cluster runs out of space. */
 import type { KvStore } from "../kv/store.ts";
 
-export type Usage = Pick<KvStore, "usedBytes" | "quota">;
+export type QuotaUsage = Pick<KvStore, "usedBytes" | "quota">;
 
 /** The warning begins when this share of the quota is used. */
-export const WARNING_SHARE = 0.8;
+export const QUOTA_WARNING_RATIO = 0.8;
 
 /** Whether nearly all of the quota for keys and leases is used. */
-export function isQuotaNearlyFull({ usedBytes, quota }: Usage): boolean {
-  return usedBytes >= quota.bytes * WARNING_SHARE;
+export function isQuotaNearlyFull({ usedBytes, quota }: QuotaUsage): boolean {
+  return usedBytes >= quota.bytes * QUOTA_WARNING_RATIO;
 }
 
 /** A one-line warning that names the shortage and its remedy; null if there is enough space. */
-export function spaceWarning(usage: Usage): string | null {
+export function spaceWarning(usage: QuotaUsage): string | null {
   const { usedBytes, quota } = usage;
   const remedy = quota.keepsHistory ? "delete keys and compact the history" : "delete keys";
   if (quota.isDiskLow) {

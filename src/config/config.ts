@@ -10,28 +10,28 @@ import { nearestName } from "../lib/parse.ts";
 import type { NodeId } from "../raft/types.ts";
 import {
   type Address,
-  addressText,
+  formatAddress,
   isLoopback,
-  type Listen,
+  type ListenTarget,
   type ListenAddress,
-  listenText,
+  formatListenAddress,
 } from "./values.ts";
 import { type Compatibility, NATIVE_BEHAVIOR } from "./compatibility.ts";
 import { portsWithTls, tlsSettingsProblem } from "./tls-settings.ts";
 import {
   flagOf,
-  type Key,
-  keys,
+  type SettingKey,
+  settingKeys,
   settings,
   settingsByFlag,
-  type Values,
+  type SettingValues,
   variableOf,
 } from "./settings.ts";
 
 /** Settings whose final values depend on other settings. */
 interface Derived {
   readonly clientListen: readonly ListenAddress[];
-  readonly peerListen: readonly Listen<Address>[];
+  readonly peerListen: readonly ListenTarget<Address>[];
   readonly metricsListen: readonly ListenAddress[];
   /** The first of `clientUrls`. */
   readonly clientUrl: string;
@@ -64,7 +64,7 @@ const NOT_ETCD: EtcdMode = {
   servesHttpApis: true,
 };
 
-export type Config = Omit<Values, keyof Derived> &
+export type Config = Omit<SettingValues, keyof Derived> &
   Derived &
   EtcdMode & {
     /** Whether the operator has changed `snapshotEntries` or `snapshotBytes`. */
@@ -116,7 +116,7 @@ export function resolveConfig(command: Command, file: ConfigFile | null = null):
 }
 
 /** Parses and checks the settings. `given` returns null for a default. Throws InputError. */
-export function configFrom(given: (key: Key) => RawSetting | null, mode: EtcdMode): Config {
+export function configFrom(given: (key: SettingKey) => RawSetting | null, mode: EtcdMode): Config {
   const config = readSettings(given, mode);
   checkCombinations(config);
   return config;
@@ -132,7 +132,7 @@ export function resolveOfflineConfig(command: Command): Config {
 function rawSettingsFrom(
   command: Command,
   file: ConfigFile | null,
-): (key: Key) => RawSetting | null {
+): (key: SettingKey) => RawSetting | null {
   const inFile = file === null ? null : readFile(file);
   return (key) => {
     const flag = flagOf(key);
@@ -149,8 +149,10 @@ function rawSettingsFrom(
   };
 }
 
-function readSettings(given: (key: Key) => RawSetting | null, mode: EtcdMode): Config {
-  const values = Object.fromEntries(keys.map((key) => [key, valueOf(key, given(key))])) as Values;
+function readSettings(given: (key: SettingKey) => RawSetting | null, mode: EtcdMode): Config {
+  const values = Object.fromEntries(
+    settingKeys.map((key) => [key, valueOf(key, given(key))]),
+  ) as SettingValues;
   const { heartbeatMs, electionMs, autoCompaction, historySeconds } = values;
   const usualMs = Math.min(HEARTBEAT_MS_MAX, Math.floor(electionMs / HEARTBEATS_PER_ELECTION));
   const isReplaced = autoCompaction !== null && given("historySeconds") === null;
@@ -164,7 +166,7 @@ function readSettings(given: (key: Key) => RawSetting | null, mode: EtcdMode): C
   });
 }
 
-function valueOf(key: Key, given: RawSetting | null): unknown {
+function valueOf(key: SettingKey, given: RawSetting | null): unknown {
   const { byDefault, parse, ...setting } = settings[key];
   if (given === null && "unset" in setting) return setting.unset;
   const { text, where } = given ?? { text: byDefault, where: `--${flagOf(key)}` };
@@ -174,7 +176,7 @@ function valueOf(key: Key, given: RawSetting | null): unknown {
 }
 
 /** Resolves listen addresses and URLs. Without a scheme, a port with a certificate uses TLS. */
-function addressesOf(values: Values): Derived & Pick<Values, "join"> {
+function addressesOf(values: SettingValues): Derived & Pick<SettingValues, "join"> {
   const { name, initialCluster, allowPlain } = values;
   const hasTls = portsWithTls(values);
   const clientListen = values.clientListen.map((at) => ({
@@ -213,7 +215,7 @@ function urlOf(
   const reachable = ports.filter(({ host, port }) => !isAnyHost(host) && port !== ANY_PORT);
   // Prefer an address that other machines can reach.
   const best = reachable.find(({ host }) => !isLoopback(host)) ?? reachable[0];
-  if (best !== undefined) return `${schemeOf(best.isTls)}://${addressText(best)}`;
+  if (best !== undefined) return `${schemeOf(best.isTls)}://${formatAddress(best)}`;
   const [first] = ports;
   // Set by the Docker image. Unlike QUORATE_CLIENT_URL, this default uses the configured port.
   const byDefault = flag === "--client-url" && process.env["DEFAULT_CLIENT_HOST"];
@@ -233,11 +235,11 @@ function isAnyHost(host: string): boolean {
 export function formatAsFlags(config: Config): string {
   const { clients, peers } = portsWithTls(config);
   const { autoCompaction: policy, initialCluster } = config;
-  const shown: Record<Key, unknown> = {
+  const shown: Record<SettingKey, unknown> = {
     ...config,
-    clientListen: config.clientListen.map((at) => listenText(at, { isTls: clients })),
-    peerListen: config.peerListen.map((at) => listenText(at, { isTls: peers })),
-    metricsListen: config.metricsListen.map((at) => listenText(at, { isTls: false })),
+    clientListen: config.clientListen.map((at) => formatListenAddress(at, { isTls: clients })),
+    peerListen: config.peerListen.map((at) => formatListenAddress(at, { isTls: peers })),
+    metricsListen: config.metricsListen.map((at) => formatListenAddress(at, { isTls: false })),
     clientUrl: config.clientUrls,
     peerUrl: config.peerUrls,
     initialCluster: [...(initialCluster ?? [])].map(([name, url]) => `${name}=${url}`),
@@ -245,7 +247,7 @@ export function formatAsFlags(config: Config): string {
     autoCompaction:
       policy && `${policy.mode}:${policy.keep}${policy.mode === "periodic" ? "ms" : ""}`,
   };
-  return keys
+  return settingKeys
     .filter((key) => shown[key] !== null && !(shown[key] === false && "isSwitch" in settings[key]))
     .map((key) => ({ key, text: [shown[key]].flat().join(",") }))
     .filter(({ text }) => text !== "")

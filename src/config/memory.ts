@@ -1,13 +1,13 @@
 /** How a node divides its memory. The parts of `requests` are in src/request/memory.ts. */
 import { getHeapStatistics } from "node:v8";
-import { machineBytes } from "../process/heap-limit.ts";
+import { machineMemoryBytes } from "../process/heap-limit.ts";
 
 const MIB = 1024 * 1024;
 
 /** The memory of a node without data. */
-export const IDLE_BYTES = 40 * MIB;
-/** The default quota, as a share of the memory beyond IDLE_BYTES. */
-export const QUOTA_SHARE = 1 / 4;
+export const BASELINE_MEMORY_BYTES = 40 * MIB;
+/** The default quota, as a share of the memory beyond BASELINE_MEMORY_BYTES. */
+export const DEFAULT_QUOTA_RATIO = 1 / 4;
 export const QUOTA_BYTES_MIN = 4 * MIB;
 /** The memory required per allowed connection. One with a pending request uses up to 19 KB. */
 const CONNECTION_SHARE_BYTES = 40 * 1024;
@@ -20,15 +20,18 @@ const YOUNG_BYTES = 96 * MIB;
  * machine's memory unless the operator has set one: see heap-limit.ts.
  */
 export function availableBytes(): number {
-  return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machineBytes());
+  return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machineMemoryBytes());
 }
 
 /** The memory limit of each consumer, in bytes. With 512 MiB or more, the sum fits in `bytes`. */
 export function memoryAllowances(bytes = availableBytes()) {
-  const data = Math.max(Math.floor((bytes - IDLE_BYTES) * QUOTA_SHARE), QUOTA_BYTES_MIN);
+  const data = Math.max(
+    Math.floor((bytes - BASELINE_MEMORY_BYTES) * DEFAULT_QUOTA_RATIO),
+    QUOTA_BYTES_MIN,
+  );
   const requests = Math.max(Math.min(Math.floor(bytes / 8), 512 * MIB), 80 * MIB);
   return {
-    idle: IDLE_BYTES,
+    idle: BASELINE_MEMORY_BYTES,
     /** Keys, leases and users: the default quota. */
     data,
     /** History and stored responses. An estimate, because the store enforces their limits. */
@@ -50,6 +53,9 @@ export function memoryAllowances(bytes = availableBytes()) {
  * The maximum number of client connections. Their memory is not among the allowances: at this
  * limit, they can take almost half of `bytes` in addition.
  */
-export function connectionsFor(bytes = availableBytes()): number {
-  return Math.max(Math.floor((bytes - IDLE_BYTES) / CONNECTION_SHARE_BYTES), CONNECTIONS_MIN);
+export function maxClientConnections(bytes = availableBytes()): number {
+  return Math.max(
+    Math.floor((bytes - BASELINE_MEMORY_BYTES) / CONNECTION_SHARE_BYTES),
+    CONNECTIONS_MIN,
+  );
 }

@@ -9,7 +9,7 @@ import {
   backupLocation,
   cipherSuites,
   clientUrls,
-  cluster,
+  memberUrls,
   compactionPolicy,
   duration,
   filePath,
@@ -18,8 +18,8 @@ import {
   nodeName,
   oneOf,
   peerUrls,
-  size,
-  texts,
+  byteSize,
+  stringList,
   durationInUnit,
   booleanValue,
   wholeNumber,
@@ -51,7 +51,7 @@ function file(help: string) {
 
 /** Defines an allowlist of names. An empty list allows any name. */
 function names(help: string) {
-  return { value: "name,…", help, byDefault: "any", parse: texts(), unset: [] } as const;
+  return { value: "name,…", help, byDefault: "any", parse: stringList(), unset: [] } as const;
 }
 
 function tlsVersion(help: string, byDefault: string) {
@@ -134,7 +134,7 @@ export const settings = {
     value: "name=url,…",
     help: "The names and peer URLs of all members of a new cluster, the same on every node.",
     byDefault: "this node alone",
-    parse: cluster(),
+    parse: memberUrls(),
     unset: null,
   },
   initialClusterState: {
@@ -256,27 +256,27 @@ export const settings = {
     value: "bytes",
     help: "The size of the log after which a snapshot is due.",
     byDefault: String(64 * 1024 * 1024),
-    parse: size(1024 * 1024, 1024 * 1024 * 1024),
+    parse: byteSize(1024 * 1024, 1024 * 1024 * 1024),
   },
   diskQuotaBytes: {
     value: "bytes",
     help: "The maximum size of the data directory, near which writes that add data are refused.",
     byDefault: "the size of its file system",
-    parse: size(16 * 1024 * 1024, 1024 ** 5),
+    parse: byteSize(16 * 1024 * 1024, 1024 ** 5),
     unset: null,
   },
   quotaBytes: {
     value: "bytes",
     help: "The maximum memory for keys and leases, above which writes that add data are refused.",
     byDefault: "a quarter of the memory, or of a smaller disk",
-    parse: size(4 * 1024, 1024 ** 4),
+    parse: byteSize(4 * 1024, 1024 ** 4),
     unset: null,
   },
   valueBytes: {
     value: "bytes",
     help: "The maximum size of a value.",
     byDefault: String(1.5 * 1024 * 1024),
-    parse: size(1024, VALUE_BYTES_MAX),
+    parse: byteSize(1024, VALUE_BYTES_MAX),
   },
   maxTxnOps: {
     value: "count",
@@ -384,7 +384,7 @@ export const settings = {
     value: "place,…",
     help: "Where to write the log: stdout, stderr or files.",
     byDefault: "stdout",
-    parse: texts(),
+    parse: stringList(),
   },
   statusSeconds: {
     value: "seconds",
@@ -397,22 +397,22 @@ export const settings = {
 type Settings = typeof settings;
 type Unset<S> = S extends { readonly unset: infer Value } ? Value : never;
 
-export type Key = keyof Settings;
+export type SettingKey = keyof Settings;
 
 /** The parsed value of each setting, before config.ts derives any values. */
-export type Values = {
-  readonly [K in Key]: z.output<Settings[K]["parse"]> | Unset<Settings[K]>;
+export type SettingValues = {
+  readonly [K in SettingKey]: z.output<Settings[K]["parse"]> | Unset<Settings[K]>;
 };
 
-export const keys = Object.keys(settings) as readonly Key[];
+export const settingKeys = Object.keys(settings) as readonly SettingKey[];
 
 /** The settings by their flags, in the order of the help. */
 export const settingsByFlag: ReadonlyMap<string, Setting> = new Map(
-  keys.map((key) => [flagOf(key), settings[key]]),
+  settingKeys.map((key) => [flagOf(key), settings[key]]),
 );
 
 /** The flag without its dashes. */
-export function flagOf(key: Key): string {
+export function flagOf(key: SettingKey): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 

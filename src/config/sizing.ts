@@ -2,12 +2,12 @@
 import type { Config } from "./config.ts";
 import {
   availableBytes,
-  IDLE_BYTES,
+  BASELINE_MEMORY_BYTES,
   memoryAllowances,
   QUOTA_BYTES_MIN,
-  QUOTA_SHARE,
+  DEFAULT_QUOTA_RATIO,
 } from "./memory.ts";
-import { machineBytes } from "../process/heap-limit.ts";
+import { machineMemoryBytes } from "../process/heap-limit.ts";
 import type { SnapshotLimits } from "../node/snapshots.ts";
 import type { RaftOptions } from "../raft/options.ts";
 import type { Configuration } from "../raft/types.ts";
@@ -29,7 +29,7 @@ const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
 /** The maximum share of the disk for history, which is what the default quota leaves free. */
 const HISTORY_DISK_SHARE = 1 / 8;
 /** The drain timeout at shutdown. It is fixed, because Docker kills the process after 10 s. */
-export const DRAIN_MS = 5_000;
+export const DRAIN_TIMEOUT_MS = 5_000;
 
 /** Enough for a node with little data and many clients. */
 const RECOMMENDED_BYTES_MIN = 512e6;
@@ -58,7 +58,10 @@ export function quotaBytes(config: Pick<Config, "quotaBytes" | "diskQuotaBytes">
 export function largeQuotaWarning(config: Pick<Config, "quotaBytes">): string | null {
   const bytes = config.quotaBytes;
   const available = availableBytes();
-  const most = Math.max(Math.floor((available - IDLE_BYTES) * QUOTA_SHARE_MAX), QUOTA_BYTES_MIN);
+  const most = Math.max(
+    Math.floor((available - BASELINE_MEMORY_BYTES) * QUOTA_SHARE_MAX),
+    QUOTA_BYTES_MIN,
+  );
   if (bytes === null || bytes <= most) return null;
   const { memoryBytes } = requirementsFor(bytes);
   return (
@@ -80,8 +83,11 @@ export interface Requirements {
 /** `dataBytes` is the size of the data in memory, as `src/kv/quota.ts` counts it. */
 export function requirementsFor(dataBytes: number): Requirements {
   return {
-    memoryBytes: IDLE_BYTES + dataBytes / QUOTA_SHARE_MAX,
-    recommendedMemoryBytes: Math.max(IDLE_BYTES + dataBytes / QUOTA_SHARE, RECOMMENDED_BYTES_MIN),
+    memoryBytes: BASELINE_MEMORY_BYTES + dataBytes / QUOTA_SHARE_MAX,
+    recommendedMemoryBytes: Math.max(
+      BASELINE_MEMORY_BYTES + dataBytes / DEFAULT_QUOTA_RATIO,
+      RECOMMENDED_BYTES_MIN,
+    ),
     diskBytes: 2 * dataBytes + Math.max(GIB, dataBytes) + SEGMENT_BYTES_MAX,
   };
 }
@@ -98,7 +104,7 @@ export function memoryShortage(dataBytes: number): string | null {
 }
 
 function memoryRemedy(neededBytes: number): string {
-  return neededBytes <= machineBytes()
+  return neededBytes <= machineMemoryBytes()
     ? `raise the heap limit: NODE_OPTIONS=--max-old-space-size=${Math.ceil(neededBytes / MIB)}`
     : "give the machine or container more memory";
 }

@@ -1,14 +1,14 @@
 /** Validates the TLS settings, and warns about weak combinations. */
-import type { Values } from "./settings.ts";
+import type { SettingValues } from "./settings.ts";
 import { opensslCiphers } from "./cipher-suites.ts";
 
 /** The part of Config that is read here. */
-interface TlsSettings extends Omit<Values, "clientUrl" | "peerUrl"> {
+interface TlsSettings extends Omit<SettingValues, "clientUrl" | "peerUrl"> {
   readonly peerUrl: string;
   readonly peerSchemeSelectsTls: boolean;
 }
 
-type Listener = Values["clientListen"][number];
+type Listener = SettingValues["clientListen"][number];
 
 /** Whether the node has a certificate for each port. */
 export function portsWithTls(

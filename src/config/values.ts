@@ -26,8 +26,8 @@ export interface SocketFile {
 }
 
 /** An address to listen on. `isTls` is null if the operator has given no scheme. */
-export type Listen<Where, IsTls = boolean> = Where & { readonly isTls: IsTls };
-export type ListenAddress = Listen<Address | SocketFile>;
+export type ListenTarget<Where, IsTls = boolean> = Where & { readonly isTls: IsTls };
+export type ListenAddress = ListenTarget<Address | SocketFile>;
 
 export function nodeName() {
   return z.string().refine(isNodeId, `use ${NODE_ID_RULE}`);
@@ -56,7 +56,7 @@ export function wholeNumber(min: number, max: number) {
 }
 
 /** Reads a size, in bytes. */
-export function size(min: number, max: number) {
+export function byteSize(min: number, max: number) {
   const must = `use a whole number from ${min} to ${max}, or such a size with a unit (MB, MiB, GB)`;
   return parsedBy((text) => integerInRange(parseSize(text), min, max), must);
 }
@@ -116,14 +116,16 @@ function parseAddress(text: string): Address | null {
 }
 
 /** Reads `host:port` or a URL. */
-function parseListenPort(text: string): Listen<Address, boolean | null> | null {
+function parseListenPort(text: string): ListenTarget<Address, boolean | null> | null {
   const [, scheme, rest = ""] = /^(?:(https?):\/\/)?(.*?)\/?$/.exec(text) ?? [];
   const where = parseAddress(rest);
   return where && { ...where, isTls: scheme === undefined ? null : scheme === "https" };
 }
 
 /** Also reads `unix:path`, `http+unix:path` and `https+unix:path`. */
-function parseListenAddress(text: string): Listen<Address | SocketFile, boolean | null> | null {
+function parseListenAddress(
+  text: string,
+): ListenTarget<Address | SocketFile, boolean | null> | null {
   const [, scheme, path] = /^(?:(https?)\+)?unix:(?:\/\/)?(.+)$/.exec(text) ?? [];
   if (path === undefined) return parseListenPort(text);
   return { path, isTls: scheme === undefined ? null : scheme === "https" };
@@ -135,7 +137,9 @@ export function listenPorts() {
 
 export function listenAddresses() {
   // The path of a single socket may contain commas.
-  const parse = (text: string): readonly Listen<Address | SocketFile, boolean | null>[] | null => {
+  const parse = (
+    text: string,
+  ): readonly ListenTarget<Address | SocketFile, boolean | null>[] | null => {
     const whole = /^unix:[^:]+$/.test(text) ? parseListenAddress(text) : null;
     return whole === null ? parseList(text, parseListenAddress) : [whole];
   };
@@ -145,12 +149,15 @@ export function listenAddresses() {
 /**
  * Formats a listen address. The scheme is included only if it differs from the default, `usual`.
  */
-export function listenText(where: ListenAddress, usual: { readonly isTls: boolean }): string {
+export function formatListenAddress(
+  where: ListenAddress,
+  usual: { readonly isTls: boolean },
+): string {
   const scheme = `${where.isTls ? "https" : "http"}${"path" in where ? "+" : "://"}`;
-  return `${where.isTls === usual.isTls ? "" : scheme}${addressText(where)}`;
+  return `${where.isTls === usual.isTls ? "" : scheme}${formatAddress(where)}`;
 }
 
-export function addressText(where: Address | SocketFile): string {
+export function formatAddress(where: Address | SocketFile): string {
   if ("path" in where) return `unix:${where.path}`;
   const { host, port } = where;
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
@@ -196,7 +203,7 @@ export function allowedHosts() {
   return list(read, "use names such as quorate.example.com, without a port, separated by commas");
 }
 
-export function texts() {
+export function stringList() {
   return list((text) => text, "give one or more values, separated by commas");
 }
 
@@ -229,7 +236,7 @@ export function hostOf(text: string): string | null {
 }
 
 /** Reads `n1=http://…,n2=…`. */
-export function cluster() {
+export function memberUrls() {
   const must = "use name=url,name=url,… with each name and each URL once";
   return parsedBy((text): ReadonlyMap<NodeId, string> | null => {
     const listed = parseList(text, parseMember);

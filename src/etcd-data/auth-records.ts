@@ -8,16 +8,21 @@
  * ```
  */
 import type { UsersRecord } from "../kv/auth/codec.ts";
-import { BCRYPT_COST_MAX, bcryptCostOf, bcryptIn, LOCKED } from "../kv/auth/password-hash.ts";
-import { type Permission, RIGHTS, type Role, type User } from "../kv/auth/users.ts";
+import {
+  BCRYPT_COST_MAX,
+  bcryptCostOf,
+  extractBcryptHash,
+  NO_LOGIN_HASH,
+} from "../kv/auth/password-hash.ts";
+import { type Permission, PERMISSION_TYPES, type Role, type User } from "../kv/auth/users.ts";
 import { IMPORTED_NUMBER_MAX } from "../kv/commands/import.ts";
 import type { Key } from "../kv/mvcc/key.ts";
-import { FIXED } from "../kv/rules.ts";
-import { ByteReader, byteString, bytesOf, MalformedError } from "../lib/bytes.ts";
+import { FIXED_RULES } from "../kv/rules.ts";
+import { ByteReader, byteString, byteStringToBytes, MalformedError } from "../lib/bytes.ts";
 import type { BoltReader } from "./bolt-reader.ts";
-import { type NewRecord, recordOf } from "./bolt-writer.ts";
-import { type LimitViolations, quoted } from "./limit-violations.ts";
-import { encodeFields, type Field, Fields } from "./protobuf.ts";
+import { type NewRecord, boltRecord } from "./bolt-writer.ts";
+import { type LimitViolations, quoteName } from "./limit-violations.ts";
+import { encodeFields, type Field, DecodedMessage } from "./protobuf.ts";
 import { uint64String } from "./records.ts";
 
 /** As a range end, this byte means no upper bound. As a range start, it means the first key. */
@@ -35,17 +40,22 @@ export function readAuth(bolt: BoltReader, violations: LimitViolations): AuthDat
   const stored = bolt.get("auth", "authRevision");
   const revision = Math.max(1, stored === null ? 0 : new ByteReader(stored).u64());
   if (revision > IMPORTED_NUMBER_MAX) throw new MalformedError("an invalid auth revision");
-  const all = <Item>(kind: "user" | "role", decode: (name: string, fields: Fields) => Item) => {
+  const all = <Item>(
+    kind: "user" | "role",
+    decode: (name: string, fields: DecodedMessage) => Item,
+  ) => {
     const items: Item[] = [];
     for (const { key, value } of bolt.records(kind === "user" ? "authUsers" : "authRoles")) {
-      const [name, fields] = [byteString(key), new Fields(value)];
+      const [name, fields] = [byteString(key), new DecodedMessage(value)];
       if (fields.string(1) !== name) throw new MalformedError(`an inconsistent ${kind}`);
-      if (items.length === FIXED.usersMax) {
-        violations.add(`more than ${FIXED.usersMax} ${kind}s`);
+      if (items.length === FIXED_RULES.usersMax) {
+        violations.add(`more than ${FIXED_RULES.usersMax} ${kind}s`);
         break;
       }
-      if (name.length > FIXED.userBytesMax) {
-        violations.add(`${kind} ${quoted(name)}, whose name has over ${FIXED.userBytesMax} bytes`);
+      if (name.length > FIXED_RULES.userBytesMax) {
+        violations.add(
+          `${kind} ${quoteName(name)}, whose name has over ${FIXED_RULES.userBytesMax} bytes`,
+        );
       }
       items.push(decode(name, fields));
     }
@@ -64,37 +74,43 @@ export function readAuth(bolt: BoltReader, violations: LimitViolations): AuthDat
 
 function decodeUser(
   name: string,
-  fields: Fields,
+  fields: DecodedMessage,
   violations: LimitViolations,
 ): Omit<User, "authRevision"> {
   const roles = [...new Set(fields.allBytes(3).map((role) => byteString(role)))].toSorted();
-  if (roles.length > FIXED.grantsMax) {
-    violations.add(`user ${quoted(name)}, who has over ${FIXED.grantsMax} roles`);
+  if (roles.length > FIXED_RULES.grantsMax) {
+    violations.add(`user ${quoteName(name)}, who has over ${FIXED_RULES.grantsMax} roles`);
   }
   if (fields.message(4).number(1) !== 0) return { name, roles, passwordHash: null };
   const hash = fields.string(2);
   const cost = bcryptCostOf(hash);
   if (cost !== null && cost > BCRYPT_COST_MAX) {
-    violations.add(`the password of ${quoted(name)}, with a bcrypt cost over ${BCRYPT_COST_MAX}`);
+    violations.add(
+      `the password of ${quoteName(name)}, with a bcrypt cost over ${BCRYPT_COST_MAX}`,
+    );
   }
-  return { name, roles, passwordHash: cost === null ? LOCKED : hash };
+  return { name, roles, passwordHash: cost === null ? NO_LOGIN_HASH : hash };
 }
 
-function decodeRole(name: string, fields: Fields, violations: LimitViolations): Role {
-  const all = fields.allBytes(2).map((bytes) => decodePermission(new Fields(bytes)));
+function decodeRole(name: string, fields: DecodedMessage, violations: LimitViolations): Role {
+  const all = fields.allBytes(2).map((bytes) => decodePermission(new DecodedMessage(bytes)));
   const permissions = all.filter(hasKeys);
-  if (permissions.length > FIXED.grantsMax) {
-    violations.add(`role ${quoted(name)}, which has over ${FIXED.grantsMax} permissions`);
+  if (permissions.length > FIXED_RULES.grantsMax) {
+    violations.add(`role ${quoteName(name)}, which has over ${FIXED_RULES.grantsMax} permissions`);
   }
   if (
-    permissions.some(({ key, end }) => Math.max(key.length, end?.length ?? 0) > FIXED.keyBytesMax)
+    permissions.some(
+      ({ key, end }) => Math.max(key.length, end?.length ?? 0) > FIXED_RULES.keyBytesMax,
+    )
   )
-    violations.add(`role ${quoted(name)}, which names a key of over ${FIXED.keyBytesMax} bytes`);
+    violations.add(
+      `role ${quoteName(name)}, which names a key of over ${FIXED_RULES.keyBytesMax} bytes`,
+    );
   return { name, permissions, isOperator: false };
 }
 
-function decodePermission(fields: Fields): Permission {
-  const right = RIGHTS[fields.number(1)];
+function decodePermission(fields: DecodedMessage): Permission {
+  const right = PERMISSION_TYPES[fields.number(1)];
   if (right === undefined) throw new MalformedError("an unknown kind of permission");
   const [key, end] = [fields.string(2) as Key, fields.string(3) as Key];
   return end === "" ? { right, key } : { right, key, end: end === ZERO ? null : end };
@@ -124,8 +140,8 @@ export function authDataOf(records: readonly UsersRecord[]): AuthData {
 
 export function authRecordsOf({ isEnabled, revision }: AuthData): NewRecord[] {
   return [
-    recordOf("authEnabled", Uint8Array.of(isEnabled ? 1 : 0)),
-    recordOf("authRevision", bytesOf(uint64String(revision))),
+    boltRecord("authEnabled", Uint8Array.of(isEnabled ? 1 : 0)),
+    boltRecord("authRevision", byteStringToBytes(uint64String(revision))),
   ];
 }
 
@@ -133,21 +149,21 @@ export function authRecordsOf({ isEnabled, revision }: AuthData): NewRecord[] {
 export function userRecordOf({ name, passwordHash, roles }: User): NewRecord {
   const fields: Field[] = [
     [1, name],
-    [2, bcryptIn(passwordHash ?? "") ?? ""],
+    [2, extractBcryptHash(passwordHash ?? "") ?? ""],
     ...roles.map((role): Field => [3, role]),
     [4, encodeFields([[1, passwordHash === null ? 1 : 0]])],
   ];
-  return recordOf(name, encodeFields(fields));
+  return boltRecord(name, encodeFields(fields));
 }
 
 export function roleRecordOf({ name, permissions }: Role): NewRecord {
   const encoded = permissions.filter(hasKeys).map(({ right, key, end = "" }): Field => {
     const permission = encodeFields([
-      [1, RIGHTS.indexOf(right)],
+      [1, PERMISSION_TYPES.indexOf(right)],
       [2, key || ZERO],
       [3, end ?? ZERO],
     ]);
     return [2, permission];
   });
-  return recordOf(name, encodeFields([[1, name], ...encoded]));
+  return boltRecord(name, encodeFields([[1, name], ...encoded]));
 }

@@ -51,7 +51,7 @@ const BRANCH_CHILDREN = 118;
 const SLACK_BYTES = 16;
 const EMPTY_CHUNK = new Uint8Array();
 
-export function recordOf(key: string, value: Uint8Array): NewRecord {
+export function boltRecord(key: string, value: Uint8Array): NewRecord {
   return { key, length: value.length, write: (out) => out.bytes(value) };
 }
 
@@ -79,7 +79,7 @@ class Layout {
     for (const [name, records] of [...buckets].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
       const header = Buffer.alloc(BUCKET_HEADER_BYTES);
       header.writeBigUInt64LE(BigInt(yield* this.#tree(records(), 0)));
-      roots.push(recordOf(name, header));
+      roots.push(boltRecord(name, header));
     }
     this.root = yield* this.#tree(roots, IS_BUCKET);
   }

@@ -42,7 +42,7 @@ export function etcdPathsOf(dataDir: string, walDir: string | null): EtcdPaths {
 }
 
 /** A fingerprint that changes whenever etcd runs on the database. Copying may also change it. */
-export function stampOf({ database }: EtcdPaths): string {
+export function databaseFingerprint({ database }: EtcdPaths): string {
   const file = openFile(database);
   try {
     return `${new BoltReader(file).transaction} ${file.size} ${statSync(database).mtimeMs}`;

@@ -1,6 +1,6 @@
 /** Estimates the size of etcd's data in Quorate, in one pass that keeps nothing in memory. */
-import { inEtcdUnits } from "../kv/quota.ts";
-import { FIXED } from "../kv/rules.ts";
+import { etcdEquivalentBytes } from "../kv/quota.ts";
+import { FIXED_RULES } from "../kv/rules.ts";
 import { BoltReader, type ByteSource } from "./bolt-reader.ts";
 import type { Steps } from "./key-scan.ts";
 
@@ -29,10 +29,13 @@ export function* measureData(source: ByteSource): Steps<DataSize> {
     return count;
   }
   const versions = yield* measure("key", (bytes) => {
-    return FIXED.versionBytes + Math.max(0, bytes - RECORD_OVERHEAD_BYTES);
+    return FIXED_RULES.versionBytes + Math.max(0, bytes - RECORD_OVERHEAD_BYTES);
   });
-  const leases = yield* measure("lease", () => FIXED.leaseBytes);
-  yield* measure("authUsers", (bytes) => FIXED.userBytes + FIXED.grantBytes + bytes);
-  yield* measure("authRoles", (bytes) => FIXED.roleBytes + FIXED.permissionBytes + bytes);
-  return { memoryBytes, backendBytes: inEtcdUnits(memoryBytes, { versions, leases }) };
+  const leases = yield* measure("lease", () => FIXED_RULES.leaseBytes);
+  yield* measure("authUsers", (bytes) => FIXED_RULES.userBytes + FIXED_RULES.grantBytes + bytes);
+  yield* measure(
+    "authRoles",
+    (bytes) => FIXED_RULES.roleBytes + FIXED_RULES.permissionBytes + bytes,
+  );
+  return { memoryBytes, backendBytes: etcdEquivalentBytes(memoryBytes, { versions, leases }) };
 }

@@ -11,15 +11,15 @@ import { isLive, type LeaseId, type LiveVersion, type Version } from "../kv/mvcc
 import { printable } from "../lib/text.ts";
 import { type AuthData, authDataOf, readAuth, usersRecordsOf } from "./auth-records.ts";
 import { BoltReader, type ByteSource } from "./bolt-reader.ts";
-import { EXTRAS_BUCKET, type Extras, readExtras } from "./extras.ts";
+import { QUORATE_BUCKET, type QuorateBucket, readQuorateBucket } from "./quorate-bucket.ts";
 import { KeyScan, type ScanOptions, type Steps } from "./key-scan.ts";
-import { LimitViolations, quoted, UnsupportedError } from "./limit-violations.ts";
-import { Fields } from "./protobuf.ts";
+import { LimitViolations, quoteName, UnsupportedError } from "./limit-violations.ts";
+import { DecodedMessage } from "./protobuf.ts";
 import { decodeLeaseRecord, type KeyRecord, type LeaseRecord, ttlSecondsOf } from "./records.ts";
 
 const KNOWN_BUCKETS = new Set(
   "key meta lease alarm cluster members members_removed auth authUsers authRoles".split(" "),
-).add(EXTRAS_BUCKET);
+).add(QUORATE_BUCKET);
 const KNOWN_STORAGE_VERSIONS = /^(3\.[0-7]\.\d+)?$/;
 const ALARM_CORRUPT = 2;
 const EVERYTHING: ScanOptions = { isWanted: () => true, valueBytesMax: VALUE_BYTES_MAX };
@@ -32,7 +32,7 @@ export class EtcdDatabase {
   readonly auth: AuthData;
   /** One line for the operator about each item that the conversion omits or changes. */
   readonly warnings: string[] = [];
-  readonly #extras: Extras;
+  readonly #extras: QuorateBucket;
   readonly #violations = new LimitViolations();
 
   /** Throws MalformedError if the file is damaged, and UnsupportedError if it cannot be used. */
@@ -57,9 +57,9 @@ export class EtcdDatabase {
     this.bolt = bolt;
     this.keys = new KeyScan(bolt, source, options);
     this.auth = readAuth(bolt, this.#violations);
-    this.#extras = readExtras(bolt);
+    this.#extras = readQuorateBucket(bolt);
     for (const name of bolt.bucketNames.filter((each) => !KNOWN_BUCKETS.has(each))) {
-      this.warnings.push(`bucket ${quoted(name)} is not etcd's, and is left out`);
+      this.warnings.push(`bucket ${quoteName(name)} is not etcd's, and is left out`);
     }
     if (this.#extras.revision > 0 && !this.#hasSameUsers) {
       this.warnings.push(
@@ -97,7 +97,7 @@ export class EtcdDatabase {
       hash.update(stored.key).update(stored.value);
       yield stored.value.length;
     }
-    for (const { key, value } of bolt.records(EXTRAS_BUCKET)) {
+    for (const { key, value } of bolt.records(QUORATE_BUCKET)) {
       hash.update(key).update(value);
       yield value.length;
     }
@@ -223,7 +223,7 @@ function checkKind(bolt: BoltReader): void {
     );
   }
   for (const { key } of bolt.records("alarm")) {
-    if (new Fields(key).number(2) !== ALARM_CORRUPT) continue;
+    if (new DecodedMessage(key).number(2) !== ALARM_CORRUPT) continue;
     throw new UnsupportedError(
       "etcd has raised its CORRUPT alarm: repair the cluster, disarm the alarm, and try again",
     );

@@ -26,7 +26,7 @@ export function openFile(path: string): OpenFile {
 }
 
 /** Copies a stream into an unlinked temporary file, which a crash cannot leave behind. */
-export async function spool(pieces: AsyncIterable<Uint8Array>): Promise<OpenFile> {
+export async function spoolToTempFile(pieces: AsyncIterable<Uint8Array>): Promise<OpenFile> {
   const path = join(tmpdir(), `quorate-${randomUUID()}.db`);
   const fd = openSync(path, "wx+", 0o600);
   try {

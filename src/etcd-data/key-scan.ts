@@ -7,7 +7,7 @@ import { BTree, compareKeys } from "../kv/mvcc/tree.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { BoltReader, BoltRecord, ByteSource } from "./bolt-reader.ts";
-import { type LimitViolations, quoted } from "./limit-violations.ts";
+import { type LimitViolations, quoteName } from "./limit-violations.ts";
 import { decodeKeyRecord, decodePut, decodeRevision, type KeyRecord } from "./records.ts";
 
 export interface ScanOptions {
@@ -167,9 +167,9 @@ export function checkSize(
 ): void {
   const valueBytes = value?.length ?? 0;
   if (key.length > KEY_BYTES_MAX) {
-    violations.add(`key ${quoted(key)} of ${key.length} bytes (at most ${KEY_BYTES_MAX})`);
+    violations.add(`key ${quoteName(key)} of ${key.length} bytes (at most ${KEY_BYTES_MAX})`);
   } else if (valueBytes > valueBytesMax) {
     const size = `${valueBytes} bytes (at most ${valueBytesMax})`;
-    violations.add(`the value of ${quoted(key)} at revision ${modRevision}, of ${size}`);
+    violations.add(`the value of ${quoteName(key)} at revision ${modRevision}, of ${size}`);
   }
 }

@@ -10,7 +10,7 @@ const NAMED_MAX = 10;
 const NAME_CHARS_MAX = 80;
 
 /** Quotes and truncates a key or a name for use in a message. */
-export function quoted(name: string): string {
+export function quoteName(name: string): string {
   return `"${printable(name, NAME_CHARS_MAX)}${name.length > NAME_CHARS_MAX ? "..." : ""}"`;
 }
 

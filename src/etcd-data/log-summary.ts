@@ -7,7 +7,7 @@
 import { ByteReader, MalformedError } from "../lib/bytes.ts";
 import type { BoltReader } from "./bolt-reader.ts";
 import type { Steps } from "./key-scan.ts";
-import { Fields } from "./protobuf.ts";
+import { DecodedMessage } from "./protobuf.ts";
 import { Entry, type WalRecord } from "./wal.ts";
 
 interface Position {
@@ -56,7 +56,7 @@ export function* summarize(
     if (record.type === "state") term = record.term;
     if (record.type === "snapshot") log.addSnapshot(record);
     if (record.type !== "entry") continue;
-    const request = record.kind === Entry.request ? new Fields(record.data) : null;
+    const request = record.kind === Entry.request ? new DecodedMessage(record.data) : null;
     hasV2Writes ||= request !== null && isV2Write(request);
     log.append(record, request !== null && changesData(request) ? record.data : null);
     yield record.data.length;
@@ -120,12 +120,12 @@ class Log {
   }
 }
 
-function changesData({ present }: Fields): boolean {
+function changesData({ present }: DecodedMessage): boolean {
   return !present.includes(V2) && present.some((field) => !WITHOUT_DATA.has(field));
 }
 
 /** A v2 request is either the whole entry or one of its fields. Client keys are below /1. */
-function isV2Write(request: Fields): boolean {
+function isV2Write(request: DecodedMessage): boolean {
   if (!request.present.includes(V2)) return false;
   const v2 = /^[A-Z]*$/.test(request.string(V2)) ? request : request.message(V2);
   return ["PUT", "POST"].includes(v2.string(2)) && v2.string(3).startsWith("/1/");

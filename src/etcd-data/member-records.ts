@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { MalformedError } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
-import { Fields } from "./protobuf.ts";
+import { DecodedMessage } from "./protobuf.ts";
 import { type ConfState, decodeConfState, Entry } from "./wal.ts";
 
 export interface EtcdMember {
@@ -67,11 +67,11 @@ const v2StoreJson = z.object({
 
 /** Returns null if the entry does not change a member. Throws MalformedError. */
 export function decodeMemberChange(kind: number, data: Uint8Array): MemberChange | null {
-  const fields = new Fields(data);
+  const fields = new DecodedMessage(data);
   return kind === Entry.memberChange ? decodeConfChange(fields) : decodePublish(fields);
 }
 
-function decodeConfChange(change: Fields): MemberChange {
+function decodeConfChange(change: DecodedMessage): MemberChange {
   const [type, id] = [change.number(2), BigInt(change.uint64(3))];
   if (type === ChangeType.remove) return { type: "remove", id };
   const json = textOf(change.bytes(4));
@@ -85,7 +85,7 @@ function decodeConfChange(change: Fields): MemberChange {
 }
 
 /** A member publishes its name and client URLs at each start: until etcd 3.5, by the v2 API. */
-function decodePublish(request: Fields): MemberChange | null {
+function decodePublish(request: DecodedMessage): MemberChange | null {
   if (request.present.includes(Request.publish)) {
     const body = request.message(Request.publish);
     const attributes = body.message(2);
@@ -103,7 +103,7 @@ function decodePublish(request: Fields): MemberChange | null {
 
 /** Throws MalformedError. */
 export function decodeRaftSnapshot(file: Uint8Array): RaftSnapshot {
-  const envelope = new Fields(file);
+  const envelope = new DecodedMessage(file);
   if (crc32c(envelope.bytes(2)) !== envelope.number(1)) {
     throw new MalformedError("the checksum of a .snap file is wrong");
   }

@@ -17,7 +17,7 @@ const FIELDS_MAX = 1_000_000;
 type Value = Uint64 | Uint8Array;
 
 /** A decoded message. Byte fields share the memory of the input. Throws MalformedError. */
-export class Fields {
+export class DecodedMessage {
   readonly #numbers: number[] = [];
   readonly #values: Value[] = [];
 
@@ -56,8 +56,8 @@ export class Fields {
     return byteString(this.bytes(field));
   }
 
-  message(field: number): Fields {
-    return new Fields(this.bytes(field));
+  message(field: number): DecodedMessage {
+    return new DecodedMessage(this.bytes(field));
   }
 
   allBytes(field: number): Uint8Array[] {
@@ -128,6 +128,6 @@ export function numberFieldBytes(value: Uint64): number {
 }
 
 /** How many bytes `writeFields` writes for a string of this length. */
-export function sizedFieldBytes(length: number): number {
+export function lengthDelimitedFieldBytes(length: number): number {
   return numberFieldBytes(length) + length;
 }

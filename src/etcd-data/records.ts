@@ -16,12 +16,12 @@ import type { Lease } from "../kv/leases.ts";
 import { isLive, type LeaseId, type Version, valueOf } from "../kv/mvcc/version.ts";
 import { ByteReader, MalformedError, type Uint64 } from "../lib/bytes.ts";
 import type { BoltRecord } from "./bolt-reader.ts";
-import { type NewRecord, recordOf } from "./bolt-writer.ts";
+import { type NewRecord, boltRecord } from "./bolt-writer.ts";
 import {
   encodeFields,
-  Fields,
+  DecodedMessage,
   numberFieldBytes,
-  sizedFieldBytes,
+  lengthDelimitedFieldBytes,
   writeFields,
 } from "./protobuf.ts";
 
@@ -79,7 +79,7 @@ export function decodeRevision(bytes: Uint8Array): number {
 /** Throws MalformedError. */
 export function decodeKeyRecord({ key: name, value: bytes }: BoltRecord): KeyRecord {
   const modRevision = decodeRevision(name);
-  const fields = new Fields(bytes);
+  const fields = new DecodedMessage(bytes);
   const key = fields.string(1) as Key;
   if (name.length > REVISION_BYTES || bytes.length === 0) {
     return { key, value: null, version: 0, createRevision: 0, modRevision, lease: 0 };
@@ -96,11 +96,11 @@ export function decodeKeyRecord({ key: name, value: bytes }: BoltRecord): KeyRec
 
 /** Decodes a record's value that `decodeKeyRecord` has already validated as a put. */
 export function decodePut(bytes: Uint8Array): KeyRecord {
-  const fields = new Fields(bytes);
+  const fields = new DecodedMessage(bytes);
   return putOf(fields, fields.string(1) as Key);
 }
 
-function putOf(fields: Fields, key: Key): KeyRecord {
+function putOf(fields: DecodedMessage, key: Key): KeyRecord {
   return {
     key,
     value: fields.bytes(5),
@@ -115,9 +115,12 @@ function putOf(fields: Fields, key: Key): KeyRecord {
 export function keyRecordOf(change: Version, position: number): NewRecord {
   const { key, createRevision, modRevision, version, lease = 0 } = change;
   const name = revisionString(modRevision, position);
-  if (!isLive(change)) return recordOf(name + TOMBSTONE, encodeFields([[1, key]]));
+  if (!isLive(change)) return boltRecord(name + TOMBSTONE, encodeFields([[1, key]]));
   const valueBytes = change.stored.length;
-  let length = sizedFieldBytes(key.length) + sizedFieldBytes(valueBytes) + numberFieldBytes(lease);
+  let length =
+    lengthDelimitedFieldBytes(key.length) +
+    lengthDelimitedFieldBytes(valueBytes) +
+    numberFieldBytes(lease);
   for (const number of [createRevision, modRevision, version]) length += numberFieldBytes(number);
   return {
     key: name,
@@ -135,13 +138,13 @@ export function keyRecordOf(change: Version, position: number): NewRecord {
 }
 
 /** A record that only advances the revision. It is a tombstone, so etcd does not count a key. */
-export function markerOf(revision: number): NewRecord {
-  return recordOf(revisionString(revision) + TOMBSTONE, new Uint8Array());
+export function revisionMarkerRecord(revision: number): NewRecord {
+  return boltRecord(revisionString(revision) + TOMBSTONE, new Uint8Array());
 }
 
 /** Throws MalformedError. */
 export function decodeLeaseRecord({ key, value }: BoltRecord): LeaseRecord {
-  const fields = new Fields(value);
+  const fields = new DecodedMessage(value);
   const [id, ttl, left] = [fields.uint64(1), fields.number(2), fields.number(3)];
   if (id === 0 || key.toString("latin1") !== uint64String(id) || ttl > TTL_SECONDS_MAX) {
     throw new MalformedError("an invalid lease");
@@ -156,7 +159,7 @@ export function leaseRecordOf({ id, ttlMs }: Lease): NewRecord {
     [1, id],
     [2, ttlSecondsOf(ttlMs)],
   ]);
-  return recordOf(uint64String(id), fields);
+  return boltRecord(uint64String(id), fields);
 }
 
 export function ttlSecondsOf(ttlMs: number): number {

@@ -9,13 +9,13 @@ import { lacksBcrypt } from "../kv/auth/password-hash.ts";
 import type { Key } from "../kv/mvcc/key.ts";
 import type { FrozenFields, FrozenStore, KeysView } from "../kv/snapshot/writer.ts";
 import { BTree, compareKeys } from "../kv/mvcc/tree.ts";
-import { hasOwnOrigin, isLive, type Version } from "../kv/mvcc/version.ts";
-import { bytesOf } from "../lib/bytes.ts";
+import { hasImportedMetadata, isLive, type Version } from "../kv/mvcc/version.ts";
+import { byteStringToBytes } from "../lib/bytes.ts";
 import { authDataOf, authRecordsOf, roleRecordOf, userRecordOf } from "./auth-records.ts";
-import { type NewRecord, type NewRecords, recordOf, writeBolt } from "./bolt-writer.ts";
-import { EXTRAS_BUCKET, extrasRecordsOf } from "./extras.ts";
-import { quoted } from "./limit-violations.ts";
-import { keyRecordOf, leaseRecordOf, markerOf, revisionString } from "./records.ts";
+import { type NewRecord, type NewRecords, boltRecord, writeBolt } from "./bolt-writer.ts";
+import { QUORATE_BUCKET, quorateBucketRecords } from "./quorate-bucket.ts";
+import { quoteName } from "./limit-violations.ts";
+import { keyRecordOf, leaseRecordOf, revisionMarkerRecord, revisionString } from "./records.ts";
 
 /** About a millisecond of work. */
 const PAUSE_STEPS = 512;
@@ -48,7 +48,7 @@ export function* etcdSnapshot(
     ["auth", () => authRecordsOf(auth)],
     ["authUsers", () => mapped(auth.users, userRecordOf)],
     ["authRoles", () => mapped(auth.roles, roleRecordOf)],
-    [EXTRAS_BUCKET, () => extrasRecordsOf(view, fields)],
+    [QUORATE_BUCKET, () => quorateBucketRecords(view, fields)],
     ...EMPTY_BUCKETS.map((name) => [name, () => []] as const),
   ]);
   const hash = createHash("sha256");
@@ -66,7 +66,7 @@ export function* etcdSnapshot(
 /** A warning that lists the users whose passwords etcd cannot verify, or null if there are none. */
 export function passwordWarning({ users }: FrozenFields): string | null {
   const names = users.flatMap((each) => {
-    return each.type === "user" && lacksBcrypt(each.passwordHash) ? [quoted(each.name)] : [];
+    return each.type === "user" && lacksBcrypt(each.passwordHash) ? [quoteName(each.name)] : [];
   });
   if (names.length === 0) return null;
   return (
@@ -95,7 +95,7 @@ function* planOf(view: KeysView): Generator<Uint8Array, Plan> {
     if (++steps % PAUSE_STEPS === 0) yield PAUSE;
     // After a bulk deletion, `prev` does not link to the key's earlier versions.
     hasDeleted ||= !isLive(change);
-    if (!isLive(change) || !hasOwnOrigin(change)) continue;
+    if (!isLive(change) || !hasImportedMetadata(change)) continue;
     const { key, prev, modRevision } = change;
     if (!hasDeleted && (prev === null || !isLive(prev))) continue;
     cuts.set(key, modRevision);
@@ -123,13 +123,13 @@ function* keyRecords(view: KeysView, { bases, cuts }: Plan): NewRecords {
     }
   }
   // etcd continues from the revision of the last record.
-  if (revision < view.revision) yield markerOf(view.revision);
+  if (revision < view.revision) yield revisionMarkerRecord(view.revision);
 }
 
 function metaRecords({ compactRevision }: Plan): NewRecords {
   if (compactRevision === 0) return [];
-  const revision = bytesOf(revisionString(compactRevision));
-  return [recordOf("finishedCompactRev", revision), recordOf("scheduledCompactRev", revision)];
+  const revision = byteStringToBytes(revisionString(compactRevision));
+  return [boltRecord("finishedCompactRev", revision), boltRecord("scheduledCompactRev", revision)];
 }
 
 function* mapped<Item>(items: Iterable<Item>, encode: (item: Item) => NewRecord): NewRecords {

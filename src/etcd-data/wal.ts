@@ -13,7 +13,7 @@
 import { MalformedError, type Uint64 } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import type { ByteSource } from "./bolt-reader.ts";
-import { Fields } from "./protobuf.ts";
+import { DecodedMessage } from "./protobuf.ts";
 
 export type WalRecord =
   | { readonly type: "ids"; readonly memberId: Uint64; readonly clusterId: Uint64 }
@@ -46,12 +46,12 @@ export function* walRecords(files: Iterable<ByteSource>): Generator<WalRecord, v
   let checksum: number | null = null;
   for (const file of files) {
     for (const frame of framesOf(file)) {
-      const record = new Fields(frame);
+      const record = new DecodedMessage(frame);
       const [type, expected, data] = [record.number(1), record.number(2), record.bytes(3)];
       checksum =
         type === RecordType.checksum ? (checksum ?? expected) : crc32c(data, checksum ?? 0);
       if (checksum !== expected) throw new MalformedError("the checksum of a record is wrong");
-      if (type !== RecordType.checksum) yield decodeRecord(type, new Fields(data));
+      if (type !== RecordType.checksum) yield decodeRecord(type, new DecodedMessage(data));
     }
   }
 }
@@ -76,7 +76,7 @@ function* framesOf(file: ByteSource): Generator<Uint8Array, void> {
   }
 }
 
-function decodeRecord(type: number, fields: Fields): WalRecord {
+function decodeRecord(type: number, fields: DecodedMessage): WalRecord {
   switch (type) {
     case RecordType.ids:
       return { type: "ids", memberId: fields.uint64(1), clusterId: fields.uint64(2) };
@@ -99,6 +99,6 @@ function decodeRecord(type: number, fields: Fields): WalRecord {
   }
 }
 
-export function decodeConfState(fields: Fields): ConfState {
+export function decodeConfState(fields: DecodedMessage): ConfState {
   return { voters: fields.allUint64(1).map(BigInt), learners: fields.allUint64(2).map(BigInt) };
 }

@@ -1,6 +1,6 @@
 /** Authenticates and admits calls. Each operation is later authorized against its keys. */
 import type { DescMethod } from "@bufbuild/protobuf";
-import type { Author } from "../kv/auth/users.ts";
+import type { AuthInfo } from "../kv/auth/users.ts";
 import type { AuthRequest } from "../service/auth/credentials.ts";
 import type { Gate } from "../service/gate.ts";
 import { ServiceError } from "../request/errors.ts";
@@ -96,14 +96,14 @@ export class CallAccess {
     const limit = this.#gate.service?.requestLimit ?? null;
     // The handler rejects expired credentials itself, so that the other watches on the stream
     // continue.
-    limit?.take({ author: this.#cachedAuthor(method, request) ?? null, client }, bytes);
+    limit?.take({ author: this.#cachedAuthInfo(method, request) ?? null, client }, bytes);
   }
 
   /**
    * The author of a call's next request. Throws if the credentials expired after the call began.
    */
-  authorOf(method: DescMethod, request: AuthRequest): Author | null {
-    const author = this.#cachedAuthor(method, request);
+  authInfoFor(method: DescMethod, request: AuthRequest): AuthInfo | null {
+    const author = this.#cachedAuthInfo(method, request);
     if (author !== undefined) return author;
     throw new ServiceError("INVALID_TOKEN", "this token has expired or was revoked");
   }
@@ -111,7 +111,7 @@ export class CallAccess {
   /**
    * Null: the caller is anonymous, or the method needs no user. Undefined: the credentials expired.
    */
-  #cachedAuthor(method: DescMethod, request: AuthRequest): Author | null | undefined {
+  #cachedAuthInfo(method: DescMethod, request: AuthRequest): AuthInfo | null | undefined {
     return this.#needsUser(method) ? this.#gate.open().authenticator.known(request) : null;
   }
 

@@ -3,7 +3,7 @@ import type { Backend } from "./backend.ts";
 import { authHandlers } from "./auth.ts";
 import { clusterHandlers } from "./cluster.ts";
 import { electionHandlers } from "./election.ts";
-import { type BoundMethod, served } from "./exchange.ts";
+import { type BoundMethod, bindService } from "./exchange.ts";
 import { healthHandlers } from "./health.ts";
 import { kvHandlers } from "./kv.ts";
 import { leaseHandlers } from "./lease.ts";
@@ -26,14 +26,14 @@ export interface ApiOptions {
 export function etcdApi(backend: Backend, options: ApiOptions): ReadonlyMap<string, BoundMethod> {
   const { progressMs, stableLeaderMs } = options;
   return new Map([
-    ...served(KV, kvHandlers(backend)),
-    ...served(Watch, watchHandlers(backend, progressMs)),
-    ...served(Lease, leaseHandlers(backend)),
-    ...served(Cluster, clusterHandlers(backend, stableLeaderMs)),
-    ...served(Maintenance, maintenanceHandlers(backend)),
-    ...served(Auth, authHandlers(backend)),
-    ...served(Lock, lockHandlers(backend)),
-    ...served(Election, electionHandlers(backend)),
-    ...served(Health, healthHandlers(backend)),
+    ...bindService(KV, kvHandlers(backend)),
+    ...bindService(Watch, watchHandlers(backend, progressMs)),
+    ...bindService(Lease, leaseHandlers(backend)),
+    ...bindService(Cluster, clusterHandlers(backend, stableLeaderMs)),
+    ...bindService(Maintenance, maintenanceHandlers(backend)),
+    ...bindService(Auth, authHandlers(backend)),
+    ...bindService(Lock, lockHandlers(backend)),
+    ...bindService(Election, electionHandlers(backend)),
+    ...bindService(Health, healthHandlers(backend)),
   ]);
 }

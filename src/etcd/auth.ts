@@ -1,8 +1,8 @@
 /** etcd's Auth service. Users, roles and tokens are shared with the HTTP API. */
 import type { AuthChange } from "../kv/auth/change.ts";
 import { BCRYPT_COST_MAX, bcryptCostOf } from "../kv/auth/password-hash.ts";
-import { type Permission, RIGHTS, ROOT } from "../kv/auth/users.ts";
-import { byteName } from "../service/auth/names.ts";
+import { type Permission, PERMISSION_TYPES, ROOT } from "../kv/auth/users.ts";
+import { nameToByteString } from "../service/auth/names.ts";
 import { newToken } from "../service/auth/node-secrets.ts";
 import type { Call } from "../request/call.ts";
 import type { Backend } from "./backend.ts";
@@ -79,23 +79,30 @@ function userHandlers(backend: Backend, change: Change) {
       return listResponse(backend.header(), found, (out, { name }) => out.bytes(2, name));
     },
 
-    userDelete: ({ name }, { call }) => change({ type: "deleteUser", user: byteName(name) }, call),
+    userDelete: ({ name }, { call }) =>
+      change({ type: "deleteUser", user: nameToByteString(name) }, call),
 
     /** As in etcd, setting an empty password locks the user out. */
     async userChangePassword({ name: user, password, hashedPassword }, { call }) {
       if (password === "" && hashedPassword !== "") {
         const passwordHash = bcryptOf(hashedPassword);
-        return change({ type: "setPassword", user: byteName(user), passwordHash }, call);
+        return change({ type: "setPassword", user: nameToByteString(user), passwordHash }, call);
       }
       await backend.service.users.setPassword({ user, password: password || newToken() }, call);
       return { header: backend.header() };
     },
 
     userGrantRole: ({ user, role }, { call }) =>
-      change({ type: "grantRole", user: byteName(user), role: byteName(role) }, call),
+      change(
+        { type: "grantRole", user: nameToByteString(user), role: nameToByteString(role) },
+        call,
+      ),
 
     userRevokeRole: ({ name, role }, { call }) =>
-      change({ type: "revokeRole", user: byteName(name), role: byteName(role) }, call),
+      change(
+        { type: "revokeRole", user: nameToByteString(name), role: nameToByteString(role) },
+        call,
+      ),
   } satisfies Partial<Handlers<typeof Auth>>;
 }
 
@@ -103,7 +110,7 @@ function roleHandlers(backend: Backend, change: Change) {
   return {
     async roleAdd({ name }, { call }) {
       if (name === "") throw etcdError("roleEmpty");
-      return change({ type: "addRole", role: byteName(name) }, call);
+      return change({ type: "addRole", role: nameToByteString(name) }, call);
     },
 
     async roleGet({ role: name }, { call }) {
@@ -119,17 +126,18 @@ function roleHandlers(backend: Backend, change: Change) {
       return listResponse(backend.header(), found, (out, { name }) => out.bytes(2, name));
     },
 
-    roleDelete: ({ role }, { call }) => change({ type: "deleteRole", role: byteName(role) }, call),
+    roleDelete: ({ role }, { call }) =>
+      change({ type: "deleteRole", role: nameToByteString(role) }, call),
 
     async roleGrantPermission({ name, perm }, { call }) {
       if (perm === undefined) throw etcdError("permissionNotGiven");
       const permission = permissionOf(perm);
-      return change({ type: "grantPermission", role: byteName(name), permission }, call);
+      return change({ type: "grantPermission", role: nameToByteString(name), permission }, call);
     },
 
     roleRevokePermission({ role, key, rangeEnd }, { call }) {
       const range = keyRangeOf(key, rangeEnd);
-      return change({ type: "revokePermission", role: byteName(role), range }, call);
+      return change({ type: "revokePermission", role: nameToByteString(role), range }, call);
     },
   } satisfies Partial<Handlers<typeof Auth>>;
 }
@@ -152,7 +160,7 @@ function noPassword(): RpcError {
 export function permissionOf({ permType, key, rangeEnd }: PermissionMessage): Permission {
   const range = keyRangeOf(key, rangeEnd);
   const isEmpty = typeof range.end === "string" && range.end <= range.key;
-  const right = RIGHTS[permType];
+  const right = PERMISSION_TYPES[permType];
   // A protobuf enum field can hold undefined numbers.
   if (key.length === 0 || isEmpty || right === undefined) throw etcdError("invalidAuthManagement");
   return { right, ...range };

@@ -1,6 +1,6 @@
 /** The state that all handlers share: the service, and this node's identity in etcd's terms. */
 import { etcdClusterId, memberIdOf } from "../cluster/node-member-ids.ts";
-import { isAnnounced, peerUrlsOf } from "../raft/change.ts";
+import { isUnstartedMember, peerUrlsOf } from "../raft/change.ts";
 import type { Configuration, Member, NodeId, Profile } from "../raft/types.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
@@ -107,7 +107,7 @@ export class Backend {
     const views = this.#startedService.members.view().members;
     const all = configuration.members.map((member, at) => ({
       ID: memberIdOf(cluster, member),
-      ...(isAnnounced(configuration, member)
+      ...(isUnstartedMember(configuration, member)
         ? { name: "", clientURLs: [] }
         : this.#attributesOf(member, views[at]?.clientUrl ?? null)),
       peerURLs: [...peerUrlsOf(member)],

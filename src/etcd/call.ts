@@ -12,7 +12,7 @@ import { Code, RpcError } from "../grpc/status.ts";
 import { must } from "../lib/assert.ts";
 import type { Millis } from "../lib/clock.ts";
 import { type Call } from "../request/call.ts";
-import { UNCOUNTED_BYTES } from "../request/limits.ts";
+import { UNRESERVED_BYTES_MAX } from "../request/limits.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import {
@@ -26,7 +26,7 @@ import type { CallAccess } from "./access.ts";
 import type { Encoding } from "./encoding.ts";
 import { asRpcError, etcdError } from "./errors.ts";
 import type { Exchange, BoundMethod } from "./exchange.ts";
-import { fieldsMaxFor } from "./field-count.ts";
+import { maxFieldCount } from "./field-count.ts";
 import { InboundQueue, type QueueOwner } from "./inbound-queue.ts";
 import { type MessageFormat, protobufFormat } from "./message-format.ts";
 import { encodeMessage } from "./messages.ts";
@@ -60,7 +60,7 @@ export function rpcMethodsOf(
   methods: ReadonlyMap<string, BoundMethod>,
   { requests, access, maxTxnOps }: CallDeps,
 ): ReadonlyMap<string, RpcMethod> {
-  const format = protobufFormat(fieldsMaxFor(maxTxnOps));
+  const format = protobufFormat(maxFieldCount(maxTxnOps));
   const all = [...methods].map(([path, served]): [string, RpcMethod] => {
     const { method, stats, unary } = served;
     const target = { requests, access, served, format };
@@ -139,7 +139,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     const slackMs = this.#endsAtDeadline ? DEADLINE_SLACK_MS : 0;
     const waitMs = access.waitMs(served.method, (timeoutMs ?? DEFAULT_TIMEOUT_MS) + slackMs);
     const deadline = (this.renewDeadline() + waitMs) as Millis;
-    const author = access.authorOf(served.method, this.#authRequest);
+    const author = access.authInfoFor(served.method, this.#authRequest);
     const { scope } = this;
     return {
       deadline,
@@ -179,7 +179,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     this.#scope = scope;
     scope.timeoutMs = this.#caller.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     const { token = "", authorization = "" } = this.#caller;
-    if (token.length + authorization.length > UNCOUNTED_BYTES) {
+    if (token.length + authorization.length > UNRESERVED_BYTES_MAX) {
       this.#inbound.bufferCredentials(token.length + 2 * authorization.length);
     }
     if (this.#caller.needsLeader) this.#target.access.requireLeader();
@@ -188,7 +188,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
 
   serve(): void {
     const { unary, stream, method } = this.#target.served;
-    if (this.#target.access.isLongLived(method)) this.#supervise();
+    if (this.#target.access.isLongLived(method)) this.#enforceDeadlineAndLeader();
     if (this.#isBidi) this.#keep(0);
     if (unary === null) stream?.(this);
     else
@@ -297,7 +297,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   /**
    * Ends a long-lived call at its deadline, or when it requires a leader and this node has lost it.
    */
-  #supervise(): void {
+  #enforceDeadlineAndLeader(): void {
     const { access } = this.#target;
     this.endAtDeadline();
     if (!this.#caller.needsLeader) return;

@@ -1,12 +1,12 @@
 /** etcd's Cluster service. An added member has no name until it starts. */
-import { addChange, moveChange, namedChange } from "../cluster/member-changes.ts";
-import { distinctNodeId, nodeIdAt } from "../cluster/member-names.ts";
+import { addMemberChange, peerUrlChange, memberChangeByName } from "../cluster/member-changes.ts";
+import { distinctNodeId, nodeIdFromPeerUrl } from "../cluster/member-names.ts";
 import { newMemberId } from "../cluster/node-member-ids.ts";
 import type { Handlers } from "./exchange.ts";
 import { etcdError } from "./errors.ts";
 import { type RpcError } from "../grpc/status.ts";
 import { normalizeOrigin, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
-import { isAnnounced, type MemberChange, peerUrlsOf } from "../raft/change.ts";
+import { isUnstartedMember, type MemberChange, peerUrlsOf } from "../raft/change.ts";
 import { memberOf } from "../raft/membership.ts";
 import { truncatedProfile } from "../raft/profile.ts";
 import { majority } from "../raft/quorum.ts";
@@ -62,7 +62,7 @@ export function clusterHandlers(
       // Removing a member that is down cannot weaken the quorum.
       if (isEarly && (await members.isReachable(member.id))) throw etcdError("unhealthy");
       const ifUnsafe = etcdError(voters.length === 1 ? "notEnoughStarted" : "unhealthy");
-      return change(forMember(member, namedChange("remove", member.id)), call, ifUnsafe);
+      return change(forMember(member, memberChangeByName("remove", member.id)), call, ifUnsafe);
     },
 
     async memberUpdate({ ID, peerURLs }, { call }) {
@@ -71,7 +71,7 @@ export function clusterHandlers(
       const member = memberWith(backend, ID);
       const others = members.filter(({ id }) => id !== member.id);
       checkUrlsUnused(others, peerUrls);
-      const moved = forMember(member, moveChange(member.id, peerUrls[0]), peerUrls);
+      const moved = forMember(member, peerUrlChange(member.id, peerUrls[0]), peerUrls);
       return change(moved, call, etcdError("unhealthy"));
     },
 
@@ -80,8 +80,8 @@ export function clusterHandlers(
       const member = memberWith(backend, ID);
       if (!isLearnerIn(configuration, member)) throw etcdError("notLearner");
       const notReady = etcdError("learnerNotReady");
-      if (isAnnounced(configuration, member)) throw notReady;
-      return change(forMember(member, namedChange("promote", member.id)), call, notReady);
+      if (isUnstartedMember(configuration, member)) throw notReady;
+      return change(forMember(member, memberChangeByName("promote", member.id)), call, notReady);
     },
   };
 }
@@ -117,9 +117,9 @@ function addUnnamedChange(
 ): MemberChange {
   const [peerUrl] = peerUrls;
   const memberId = newMemberId();
-  const wanted = nodeIdAt(peerUrl);
+  const wanted = nodeIdFromPeerUrl(peerUrl);
   const name = memberOf(configuration, wanted) ? distinctNodeId(wanted, memberId) : wanted;
-  const added = addChange({ name, peerUrl, role, incarnation: null });
+  const added = addMemberChange({ name, peerUrl, role, incarnation: null });
   return { ...added, profile: truncatedProfile({ memberId, peerUrls }) };
 }
 

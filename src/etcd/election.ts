@@ -1,16 +1,22 @@
 /** etcd's Election service. */
-import { keyOf } from "../kv/mvcc/key.ts";
+import { keyFromBytes } from "../kv/mvcc/key.ts";
 import type { Operation } from "../kv/commands/operation.ts";
 import { prefixRange } from "../kv/mvcc/query.ts";
 import { must } from "../lib/assert.ts";
 import type { Call } from "../request/call.ts";
-import { removalOf } from "../service/locks/layout.ts";
+import { deleteLockKey } from "../service/locks/layout.ts";
 import { EVENT_KINDS } from "../watch/selection.ts";
 import type { Backend } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
-import { bytesOfKey, clampToSafeInteger, int64Of } from "./messages.ts";
+import { bytesOfKey, clampToSafeInteger, toEtcdLeaseId } from "./messages.ts";
 import { type Election, type LeaderKey, type LeaderRequestSchema } from "./proto/election_pb.ts";
-import { joinQueue, oldestIn, prefixOf, waitForTurn, watchChanges } from "./lock-queue.ts";
+import {
+  joinQueue,
+  firstKeyInQueue,
+  queuePrefix,
+  waitUntilFirstInQueue,
+  watchChanges,
+} from "./lock-queue.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { entryElement, listResponse } from "./encoding.ts";
 
@@ -21,7 +27,7 @@ const notLeader = () => new RpcError(Code.unknown, "election: not leader");
 export function electionHandlers(backend: Backend): Handlers<typeof Election> {
   /** Runs the operation only if the leader key exists with its original create revision. */
   const runIfLeader = async ({ key, rev }: Leader, operation: Operation, call: Call) => {
-    const created = { key: keyOf(key), target: "createRevision" } as const;
+    const created = { key: keyFromBytes(key), target: "createRevision" } as const;
     const compares = [
       { ...created, relation: "!=", number: 0 },
       { ...created, relation: "=", number: clampToSafeInteger(rev) },
@@ -35,12 +41,12 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
     async campaign({ name, lease, value }, context) {
       const place = await joinQueue(backend, { name, lease, value }, context.call);
       const rev = BigInt(place.createRevision);
-      const leader = { name, key: bytesOfKey(place.key), rev, lease: int64Of(place.lease) };
+      const leader = { name, key: bytesOfKey(place.key), rev, lease: toEtcdLeaseId(place.lease) };
       if (Buffer.compare(place.value, value) !== 0) {
         const hasChanged = await runIfLeader(leader, putOf(leader, value), context.call);
         if (!hasChanged) throw notLeader();
       }
-      await waitForTurn(backend, place, context);
+      await waitUntilFirstInQueue(backend, place, context);
       return { header: backend.header(), leader };
     },
 
@@ -51,7 +57,7 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
     },
 
     async leader({ name }, { call }) {
-      const leader = await oldestIn(backend, name, call);
+      const leader = await firstKeyInQueue(backend, name, call);
       if (leader === null) throw noLeader();
       return listResponse(backend.header(), [leader], entryElement);
     },
@@ -63,7 +69,7 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
     /** As in etcd, succeeds even if the client is no longer the leader. */
     async resign({ leader }, { call }) {
       if (leader === undefined) throw noLeaderKey();
-      await runIfLeader(leader, removalOf(keyOf(leader.key)), call);
+      await runIfLeader(leader, deleteLockKey(keyFromBytes(leader.key)), call);
       return { header: backend.header() };
     },
   };
@@ -73,7 +79,7 @@ type Leader = Pick<LeaderKey, "key" | "rev">;
 
 function putOf({ key }: Leader, value: Uint8Array): Operation {
   const lease = { kind: "keep" } as const;
-  return { type: "put", key: keyOf(key), value, lease, returnPrevious: false };
+  return { type: "put", key: keyFromBytes(key), value, lease, returnPrevious: false };
 }
 
 /** Sends the current leader, and then each change of the leader or its value. */
@@ -84,14 +90,18 @@ async function observe(
 ): Promise<void> {
   let changed = Promise.withResolvers<void>();
   watchChanges(backend, exchange, {
-    selection: { ...prefixRange(prefixOf(name)), kinds: new Set(EVENT_KINDS), withPrevious: false },
+    selection: {
+      ...prefixRange(queuePrefix(name)),
+      kinds: new Set(EVENT_KINDS),
+      withPrevious: false,
+    },
     needsLeader: false,
     onChange: () => changed.resolve(),
     onEnd: (error) => exchange.end(error),
   });
   exchange.onClose(() => changed.resolve());
   for (let sentRevision = 0; !exchange.isOver; changed = Promise.withResolvers()) {
-    const leader = await oldestIn(backend, name, exchange.call);
+    const leader = await firstKeyInQueue(backend, name, exchange.call);
     if (leader !== null && leader.modRevision !== sentRevision) {
       sentRevision = leader.modRevision;
       // A slow client skips to the latest value, because queuing every value could exhaust memory.

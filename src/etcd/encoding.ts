@@ -3,8 +3,13 @@
  * response is sent, so they need memory only for references.
  */
 import { ByteWriter, type Uint64 } from "../lib/bytes.ts";
-import { bytesOfStored, type KeyValue, type LiveVersion, type Stored } from "../kv/mvcc/version.ts";
-import { PIECE_BYTES, SMALL_BYTES, WINDOW_BYTES } from "../request/limits.ts";
+import {
+  storedValueBytes,
+  type KeyValue,
+  type LiveVersion,
+  type StoredValue,
+} from "../kv/mvcc/version.ts";
+import { PIECE_BYTES, INLINE_WORK_BYTES, WINDOW_BYTES } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 
 /** A generator that measures a response's lists in slices, and returns the encoded message. */
@@ -14,12 +19,12 @@ export type Encoding = Generator<undefined, Uint8Array | LargeBody, undefined>;
 export interface FieldWriter {
   number(field: number, value: Uint64): void;
   /** A string value has one character per byte. */
-  bytes(field: number, value: Stored): void;
-  message<Item>(field: number, fields: Fields<Item>, item: Item): void;
+  bytes(field: number, value: StoredValue): void;
+  message<Item>(field: number, fields: FieldEncoder<Item>, item: Item): void;
 }
 
 /** Writes the fields of an item, in the order of their numbers. */
-export type Fields<Item> = (out: FieldWriter, item: Item) => void;
+export type FieldEncoder<Item> = (out: FieldWriter, item: Item) => void;
 
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
@@ -37,11 +42,11 @@ class Sizer implements FieldWriter {
     this.size += numberBytes(value);
   }
 
-  bytes(_field: number, { length }: Stored): void {
+  bytes(_field: number, { length }: StoredValue): void {
     if (length > 0) this.size += 1 + varintBytes(length) + length;
   }
 
-  message<Item>(_field: number, fields: Fields<Item>, item: Item): void {
+  message<Item>(_field: number, fields: FieldEncoder<Item>, item: Item): void {
     const before = this.size;
     fields(this, item);
     const length = this.size - before;
@@ -92,14 +97,14 @@ export class MessageWriter implements FieldWriter {
     this.#out.varint64(value);
   }
 
-  bytes(field: number, value: Stored): void {
+  bytes(field: number, value: StoredValue): void {
     if (value.length === 0) return;
     this.#out.u8((field << 3) | LENGTH_DELIMITED);
     if (typeof value === "string") this.#out.sizedString(value);
-    else this.#out.sized(bytesOfStored(value));
+    else this.#out.sized(storedValueBytes(value));
   }
 
-  message<Item>(field: number, fields: Fields<Item>, item: Item): void {
+  message<Item>(field: number, fields: FieldEncoder<Item>, item: Item): void {
     this.#sizer.size = 0;
     fields(this.#sizer, item);
     this.#begin(field, this.#sizer.size);
@@ -114,7 +119,7 @@ export class MessageWriter implements FieldWriter {
   }
 
   /** Writes a repeated field. `element` writes an item with its field number. */
-  *list<Item>(items: readonly Item[], element: Fields<Item>): Generator<undefined, void> {
+  *list<Item>(items: readonly Item[], element: FieldEncoder<Item>): Generator<undefined, void> {
     const sizer = new Sizer();
     let largest = 0;
     let count = 0;
@@ -125,7 +130,8 @@ export class MessageWriter implements FieldWriter {
       if (++count % SLICE_ITEMS === 0) yield;
     }
     const { size } = sizer;
-    if (size > SMALL_BYTES) return this.#add([() => piecesOf(items, element, size)], size, largest);
+    if (size > INLINE_WORK_BYTES)
+      return this.#add([() => piecesOf(items, element, size)], size, largest);
     this.#out.reserve(size);
     for (const item of items) element(this, item);
   }
@@ -146,7 +152,7 @@ export class MessageWriter implements FieldWriter {
 
   finish(): Uint8Array | LargeBody {
     const { length } = this;
-    if (length <= SMALL_BYTES) return this.whole();
+    if (length <= INLINE_WORK_BYTES) return this.whole();
     this.#add([], 0, 0);
     const parts = this.#parts;
     return {
@@ -175,13 +181,13 @@ export class MessageWriter implements FieldWriter {
 
 function* piecesOf<Item>(
   items: readonly Item[],
-  element: Fields<Item>,
+  element: FieldEncoder<Item>,
   length: number,
 ): Generator<Uint8Array, void> {
   let left = length;
   let out: MessageWriter | null = null;
   for (const item of items) {
-    out ??= new MessageWriter(Math.min(left, PIECE_BYTES + SMALL_BYTES));
+    out ??= new MessageWriter(Math.min(left, PIECE_BYTES + INLINE_WORK_BYTES));
     element(out, item);
     if (out.length < Math.min(left, PIECE_BYTES)) continue;
     left -= out.length;
@@ -228,7 +234,7 @@ export function withRevision(revision: number): MessageWriter {
 export function* listResponse<Item>(
   header: Header,
   items: readonly Item[],
-  element: Fields<Item>,
+  element: FieldEncoder<Item>,
 ): Encoding {
   const out = withHeader(header);
   if (items.length > 0) yield* out.list(items, element);

@@ -69,7 +69,7 @@ export interface BoundMethod {
 }
 
 /** Binds a service's methods to their handlers, keyed by gRPC path. */
-export function served<Service extends DescService>(
+export function bindService<Service extends DescService>(
   service: Service,
   handlers: Handlers<Service>,
 ): readonly (readonly [string, BoundMethod])[] {

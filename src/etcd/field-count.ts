@@ -10,7 +10,7 @@ const FIELDS_PER_OPERATION = 20;
 const DEPTH_MAX = 100;
 
 /** Returns the field limit for a value of `--max-txn-ops`. */
-export function fieldsMaxFor(maxTxnOps = 0): number {
+export function maxFieldCount(maxTxnOps = 0): number {
   return Math.max(FIELDS_MAX, FIELDS_PER_OPERATION * maxTxnOps);
 }
 

@@ -5,19 +5,19 @@
 import type { IncomingMessage } from "node:http";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { Traffic } from "../grpc/call.ts";
-import { timeoutOf } from "../grpc/metadata.ts";
+import { parseGrpcTimeout } from "../grpc/metadata.ts";
 import type { RpcCaller } from "../grpc/rpc.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import { Client } from "../net/client.ts";
-import { SMALL_BYTES } from "../request/limits.ts";
+import { INLINE_WORK_BYTES } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
 import type { CallDeps, CallTarget } from "./call.ts";
 import { etcdError } from "./errors.ts";
 import type { BoundMethod } from "./exchange.ts";
-import { fieldsMaxFor } from "./field-count.ts";
+import { maxFieldCount } from "./field-count.ts";
 import { parseRequest } from "./json-requests.ts";
-import { errorBody, jsonBodyOf, JsonTransport } from "./json-transport.ts";
+import { errorBody, largeBodyToJson, JsonTransport } from "./json-transport.ts";
 import type { MessageFormat } from "./message-format.ts";
 import { addMonitoringRoutes, type MonitoringRoutesOptions } from "./monitoring-routes.ts";
 
@@ -111,10 +111,10 @@ const BODY_BYTES_MIN = 8 * MIB;
 /** Adds the gateway's routes. The HTTP server's hooks check each request first. */
 export function addGateway(app: FastifyInstance, options: GatewayOptions): void {
   const bytesMax = options.limitsRequests ? options.messageBytesMax : Number.POSITIVE_INFINITY;
-  const limits = { messageBytesMax: bytesMax, fieldsMax: fieldsMaxFor(options.maxTxnOps) };
+  const limits = { messageBytesMax: bytesMax, fieldsMax: maxFieldCount(options.maxTxnOps) };
   const format: MessageFormat = {
     decode: (schema, bytes) => parseRequest(schema, bytes, limits),
-    convert: jsonBodyOf,
+    convert: largeBodyToJson,
   };
   for (const [service, methods] of Object.entries(GATEWAY_PATHS)) {
     for (const [name, paths] of Object.entries(methods)) {
@@ -146,7 +146,7 @@ function handle(
   const bytesMax = Math.max(BODY_BYTES_MIN, Math.ceil((4 * target.messageBytesMax) / 3) + MIB);
   scope.run(async () => {
     const timeout = headerOf(request, "grpc-timeout");
-    if (timeout !== undefined && timeoutOf(timeout) === null) {
+    if (timeout !== undefined && parseGrpcTimeout(timeout) === null) {
       throw new RpcError(Code.invalidArgument, `invalid grpc-timeout: ${timeout}`);
     }
     call.endAtDeadline();
@@ -169,7 +169,7 @@ function callerOf(request: IncomingMessage): RpcCaller {
     certificate: commonNameOf(socket),
     token: headerOf(request, "grpc-metadata-token"),
     authorization: headers.authorization ?? headerOf(request, "grpc-metadata-authorization"),
-    timeoutMs: timeoutOf(headerOf(request, "grpc-timeout") ?? ""),
+    timeoutMs: parseGrpcTimeout(headerOf(request, "grpc-timeout") ?? ""),
     needsLeader: headerOf(request, "grpc-metadata-hasleader") === "true",
   };
 }
@@ -180,7 +180,9 @@ function headerOf({ headers }: IncomingMessage, name: string): string | undefine
 }
 
 function isSmall({ headers }: IncomingMessage): boolean {
-  return !("transfer-encoding" in headers) && Number(headers["content-length"] ?? 0) <= SMALL_BYTES;
+  return (
+    !("transfer-encoding" in headers) && Number(headers["content-length"] ?? 0) <= INLINE_WORK_BYTES
+  );
 }
 
 function bodyError({ code, message }: Error & { readonly code: string }): RpcError {

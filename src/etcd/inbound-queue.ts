@@ -5,7 +5,7 @@
 import type { CompressedMessage, RpcTransport } from "../grpc/rpc.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { must } from "../lib/assert.ts";
-import { SMALL_BYTES, workBytes } from "../request/limits.ts";
+import { INLINE_WORK_BYTES, workingMemoryBytes } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
 import { etcdError } from "./errors.ts";
 
@@ -81,7 +81,7 @@ export class InboundQueue {
     if (this.#owner.isOver) return;
     const { scope } = this.#owner;
     this.#owner.renewDeadline();
-    const reserved = scope.reserve(workBytes(length));
+    const reserved = scope.reserve(workingMemoryBytes(length));
     scope.onInput(0);
     this.#largeRequest = reserved === null && !this.#awaitsMemory ? "receiving" : "reserving";
     if (reserved === null) return;
@@ -189,12 +189,13 @@ export class InboundQueue {
     if (this.#isStream && scope.response.isFull) {
       return this.#blockUntil(() => scope.response.drained());
     }
-    const isInline = length <= SMALL_BYTES && (!this.#isStream || scope.layer.scheduler.hasTime());
+    const isInline =
+      length <= INLINE_WORK_BYTES && (!this.#isStream || scope.layer.scheduler.hasTime());
     if (isInline && next instanceof Uint8Array) return this.#deliver(next);
     this.#blockUntil(async () => {
       this.#owner.renewDeadline();
       if (!(next instanceof Uint8Array)) return next.decompress(scope, (all) => this.#deliver(all));
-      await scope.reserve(workBytes(length));
+      await scope.reserve(workingMemoryBytes(length));
       await scope.nextSlice("a large request");
       this.#deliver(next);
     });
@@ -218,7 +219,7 @@ export class InboundQueue {
     if (!this.#isStream) return;
     const left = this.#queuedBytes - queued.length - MESSAGE_BYTES;
     this.#queuedBytes = this.#queue.length === 0 ? 0 : Math.max(0, left);
-    if (bytes.length > SMALL_BYTES || bytes !== queued) this.releaseReservation();
+    if (bytes.length > INLINE_WORK_BYTES || bytes !== queued) this.releaseReservation();
     this.#updateBuffered();
   }
 

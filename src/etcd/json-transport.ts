@@ -5,7 +5,7 @@ import type { Traffic } from "../grpc/call.ts";
 import type { RpcCaller, RpcTransport } from "../grpc/rpc.ts";
 import { Code, type RpcError } from "../grpc/status.ts";
 import { abortResponse, onResponseClosed } from "../net/client.ts";
-import { UNCOUNTED_BYTES, WINDOW_BYTES, workBytes } from "../request/limits.ts";
+import { UNRESERVED_BYTES_MAX, WINDOW_BYTES, workingMemoryBytes } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import { type CallTarget, EtcdCall } from "./call.ts";
 import type { BoundMethod } from "./exchange.ts";
@@ -35,11 +35,13 @@ const STATUSES: Readonly<Record<Code, number>> = {
 const BUFFERED_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Converts a large response from protobuf. */
-export function jsonBodyOf(schema: DescMessage, body: LargeBody): LargeBody {
+export function largeBodyToJson(schema: DescMessage, body: LargeBody): LargeBody {
   return {
     length: null,
     memoryBytes:
-      body.memoryBytes + workBytes(Math.min(body.length ?? 0, BUFFERED_BYTES_MAX)) + WINDOW_BYTES,
+      body.memoryBytes +
+      workingMemoryBytes(Math.min(body.length ?? 0, BUFFERED_BYTES_MAX)) +
+      WINDOW_BYTES,
     *pieces() {
       const json = new JsonEncoder(schema, body.length ?? 0);
       for (const piece of body.pieces()) yield json.push(piece as Uint8Array);
@@ -111,7 +113,7 @@ export class JsonTransport implements RpcTransport {
     const sent = () => this.call.sent(bytes.length);
     if (this.#served.unary !== null) return void this.#response.write(bytes, sent);
     this.#inOrder(() => {
-      if (bytes.length <= UNCOUNTED_BYTES) return this.#convert(bytes, sent);
+      if (bytes.length <= UNRESERVED_BYTES_MAX) return this.#convert(bytes, sent);
       this.#isBusy = true;
       scope.run(async () => {
         await scope.nextSlice("a large response");

@@ -1,6 +1,6 @@
 /** etcd's KV service: keys, transactions and compaction. */
 import { TXN_LENGTH_MAX } from "../kv/commands/operation.ts";
-import { type Call, type ReadCall, readCallWith } from "../request/call.ts";
+import { type Call, type ReadCall, toReadCall } from "../request/call.ts";
 import { PIECE_BYTES } from "../request/limits.ts";
 import { must } from "../lib/assert.ts";
 import type { Backend } from "./backend.ts";
@@ -12,7 +12,12 @@ import {
   withHeader,
 } from "./encoding.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
-import { clampToSafeInteger, deleteOf, putOf, queryOf } from "./messages.ts";
+import {
+  clampToSafeInteger,
+  deleteFromRequest,
+  putFromRequest,
+  queryFromRangeRequest,
+} from "./messages.ts";
 import {
   type KV,
   type RangeRequest,
@@ -23,7 +28,7 @@ import {
 import { Code, RpcError } from "../grpc/status.ts";
 import { etcdError } from "./errors.ts";
 import { txnResponse, writeDeleted, writeRange } from "./results.ts";
-import { txnOf } from "./txn.ts";
+import { txnFromRequest } from "./txn.ts";
 
 /** The limit on the keys and values of one response. etcd has only gRPC's limit of 2 GiB. */
 const RANGE_BYTES_MAX = 256 * 1024 * 1024;
@@ -33,13 +38,13 @@ const CHUNK_KEYS = 1_000;
 /** etcd's serializable read is a stale read of this node's state. */
 export function readCallOf(call: Call, isSerializable: boolean): ReadCall {
   const consistency = isSerializable ? "stale" : "linearizable";
-  return readCallWith(call, { consistency, maxStaleMs: null, minRevision: null });
+  return toReadCall(call, { consistency, maxStaleMs: null, minRevision: null });
 }
 
 export function kvHandlers(backend: Backend): Handlers<typeof KV> {
   return {
     async range(request, { call }) {
-      const query = queryOf(request);
+      const query = queryFromRangeRequest(request);
       const readCall = readCallOf(call, request.serializable);
       const listing = await backend.service.reads.query(query, RANGE_BYTES_MAX, readCall);
       const { versions: items, count, more } = listing.found;
@@ -51,7 +56,7 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
       exchange.receive((request) => streamRange(backend, exchange, request)),
 
     async put(request, { call }) {
-      const { key, value, lease, returnPrevious } = putOf(request);
+      const { key, value, lease, returnPrevious } = putFromRequest(request);
       const put = { type: "put", key, value, lease, conditions: [], returnPrevious } as const;
       const { revision, previous } = await backend.service.write(put, call);
       return listResponse(
@@ -62,7 +67,7 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
     },
 
     async deleteRange(request, { call }) {
-      const txn = { compares: [], success: [deleteOf(request)], failure: [] };
+      const txn = { compares: [], success: [deleteFromRequest(request)], failure: [] };
       const done = await backend.service.txn(txn, call);
       const result = must(done.txn?.results[0], "a result for the delete");
       if (result.type !== "delete") throw new Error("not the result of a delete");
@@ -71,7 +76,7 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
     },
 
     async txn(request, { call }) {
-      const command = txnOf(request, backend.settings.maxTxnOps ?? TXN_LENGTH_MAX);
+      const command = txnFromRequest(request, backend.settings.maxTxnOps ?? TXN_LENGTH_MAX);
       const { revision, txn } = await backend.service.txn(command, call);
       return txnResponse(
         backend.header(revision),
@@ -104,7 +109,7 @@ async function streamRange(
   exchange: Exchange<typeof RangeRequestSchema>,
   request: RangeRequest,
 ): Promise<void> {
-  const query = queryOf(request);
+  const query = queryFromRangeRequest(request);
   checkRangeStream(request);
   const call = readCallOf(exchange.call, request.serializable);
   const { reads } = backend.service;

@@ -6,14 +6,14 @@ import { must } from "../lib/assert.ts";
 import type { Call } from "../request/call.ts";
 import type { Backend } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
-import { encodeMessage, int64Of, leaseIdOf } from "./messages.ts";
+import { encodeMessage, toEtcdLeaseId, toStoreLeaseId } from "./messages.ts";
 import {
   type Lease,
   type LeaseKeepAliveRequestSchema,
   LeaseKeepAliveResponseSchema,
 } from "./proto/etcd_pb.ts";
 import { etcdError } from "./errors.ts";
-import { listBytes } from "../request/limits.ts";
+import { listMemoryBytes } from "../request/limits.ts";
 import { type Encoding, type FieldWriter, listResponse, withHeader } from "./encoding.ts";
 
 /** The TTL bounds of etcd's default settings, in seconds. */
@@ -29,16 +29,16 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
     async leaseGrant({ TTL, ID }, { call }) {
       const seconds = Math.max(TTL_MIN, Number(TTL));
       if (seconds > TTL_MAX) throw etcdError("leaseTtlTooLarge");
-      const id = ID === 0n ? randomLeaseId() : leaseIdOf(ID);
+      const id = ID === 0n ? randomLeaseId() : toStoreLeaseId(ID);
       const grant = { type: "grant", id, ttlMs: seconds * 1_000 } as const;
       const done = await backend.service.write(grant, call);
       const lease = must(done.leases?.[0], "a lease that was granted");
       const header = backend.header(done.revision);
-      return { header, ID: int64Of(lease.id), TTL: BigInt(seconds) };
+      return { header, ID: toEtcdLeaseId(lease.id), TTL: BigInt(seconds) };
     },
 
     async leaseRevoke({ ID }, { call }) {
-      const done = await backend.service.write({ type: "revoke", id: leaseIdOf(ID) }, call);
+      const done = await backend.service.write({ type: "revoke", id: toStoreLeaseId(ID) }, call);
       return { header: backend.header(done.revision) };
     },
 
@@ -46,7 +46,7 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
 
     async leaseTimeToLive({ ID, keys }, { call }) {
       const { service } = backend;
-      const id = leaseIdOf(ID);
+      const id = toStoreLeaseId(ID);
       const found = await service.reads.lease(id, null, call);
       const header = backend.header();
       if (found === null) return { header, ID, TTL: -1n };
@@ -85,7 +85,7 @@ async function keysOf(backend: Backend, id: LeaseId, call: Call): Promise<readon
   const keys: Key[] = [];
   for (let after: Key | null = null; ; ) {
     const entries = after === null ? PAGE_KEYS.first : PAGE_KEYS.later;
-    await call.scope?.reserve(listBytes(keys.length + entries));
+    await call.scope?.reserve(listMemoryBytes(keys.length + entries));
     const page = await backend.service.reads.lease(
       id,
       { after, entries, bytes: Number.POSITIVE_INFINITY },
@@ -109,7 +109,7 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
     const { service } = backend;
     const { call, needsLeader } = exchange;
     const stopMonitoring = needsLeader ? service.leaderLoss.whenSilent(() => giveUp()) : undefined;
-    const lease = await service.renew(leaseIdOf(ID), call).finally(stopMonitoring);
+    const lease = await service.renew(toStoreLeaseId(ID), call).finally(stopMonitoring);
     const TTL = lease === null ? 0n : BigInt(Math.floor(lease.ttlMs / 1_000));
     return { header, ID, TTL };
   };

@@ -3,25 +3,25 @@
  * key holds the lock. Keys that etcd clients create directly join the same queue.
  */
 import type { Key } from "../kv/mvcc/key.ts";
-import { keyOf } from "../kv/mvcc/key.ts";
+import { keyFromBytes } from "../kv/mvcc/key.ts";
 import { prefixRange } from "../kv/mvcc/query.ts";
-import { oldestQuery } from "../service/locks/queues.ts";
+import { oldestKeyQuery } from "../service/locks/queues.ts";
 import type { Entry } from "./encoding.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
 import type { Watch } from "../watch/hub.ts";
 import type { Selection } from "../watch/selection.ts";
 import { notifyingSink } from "../watch/notifying-sink.ts";
 import { must } from "../lib/assert.ts";
-import { type Call, callWithin } from "../request/call.ts";
-import { removalOf } from "../service/locks/layout.ts";
+import { type Call, callWithTimeout } from "../request/call.ts";
+import { deleteLockKey } from "../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
 import type { CallContext } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
 import { randomLeaseId } from "./lease.ts";
-import { leaseIdOf } from "./messages.ts";
+import { toStoreLeaseId } from "./messages.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { etcdError } from "./errors.ts";
-import { takeTurn } from "../request/slices.ts";
+import { waitForFirstSlice } from "../request/slices.ts";
 
 /** As in etcd, the TTL of the lease that the server grants if the client supplies none. */
 const TTL_MS = 60_000;
@@ -46,8 +46,8 @@ export async function joinQueue(
   call: Call,
 ): Promise<QueueEntry> {
   const { service } = backend;
-  const id = lease === 0n ? await grant(backend, call) : leaseIdOf(lease);
-  const prefix = prefixOf(name);
+  const id = lease === 0n ? await grant(backend, call) : toStoreLeaseId(lease);
+  const prefix = queuePrefix(name);
   const key = `${prefix}${id.toString(16)}` as Key;
   const isNew = { key, target: "createRevision", relation: "=", number: 0 } as const;
   const put = { key, value, lease: { kind: "lease", id }, returnPrevious: false } as const;
@@ -68,8 +68,8 @@ export async function joinQueue(
     // By then the node may be stopping, or the client's token may have expired.
     const leave = () =>
       service.write(
-        { ...removalOf(key), conditions: [] },
-        { ...callWithin(service.timeouts.requestMs), author, client },
+        { ...deleteLockKey(key), conditions: [] },
+        { ...callWithTimeout(service.timeouts.requestMs), author, client },
       );
     return { ...place, createRevision: done.revision, value, leave };
   }
@@ -79,7 +79,7 @@ export async function joinQueue(
 }
 
 /** Resolves when the key is first in the queue. If the wait fails, the key is removed. */
-export async function waitForTurn(
+export async function waitUntilFirstInQueue(
   backend: Backend,
   place: QueueEntry,
   context: CallContext,
@@ -113,13 +113,13 @@ async function untilOldest(
   const cancel = context.scope.onClose(() =>
     onEnd(new RpcError(Code.canceled, "context canceled")),
   );
-  const stopWaiting = service.locks.queues.whenFirstInQueue(prefixOf(name), key, () =>
+  const stopWaiting = service.locks.queues.whenFirstInQueue(queuePrefix(name), key, () =>
     turn.resolve(),
   );
   let watch: Watch | null = null;
   try {
     for (;;) {
-      const oldest = await oldestIn(backend, name, context.call);
+      const oldest = await firstKeyInQueue(backend, name, context.call);
       if (problem !== null) throw problem as RpcError;
       if (!service.locks.queues.has(key)) throw etcdError("leaseNotFound");
       if (oldest === null || oldest.createRevision >= createRevision) return;
@@ -143,25 +143,25 @@ async function untilOldest(
 }
 
 /** Returns the key of the lock holder or election leader, or null if the queue is empty. */
-export async function oldestIn(
+export async function firstKeyInQueue(
   backend: Backend,
   name: Uint8Array,
   call: Call,
 ): Promise<Entry | null> {
   const { reads, locks, permissions, scheduler } = backend.service;
-  const prefix = prefixOf(name);
+  const prefix = queuePrefix(name);
   const wanted = readCallOf(call, false);
   await reads.waitAndAuthorize(wanted);
-  await takeTurn(scheduler, call);
+  await waitForFirstSlice(scheduler, call);
   permissions.authorize(call, { ...prefixRange(prefix), right: "read" });
   const queue = locks.queues.at(prefix);
   if (queue !== null) return queue.oldest;
-  const { found } = await reads.query(oldestQuery(prefix), Number.POSITIVE_INFINITY, wanted);
+  const { found } = await reads.query(oldestKeyQuery(prefix), Number.POSITIVE_INFINITY, wanted);
   return found.versions[0] ?? null;
 }
 
-export function prefixOf(name: Uint8Array): Key {
-  return `${keyOf(name)}/` as Key;
+export function queuePrefix(name: Uint8Array): Key {
+  return `${keyFromBytes(name)}/` as Key;
 }
 
 async function grant(backend: Backend, call: Call): Promise<LeaseId> {

@@ -1,9 +1,9 @@
 /** Converts between etcd's messages and the service's types. */
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { type Uint64, uint64Of } from "../lib/bytes.ts";
-import { type Key, keyOf } from "../kv/mvcc/key.ts";
+import { type Key, keyFromBytes } from "../kv/mvcc/key.ts";
 import { type LeaseChoice, NO_LEASE, type ValueChoice } from "../kv/commands/operation.ts";
-import { type KeyRange, type Order, type Query, queryOver } from "../kv/mvcc/query.ts";
+import { type KeyRange, type Order, type Query, queryForRange } from "../kv/mvcc/query.ts";
 import {
   type DeleteRangeRequest,
   type PutRequest,
@@ -28,11 +28,11 @@ export function encodeMessage<Of extends DescMessage>(schema: Of, message: Messa
 /**
  * etcd's lease ids are signed and the store's are unsigned, so negative ids map to the upper half.
  */
-export function leaseIdOf(id: bigint): Uint64 {
+export function toStoreLeaseId(id: bigint): Uint64 {
   return uint64Of(BigInt.asUintN(64, id));
 }
 
-export function int64Of(id: Uint64): bigint {
+export function toEtcdLeaseId(id: Uint64): bigint {
   return BigInt.asIntN(64, BigInt(id));
 }
 
@@ -52,19 +52,19 @@ export function bytesOfKey(key: Key): Uint8Array {
 
 /** A `rangeEnd` of one zero byte means all keys from `key` onward. */
 export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
-  if (rangeEnd.length === 0) return { key: keyOf(key) };
+  if (rangeEnd.length === 0) return { key: keyFromBytes(key) };
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
-  return { key: keyOf(key), end: isOpen ? null : keyOf(rangeEnd) };
+  return { key: keyFromBytes(key), end: isOpen ? null : keyFromBytes(rangeEnd) };
 }
 
 /** Throws RpcError for requests that etcd rejects during validation. */
-export function queryOf(request: RangeRequest): Query {
+export function queryFromRangeRequest(request: RangeRequest): Query {
   const { key, rangeEnd, sortOrder, sortTarget, revision } = request;
   if (key.length === 0) throw etcdError("emptyKey");
   const by = TARGETS[sortTarget];
   const isKnown = sortOrder >= SortOrder.NONE && sortOrder <= SortOrder.DESCEND;
   if (by === undefined || !isKnown) throw etcdError("invalidSortOption");
-  const query = queryOver(keyRangeOf(key, rangeEnd));
+  const query = queryForRange(keyRangeOf(key, rangeEnd));
   query.limit = clampToSafeInteger(request.limit);
   query.keysOnly = request.keysOnly;
   query.countOnly = request.countOnly;
@@ -82,15 +82,16 @@ export function queryOf(request: RangeRequest): Query {
 }
 
 /** Throws RpcError. */
-export function putOf(request: PutRequest) {
+export function putFromRequest(request: PutRequest) {
   const { key, value, lease, ignoreValue, ignoreLease, prevKv } = request;
   if (key.length === 0) throw etcdError("emptyKey");
   if (ignoreValue && value.length > 0) throw etcdError("valueProvided");
   if (ignoreLease && lease !== 0n) throw etcdError("leaseProvided");
-  const wanted: LeaseChoice = lease === 0n ? NO_LEASE : { kind: "lease", id: leaseIdOf(lease) };
+  const wanted: LeaseChoice =
+    lease === 0n ? NO_LEASE : { kind: "lease", id: toStoreLeaseId(lease) };
   return {
     type: "put" as const,
-    key: keyOf(key),
+    key: keyFromBytes(key),
     value: (ignoreValue ? "keep" : value) as ValueChoice,
     lease: ignoreLease ? ({ kind: "mustKeep" } as const) : wanted,
     returnPrevious: prevKv,
@@ -98,7 +99,7 @@ export function putOf(request: PutRequest) {
 }
 
 /** Throws RpcError. */
-export function deleteOf({ key, rangeEnd, prevKv }: DeleteRangeRequest) {
+export function deleteFromRequest({ key, rangeEnd, prevKv }: DeleteRangeRequest) {
   if (key.length === 0) throw etcdError("emptyKey");
   return { type: "delete" as const, ...keyRangeOf(key, rangeEnd), returnPrevious: prevKv };
 }

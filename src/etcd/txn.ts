@@ -5,10 +5,16 @@ import {
   numberCompare,
   type Relation,
 } from "../kv/commands/compare.ts";
-import { validateTxn, WRITTEN_TWICE } from "../kv/commands/txn-shape.ts";
-import { getOf, type Operation, type Txn } from "../kv/commands/operation.ts";
+import { validateTxn, DUPLICATE_KEY_MESSAGE } from "../kv/commands/validate-txn.ts";
+import { toGetOperation, type Operation, type Txn } from "../kv/commands/operation.ts";
 import type { KeyRange } from "../kv/mvcc/query.ts";
-import { deleteOf, keyRangeOf, leaseIdOf, putOf, queryOf } from "./messages.ts";
+import {
+  deleteFromRequest,
+  keyRangeOf,
+  toStoreLeaseId,
+  putFromRequest,
+  queryFromRangeRequest,
+} from "./messages.ts";
 import {
   type Compare as CompareMessage,
   Compare_CompareResult as Result,
@@ -40,12 +46,12 @@ const TARGETS: Readonly<Record<number, CompareTarget>> = {
  * Throws RpcError if etcd would reject the transaction. `lengthMax` applies to each list. A nested
  * transaction's limit is reduced by the longest list of its parent.
  */
-export function txnOf(request: TxnRequest, lengthMax: number): Txn {
+export function txnFromRequest(request: TxnRequest, lengthMax: number): Txn {
   checkLength(request, lengthMax);
-  const txn = uncheckedTxnOf(request);
+  const txn = uncheckedTxnFromRequest(request);
   const problem = validateTxn(txn);
   if (problem === null) return txn;
-  throw etcdError(problem === WRITTEN_TWICE ? "duplicateKey" : "tooManyOps");
+  throw etcdError(problem === DUPLICATE_KEY_MESSAGE ? "duplicateKey" : "tooManyOps");
 }
 
 function checkLength({ compare, success, failure: otherwise }: TxnRequest, max: number): void {
@@ -57,7 +63,7 @@ function checkLength({ compare, success, failure: otherwise }: TxnRequest, max: 
 }
 
 /** Converts without checking the size or duplicate keys. Throws RpcError. */
-export function uncheckedTxnOf({ compare, success, failure: otherwise }: TxnRequest): Txn {
+export function uncheckedTxnFromRequest({ compare, success, failure: otherwise }: TxnRequest): Txn {
   return {
     compares: compare.map(compareOf),
     success: success.map(operationOf),
@@ -83,7 +89,7 @@ function compareOf(message: CompareMessage): Compare {
   // Only lease ids can be negative, so every other target is greater than a negative number.
   if (number < 0n && target !== "lease")
     return constantCompare(range, relation !== "=" && relation !== "<");
-  return numberCompare(range, { relation, target, number: leaseIdOf(number) });
+  return numberCompare(range, { relation, target, number: toStoreLeaseId(number) });
 }
 
 /** A comparison with a fixed result that still requires read permission on the keys. */
@@ -94,13 +100,13 @@ function constantCompare(range: KeyRange, holds: boolean): Compare {
 function operationOf({ request }: RequestOp): Operation {
   switch (request.case) {
     case "requestRange":
-      return getOf(queryOf(request.value));
+      return toGetOperation(queryFromRangeRequest(request.value));
     case "requestPut":
-      return putOf(request.value);
+      return putFromRequest(request.value);
     case "requestDeleteRange":
-      return deleteOf(request.value);
+      return deleteFromRequest(request.value);
     case "requestTxn":
-      return { type: "txn", ...uncheckedTxnOf(request.value) };
+      return { type: "txn", ...uncheckedTxnFromRequest(request.value) };
     case undefined:
       throw etcdError("keyNotFound");
   }

@@ -3,7 +3,7 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { BOUND_BYTES_MAX } from "../kv/mvcc/key.ts";
 import { isLive } from "../kv/mvcc/version.ts";
-import { UNCOUNTED_BYTES } from "../request/limits.ts";
+import { UNRESERVED_BYTES_MAX } from "../request/limits.ts";
 import { bytesOfEvent, type Fragment } from "../watch/batch.ts";
 import type { Watch as OpenWatch, WatchOptions, WatchRefusal } from "../watch/hub.ts";
 import { EVENT_KINDS, type EventKind, type WatchEvent } from "../watch/selection.ts";
@@ -339,7 +339,7 @@ class StreamWatch implements WatchSink {
     const header = this.#stream.headerOf(fragment.events.at(-1)?.version.modRevision ?? 0);
     // Concatenated protobuf messages decode as one message with all their fields.
     const only = parts.length === 1 ? parts[0] : undefined;
-    if (only !== undefined && only.length <= UNCOUNTED_BYTES) {
+    if (only !== undefined && only.length <= UNRESERVED_BYTES_MAX) {
       // Copying small events is cheaper than queuing them as a second part.
       return this.#stream.sendEncoded(joined(header, this.#encodedId, only));
     }

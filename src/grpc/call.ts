@@ -2,9 +2,9 @@
 import type { Stream, StreamHandler } from "../http2/stream.ts";
 import { ByteWriter, putU32 } from "../lib/bytes.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
-import { SMALL_BYTES } from "../request/limits.ts";
+import { INLINE_WORK_BYTES } from "../request/limits.ts";
 import { MessageReader, PREFIX_BYTES, type ReaderOptions } from "./message-reader.ts";
-import { GZIP_HEADERS, HEADERS, type Metadata, trailersOnly, trailersOf } from "./metadata.ts";
+import { GZIP_HEADERS, HEADERS, type Metadata, trailersOnly, encodeTrailers } from "./metadata.ts";
 import type { RpcCall, RpcMethod, RpcTransport } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
@@ -80,7 +80,7 @@ export class GrpcCall implements RpcTransport, StreamHandler {
   #readBacklog(call: RpcCall, backlog: Uint8Array): void {
     this.#isReadingBacklog = true;
     while (this.#backlogAt < backlog.length && !this.#reader.isPaused && this.#code === null) {
-      this.#read(backlog.subarray(this.#backlogAt, (this.#backlogAt += SMALL_BYTES)), call);
+      this.#read(backlog.subarray(this.#backlogAt, (this.#backlogAt += INLINE_WORK_BYTES)), call);
     }
     this.#isReadingBacklog = false;
     const isDone = this.#backlogAt >= backlog.length;
@@ -137,7 +137,7 @@ export class GrpcCall implements RpcTransport, StreamHandler {
 
   end(error: RpcError | null): void {
     this.#code = error?.code ?? Code.ok;
-    this.#stream.end(this.#hasHeaders ? trailersOf(error) : trailersOnly(error));
+    this.#stream.end(this.#hasHeaders ? encodeTrailers(error) : trailersOnly(error));
   }
 
   /**

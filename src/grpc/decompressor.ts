@@ -2,7 +2,7 @@
 import { gunzipSync } from "node:zlib";
 import { bufferOf } from "../lib/node-text.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
-import { SMALL_BYTES, workBytes } from "../request/limits.ts";
+import { INLINE_WORK_BYTES, workingMemoryBytes } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
 import type { CompressedMessage } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
@@ -28,7 +28,7 @@ export class Decompressor {
    * sender. Throws RpcError.
    */
   open(message: Uint8Array, client: string): Uint8Array | CompressedMessage {
-    const inlineBytes = Math.min(SMALL_BYTES, FREE_RATIO * message.length, this.#bytesMax);
+    const inlineBytes = Math.min(INLINE_WORK_BYTES, FREE_RATIO * message.length, this.#bytesMax);
     const small = gunzip(message, inlineBytes);
     // Copy the result, which is a view of a larger buffer.
     if (small !== null) return new Uint8Array(small);
@@ -43,7 +43,7 @@ export class Decompressor {
     // The declared size is too small if the message has several gzip members.
     for (const bytesMax of new Set([this.#declaredBytes(message), this.#bytesMax])) {
       const isLimited = bytesMax > FREE_RATIO * message.length;
-      await scope.reserve(workBytes(bytesMax));
+      await scope.reserve(workingMemoryBytes(bytesMax));
       do {
         if (isLimited) await this.#waitForRateLimit(client, scope);
         await scope.nextSlice("a compressed request");

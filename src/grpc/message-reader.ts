@@ -2,7 +2,7 @@
  * Splits a stream's data into messages. Each has the prefix `[uint8 compressed, uint32 length]`.
  */
 import { InputBuffer } from "../lib/input-buffer.ts";
-import { SMALL_BYTES } from "../request/limits.ts";
+import { INLINE_WORK_BYTES } from "../request/limits.ts";
 import type { CompressedMessage, RpcCall } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
@@ -76,13 +76,13 @@ export class MessageReader {
       const text = `grpc: received message larger than max (${sizes})`;
       throw new RpcError(Code.resourceExhausted, text);
     }
-    if (this.#length > SMALL_BYTES) call.expect(this.#length);
+    if (this.#length > INLINE_WORK_BYTES) call.expect(this.#length);
     return at;
   }
 
   #append(part: Uint8Array, call: Receiver): void {
     const partial = (this.#partial ??= new InputBuffer(this.#length, allocate));
-    const isLarge = this.#length > SMALL_BYTES;
+    const isLarge = this.#length > INLINE_WORK_BYTES;
     const isReserved = isLarge && !this.isPaused;
     const mustGrow = partial.length + part.length > partial.capacity;
     if (mustGrow && (isReserved || !isLarge)) partial.preallocate();

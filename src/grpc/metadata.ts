@@ -33,7 +33,7 @@ export interface Metadata extends RpcCaller {
   readonly acceptsGzip: boolean;
 }
 
-export function metadataOf(
+export function parseMetadata(
   { fields }: RequestHead,
   { client, certificate }: Pick<RpcCaller, "client" | "certificate">,
 ): Metadata {
@@ -45,7 +45,7 @@ export function metadataOf(
   let accepted: string | undefined;
   for (const { role, name, value } of fields) {
     if (role !== "regular") continue;
-    if (name === "grpc-timeout") timeoutMs = timeoutOf(value);
+    if (name === "grpc-timeout") timeoutMs = parseGrpcTimeout(value);
     else if (name === "token") token ??= value;
     else if (name === "authorization") authorization ??= value;
     else if (name === "hasleader") needsLeader = value === "true";
@@ -66,13 +66,13 @@ export function metadataOf(
 }
 
 /** The trailers after a message. Null: the status is OK. */
-export function trailersOf(error: RpcError | null): Uint8Array {
+export function encodeTrailers(error: RpcError | null): Uint8Array {
   return error === null ? OK : encodeFields(statusOf(error));
 }
 
 /** The only header block of a response without messages. */
 export function trailersOnly(error: RpcError | null): Uint8Array {
-  return Buffer.concat([HEADERS, trailersOf(error)]);
+  return Buffer.concat([HEADERS, encodeTrailers(error)]);
 }
 
 function statusOf({ code, message }: RpcError): [string, string][] {
@@ -88,7 +88,7 @@ function statusOf({ code, message }: RpcError): [string, string][] {
 }
 
 /** Parses a `grpc-timeout` value into milliseconds. Returns null if it is invalid. */
-export function timeoutOf(text: string): number | null {
+export function parseGrpcTimeout(text: string): number | null {
   if (!TIMEOUT.test(text)) return null;
   const unitMs = MS_OF_UNIT[text.charAt(text.length - 1)] ?? 1;
   return Math.min(Number.parseInt(text, 10) * unitMs, TIMEOUT_MAX_MS);

@@ -59,7 +59,7 @@ export interface CompressedMessage {
 export interface RpcCall {
   /** The time spent blocked by design, such as on a lock. Metrics exclude it from handling time. */
   readonly waitedMs: number;
-  /** Announces a message larger than SMALL_BYTES. May pause the transport until there is memory. */
+  /** Announces a message above INLINE_WORK_BYTES. May pause the transport until there is memory. */
   expect(length: number): void;
   /** Reports the size of the transport's incomplete input that `expect` has not reserved. */
   buffered(bytes: number): void;

@@ -1,12 +1,12 @@
 /** gRPC over HTTP/2 (gRPC's `PROTOCOL-HTTP2.md`): routes each call to its method. */
 import type { Socket } from "node:net";
 import type { Stream } from "../http2/stream.ts";
-import { addressOf, networkOf } from "../lib/node-network.ts";
+import { addressOf, clientSubnet } from "../lib/node-network.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import { printable } from "../lib/text.ts";
 import { type CallOptions, GrpcCall, type Traffic } from "./call.ts";
 import { Decompressor } from "./decompressor.ts";
-import { metadataOf, trailersOnly } from "./metadata.ts";
+import { parseMetadata, trailersOnly } from "./metadata.ts";
 import type { RpcMethod } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
@@ -41,7 +41,7 @@ export class GrpcServer {
   accept(socket: Socket): (stream: Stream) => void {
     const { methods, messageBytesMax, scheduler } = this.#options;
     const { traffic } = this;
-    const client = networkOf(addressOf(socket));
+    const client = clientSubnet(addressOf(socket));
     const peer = { client, certificate: commonNameOf(socket) };
     const identity: CallOptions = { messageBytesMax, scheduler, traffic, decompress: null };
     const gzip: CallOptions = {
@@ -51,7 +51,7 @@ export class GrpcServer {
     return (stream) => {
       const method = methods.get(stream.head.path);
       if (method === undefined) return stream.end(trailersOnly(this.#unknown(stream.head.path)));
-      const metadata = metadataOf(stream.head, peer);
+      const metadata = parseMetadata(stream.head, peer);
       const { encoding } = metadata;
       const call = new GrpcCall(stream, method, encoding === "gzip" ? gzip : identity);
       if (encoding === "identity" || encoding === "gzip") return call.open(metadata);

@@ -1,7 +1,7 @@
 /** Receives request bodies completely or not at all, and within limits. */
 import type { IncomingMessage } from "node:http";
 import { ServiceError } from "../request/errors.ts";
-import { SMALL_BYTES, workBytes } from "../request/limits.ts";
+import { INLINE_WORK_BYTES, workingMemoryBytes } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
 import { type Failure, HttpError, withHeaders } from "./errors.ts";
 
@@ -12,14 +12,14 @@ const TINY_BYTES = 16;
 const PAUSED_BYTES = 64 * 1024;
 
 /** A body, or the reason why it was not received. */
-export type Received = Buffer | Failure;
+export type BodyResult = Buffer | Failure;
 
 /** `limit` overrides the default size limit for this body. */
 export type ReceiveBody = (
   request: IncomingMessage,
   scope: RequestScope,
   limit?: number,
-) => Promise<Received>;
+) => Promise<BodyResult>;
 
 /**
  * Receives bodies of at most `defaultLimit` bytes. A large body waits until memory is reserved,
@@ -42,11 +42,11 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
         scope.onInput(null);
         // After an error, the rest is dropped, so that the client can read the response.
         if (error !== null) request.resume();
-        if (error !== null || length <= SMALL_BYTES) return resolve(error ?? joined(chunks));
+        if (error !== null || length <= INLINE_WORK_BYTES) return resolve(error ?? joined(chunks));
         resolve(reserveAndYield(scope, wanted).then(() => joined(chunks), overloadedError));
       };
       const reserve = () => {
-        wanted = workBytes(declared > 0 ? declared : Math.min(2 * length, limit));
+        wanted = workingMemoryBytes(declared > 0 ? declared : Math.min(2 * length, limit));
         const reserved = scope.reserve(wanted);
         if (reserved === null) return;
         request.pause();
@@ -64,7 +64,7 @@ export function bodyReceiver(defaultLimit: number, onRead: () => void): ReceiveB
         else if (count > TINY_CHUNKS_MAX && length < count * TINY_BYTES) {
           finish(tinyChunksError());
           request.pause();
-        } else if (workBytes(length) > wanted) reserve();
+        } else if (workingMemoryBytes(length) > wanted) reserve();
         else if (wanted === 0 && !scope.buffer(length)) finish(overloadedError());
         if (!isFinished) scope.onInput(chunk.length);
       };
@@ -97,7 +97,7 @@ function joined(chunks: readonly Buffer[]): Buffer {
 function append(chunks: Buffer[], chunk: Buffer): void {
   let joined = chunk;
   for (let last = chunks.at(-1); last !== undefined; last = chunks.at(-1)) {
-    if (last.length > 2 * joined.length || last.length >= SMALL_BYTES) break;
+    if (last.length > 2 * joined.length || last.length >= INLINE_WORK_BYTES) break;
     chunks.pop();
     joined = Buffer.concat([last, joined]);
   }

@@ -2,25 +2,25 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
-import { type Key, KEY_BYTES_MAX, keyOf } from "../kv/mvcc/key.ts";
+import { type Key, KEY_BYTES_MAX, keyFromBytes } from "../kv/mvcc/key.ts";
 import { checkJsonLimits } from "../lib/json-scanner.ts";
 import { InputError, toUtf8 } from "../lib/node-text.ts";
 import { type ErrorCode, ServiceError } from "../request/errors.ts";
 import { HttpError, isFailure } from "./errors.ts";
-import { invalid } from "./request.ts";
+import { invalidParam } from "./request.ts";
 
 const JSON_TYPE = "application/json";
 /** A body of one of these types is stored as the value, byte for byte. */
 const BYTES_TYPES: readonly string[] = ["application/octet-stream", "text/plain"];
 
 /** The properties of a JSON object. */
-export type Fields = Readonly<Record<string, unknown>>;
+export type JsonObject = Readonly<Record<string, unknown>>;
 
 /**
  * Reads a body that must be a JSON object. A body without a content type counts as JSON. If the
  * body is something else, `errorHint` is added to the error.
  */
-export function jsonFields({ headers, body }: FastifyRequest, errorHint?: string): Fields {
+export function jsonFields({ headers, body }: FastifyRequest, errorHint?: string): JsonObject {
   const bytes = bytesIn(body);
   try {
     if (!isOneOf([JSON_TYPE], headers["content-type"])) throw wrongType([JSON_TYPE]);
@@ -54,7 +54,7 @@ export function hasBody({ body }: FastifyRequest): boolean {
 /** Rejects a body on a route that takes none, because conditions in it would be ignored. */
 export function rejectBody(request: FastifyRequest): void {
   if (!hasBody(request)) return;
-  throw invalid("this request takes no body: give its conditions as parameters or headers");
+  throw invalidParam("this request takes no body: give its conditions as parameters or headers");
 }
 
 /** Checks all fields of a body. Throws ServiceError that names the field and what is wrong. */
@@ -67,13 +67,13 @@ export function validateBody<Schema extends z.ZodType>(
   const issue = mostRelevantIssue(result.error.issues);
   if (issue?.code === "unrecognized_keys") {
     const names = issue.keys.map((name) => `"${[...issue.path, name].join(".")}"`).join(", ");
-    throw invalid(`the body has unknown fields: ${names}`);
+    throw invalidParam(`the body has unknown fields: ${names}`);
   }
   const { path = [], message = "" } = issue ?? {};
   const why = message
     .replace(/^Invalid \w+: /, "")
     .replace("received undefined", "but it is missing");
-  const { message: text } = invalid(`"${path.join(".")}" in the body is invalid: ${why}`);
+  const { message: text } = invalidParam(`"${path.join(".")}" in the body is invalid: ${why}`);
   throw new ServiceError(codeOf(path), text);
 }
 
@@ -104,7 +104,7 @@ export function textValue(value: string): Uint8Array {
 }
 
 /** Decodes the text of a value. Throws ServiceError. */
-export function valueFrom(value: string, encoding: Encoding = "utf8"): Uint8Array {
+export function parseValue(value: string, encoding: Encoding = "utf8"): Uint8Array {
   if (encoding === "utf8") return textValue(value);
   const bytes = Buffer.from(value, "base64");
   // `Buffer.from` also accepts invalid base64, such as a text without padding.
@@ -116,14 +116,14 @@ export function valueFrom(value: string, encoding: Encoding = "utf8"): Uint8Arra
 export type Encoding = "utf8" | "base64";
 
 /** Decodes a key. Throws ServiceError if it is not valid. */
-export function keyFrom(text: string, encoding: Encoding = "utf8"): Key {
-  const key = prefixFrom(text, encoding);
+export function parseKey(text: string, encoding: Encoding = "utf8"): Key {
+  const key = parsePrefix(text, encoding);
   if (key.length > 0) return key;
   throw new ServiceError("INVALID_KEY", "a key is empty");
 }
 
 /** Decodes the prefix of keys, which may be empty. Throws ServiceError. */
-export function prefixFrom(text: string, encoding: Encoding = "utf8"): Key {
+export function parsePrefix(text: string, encoding: Encoding = "utf8"): Key {
   // The encoder would silently replace an unpaired surrogate, and so change the key.
   if (!text.isWellFormed()) {
     throw new ServiceError(
@@ -135,7 +135,7 @@ export function prefixFrom(text: string, encoding: Encoding = "utf8"): Key {
   if (bytes.toString(encoding) !== text) {
     throw new ServiceError("INVALID_KEY", "a key is not valid base64");
   }
-  if (bytes.length <= KEY_BYTES_MAX) return keyOf(bytes);
+  if (bytes.length <= KEY_BYTES_MAX) return keyFromBytes(bytes);
   const most = `a key has at most ${KEY_BYTES_MAX} bytes`;
   throw new ServiceError("KEY_TOO_LONG", `${most}, and one has ${bytes.length}`);
 }
@@ -168,10 +168,11 @@ function bytesIn(body: unknown): Buffer {
   return Buffer.isBuffer(body) ? body : Buffer.alloc(0);
 }
 
-function parseObject(body: Buffer): Fields {
+function parseObject(body: Buffer): JsonObject {
   if (body.length === 0) throw new HttpError("INVALID_JSON", "the request body is missing");
   const value = parseJson(utf8Of(body));
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Fields;
+  if (typeof value === "object" && value !== null && !Array.isArray(value))
+    return value as JsonObject;
   throw new HttpError("INVALID_JSON", "the body is not a JSON object");
 }
 

@@ -1,6 +1,6 @@
 /** Adapts an HTTP request to the request layer: receives its body and authenticates its user. */
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { Author } from "../kv/auth/users.ts";
+import type { AuthInfo } from "../kv/auth/users.ts";
 import { must } from "../lib/assert.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 import { abortResponse, Client } from "../net/client.ts";
@@ -16,19 +16,19 @@ import type { Responder } from "./responses.ts";
  * `user`: only the user. `rpc`: the handler starts its own call in the request layer, and returns
  * the scope.
  */
-export type RouteNeed = "service" | "user" | "nothing" | "rpc";
+export type RouteRequirement = "service" | "user" | "nothing" | "rpc";
 
 declare module "fastify" {
   interface FastifyContextConfig {
     /** Defaults to `nothing`. */
-    needs?: RouteNeed;
+    needs?: RouteRequirement;
   }
 }
 
 /** The settings and dependencies shared by all requests to a route. */
 export interface RouteTarget {
   readonly name: string;
-  readonly needs: RouteNeed;
+  readonly needs: RouteRequirement;
   readonly gate: Gate;
   readonly responder: Responder;
   readonly receiveBody: ReceiveBody;
@@ -47,7 +47,7 @@ export class HttpExchange implements RequestHandler {
   readonly client: string;
   readonly isExempt: boolean;
   /** The authenticated user, or null for an anonymous client. */
-  author: Author | null = null;
+  author: AuthInfo | null = null;
   readonly #target: RouteTarget;
   readonly #request: FastifyRequest;
   readonly #reply: FastifyReply;

@@ -38,7 +38,7 @@ export const clientServerLimits: ClientServerLimits = {
 /** How long a read may wait for a change. This is shorter than `socketTimeoutMs`. */
 export const WAIT_MAX_MS = 60_000;
 
-export const PIPELINES = {
+export const PIPELINE_LIMITS = {
   /** In-flight requests per connection. Each response can take several MiB. */
   inFlightMax: 8,
   /** Queued requests per connection, far more than clients normally pipeline. */

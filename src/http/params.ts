@@ -1,6 +1,6 @@
 /** Schemas of parameters and fields, and the parameters that many routes share. */
 import { z } from "zod";
-import { keyOf } from "../kv/mvcc/key.ts";
+import { keyFromBytes } from "../kv/mvcc/key.ts";
 import { uint64Of } from "../lib/bytes.ts";
 import { parseBoolean, parseDuration } from "../lib/parse.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
@@ -37,7 +37,7 @@ export function wholeNumber(bounds?: { readonly min: number; readonly max: numbe
 export function keyText({ bytesMin = 0 } = {}) {
   return z
     .string()
-    .transform((given) => keyOf(Buffer.from(given, "utf8")))
+    .transform((given) => keyFromBytes(Buffer.from(given, "utf8")))
     .refine((key) => key.length >= bytesMin, "it must not be empty")
     .describe(bytesMin > 0 ? "a non-empty string" : "a text");
 }

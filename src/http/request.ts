@@ -6,8 +6,8 @@ import { z } from "zod";
 import { ABSENT, type Condition, EXISTS } from "../kv/commands/compare.ts";
 import { IDEMPOTENCY_KEY_MAX } from "../kv/commands/command.ts";
 import { isIdempotencyKey } from "../kv/commands/validate.ts";
-import type { Author } from "../kv/auth/users.ts";
-import { type Key, keyOf } from "../kv/mvcc/key.ts";
+import type { AuthInfo } from "../kv/auth/users.ts";
+import { type Key, keyFromBytes } from "../kv/mvcc/key.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import type { Call } from "../request/call.ts";
 import type { RequestScope } from "../request/scope.ts";
@@ -49,7 +49,7 @@ export function keyFromPath(path: string, prefix: string): Key {
   if (!path.startsWith(prefix)) throw noRoute();
   const end = path.endsWith("/") && path.length > prefix.length ? path.length - 1 : path.length;
   const text = path.slice(prefix.length, end);
-  const key = PLAIN.test(text) ? (text as Key) : keyOf(unescaped(text));
+  const key = PLAIN.test(text) ? (text as Key) : keyFromBytes(unescaped(text));
   if (key.length === 0)
     throw new ServiceError("INVALID_KEY", "the key is empty: GET /v1/kv lists keys");
   if (key.length > PATH_KEY_BYTES_MAX) {
@@ -74,7 +74,7 @@ function invalidPathKey(why: string): ServiceError {
 }
 
 /** Creates the error for an invalid parameter or field, truncating a long message. */
-export function invalid(text: string): ServiceError {
+export function invalidParam(text: string): ServiceError {
   const isShort = text.length <= ERROR_CHARS_MAX;
   return new ServiceError("INVALID_PARAM", isShort ? text : `${text.slice(0, ERROR_CHARS_MAX)}…`);
 }
@@ -83,15 +83,18 @@ export function invalid(text: string): ServiceError {
  * Reads the parameters of a URL. Refuses unknown and repeated ones, so that a misspelled condition
  * is not ignored. Throws ServiceError INVALID_PARAM.
  */
-export function queryOf<Schema extends z.ZodObject>(url: string, schema: Schema): z.output<Schema> {
+export function parseQuery<Schema extends z.ZodObject>(
+  url: string,
+  schema: Schema,
+): z.output<Schema> {
   const mark = url.indexOf("?");
   const result = schema.safeParse(mark === -1 ? {} : split(url.slice(mark + 1)));
   if (result.success) return result.data;
   const [issue] = result.error.issues;
   if (issue?.code === "unrecognized_keys") {
-    throw invalid(`unknown parameter ${issue.keys.map((name) => `"${name}"`).join(", ")}`);
+    throw invalidParam(`unknown parameter ${issue.keys.map((name) => `"${name}"`).join(", ")}`);
   }
-  throw invalid(`the parameter "${issue?.path.join(".")}" is invalid: ${issue?.message}`);
+  throw invalidParam(`the parameter "${issue?.path.join(".")}" is invalid: ${issue?.message}`);
 }
 
 function split(query: string): Readonly<Record<string, string>> {
@@ -100,7 +103,7 @@ function split(query: string): Readonly<Record<string, string>> {
     if (part === "") continue;
     const equals = part.indexOf("=");
     const name = decode(equals === -1 ? part : part.slice(0, equals));
-    if (given.has(name)) throw invalid(`the parameter "${name}" is given twice`);
+    if (given.has(name)) throw invalidParam(`the parameter "${name}" is given twice`);
     given.set(name, equals === -1 ? "" : decode(part.slice(equals + 1)));
   }
   return Object.fromEntries(given);
@@ -110,7 +113,7 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text.replaceAll("+", " "));
   } catch {
-    throw invalid("the query has an invalid percent-encoding");
+    throw invalidParam("the query has an invalid percent-encoding");
   }
 }
 
@@ -121,7 +124,7 @@ function decode(text: string): string {
 export async function authenticate(
   { authenticator, permissions }: Pick<KvService, "authenticator" | "permissions">,
   { raw, headers }: FastifyRequest,
-): Promise<Author | null> {
+): Promise<AuthInfo | null> {
   if (!authenticator.isEnabled) return null;
   const client = Client.of(raw.socket).address;
   const author = await authenticator.identify({
@@ -142,14 +145,14 @@ interface CallSettings {
 }
 
 /** Builds the call context that service methods take, and sets the scope's deadline. */
-export function callOf(
+export function createCall(
   { method, headers }: FastifyRequest,
   { author, client, scope }: Pick<Call, "author" | "client"> & { readonly scope: RequestScope },
   { timeout, defaultMs, checksKey }: CallSettings,
 ): Call {
   const forward = headers["quorate-forward"];
   if (forward !== undefined && forward !== "never") {
-    throw invalid('Quorate-Forward can only be "never"');
+    throw invalidParam('Quorate-Forward can only be "never"');
   }
   const deadline = (performance.now() + (timeoutOf(headers, timeout) ?? defaultMs)) as Millis;
   scope.deadline = deadline;
@@ -169,10 +172,11 @@ export function callOf(
 function timeoutOf(headers: IncomingHttpHeaders, inQuery: number | undefined): number | undefined {
   const inHeader = headers["quorate-timeout-ms"];
   if (inHeader === undefined) return inQuery;
-  if (inQuery !== undefined) throw invalid("the timeout is given twice, as parameter and header");
+  if (inQuery !== undefined)
+    throw invalidParam("the timeout is given twice, as parameter and header");
   const ms = typeof inHeader === "string" && /^\d{1,5}$/.test(inHeader) ? Number(inHeader) : 0;
   if (ms >= 1 && ms <= TIMEOUT_MAX_MS) return ms;
-  throw invalid(`Quorate-Timeout-Ms must be a whole number from 1 to ${TIMEOUT_MAX_MS}`);
+  throw invalidParam(`Quorate-Timeout-Ms must be a whole number from 1 to ${TIMEOUT_MAX_MS}`);
 }
 
 /** Returns the request's idempotency key, or null if it has none. */
@@ -181,7 +185,7 @@ function idempotencyKeyOf(headers: IncomingHttpHeaders, isChecked: boolean): str
   if (key === undefined) return null;
   if (typeof key === "string" && isIdempotencyKey(key)) return key;
   if (!isChecked) return null;
-  throw invalid(
+  throw invalidParam(
     `Idempotency-Key must be 1 to ${IDEMPOTENCY_KEY_MAX} visible ASCII characters, given once`,
   );
 }
@@ -206,12 +210,12 @@ export function preferredWaitMs({ prefer = "" }: IncomingHttpHeaders): number {
 }
 
 /** The value of `If-Match` or `If-None-Match`: a mod revision, or `*` for any existing key. */
-export type Tag = number | "*" | undefined;
+export type ETagCondition = number | "*" | undefined;
 
 /** Reads both conditions. ETags are mod revisions, which are never used twice. */
-export function tagsOf(headers: IncomingHttpHeaders): {
-  readonly match: Tag;
-  readonly noneMatch: Tag;
+export function parseETagConditions(headers: IncomingHttpHeaders): {
+  readonly match: ETagCondition;
+  readonly noneMatch: ETagCondition;
 } {
   return {
     match: readTag("If-Match", headers["if-match"]),
@@ -220,13 +224,13 @@ export function tagsOf(headers: IncomingHttpHeaders): {
   };
 }
 
-function readTag(name: string, text: string | undefined): Tag {
+function readTag(name: string, text: string | undefined): ETagCondition {
   if (text === undefined || text === "*") return text;
-  if (text.startsWith("W/")) throw invalid(`${name}: weak ETags are not supported`);
+  if (text.startsWith("W/")) throw invalidParam(`${name}: weak ETags are not supported`);
   const [, digits] = /^"([1-9]\d{0,15})"$/.exec(text) ?? [];
   const revision = digits === undefined ? Number.NaN : Number(digits);
   if (Number.isSafeInteger(revision)) return revision;
-  throw invalid(`${name} must be * or one ETag of this server, such as "812", in quotes`);
+  throw invalidParam(`${name} must be * or one ETag of this server, such as "812", in quotes`);
 }
 
 /**
@@ -237,7 +241,7 @@ export function writeConditions(
   headers: IncomingHttpHeaders,
   version: number | undefined,
 ): readonly Condition[] {
-  const { match, noneMatch } = tagsOf(headers);
+  const { match, noneMatch } = parseETagConditions(headers);
   const conditions: Condition[] = [];
   if (match === "*") conditions.push(EXISTS);
   else if (match !== undefined) {

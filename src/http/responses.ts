@@ -1,15 +1,15 @@
 /** Sends responses, with headers about the node and about the key. */
 import type { ServerResponse } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { Done } from "../kv/commands/result.ts";
+import type { SuccessResult } from "../kv/commands/result.ts";
 import type { Metadata } from "../kv/mvcc/version.ts";
 import { NotLeaderError, ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Expiry, ReadResult, WithExpiry } from "../service/reads.ts";
 import { type Failure, type Headers, HttpError, STATUS_CODES } from "./errors.ts";
-import { LargeJson } from "./json-pieces.ts";
+import { LargeJson } from "./incremental-json.ts";
 import { acceptsEvents, pathAndQueryOf, pathOf, urlOf } from "./request.ts";
-import { PIECE_BYTES, SMALL_BYTES, workBytes } from "../request/limits.ts";
+import { PIECE_BYTES, INLINE_WORK_BYTES, workingMemoryBytes } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import type { RequestScope } from "../request/scope.ts";
 import { noMemoryForResult } from "../service/refusals.ts";
@@ -66,7 +66,10 @@ export class Responder {
   send(target: ResponseTarget, response: HttpResponse): Promise<void> | void {
     const { request, reply, scope } = target;
     const { body } = response;
-    if (body instanceof LargeJson || (body instanceof Uint8Array && body.length > SMALL_BYTES)) {
+    if (
+      body instanceof LargeJson ||
+      (body instanceof Uint8Array && body.length > INLINE_WORK_BYTES)
+    ) {
       return this.#sendLarge(target, response, largeBodyOf(request, body));
     }
     if (!scope.buffer(body?.length ?? 0, "response")) throw noMemoryError(request);
@@ -167,7 +170,7 @@ function largeBodyOf(request: FastifyRequest, body: LargeJson | Uint8Array): Lar
     return { length: body.length, memoryBytes: body.length, pieces: () => [body] };
   return {
     length: null,
-    memoryBytes: workBytes(body.bytes),
+    memoryBytes: workingMemoryBytes(body.bytes),
     pieces: () => body.pieces(withLineEnd(request, "") as string),
   };
 }
@@ -292,7 +295,7 @@ export function replayHeaders({ isReplay }: { readonly isReplay?: boolean }): He
 }
 
 /** Returns the headers that describe an applied write. */
-export function writeHeaders(done: WithExpiry<Done>): Headers {
+export function writeHeaders(done: WithExpiry<SuccessResult>): Headers {
   const revision = String(done.revision);
   const headers: Record<string, string> = {
     "quorate-revision": revision,

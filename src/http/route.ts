@@ -11,14 +11,22 @@ import { type Code, HttpError } from "./errors.ts";
 import {
   COMMON_ERRORS,
   AUTH_ERRORS,
-  IDEMPOTENT_WRITE_REQUEST,
-  NODE_REQUEST,
-  REQUEST,
+  IDEMPOTENT_WRITE_HEADERS,
+  NODE_REQUEST_HEADERS,
+  COMMON_REQUEST_HEADERS,
   type Success,
 } from "./openapi/common.ts";
 import type { RequestHeader, ResponseHeader } from "./headers.ts";
 import { commonParams } from "./params.ts";
-import { acceptsEvents, authenticate, callOf, invalid, pathOf, queryOf, urlOf } from "./request.ts";
+import {
+  acceptsEvents,
+  authenticate,
+  createCall,
+  invalidParam,
+  pathOf,
+  parseQuery,
+  urlOf,
+} from "./request.ts";
 import type { HttpResponse, Responder } from "./responses.ts";
 import type { RequestScope } from "../request/scope.ts";
 import { exchangeOf } from "./exchange.ts";
@@ -83,13 +91,13 @@ export interface RouteContext<Query = unknown, Body = unknown> {
 }
 
 /** Returned by a handler that has already sent its response. */
-export const SENT = Symbol("sent");
+export const RESPONSE_SENT = Symbol("sent");
 
 export type Handler<Query = unknown, Body = unknown> = (
   context: RouteContext<Query, Body>,
-) => Promise<HttpResponse | typeof SENT>;
+) => Promise<HttpResponse | typeof RESPONSE_SENT>;
 
-export type Values<Shape extends z.core.$ZodLooseShape> = z.output<
+export type QueryValues<Shape extends z.core.$ZodLooseShape> = z.output<
   z.ZodObject<Shape, z.core.$strict>
 >;
 type BodyOf<Schema> = Schema extends z.ZodType ? z.output<Schema> : undefined;
@@ -108,7 +116,7 @@ interface Declaration<Shape extends z.core.$ZodLooseShape, Schema>
   readonly body?: Schema;
   /** Handles requests that accept `text/event-stream`, by watching the same resource. */
   readonly watch?: Route["watch"];
-  readonly handle: Handler<Values<Shape>, BodyOf<Schema>>;
+  readonly handle: Handler<QueryValues<Shape>, BodyOf<Schema>>;
 }
 
 /** A route that needs the service. See `NodeRoute` for the others. */
@@ -125,7 +133,7 @@ export function route<
   Schema extends z.ZodType | undefined = undefined,
 >(declared: Declaration<Shape, Schema>): Omit<Route, "tag"> {
   const { path, methods = ["get"], query = commonParams } = declared;
-  const headers = methods[0] === "get" ? REQUEST : IDEMPOTENT_WRITE_REQUEST;
+  const headers = methods[0] === "get" ? COMMON_REQUEST_HEADERS : IDEMPOTENT_WRITE_HEADERS;
   const whole = { methods, headers, example: { url: path }, ...declared };
   const errors = [...declared.errors, ...inputErrors(whole), ...AUTH_ERRORS];
   // The cast is safe, because the handler only receives input that these schemas validated.
@@ -209,11 +217,11 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
     const wanted = wantsEvents ? watch : declared;
     if (wanted === undefined || (wantsEvents && request.method !== "GET"))
       throw eventsNotAcceptable();
-    const query = queryOf(url, wanted.query);
+    const query = parseQuery(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
     const timeout = query["timeout"] as number | undefined;
     const defaultMs = declared.timeoutMs ?? service.timeouts.requestMs;
-    const call = callOf(request, exchange, { timeout, defaultMs, checksKey });
+    const call = createCall(request, exchange, { timeout, defaultMs, checksKey });
     service.requestLimit?.take(call, bytesOf(request.body));
     const { body, raw } = bodyOf(request, declared);
     const context = {
@@ -230,7 +238,7 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
       responder,
     };
     const response = await runHandler(wanted.handle, context);
-    if (response !== SENT) return responder.send(context, response);
+    if (response !== RESPONSE_SENT) return responder.send(context, response);
   };
 }
 
@@ -277,7 +285,7 @@ function eventsNotAcceptable(): HttpError {
 /** Rejects ETag conditions on a resource without an ETag, where they would be ignored. */
 function refuseConditions({ headers }: FastifyRequest): void {
   if (headers["if-match"] === undefined && headers["if-none-match"] === undefined) return;
-  throw invalid("If-Match and If-None-Match apply only to requests for a single key");
+  throw invalidParam("If-Match and If-None-Match apply only to requests for a single key");
 }
 
 /** A route that each node handles locally, even before it serves clients. */
@@ -309,7 +317,7 @@ export function nodeRoute(
     summary,
     tag: "the node",
     query: z.strictObject({}),
-    headers: NODE_REQUEST,
+    headers: NODE_REQUEST_HEADERS,
     errors: COMMON_ERRORS,
     example: { url: path },
     ...about,
@@ -324,7 +332,7 @@ export function addNodeRoutes(
   for (const { query, handle, isPublic = false, checkedUrl = String, ...about } of routes) {
     const config = { needs: isPublic ? "nothing" : "user" } as const;
     app.get(patternOf(about), { config }, async (request, reply) => {
-      const response = await handle(request, queryOf(checkedUrl(urlOf(request)), query));
+      const response = await handle(request, parseQuery(checkedUrl(urlOf(request)), query));
       return responder.send({ request, reply, scope: exchangeOf(request).scope }, response);
     });
   }

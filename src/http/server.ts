@@ -21,7 +21,7 @@ import {
   type ClientServerLimits,
   HEADER_BYTES_MAX,
   JSON_BODY_BYTES_MAX,
-  PIPELINES,
+  PIPELINE_LIMITS,
   URL_CHARS_MAX,
 } from "./limits.ts";
 import { pathOf, urlOf } from "./request.ts";
@@ -116,7 +116,7 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
     },
   });
   const admit = countHeaders(app.server, requests, renderError);
-  limitPipelines(app.server, { ...PIPELINES, admit }, requests.scheduler);
+  limitPipelines(app.server, { ...PIPELINE_LIMITS, admit }, requests.scheduler);
   // Node.js would reject unknown `Expect` headers itself, bypassing limits and without a body.
   app.server.on("checkExpectation", (...exchange) => app.server.emit("request", ...exchange));
   const receiveBody = bodyReceiver(

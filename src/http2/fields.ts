@@ -34,7 +34,7 @@ export const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-export function fieldOf(name: string, value: string): Field {
+export function headerField(name: string, value: string): Field {
   const bytes = name.length + value.length + FIELD_OVERHEAD_BYTES;
   return { name, value, role: roleOf(name, value), bytes };
 }
@@ -48,7 +48,7 @@ function roleOf(name: string, value: string): Field["role"] {
 }
 
 /** Returns null for a malformed request, and for CONNECT, which this server does not support. */
-export function requestHeadOf(fields: readonly Field[]): RequestHead | null {
+export function parseRequestHead(fields: readonly Field[]): RequestHead | null {
   let method = "";
   let scheme = "";
   let path = "";
@@ -77,7 +77,7 @@ export function requestHeadOf(fields: readonly Field[]): RequestHead | null {
 }
 
 /** The value of the first field with this name. */
-export function valueOf({ fields }: RequestHead, name: string): string | undefined {
+export function headerValue({ fields }: RequestHead, name: string): string | undefined {
   for (const field of fields) if (field.name === name) return field.value;
   return undefined;
 }

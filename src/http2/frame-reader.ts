@@ -97,7 +97,7 @@ export class FrameReader {
 }
 
 /** The payload of DATA or HEADERS without its padding. Throws ConnectionError. */
-export function unpadded({ flags, payload }: Frame): Uint8Array {
+export function stripPadding({ flags, payload }: Frame): Uint8Array {
   if ((flags & Flag.padded) === 0) return payload;
   const padding = payload[0];
   checkProtocol(padding !== undefined && padding < payload.length, "padding exceeds the frame");

@@ -1,5 +1,5 @@
 /** Batches a connection's outgoing frames into one write. */
-import { bytesOf, putU32 } from "../lib/bytes.ts";
+import { byteStringToBytes, putU32 } from "../lib/bytes.ts";
 import { EMPTY_TABLE } from "./hpack.ts";
 import {
   type ErrorCode,
@@ -120,7 +120,7 @@ export class FrameWriter {
   goAway(lastStreamId: number, code: ErrorCode, reason: string): void {
     this.header(FrameType.goAway, 0, 0);
     this.payload(wordsOf(lastStreamId, code));
-    this.payload(bytesOf(reason));
+    this.payload(byteStringToBytes(reason));
   }
 
   /** Starts a frame without a payload. */

@@ -1,7 +1,7 @@
 /** Joins HEADERS and CONTINUATION frames, and decodes them. */
 import { InputBuffer } from "../lib/input-buffer.ts";
 import type { Field } from "./fields.ts";
-import { type Frame, unpadded } from "./frame-reader.ts";
+import { type Frame, stripPadding } from "./frame-reader.ts";
 import { HpackDecoder } from "./hpack.ts";
 import {
   ConnectionError,
@@ -66,7 +66,7 @@ export class HeaderBlocks {
 }
 
 function fragmentOf(frame: Frame): Uint8Array {
-  const payload = unpadded(frame);
+  const payload = stripPadding(frame);
   if ((frame.flags & Flag.priority) === 0) return payload;
   checkPriority({ ...frame, payload: payload.subarray(0, PRIORITY_BYTES) });
   return payload.subarray(PRIORITY_BYTES);

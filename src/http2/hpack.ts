@@ -1,6 +1,6 @@
 /** Header compression (RFC 7541). */
-import { byteString, bytesOf } from "../lib/bytes.ts";
-import { type Field, fieldOf } from "./fields.ts";
+import { byteString, byteStringToBytes } from "../lib/bytes.ts";
+import { type Field, headerField } from "./fields.ts";
 import { decodeHuffman } from "./huffman.ts";
 import { ConnectionError, ErrorCode, TABLE_BYTES } from "./protocol.ts";
 
@@ -19,7 +19,7 @@ const STATIC: readonly Field[] = `
   .split(/\s+/)
   .map((entry) => {
     const [name = "", value = ""] = entry.split("=");
-    return fieldOf(name, value.replace("_", " "));
+    return headerField(name, value.replace("_", " "));
   });
 
 /** The leading bits identify the type of a field representation (section 6). */
@@ -71,7 +71,7 @@ export class HpackDecoder {
     const isIndexing = (block[this.offset] ?? 0) >= WITH_INDEXING;
     const index = this.integer(block, isIndexing ? 0x3f : 0x0f);
     const name = index === 0 ? this.string(block) : this.at(index).name;
-    const field = fieldOf(name, this.string(block));
+    const field = headerField(name, this.string(block));
     if (isIndexing) {
       this.table.push(field);
       this.tableBytes += field.bytes;
@@ -144,7 +144,7 @@ export function encodeFields(fields: Iterable<readonly [string, string]>): Uint8
       block += String.fromCharCode(INDEXED | index);
     else block += integerOf(index, 0x0f) + (index === 0 ? stringOf(name) : "") + stringOf(value);
   }
-  return bytesOf(block);
+  return byteStringToBytes(block);
 }
 
 function stringOf(text: string): string {

@@ -11,7 +11,7 @@ import {
   UINT31_MAX,
   WINDOW_BYTES,
 } from "./protocol.ts";
-import type { Queued, StreamState } from "./stream.ts";
+import type { QueuedOutput, StreamState } from "./stream.ts";
 
 /** Below this much pending output, small response parts bypass the queue if no stream is queued. */
 const DIRECT_BYTES_MAX = 64 * 1024;
@@ -97,7 +97,7 @@ export class Sender {
     this.waiting.delete(stream);
     this.ready.delete(stream);
     this.starved.delete(stream);
-    for (let part: Queued | null = first; part !== null; part = part.next) {
+    for (let part: QueuedOutput | null = first; part !== null; part = part.next) {
       if (part.kind === "headers" && !stream.isClosed) this.headers(stream, "headers", part.bytes);
       part.onSent?.();
     }
@@ -143,7 +143,7 @@ export class Sender {
     return Math.min(bytesMax, this.window, this.windowOf(stream));
   }
 
-  private enqueue(stream: StreamState, part: Queued): void {
+  private enqueue(stream: StreamState, part: QueuedOutput): void {
     const { last } = stream;
     stream.last = part;
     if (last !== null) return void (last.next = part);

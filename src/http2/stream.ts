@@ -44,16 +44,16 @@ export interface Stream {
 }
 
 /** A part of a response in the queue of its stream. */
-export interface Queued {
+export interface QueuedOutput {
   /** `end` without bytes is an empty DATA frame. */
   readonly kind: "headers" | "data" | "end";
   bytes: Uint8Array;
   readonly onSent: (() => void) | undefined;
-  next: Queued | null;
+  next: QueuedOutput | null;
 }
 
 /** What a stream needs from its connection. */
-export interface StreamLink {
+export interface StreamHost {
   sendHeaders(stream: StreamState, block: Uint8Array): void;
   write(stream: StreamState, bytes: Uint8Array, onSent: (() => void) | undefined): void;
   end(stream: StreamState, block: Uint8Array): void;
@@ -83,14 +83,14 @@ export class StreamState implements Stream {
   receiveWindow = WINDOW_BYTES;
   /** The send window minus SETTINGS_INITIAL_WINDOW_SIZE, which can change. */
   sendCredit = 0;
-  first: Queued | null = null;
-  last: Queued | null = null;
+  first: QueuedOutput | null = null;
+  last: QueuedOutput | null = null;
   /** How long the queue has made no progress. */
   stalledMs = 0;
   private hasEnded = false;
-  private readonly link: StreamLink;
+  private readonly link: StreamHost;
 
-  constructor(id: number, head: RequestHead, link: StreamLink) {
+  constructor(id: number, head: RequestHead, link: StreamHost) {
     this.id = id;
     this.head = head;
     this.contentLength = head.contentLength;

@@ -1,8 +1,8 @@
 /** The streams of a connection: opens them, delivers their requests, and closes them. */
-import { TransientMap } from "../lib/transient.ts";
-import { requestHeadOf } from "./fields.ts";
+import { TransientMap } from "../lib/transient-map.ts";
+import { parseRequestHead } from "./fields.ts";
 import type { FloodGuard } from "./flood-guard.ts";
-import { checkSize, type Frame, unpadded } from "./frame-reader.ts";
+import { checkSize, type Frame, stripPadding } from "./frame-reader.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import type { HeaderBlock } from "./header-blocks.ts";
 import {
@@ -15,7 +15,7 @@ import {
 } from "./protocol.ts";
 import type { ReceiveWindows } from "./receive-windows.ts";
 import { Sender } from "./sender.ts";
-import { type Stream, type StreamLink, StreamState } from "./stream.ts";
+import { type Stream, type StreamHost, StreamState } from "./stream.ts";
 
 /** Frames for a stream that this side has reset may still be in flight, and are not an error. */
 const RECENT_RESETS_MAX = 1_024;
@@ -33,7 +33,7 @@ export interface StreamsOptions {
   readonly onOutput: () => void;
 }
 
-export class Streams implements StreamLink {
+export class Streams implements StreamHost {
   readonly sender: Sender;
   readonly open = new TransientMap<number, StreamState>();
   /** The highest id that the client has used. */
@@ -61,7 +61,7 @@ export class Streams implements StreamLink {
     this.lastId = id;
     if (id > this.idMax) return;
     if (fields === null) return this.fail(id, ErrorCode.enhanceYourCalm);
-    const head = requestHeadOf(fields);
+    const head = parseRequestHead(fields);
     const lacksBody = block.isEndStream && (head?.contentLength ?? 0) > 0;
     if (head === null || lacksBody) return this.fail(id, ErrorCode.protocol);
     if (this.open.size >= this.options.streamsMax) return this.fail(id, ErrorCode.refusedStream);
@@ -76,7 +76,7 @@ export class Streams implements StreamLink {
 
   onData(frame: Frame): void {
     const { streamId: id, payload } = frame;
-    const bytes = unpadded(frame);
+    const bytes = stripPadding(frame);
     const isEnd = (frame.flags & Flag.endStream) !== 0;
     if (bytes.length === 0 && !isEnd) this.options.guard.spend();
     const stream = this.find(id);

@@ -9,7 +9,7 @@
  */
 import { byteCodecs, checked, merged } from "../lib/codec.ts";
 import type { Alarm, AlarmChange, Quota } from "./commands/command-types.ts";
-import { FIXED } from "./rules.ts";
+import { FIXED_RULES } from "./rules.ts";
 
 /**
  * Operators raise `noSpace`, which blocks writes that add data, and `corrupt`, which blocks all
@@ -44,7 +44,7 @@ export function applyAlarmChange(
   const others = alarms.filter(
     (each) => each.kind !== kind || (!isRaisedByNode(kind) && each.member !== member),
   );
-  if (!isOn || others.length >= FIXED.alarmsMax) return others;
+  if (!isOn || others.length >= FIXED_RULES.alarmsMax) return others;
   return [...others, { kind, member, neededBytes, raisedAt: time }];
 }
 
@@ -53,7 +53,7 @@ export function applyAlarmChange(
  * follow etcd's procedure (compact, then disarm), and scripts expect the alarm to still exist.
  */
 export function minAlarmEnd({ raisedAt }: RaisedAlarm, quota: Quota): number {
-  return raisedAt + (quota.keepsHistory ? FIXED.alarmLingerMs : 0);
+  return raisedAt + (quota.keepsHistory ? FIXED_RULES.alarmLingerMs : 0);
 }
 
 /** Filters out the alarms that have expired or cleared at this cluster time. */
@@ -63,7 +63,7 @@ export function activeAlarms(
   time: number,
 ): readonly RaisedAlarm[] {
   return alarms.filter((each) => {
-    if (each.kind === "import") return time < each.raisedAt + FIXED.importLockMs;
+    if (each.kind === "import") return time < each.raisedAt + FIXED_RULES.importLockMs;
     const isShort = quota.isDiskLow || usedBytes + each.neededBytes > quota.bytes;
     const lingers = quota.keepsHistory === true && time < minAlarmEnd(each, quota);
     return each.kind !== "refused" || isShort || lingers;

@@ -6,7 +6,7 @@
  * update is a permutation of the state. So different digests stay different after equal input, and
  * equal digests always differ after one different word.
  */
-import { type ByteReader, type ByteWriter, bytesOf, type Uint64 } from "../lib/bytes.ts";
+import { type ByteReader, type ByteWriter, byteStringToBytes, type Uint64 } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import type { Page } from "./mvcc/range.ts";
 
@@ -33,7 +33,7 @@ export class Digest {
 
   /** As 16 hexadecimal digits. */
   get text(): string {
-    return textOf(this.first, this.second);
+    return formatDigest(this.first, this.second);
   }
 
   copy(): Digest {
@@ -82,7 +82,7 @@ export class Digest {
 }
 
 /** Formats a digest's two words as hexadecimal. */
-export function textOf(first: number, second: number): string {
+export function formatDigest(first: number, second: number): string {
   return hex(first) + hex(second);
 }
 
@@ -102,7 +102,7 @@ export function decodeDigest(source: ByteReader): Digest {
 export function digestOfPage({ items, next }: Page): string {
   const digest = new Digest();
   for (const { key, value, version, createRevision, modRevision, lease } of items) {
-    digest.bytes(bytesOf(key));
+    digest.bytes(byteStringToBytes(key));
     for (const number of [version, createRevision, modRevision]) digest.number(number);
     digest.uint64(lease ?? 0);
     digest.bytes(value);

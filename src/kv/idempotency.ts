@@ -3,7 +3,7 @@
  * part of the replicated state, and entries expire by cluster time.
  */
 import { assert } from "../lib/assert.ts";
-import { ByteReader, bytesOf, byteString, ByteWriter } from "../lib/bytes.ts";
+import { ByteReader, byteStringToBytes, byteString, ByteWriter } from "../lib/bytes.ts";
 import {
   decodeResult,
   encodeResult,
@@ -11,7 +11,7 @@ import {
   type OperationResult,
   type TxnResult,
 } from "./commands/result.ts";
-import { FIXED, type Rules } from "./rules.ts";
+import { FIXED_RULES, type Rules } from "./rules.ts";
 import { BTree } from "./mvcc/tree.ts";
 
 /** Immutable. */
@@ -30,21 +30,21 @@ export interface CachedResponse {
 export type ResponseTree = BTree<number, CachedResponse>;
 
 /** How long a response is kept, unless there are too many. */
-export const RESPONSE_TTL_MS = FIXED.responseTtlMs;
+export const RESPONSE_TTL_MS = FIXED_RULES.responseTtlMs;
 /** The soft limit on entries. Above it, responses older than RESPONSE_MIN_MS are evicted. */
-export const TABLE_SIZE_SOFT = FIXED.responsesSoft;
+export const TABLE_SIZE_SOFT = FIXED_RULES.responsesSoft;
 /** The soft limit in bytes, which holds 200,000 typical responses. */
-export const TABLE_BYTES_SOFT = FIXED.responsesBytesSoft;
+export const TABLE_BYTES_SOFT = FIXED_RULES.responsesBytesSoft;
 /** The minimum retention. If the cache is full of younger responses, new commands are refused. */
-export const RESPONSE_MIN_MS = FIXED.responseMinMs;
+export const RESPONSE_MIN_MS = FIXED_RULES.responseMinMs;
 /** The hard limit, which holds 14,800 typical responses per second for RESPONSE_MIN_MS. */
-export const TABLE_BYTES_MAX = FIXED.responsesBytesMax;
+export const TABLE_BYTES_MAX = FIXED_RULES.responsesBytesMax;
 const USUAL_SHARE = TABLE_BYTES_SOFT / TABLE_BYTES_MAX;
 /**
  * The maximum size of an encoded result. The largest comes from a transaction of 128 increments: 42
  * bytes each (type 1, value 9, metadata 32), plus 55 bytes of framing.
  */
-export const RESPONSE_BYTES_MAX = FIXED.responseBytesMax;
+export const RESPONSE_BYTES_MAX = FIXED_RULES.responseBytesMax;
 
 /** Bounded by bytes, count and cluster time: the oldest response is dropped first. */
 export class IdempotencyTable {
@@ -67,12 +67,12 @@ export class IdempotencyTable {
 
   /** Returns the cached result, `conflict` if another command or user used the key, or null. */
   find(label: string, fingerprint: number, time: number): KvResult | "conflict" | null {
-    const place = this.places.get(keyIn(label));
+    const place = this.places.get(unscopedIdempotencyKey(label));
     const response = place === undefined ? undefined : this.tree.get(place);
     if (response === undefined || response.time + RESPONSE_TTL_MS < time) return null;
     const isSame = response.fingerprint === fingerprint && isSameClient(response.label, label);
     if (!isSame) return "conflict";
-    return { ...decodeResult(new ByteReader(bytesOf(response.result))), isReplay: true };
+    return { ...decodeResult(new ByteReader(byteStringToBytes(response.result))), isReplay: true };
   }
 
   /**
@@ -82,7 +82,7 @@ export class IdempotencyTable {
   makeRoom(time: number, rules: Rules, bytesMax = TABLE_BYTES_MAX): boolean {
     const { responseOverheadBytes: overhead, responseLabelBytesMax } = rules;
     const used = () => this.bytes + this.size * overhead;
-    for (let dropped = 0; dropped < FIXED.responsesDroppedMax; dropped++) {
+    for (let dropped = 0; dropped < FIXED_RULES.responsesDroppedMax; dropped++) {
       const oldest = this.tree.minKey();
       const response = oldest === undefined ? undefined : this.tree.get(oldest);
       if (oldest === undefined || response === undefined) break;
@@ -102,7 +102,7 @@ export class IdempotencyTable {
     const out = new ByteWriter();
     encodeResult(out, withoutValues(result));
     assert(out.length <= RESPONSE_BYTES_MAX, "a response is too large");
-    const before = this.places.get(keyIn(label));
+    const before = this.places.get(unscopedIdempotencyKey(label));
     if (before !== undefined) this.drop(before);
     this.load({ label, ...about, result: byteString(out.finish()) });
   }
@@ -114,7 +114,7 @@ export class IdempotencyTable {
 
   /** Appends a response. Its key must not be in the table. */
   load(response: CachedResponse): void {
-    const key = keyIn(response.label);
+    const key = unscopedIdempotencyKey(response.label);
     assert(!this.places.has(key), "a response is cached once");
     this.places.set(key, this.next);
     this.tree.set(this.next, response);
@@ -126,7 +126,7 @@ export class IdempotencyTable {
     const response = this.tree.get(place);
     if (response === undefined) return;
     this.tree.delete(place);
-    this.places.delete(keyIn(response.label));
+    this.places.delete(unscopedIdempotencyKey(response.label));
     this.bytes -= sizeOf(response);
   }
 }
@@ -136,18 +136,18 @@ function sizeOf({ label, result }: CachedResponse): number {
 }
 
 /** `user` is null for an anonymous client. */
-export function labelOf(key: string, user: string | null): string {
+export function scopedIdempotencyKey(key: string, user: string | null): string {
   return user === null ? key : `${key}\n${user}`;
 }
 
-export function keyIn(label: string): string {
+export function unscopedIdempotencyKey(label: string): string {
   const end = label.indexOf("\n");
   return end === -1 ? label : label.slice(0, end);
 }
 
 /** An anonymous label matches any user, because auth may be switched on or off between retries. */
 function isSameClient(a: string, b: string): boolean {
-  return a === b || a === keyIn(a) || b === keyIn(b);
+  return a === b || a === unscopedIdempotencyKey(a) || b === unscopedIdempotencyKey(b);
 }
 
 /**

@@ -5,7 +5,7 @@
 import { assert, must } from "../lib/assert.ts";
 import { compareUint64 } from "../lib/bytes.ts";
 import { FIRST_KEY, type Key } from "./mvcc/key.ts";
-import { FIXED } from "./rules.ts";
+import { FIXED_RULES } from "./rules.ts";
 import { BTree, compareKeys } from "./mvcc/tree.ts";
 import type { LeaseId, Version } from "./mvcc/version.ts";
 
@@ -23,7 +23,7 @@ export interface Lease {
  * The first id for TTL leases. These ids are safe integers and positive as int64. An id that a
  * client has already chosen is skipped.
  */
-export const TTL_LEASE_ID_MIN = FIXED.ttlLeaseIdMin;
+export const TTL_LEASE_ID_MIN = FIXED_RULES.ttlLeaseIdMin;
 
 /** Leases by id. */
 export type LeaseTree = BTree<LeaseId, Lease>;
@@ -85,7 +85,7 @@ export class Leases {
   }
 
   /** Looks up a lease, even a hidden one. */
-  any(id: LeaseId): Lease | null {
+  findIncludingHidden(id: LeaseId): Lease | null {
     return this.tree.get(id) ?? null;
   }
 

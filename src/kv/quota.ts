@@ -7,21 +7,21 @@
  * of the quota, respectively. With `keepsHistory`, history counts like current data.
  */
 import { hasAlarm, type RaisedAlarm } from "./alarms.ts";
-import { addedByChange } from "./auth/change.ts";
+import { bytesAddedByAuthChange } from "./auth/change.ts";
 import type { Users } from "./auth/users.ts";
-import type { Keys } from "./commands/changes.ts";
+import type { KeysAndLeases } from "./commands/changes.ts";
 import type { Command, Put, Quota } from "./commands/command.ts";
 import type { ClusterIds } from "./format.ts";
-import { addedByImport } from "./commands/import.ts";
+import { bytesAddedByImport } from "./commands/import.ts";
 import type { Keyspace } from "./mvcc/keyspace.ts";
 import type { RevisionTimes } from "./mvcc/revision-times.ts";
 import { NO_LEASE, type Operation } from "./commands/operation.ts";
 import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
-import { FIXED, type Rules, rulesOfFormat } from "./rules.ts";
+import { FIXED_RULES, type Rules, rulesOfFormat } from "./rules.ts";
 import { VERSION_BYTES } from "./mvcc/version.ts";
 
 /** The replicated state that commands change. */
-export interface State extends Keys {
+export interface ReplicatedState extends KeysAndLeases {
   readonly responses: IdempotencyTable;
   readonly users: Users;
   readonly times: RevisionTimes;
@@ -36,7 +36,10 @@ export interface State extends Keys {
 export const NO_QUOTA: Quota = { bytes: Number.MAX_SAFE_INTEGER, isDiskLow: false };
 
 /** Whether a member may still run the first release, which supports neither formats nor quotas. */
-export function mayHaveFirstRelease({ format, quota }: Pick<State, "format" | "quota">): boolean {
+export function mayIncludeFirstRelease({
+  format,
+  quota,
+}: Pick<ReplicatedState, "format" | "quota">): boolean {
   return format === 1 && quota === NO_QUOTA;
 }
 
@@ -45,44 +48,45 @@ export function mayHaveFirstRelease({ format, quota }: Pick<State, "format" | "q
  * it raises the format. A state with a quota or a bump was written by at least that release,
  * because the first release supports neither.
  */
-export function rulesOf(state: State): Rules {
-  const isFirst = mayHaveFirstRelease(state) && state.keyspace.bumpRevision === 0;
+export function rulesOf(state: ReplicatedState): Rules {
+  const isFirst = mayIncludeFirstRelease(state) && state.keyspace.bumpRevision === 0;
   return rulesOfFormat(isFirst ? 1 : Math.max(2, state.format));
 }
 
 /** The usage that counts against the quota: memory, or etcd's file size with `countsLikeEtcd`. */
-export function usedBytes({ keyspace, leases, users, quota, format }: State): number {
+export function usedBytes({ keyspace, leases, users, quota, format }: ReplicatedState): number {
   const historyBytes = quota.keepsHistory ? keyspace.compactableBytes : 0;
   const usersBytes = rulesOfFormat(format).countsUsers ? users.bytes : 0;
-  const memory = keyspace.liveBytes + historyBytes + leases.size * FIXED.leaseBytes + usersBytes;
+  const memory =
+    keyspace.liveBytes + historyBytes + leases.size * FIXED_RULES.leaseBytes + usersBytes;
   if (!quota.countsLikeEtcd) return memory;
   const versions = keyspace.liveKeys + (quota.keepsHistory ? keyspace.compactableVersions : 0);
-  return inEtcdUnits(memory, { versions, leases: leases.size });
+  return etcdEquivalentBytes(memory, { versions, leases: leases.size });
 }
 
 /** Replaces the memory overhead of versions and leases by their overhead in etcd's database. */
-export function inEtcdUnits(
+export function etcdEquivalentBytes(
   memoryBytes: number,
   counts: { readonly versions: number; readonly leases: number },
 ): number {
   return (
     memoryBytes -
-    counts.versions * (FIXED.versionBytes - FIXED.etcdVersionBytes) -
-    counts.leases * (FIXED.leaseBytes - FIXED.etcdLeaseBytes)
+    counts.versions * (FIXED_RULES.versionBytes - FIXED_RULES.etcdVersionBytes) -
+    counts.leases * (FIXED_RULES.leaseBytes - FIXED_RULES.etcdLeaseBytes)
   );
 }
 
 /** Whether the free space exceeds what any single command can add. */
-export function hasAmpleSpace(state: State): boolean {
-  return mayGrow(state) && state.quota.bytes - usedBytes(state) >= FIXED.plentyBytes;
+export function hasAmpleSpace(state: ReplicatedState): boolean {
+  return mayGrow(state) && state.quota.bytes - usedBytes(state) >= FIXED_RULES.plentyBytes;
 }
 
-function mayGrow({ quota, alarms }: State): boolean {
+function mayGrow({ quota, alarms }: ReplicatedState): boolean {
   return !quota.isDiskLow && !hasAlarm(alarms, "noSpace");
 }
 
 /** Whether a command adds no data, or its data fits within the quota. */
-export function hasRoom(state: State, command: Command): boolean {
+export function hasRoom(state: ReplicatedState, command: Command): boolean {
   if (hasAmpleSpace(state)) return true;
   const { quota } = state;
   const added = addedBy(state, command);
@@ -90,41 +94,41 @@ export function hasRoom(state: State, command: Command): boolean {
 }
 
 /** The size limit of the response cache. */
-export function responsesMax(state: State): number {
-  return Math.min(TABLE_BYTES_MAX, spareBytes(state, FIXED.responsesShare));
+export function responseCacheLimit(state: ReplicatedState): number {
+  return Math.min(TABLE_BYTES_MAX, spareBytes(state, FIXED_RULES.responsesShare));
 }
 
 /** The session limit, or null if a new session evicts the oldest one (before format 3). */
-export function sessionsMax(state: State): number | null {
+export function sessionLimit(state: ReplicatedState): number | null {
   if (!rulesOf(state).keepsSessions) return null;
-  const fitting = (state.quota.bytes * FIXED.sessionsShare) / FIXED.tokenBytes;
-  return Math.min(FIXED.sessionsMax, Math.max(FIXED.sessionsMin, fitting));
+  const fitting = (state.quota.bytes * FIXED_RULES.sessionsShare) / FIXED_RULES.tokenBytes;
+  return Math.min(FIXED_RULES.sessionsMax, Math.max(FIXED_RULES.sessionsMin, fitting));
 }
 
-function spareBytes(state: State, leastShare: number): number {
+function spareBytes(state: ReplicatedState, leastShare: number): number {
   const { bytes } = state.quota;
-  return Math.max((bytes - usedBytes(state)) * FIXED.freeShare, bytes * leastShare);
+  return Math.max((bytes - usedBytes(state)) * FIXED_RULES.freeShare, bytes * leastShare);
 }
 
 /** Compacts the oldest history if it exceeds its share of the quota. */
-export function trimHistory(state: State): void {
+export function trimHistory(state: ReplicatedState): void {
   const { keyspace, quota } = state;
-  if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED.keptQuotasMax) return;
-  const most = spareBytes(state, FIXED.historyShare);
+  if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED_RULES.keptQuotasMax) return;
+  const most = spareBytes(state, FIXED_RULES.historyShare);
   if (keyspace.historyBytes <= most) return;
-  const revision = keyspace.revisionLeaving(most * FIXED.trimmedShare);
+  const revision = keyspace.compactionRevisionFor(most * FIXED_RULES.trimmedShare);
   if (revision !== null && revision > keyspace.compactRevision) keyspace.compact(revision);
 }
 
-function addedBy(state: State, command: Command | Operation): number {
+function addedBy(state: ReplicatedState, command: Command | Operation): number {
   const { type } = command;
   if (type === "once" || type === "as") return addedBy(state, command.command);
   if (type === "put") return addedByPut(state.keyspace, command);
   if (type === "auth" && rulesOf(state).countsUsers)
-    return addedByChange(state.users, command.change);
-  if (type === "import") return addedByImport(state, command);
-  if (type === "increment") return VERSION_BYTES + command.key.length + FIXED.counterBytes;
-  if (type !== "txn") return type === "grant" ? FIXED.leaseBytes : 0;
+    return bytesAddedByAuthChange(state.users, command.change);
+  if (type === "import") return bytesAddedByImport(state, command);
+  if (type === "increment") return VERSION_BYTES + command.key.length + FIXED_RULES.counterBytes;
+  if (type !== "txn") return type === "grant" ? FIXED_RULES.leaseBytes : 0;
   // Count the larger branch, because the quota is checked before the compares are evaluated.
   const sums = [command.success, command.failure].map((list) =>
     list.reduce((sum, each) => sum + addedBy(state, each), 0),
@@ -146,8 +150,8 @@ function addedByPut(
   const stored = live?.stored;
   const isAsLong =
     value === "keep" ||
-    (stored?.length === value.length && value.length <= FIXED.renewedValueBytesMax);
+    (stored?.length === value.length && value.length <= FIXED_RULES.renewedValueBytesMax);
   if (staysLeased && isAsLong) return 0;
   const written = value === "keep" ? 0 : VERSION_BYTES + key.length + value.length;
-  return written + (isTtlLease ? FIXED.leaseBytes : 0);
+  return written + (isTtlLease ? FIXED_RULES.leaseBytes : 0);
 }

@@ -4,8 +4,8 @@
  * released format never change, which test/kv/rules.test.ts checks. `apply` never reads node
  * settings: the quota and history retention arrive as commands.
  *
- * To change a rule, move it from `FIXED` to `Rules`. Set the new value in the newest format if that
- * format is unreleased, or else in a new format.
+ * To change a rule, move it from `FIXED_RULES` to `Rules`. Set the new value in the newest format
+ * if that format is unreleased, or else in a new format.
  */
 import { must } from "../lib/assert.ts";
 
@@ -69,7 +69,7 @@ export function rulesOfFormat(format: number): Rules {
 }
 
 /** The rules that are equal in all formats that use them. */
-export const FIXED = {
+export const FIXED_RULES = {
   alarmsMax: 64,
   /** The minimum duration of a `refused` alarm. See alarms.ts. */
   alarmLingerMs: 60_000,

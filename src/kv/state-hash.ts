@@ -1,6 +1,6 @@
 /** A running hash over all commands and their results: states that differ have different hashes. */
 import { ByteWriter } from "../lib/bytes.ts";
-import { Digest, textOf } from "./digest.ts";
+import { Digest, formatDigest } from "./digest.ts";
 import { encodeResult, type KvResult } from "./commands/result.ts";
 
 /** The part of the hash that is stored in a snapshot. */
@@ -10,7 +10,7 @@ export interface HashState {
   readonly hash: Digest;
 }
 
-export interface Applied {
+export interface AppliedCommand {
   readonly command: Uint8Array;
   readonly time: number;
   readonly result: KvResult;
@@ -58,7 +58,7 @@ export class StateHash {
    * versions that the command read. The totals expose a missing or extra key at the very next
    * command.
    */
-  add({ command, time, result, liveKeys, liveBytes }: Applied): void {
+  add({ command, time, result, liveKeys, liveBytes }: AppliedCommand): void {
     const { digest, out } = this;
     digest.number(time);
     digest.bytes(command);
@@ -102,7 +102,7 @@ class Checkpoints {
   get(commands: number): string | null {
     const slot = this.slotOf(commands);
     if (this.commands[slot] !== commands) return null;
-    return textOf(this.words[2 * slot] ?? 0, this.words[2 * slot + 1] ?? 0);
+    return formatDigest(this.words[2 * slot] ?? 0, this.words[2 * slot + 1] ?? 0);
   }
 
   private slotOf(commands: number): number {

@@ -4,15 +4,15 @@ import { MalformedError } from "../lib/bytes.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import { activeAlarms } from "./alarms.ts";
 import { rangeResultOf, type RangeResult, select, type Selection } from "./mvcc/selection.ts";
-import { recordsOf } from "./auth/codec.ts";
+import { authSnapshotRecords } from "./auth/codec.ts";
 import { authorizeCommand } from "./auth/authorize.ts";
-import { type Author, Users } from "./auth/users.ts";
+import { type AuthInfo, Users } from "./auth/users.ts";
 import { applyCommand } from "./commands/apply.ts";
 import { StateHash } from "./state-hash.ts";
 import { type Command, decodeCommand, decodeType, type Quota } from "./commands/command.ts";
 import type { Change } from "./mvcc/deleted-range.ts";
 import { Digest } from "./digest.ts";
-import { withOwnedValues } from "./commands/owned-values.ts";
+import { withCopiedValues } from "./commands/copy-values.ts";
 import type { Key } from "./mvcc/key.ts";
 import { Keyspace, type RevisionProblem } from "./mvcc/keyspace.ts";
 import { Leases } from "./leases.ts";
@@ -32,7 +32,7 @@ import {
   hasRoom,
   NO_QUOTA,
   rulesOf,
-  type State,
+  type ReplicatedState,
   trimHistory,
   usedBytes,
 } from "./quota.ts";
@@ -44,7 +44,7 @@ import type { Txn } from "./commands/operation.ts";
 import { type KeyRange, type PageQuery, type Query, spanOf } from "./mvcc/query.ts";
 import { type Retention, Timeline } from "./mvcc/retention.ts";
 import { RevisionTimes } from "./mvcc/revision-times.ts";
-import { FIXED } from "./rules.ts";
+import { FIXED_RULES } from "./rules.ts";
 import { TxnReader } from "./commands/txn-reader.ts";
 import { type KeyValue, keyValueOf } from "./mvcc/version.ts";
 
@@ -65,7 +65,7 @@ export class KvStore {
   /** Handles exceptions from listeners, and from changes made outside the node's turn. */
   readonly guard: Guard;
   private hash = new StateHash({ commands: 0, hash: new Digest() });
-  private state: State;
+  private state: ReplicatedState;
   private time = 0;
   private readonly timeline = new Timeline();
   private readonly listeners = new Set<(change: StoreChange) => void>();
@@ -180,11 +180,11 @@ export class KvStore {
   }
 
   /** May include an alarm that has expired since the last command: see `activeAlarms`. */
-  get alarms(): State["alarms"] {
+  get alarms(): ReplicatedState["alarms"] {
     return this.state.alarms;
   }
 
-  get clusterIds(): State["clusterIds"] {
+  get clusterIds(): ReplicatedState["clusterIds"] {
     return this.state.clusterIds;
   }
 
@@ -267,7 +267,7 @@ export class KvStore {
   /** Read-only access to the leases. */
   get leases(): Pick<
     Leases,
-    "size" | "get" | "any" | "from" | "keysIn" | "keyFrom" | "spanOf" | "due"
+    "size" | "get" | "findIncludingHidden" | "from" | "keysIn" | "keyFrom" | "spanOf" | "due"
   > {
     return this.state.leases;
   }
@@ -278,7 +278,7 @@ export class KvStore {
   }
 
   /** Runs a read-only transaction in slices. `author` is null for an anonymous client. */
-  *readTxn(txn: Txn, author: Author | null, bytesMax: number): IncrementalRead<KvResult> {
+  *readTxn(txn: Txn, author: AuthInfo | null, bytesMax: number): IncrementalRead<KvResult> {
     const { keyspace, revision } = this;
     const result =
       authorizeCommand(this.state, { type: "txn", ...txn }, author) ??
@@ -327,7 +327,7 @@ export class KvStore {
     const bytesMax = isScarce ? scarceBytesMax : retention.bytesMax;
     const byAge = this.timeline.revisionBefore(now - ageMs) ?? 0;
     const isLarge = this.historyBytes > bytesMax;
-    const bySize = isLarge ? (this.keyspace.revisionLeaving(bytesMax) ?? 0) : 0;
+    const bySize = isLarge ? (this.keyspace.compactionRevisionFor(bytesMax) ?? 0) : 0;
     const revision = Math.max(byAge, bySize);
     return revision > Math.max(this.compactRevision, 1) ? revision : null;
   }
@@ -342,7 +342,8 @@ export class KvStore {
     const { revision, compactRevision, users } = this;
     const authRevision = users.revision;
     this.state.leases.detachPending();
-    if (rulesOf(this.state).keepsSessions) users.tokens.dropExpired(time, FIXED.tokensDroppedMax);
+    if (rulesOf(this.state).keepsSessions)
+      users.tokens.dropExpired(time, FIXED_RULES.tokensDroppedMax);
     trimHistory(this.state);
     if (this.alarms.length > 0) this.state.alarms = activeAlarms(this.alarms, this, time);
     const result = applyCommand(this.state, decode(bytes), time);
@@ -358,7 +359,7 @@ export class KvStore {
     const isBumped = this.compactRevision > revision;
     if (this.revision !== revision) this.notify(isBumped ? "restored" : "applied");
     if (users.revision !== authRevision) this.notify("users");
-    return withOwnedValues(result);
+    return withCopiedValues(result);
   }
 
   /**
@@ -409,7 +410,7 @@ export class KvStore {
       leases: leases.freeze(),
       nextLease: leases.nextId,
       responses: responses.freeze(),
-      users: recordsOf(users),
+      users: authSnapshotRecords(users),
       quota,
       format,
       clusterIds,

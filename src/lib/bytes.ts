@@ -334,7 +334,7 @@ export function byteString(bytes: Uint8Array, start = 0, end = bytes.length): st
 }
 
 /** The bytes of a byte string. */
-export function bytesOf(text: string): Uint8Array {
+export function byteStringToBytes(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
   putString(bytes, 0, text);
   return bytes;
@@ -345,7 +345,7 @@ const scratch = new Uint8Array(4096);
 
 /** Copies a byte string, so that the result shares no memory with `text`. */
 export function copyOfString(text: string): string {
-  if (text.length > scratch.length) return byteString(bytesOf(text));
+  if (text.length > scratch.length) return byteString(byteStringToBytes(text));
   prototype.latin1Write.call(scratch, text, 0, text.length);
   return prototype.latin1Slice.call(scratch, 0, text.length);
 }

@@ -10,7 +10,7 @@ export function addressOf(socket: Socket): string {
 }
 
 /** Returns an IPv4 address unchanged, and the /64 prefix of an IPv6 address. */
-export function networkOf(address: string): string {
+export function clientSubnet(address: string): string {
   // An IPv6 socket shows IPv4 clients as `::ffff:` and their IPv4 address.
   if (!isIPv6(address) || address.includes(".")) return address;
   const [head = "", tail] = address.split("::");

@@ -2,7 +2,7 @@
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { addressOf, networkOf } from "../lib/node-network.ts";
+import { addressOf, clientSubnet } from "../lib/node-network.ts";
 import type { RequestGuard } from "../lib/scheduler.ts";
 
 const clients = new WeakMap<Socket, Client>();
@@ -27,7 +27,7 @@ export class Client {
 
   /** The IPv4 address or IPv6 network. Per-client limits use it as their key. */
   get address(): string {
-    this.#address ??= networkOf(addressOf(this.#socket));
+    this.#address ??= clientSubnet(addressOf(this.#socket));
     return this.#address;
   }
 

@@ -13,7 +13,7 @@ export interface ConnectionLimit {
 const REFUSED_MS = 1_000;
 
 /** How many refused connections may be open. Further ones are closed without a response. */
-export function refusedMax(connectionsMax: number): number {
+export function maxRefusedConnections(connectionsMax: number): number {
   return 8 + Math.ceil(connectionsMax / 16);
 }
 
@@ -43,7 +43,7 @@ export function clientLimit(max: number, refusal: (why: string) => string): Conn
         socket.once("close", () => shares.release(address));
         return true;
       }
-      if (expects === "tls" || refused >= refusedMax(max)) socket.destroy();
+      if (expects === "tls" || refused >= maxRefusedConnections(max)) socket.destroy();
       else refuse(socket);
       return false;
     },

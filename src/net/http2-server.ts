@@ -1,7 +1,7 @@
 /** Serves HTTP/2 connections, and routes each request: to gRPC, or to the HTTP API. */
 import type { Socket } from "node:net";
 import { Connection, type Http2Limits } from "../http2/connection.ts";
-import { type RequestHead, valueOf } from "../http2/fields.ts";
+import { type RequestHead, headerValue } from "../http2/fields.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
 import { addressOf } from "../lib/node-network.ts";
@@ -9,7 +9,7 @@ import { tlsConnectionOf } from "../lib/node-tls.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { guardConnection } from "./client.ts";
 import { Sessions, type SessionsOptions } from "./http2-sessions.ts";
-import { socketOf } from "./stream-socket.ts";
+import { socketForStream } from "./stream-socket.ts";
 
 export interface Http2Options extends Pick<SessionsOptions, "report" | "overdraftBytes"> {
   /** Returns the handler for a connection's gRPC streams. */
@@ -131,7 +131,9 @@ export class Http2Server {
       if (isGrpc(stream.head)) return serveGrpc(stream);
       if (nonGrpcCount >= NON_GRPC_STREAMS_MAX) return stream.reset(ErrorCode.refusedStream);
       nonGrpcCount += 1;
-      serveHttp1(socketOf(stream, socket, scheduler).once("close", () => (nonGrpcCount -= 1)));
+      serveHttp1(
+        socketForStream(stream, socket, scheduler).once("close", () => (nonGrpcCount -= 1)),
+      );
     });
   }
 
@@ -147,7 +149,7 @@ function refusalOf(socket: Socket): string | null {
 
 /** Excludes gRPC-Web, a different protocol whose content type has the same prefix. */
 function isGrpc(head: RequestHead): boolean {
-  const type = valueOf(head, "content-type") ?? "";
+  const type = headerValue(head, "content-type") ?? "";
   if (head.method !== "POST") return false;
   return type === "application/grpc" || /^application\/grpc($|[+;])/i.test(type);
 }

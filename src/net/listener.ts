@@ -11,7 +11,7 @@ import { guardConnection } from "./client.ts";
 import type { ConnectionLimit } from "./connection-limits.ts";
 import { type Http2Options, Http2Server } from "./http2-server.ts";
 import { startTimeouts } from "./node-internals.ts";
-import { handshaker, registerPlaintext, type TlsOptions } from "./tls.ts";
+import { createTlsAcceptor, registerPlaintext, type TlsOptions } from "./tls.ts";
 
 export interface ListenerOptions {
   /** Serves HTTP/1, and must not listen itself. Closing it closes the listener. */
@@ -119,7 +119,7 @@ export class Listener {
     const { firstByteTimeoutMs } = this.#options;
     // Prefer h2: a proxy that offers both protocols may forward gRPC, which needs HTTP/2.
     const protocols = this.#http2 === null ? ["http/1.1"] : ["h2", "http/1.1"];
-    const start = handshaker(tls, protocols, (socket, tcp) => {
+    const start = createTlsAcceptor(tls, protocols, (socket, tcp) => {
       socket.on("error", () => socket.destroy());
       if (socket.alpnProtocol === "h2") this.#handOff(socket, tcp, this.#http2);
       else this.#guarded(tcp, () => this.#detect(socket, tcp));

@@ -5,7 +5,7 @@
  */
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
-import { CONNECTION_FIELDS, valueOf } from "../http2/fields.ts";
+import { CONNECTION_FIELDS, headerValue } from "../http2/fields.ts";
 import { encodeFields } from "../http2/hpack.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
@@ -25,7 +25,11 @@ type SocketScheduler = Pick<Scheduler, "defer" | "guard">;
 type Done = (error?: Error | null) => void;
 
 /** `carrier` is the stream's real connection. The result inherits its address and certificate. */
-export function socketOf(stream: Stream, carrier: Socket, scheduler: SocketScheduler): Socket {
+export function socketForStream(
+  stream: Stream,
+  carrier: Socket,
+  scheduler: SocketScheduler,
+): Socket {
   const socket = new StreamSocket(stream, carrier.remoteAddress, scheduler) as Duplex as Socket;
   const tls = tlsConnectionOf(carrier);
   if (tls !== null) registerTlsConnection(socket, tls);
@@ -70,7 +74,7 @@ class StreamSocket extends Duplex {
         if (!this.#hasEnded) scheduler.defer("a cancelled request", () => this.destroy());
       },
     };
-    if (valueOf(stream.head, "expect") === "100-continue") stream.sendHeaders(CONTINUE);
+    if (headerValue(stream.head, "expect") === "100-continue") stream.sendHeaders(CONTINUE);
     this.push(this.#requestHead(), "latin1");
     this.once("finish", () => this.destroy());
   }
@@ -127,7 +131,7 @@ class StreamSocket extends Duplex {
   #requestHead(): string {
     const { head } = this.#stream;
     const lines = [`${head.method} ${head.path} HTTP/1.0`];
-    const host = head.authority ?? valueOf(head, "host");
+    const host = head.authority ?? headerValue(head, "host");
     if (host !== undefined) lines.push(`host: ${host}`);
     for (const { name, value } of head.fields) {
       if (!name.startsWith(":") && !OMITTED.has(name)) lines.push(`${name}: ${value}`);

@@ -40,7 +40,7 @@ export interface TlsOptions {
  * preference. `onSecure` is also called for rejected clients, so that the server can send them the
  * reason from `tlsConnectionOf`.
  */
-export function handshaker(
+export function createTlsAcceptor(
   options: TlsOptions,
   protocols: readonly string[],
   onSecure: (socket: TLSSocket, tcp: Socket) => void,

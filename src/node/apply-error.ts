@@ -3,7 +3,7 @@ import { AssertionError } from "../lib/assert.ts";
 import { NewerFormatError } from "../lib/bytes.ts";
 import type { Entry } from "../raft/entry.ts";
 import type { Position } from "../raft/types.ts";
-import type { StateMachine } from "./ports.ts";
+import type { StateMachine } from "./interfaces.ts";
 
 /** Applying is deterministic, so every node is likely to fail on this entry at every start. */
 export class ApplyError extends AssertionError {

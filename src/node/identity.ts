@@ -6,7 +6,13 @@
  * before it accepts that peer's first message, and from then on rejects messages with the same node
  * name but a different incarnation.
  */
-import { byteString, bytesOf, bytesOfHex, hexOf, NewerFormatError } from "../lib/bytes.ts";
+import {
+  byteString,
+  byteStringToBytes,
+  bytesOfHex,
+  hexOf,
+  NewerFormatError,
+} from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import type { Random } from "../lib/random.ts";
 import { majority } from "../raft/quorum.ts";
@@ -90,7 +96,7 @@ export function writeIdentity(disk: Disk, identity: NodeIdentity, done: () => vo
  * Records that the node has joined the cluster, and calls `done` when that is durable. From then on
  * the node refuses to start without its log, so the log must already exist.
  */
-export function join(disk: Disk, identity: NodeIdentity, done: () => void): void {
+export function markJoined(disk: Disk, identity: NodeIdentity, done: () => void): void {
   if (identity.joined) return done();
   writeIdentity(disk, { ...identity, joined: true }, done);
 }
@@ -124,7 +130,7 @@ export function mayStart(
 const RANDOM_PART = 2 ** 20;
 
 /** Returns a start number for the process start that created this log segment. */
-export function startNumber(segment: number, random: Random): number {
+export function newStartNumber(segment: number, random: Random): number {
   return segment * RANDOM_PART + random.below(RANDOM_PART);
 }
 
@@ -142,7 +148,7 @@ interface PeerIdentity {
   readonly incarnation: string;
   /** As in NodeIdentity. */
   readonly since: number | null;
-  /** Identifies the peer's current process start. See `startNumber`. */
+  /** Identifies the peer's current process start. See `newStartNumber`. */
   readonly start: number;
 }
 
@@ -269,7 +275,7 @@ function readJson(disk: ReadableDisk, name: string): Record<string, unknown> {
 
 /** Without a checksum, a flipped bit could turn one name into another. */
 function checksumOf(value: Readonly<Record<string, unknown>>): number {
-  return crc32c(bytesOf(JSON.stringify(value)));
+  return crc32c(byteStringToBytes(JSON.stringify(value)));
 }
 
 /** All text in `value` must be ASCII. */
@@ -279,6 +285,6 @@ function writeJson(
   done: () => void,
 ): void {
   const value = { ...file.value, checksum: checksumOf(file.value) };
-  const bytes = bytesOf(`${JSON.stringify(value, null, 2)}\n`);
+  const bytes = byteStringToBytes(`${JSON.stringify(value, null, 2)}\n`);
   replaceFile(disk, { name: file.name, bytes }, done);
 }

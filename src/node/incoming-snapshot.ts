@@ -3,7 +3,7 @@ import { MalformedError } from "../lib/bytes.ts";
 import type { NodeId, SnapshotMeta, Term } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import { SnapshotScanner } from "../storage/snapshot-format.ts";
-import type { Restorer } from "./ports.ts";
+import type { Restorer } from "./interfaces.ts";
 
 /** A part of a snapshot file. */
 export interface SnapshotChunk {
@@ -63,7 +63,7 @@ export class IncomingSnapshot {
     });
   }
 
-  isOf({ from, name, bytes }: SnapshotChunk): boolean {
+  matchesChunk({ from, name, bytes }: SnapshotChunk): boolean {
     return from === this.first.from && name === this.first.name && bytes === this.first.bytes;
   }
 

@@ -11,8 +11,8 @@ import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { ClusterTime, Configuration, Index, NodeId, Position } from "../raft/types.ts";
 import type { Millis, Runtime } from "../lib/clock.ts";
-import { TransientMap } from "../lib/transient.ts";
-import type { FrozenState, StateMachine, Transport } from "./ports.ts";
+import { TransientMap } from "../lib/transient-map.ts";
+import type { FrozenState, StateMachine, Transport } from "./interfaces.ts";
 import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
 import { toApplyError } from "./apply-error.ts";
@@ -129,7 +129,7 @@ export class RaftNode<Result> {
     guard.critical(() => {
       raft.stepDown();
       const { messages, readsLost, committed } = raft.drain();
-      if (committed[0] !== undefined) raft.core.log.untakeFrom(committed[0].index);
+      if (committed[0] !== undefined) raft.core.log.rewindAppliedFrom(committed[0].index);
       this.send(messages);
       for (const token of readsLost) this.completeRead(token, null, "quorum");
       this.isRetired = true;
@@ -430,7 +430,7 @@ export class RaftNode<Result> {
     };
     for (const entry of ready.committed) {
       if (!settle() || isOver()) {
-        log.untakeFrom(entry.index);
+        log.rewindAppliedFrom(entry.index);
         this.wake();
         break;
       }

@@ -13,10 +13,10 @@ import { Scrub } from "../storage/scrub.ts";
 import { readSnapshotChunks, type SnapshotFile, snapshotNames } from "../storage/snapshot-files.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
 import { EMPTY_WRITE, type Wal } from "../storage/wal.ts";
-import { startNumber } from "./identity.ts";
+import { newStartNumber } from "./identity.ts";
 import { type CurrentConfiguration, type NodeDeps, RaftNode } from "./node.ts";
 import type { Runtime } from "../lib/clock.ts";
-import type { Restorer, StateMachine, Transport } from "./ports.ts";
+import type { Restorer, StateMachine, Transport } from "./interfaces.ts";
 import { type SnapshotEvent, type SnapshotLimits, Snapshots } from "./snapshots.ts";
 
 export interface OpenNodeOptions<Result> {
@@ -181,6 +181,6 @@ function assemble<Result>(
   const events = { onChange, onConfiguration, onApplied, beforeProposal, guard };
   const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...events });
   const segment = must(wal.durable.at(-1), "the start has created a segment").sequence;
-  const start = startNumber(segment, options.random);
+  const start = newStartNumber(segment, options.random);
   return { node, raft, wal, commit, start, scrub, headroom, notes: storage.notes };
 }

@@ -8,7 +8,7 @@
  */
 import { majority } from "../raft/quorum.ts";
 import type { Disk } from "../storage/disk.ts";
-import { segmentSequence, setAside } from "../storage/segment.ts";
+import { segmentSequence, setAsideDamagedFiles } from "../storage/segment.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
 import { type NodeIdentity, readIdentity, writeIdentity } from "./identity.ts";
 import { type OpenNode, openNode, type OpenNodeOptions } from "./open-node.ts";
@@ -19,7 +19,7 @@ export interface RepairOptions<Result> extends Omit<OpenNodeOptions<Result>, "re
   readonly newIncarnation: () => string;
 }
 
-export interface Repaired<Result> {
+export interface RepairResult<Result> {
   readonly opened: OpenNode<Result>;
   /** The present identity, which has a new incarnation if something was damaged. */
   readonly identity: NodeIdentity;
@@ -38,7 +38,7 @@ export function canRecover(voters: number): boolean {
  */
 export function openOrRepair<Result>(
   options: RepairOptions<Result>,
-  done: (repaired: Repaired<Result> | StorageError) => void,
+  done: (repaired: RepairResult<Result> | StorageError) => void,
 ): void {
   const attempt = (identity: NodeIdentity, damage: string | null): void => {
     // On the second attempt the log is expected to be missing, as it was just set aside.
@@ -52,7 +52,7 @@ export function openOrRepair<Result>(
       const { disk } = options;
       const recovering = recoveringIdentity(identity, options.newIncarnation());
       writeIdentity(disk, recovering, () =>
-        setAside(disk, "log", () => attempt(recovering, opened.message)),
+        setAsideDamagedFiles(disk, "log", () => attempt(recovering, opened.message)),
       );
     });
   };
@@ -82,7 +82,7 @@ export function recoverIdentity(
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
     const recovering = recoveringIdentity({ ...fresh, since: 0 }, fresh.incarnation);
-    setAside(disk, "log and snapshots", () =>
+    setAsideDamagedFiles(disk, "log and snapshots", () =>
       writeIdentity(disk, recovering, () => done(recovering, error.message)),
     );
   }

@@ -3,19 +3,19 @@ import type { Raft } from "../raft/raft.ts";
 import { asIndex } from "../raft/types.ts";
 import type { CommitRecord } from "../storage/commit-record.ts";
 
-export interface Restarted {
+export interface RestartedNode {
   readonly raft: Raft;
   /** The record that the node found at startup. */
   readonly commit: CommitRecord | null;
 }
 
 /** Whether the node is still applying its log up to the commit record. */
-export function isReplaying({ raft, commit }: Restarted): boolean {
+export function isReplaying({ raft, commit }: RestartedNode): boolean {
   return commit !== null && raft.core.log.applied < commit.index;
 }
 
 /** Whether the state includes everything served before the restart, except just before a crash. */
-export function hasRestoredState(node: Restarted): boolean {
+export function hasRestoredState(node: RestartedNode): boolean {
   const { recovering, isRolledBack } = node.raft.core;
   return node.commit !== null && !isReplaying(node) && recovering === null && !isRolledBack;
 }

@@ -15,7 +15,7 @@ import { snapshotName, verifySnapshot } from "../storage/snapshot-files.ts";
 import type { SnapshotStore } from "../storage/snapshots.ts";
 import type { Wal } from "../storage/wal.ts";
 import { IncomingSnapshot, type SnapshotChunk } from "./incoming-snapshot.ts";
-import type { FrozenState, Restorer, StateMachine, Transport } from "./ports.ts";
+import type { FrozenState, Restorer, StateMachine, Transport } from "./interfaces.ts";
 import { isSnapshotDue, type SnapshotThresholds } from "./snapshot-policy.ts";
 
 export interface SnapshotLimits extends SnapshotThresholds {
@@ -243,7 +243,7 @@ export class Snapshots {
     const { from, term } = chunk;
     const isOld = term < core.term || (term === core.term && (core.leader ?? from) !== from);
     if (isOld) return respond({ type: "refused", reason: "stale_term" });
-    if (this.incoming === null || !this.incoming.isOf(chunk)) {
+    if (this.incoming === null || !this.incoming.matchesChunk(chunk)) {
       if (this.deps.disk.space().freeOnDisk < chunk.bytes) return respond(NO_SPACE);
       this.beginReceiving(chunk);
     }

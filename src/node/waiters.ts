@@ -1,7 +1,7 @@
 /** Calls back when entries are applied, with their results. */
 import { must } from "../lib/assert.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
-import { TransientMap } from "../lib/transient.ts";
+import { TransientMap } from "../lib/transient-map.ts";
 import type { Index, Position, Term } from "../raft/types.ts";
 
 /**

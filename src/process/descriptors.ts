@@ -24,7 +24,7 @@ export function clampToFdLimit(wanted: ConnectionLimits, filesMax: number): Conn
 }
 
 /** How many files this process may have open. */
-export function filesMax(): number {
+export function openFileLimit(): number {
   // Otherwise the report resolves the names of all connected hosts.
   const report = Object.assign(process.report, { excludeNetwork: true });
   const { userLimits } = report.getReport() as {

@@ -17,7 +17,7 @@ const RETENTION_MS = 5 * 60_000;
 /** The minimum interval between warnings, unless a turn is longer than the last one logged. */
 const LOG_INTERVAL_MS = 10_000;
 
-export interface LongTurn {
+export interface EventLoopStall {
   readonly ms: number;
   /** The name of the longest task in the turn. */
   readonly by: string;
@@ -30,10 +30,10 @@ export class EventLoopMonitor {
   readonly #profiler: WorkProfiler;
   readonly #log: Pick<Log, "warn">;
   readonly #iterationLimitMs: number;
-  #longest: LongTurn | null = null;
-  #logged: LongTurn | null = null;
+  #longest: EventLoopStall | null = null;
+  #logged: EventLoopStall | null = null;
   /** A long turn that is not reported yet, because its garbage collection time is still unknown. */
-  #pending: LongTurn | null = null;
+  #pending: EventLoopStall | null = null;
   #gcMs = 0;
   #iterationStartedAt = 0;
   /** How late the checks fire, which measures the delay of all timers. */
@@ -46,7 +46,7 @@ export class EventLoopMonitor {
   }
 
   /** The longest turn of the last few minutes, or null if there was no long turn. */
-  get longest(): LongTurn | null {
+  get longest(): EventLoopStall | null {
     const longest = this.#longest;
     return longest !== null && performance.now() - longest.at < RETENTION_MS ? longest : null;
   }
@@ -106,7 +106,7 @@ export class EventLoopMonitor {
     this.#report(turn);
   }
 
-  #report(turn: LongTurn): void {
+  #report(turn: EventLoopStall): void {
     const last = this.#logged;
     if (last !== null && turn.ms <= last.ms && turn.at - last.at < LOG_INTERVAL_MS) return;
     this.#logged = turn;

@@ -35,7 +35,7 @@ const LARGE_MACHINE_BYTES = 4096 * MIB;
 const SMALL_YOUNG_GENERATION = "--max-semi-space-size=16";
 
 /** The inputs that decide whether the process re-executes itself. */
-export interface Launch {
+export interface LaunchContext {
   /** The names under which the program was invoked: `argv0` and the script path. */
   readonly names: readonly string[];
   /** The arguments of the program, and the options of Node.js before them. */
@@ -47,7 +47,7 @@ export interface Launch {
 }
 
 /** The memory of the machine, or the limit of the control group if that is less. */
-export function machineBytes(): number {
+export function machineMemoryBytes(): number {
   const container = process.constrainedMemory();
   return container > 0 ? Math.min(container, totalmem()) : totalmem();
 }
@@ -58,7 +58,7 @@ function commandIn(args: readonly string[]): string | undefined {
 }
 
 /** Returns the environment for the new process, or null if no `execve` is needed or safe. */
-export function environmentFor(launch: Launch): Launch["env"] | null {
+export function reexecEnvironment(launch: LaunchContext): LaunchContext["env"] | null {
   const { names, args, execArgv, env } = launch;
   const isNamedEtcd = names.some((name) => /^etcd(\.js)?$/.test(basename(name)));
   if (!isNamedEtcd && !COMMANDS.has(commandIn(args) ?? "")) return null;
@@ -83,13 +83,13 @@ export function ensureHeapLimit(): void {
   if (process.execve === undefined || process.send !== undefined) return;
   const { argv0, execArgv, execPath } = process;
   const [, script = "", ...args] = process.argv;
-  const env = environmentFor({
+  const env = reexecEnvironment({
     names: [argv0, script],
     args,
     execArgv,
     env: process.env,
     heapLimitBytes: getHeapStatistics().heap_size_limit,
-    machineBytes: machineBytes(),
+    machineBytes: machineMemoryBytes(),
   });
   if (env === null) return;
   const isExecutable = process.getBuiltinModule("node:sea").isSea();

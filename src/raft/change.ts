@@ -80,13 +80,13 @@ export function configurationAfter(
   if (taken !== undefined) return { problem: "url_taken", id: taken.id };
   if (next.voters.length === 0) return { problem: "no_voters", id: null };
   // A joint configuration has more members: voters that leave stay until the change has ended.
-  const memberCount = firstStep(config, next).members.length;
+  const memberCount = nextConfiguration(config, next).members.length;
   if (memberCount > MEMBERS_MAX) return { problem: "too_many", id: null };
   return next;
 }
 
 /** The first configuration to append on the way to `target`: a joint one, or `target` itself. */
-export function firstStep(config: Configuration, target: Configuration): Configuration {
+export function nextConfiguration(config: Configuration, target: Configuration): Configuration {
   const isSame = config.voters.join() === target.voters.join();
   if (isSame) return target;
   // A learner that leaves has no vote, so it is removed at once.
@@ -100,14 +100,14 @@ export function firstStep(config: Configuration, target: Configuration): Configu
 }
 
 /** The configuration to append when the joint one is committed. */
-export function withoutOutgoing(config: Configuration): Configuration {
+export function leaveJoint(config: Configuration): Configuration {
   const { voters, learners, members } = config;
   const staying = members.filter(({ id }) => isMemberAfterChange(config, id));
   return { voters, outgoing: [], learners, members: staying };
 }
 
 /** Whether the configuration already reflects the change. */
-export function isDone(config: Configuration, change: MemberChange): boolean {
+export function isChangeApplied(config: Configuration, change: MemberChange): boolean {
   if (isJoint(config)) return false;
   const member = memberOf(config, change.id);
   switch (change.type) {
@@ -129,7 +129,10 @@ export function isDone(config: Configuration, change: MemberChange): boolean {
 }
 
 /** Whether the member was added ahead of its first start, and no node has joined as it yet. */
-export function isAnnounced(config: Configuration, { id, incarnation, epoch }: Member): boolean {
+export function isUnstartedMember(
+  config: Configuration,
+  { id, incarnation, epoch }: Member,
+): boolean {
   return incarnation === "" && epoch > 0 && config.learners.includes(id);
 }
 
@@ -170,7 +173,9 @@ function isAddedBy(
 ): boolean {
   if (member.peerUrl !== peerUrl || member.incarnation !== incarnation) return false;
   // Without an incarnation, the change is done only if it repeats the existing announcement.
-  return incarnation !== "" || (isAnnounced(config, member) && member.isJoining === isJoining);
+  return (
+    incarnation !== "" || (isUnstartedMember(config, member) && member.isJoining === isJoining)
+  );
 }
 
 function applyChange(
@@ -226,7 +231,9 @@ function addMember(
   const { type, id, peerUrl, incarnation, profile } = change;
   const announced = config.members.find((each) => {
     const isNamed = each.id === id || type === "claim" || each.profile?.name === "";
-    return isNamed && incarnation !== "" && each.peerUrl === peerUrl && isAnnounced(config, each);
+    return (
+      isNamed && incarnation !== "" && each.peerUrl === peerUrl && isUnstartedMember(config, each)
+    );
   });
   if (type === "claim" && announced === undefined) return { problem: "unknown", id };
   const members = config.members.filter((each) => each !== announced);

@@ -6,9 +6,9 @@ import { membersOf } from "./membership.ts";
 import type { MessageOf, ProposalRefusal, SnapshotTransfer } from "./message.ts";
 import { Progress } from "./progress.ts";
 import { quorumReached } from "./quorum.ts";
-import { hasCommittedInTerm, onMembersTick, reconfigureDrain } from "./reconfigure.ts";
+import { hasCommittedInTerm, onMembersTick, advanceReconfiguration } from "./reconfigure.ts";
 import type { Leader } from "./role.ts";
-import { onTransferTick, stepDown, transferDrain, transferFromSlowDisk } from "./transfer.ts";
+import { onTransferTick, stepDown, advanceTransfer, transferFromSlowDisk } from "./transfer.ts";
 import type { Millis } from "../lib/clock.ts";
 import { asIndex, type ClusterTime, type Index, type NodeId, type Position } from "./types.ts";
 
@@ -83,7 +83,7 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   leader.startedAt = Math.min(leader.startedAt + stalledMs, core.now) as Millis;
   if (core.diskHangs && hasQuorumWithoutSelf(core)) return stepDown(core, leader);
   // Without a quorum this leader can neither commit nor read (CheckQuorum, §6.2 of the thesis).
-  const silence = core.now - quorumContact(core, leader, core.now);
+  const silence = core.now - lastQuorumContact(core, leader, core.now);
   if (silence >= core.options.electionMs) return core.becomeFollower(core.term);
   onTransferTick(core, leader);
   onMembersTick(core, leader);
@@ -99,7 +99,7 @@ function hasQuorumWithoutSelf(core: Core): boolean {
 }
 
 /** When this leader last heard from a quorum. The leader itself counts as `now`. */
-export function quorumContact(core: Core, leader: Leader, now: Millis): number {
+export function lastQuorumContact(core: Core, leader: Leader, now: Millis): number {
   return quorumReached(core.configuration, (id) => {
     if (id === core.id) return now;
     const progress = leader.progress.get(id);
@@ -219,14 +219,14 @@ interface SnapshotResult extends SnapshotTransfer {
 }
 
 /** Advances commits, reads, membership changes, transfers and replication before a drain. */
-export function leaderDrain(core: Core, leader: Leader): void {
+export function advanceLeader(core: Core, leader: Leader): void {
   advanceCommit(core, leader);
   confirmReads(core, leader);
-  reconfigureDrain(core, leader);
+  advanceReconfiguration(core, leader);
   if (core.role !== leader) return;
   transferFromSlowDisk(core, leader);
   if (core.reads.hasWaiting && hasCommittedInTerm(core)) startReads(core, leader);
-  transferDrain(core, leader);
+  advanceTransfer(core, leader);
   for (const [peer, progress] of leader.progress) replicate(core, peer, progress);
   if (leader.hedgeAt === null) return;
   if (core.now >= leader.hedgeAt) broadcastHeartbeat(core, leader);

@@ -135,7 +135,7 @@ export class RaftLog {
   }
 
   /** Undoes `takeCommitted` from `index` on, for entries that the driver did not apply. */
-  untakeFrom(index: Index): void {
+  rewindAppliedFrom(index: Index): void {
     assert(index > this.base.index && index <= this.applied, "entries that were not taken");
     const from = index - this.base.index - 1;
     this.unappliedBytes += sizeOf(this.entries.slice(from, this.applied - this.base.index));

@@ -28,7 +28,7 @@ const JOINING = 8;
 const HAS_PROFILE = 16;
 
 /** The first configuration of a cluster, with these voters and their peer URLs. */
-export function foundingConfiguration(urls: ReadonlyMap<NodeId, string>): Configuration {
+export function initialConfiguration(urls: ReadonlyMap<NodeId, string>): Configuration {
   const members = [...urls].map(([id, peerUrl]) => founder(id, peerUrl));
   return { ...configurationOf({ voters: [...urls.keys()] }), members: sortedById(members) };
 }

@@ -22,7 +22,7 @@ import {
 import {
   awaitCommit,
   snapshotRetentionIndex,
-  leaderDrain,
+  advanceLeader,
   onAppended,
   onHeartbeatResponse,
   onLeaderTick,
@@ -31,7 +31,7 @@ import {
   onSnapshotSent,
   onUnreachable,
   propose,
-  quorumContact,
+  lastQuorumContact,
 } from "./leader.ts";
 import type { Input, Message, Ready, ProposalRefusal, SnapshotSaved } from "./message.ts";
 import type { RaftOptions, SavedState } from "./options.ts";
@@ -73,7 +73,7 @@ export class Raft {
     const { heardLeaderAt, now, role } = this.core;
     if (heardLeaderAt !== null) this.contactAt = heardLeaderAt;
     else if (before.kind === "leader" && role.kind !== "leader") {
-      this.contactAt = quorumContact(this.core, before, now);
+      this.contactAt = lastQuorumContact(this.core, before, now);
     }
   }
 
@@ -161,7 +161,7 @@ export class Raft {
   /** Returns the outputs that have accumulated since the last call. */
   drain(): Ready {
     const { core } = this;
-    if (core.role.kind === "leader") leaderDrain(core, core.role);
+    if (core.role.kind === "leader") advanceLeader(core, core.role);
     const ready: Ready = {
       messages: core.outbox,
       write: core.takeWrite(),

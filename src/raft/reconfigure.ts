@@ -2,10 +2,10 @@
 import {
   type ChangeProblem,
   configurationAfter,
-  firstStep,
-  isDone,
+  nextConfiguration,
+  isChangeApplied,
   type MemberChange,
-  withoutOutgoing,
+  leaveJoint,
 } from "./change.ts";
 import type { Core } from "./core.ts";
 import {
@@ -60,7 +60,7 @@ export function changeMembers(
   if (!hasCommittedInTerm(core)) return { refused: "not_ready" };
   if (hasPendingProfileUpdate(core)) return { refused: "not_ready" };
   if (!isSettled(core)) return { refused: "in_progress" };
-  if (changes.every((change) => isDone(configuration, change))) {
+  if (changes.every((change) => isChangeApplied(configuration, change))) {
     return { index: log.committed, term };
   }
   const at = asIndex(log.lastIndex + 1);
@@ -68,19 +68,19 @@ export function changeMembers(
   if ("problem" in target) return { refused: "problem", ...target };
   const refusal = checkQuorumSafety(core, role, target);
   if (refusal !== null) return refusal;
-  appendConfiguration(core, role, firstStep(configuration, target));
+  appendConfiguration(core, role, nextConfiguration(configuration, target));
   return { index: at, term };
 }
 
 /**
  * Completes a joint configuration, steps down after removal, or promotes learners, when possible.
  */
-export function reconfigureDrain(core: Core, leader: Leader): void {
+export function advanceReconfiguration(core: Core, leader: Leader): void {
   if (core.configurations.index > core.log.committed || !hasCommittedInTerm(core)) return;
   if (isJoint(core.configuration)) {
     if (!mayLeaveJoint(core, leader)) return;
     leader.leaveJointBy = null;
-    return appendConfiguration(core, leader, withoutOutgoing(core.configuration));
+    return appendConfiguration(core, leader, leaveJoint(core.configuration));
   }
   // A removed leader leads until its removal is committed (§6).
   if (!isVoter(core.configuration, core.id)) return stepDown(core, leader);

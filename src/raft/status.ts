@@ -1,6 +1,6 @@
 /** The read-only status of a Raft node, for operators and higher layers. */
 import type { Core } from "./core.ts";
-import { quorumContact } from "./leader.ts";
+import { lastQuorumContact } from "./leader.ts";
 import type { Role } from "./role.ts";
 import type { Millis } from "../lib/clock.ts";
 import {
@@ -65,7 +65,7 @@ export interface FollowerStatus {
  */
 export function statusOf(core: Core, now: Millis, contactAt: number | null): RaftStatus {
   const { log, role, snapshot } = core;
-  const contact = role.kind === "leader" ? quorumContact(core, role, now) : contactAt;
+  const contact = role.kind === "leader" ? lastQuorumContact(core, role, now) : contactAt;
   return {
     id: core.id,
     term: core.term,

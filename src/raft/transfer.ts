@@ -41,7 +41,7 @@ export function onTransferTick(core: Core, leader: Leader): void {
 }
 
 /** Tells the target to campaign once it has the whole log, which it needs to win. */
-export function transferDrain(core: Core, leader: Leader): void {
+export function advanceTransfer(core: Core, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === null || core.now < transfer.askAt) return;
   const progress = leader.progress.get(transfer.target);

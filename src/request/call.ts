@@ -1,5 +1,5 @@
 /** The context of a request to the service, the same for every front end. */
-import type { Author } from "../kv/auth/users.ts";
+import type { AuthInfo } from "../kv/auth/users.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import type { RequestScope } from "./scope.ts";
@@ -10,7 +10,7 @@ export interface Call {
   /** The client's address, or empty for an internal call. */
   readonly client: string;
   /** Null: the client is anonymous. `node`: this node itself, which may do everything. */
-  readonly author: Author | "node" | null;
+  readonly author: AuthInfo | "node" | null;
   /** Writes with the same key are applied once. */
   readonly idempotencyKey: string | null;
   /** Whether this node may forward the request to the leader. If not, it throws NotLeaderError. */
@@ -40,12 +40,12 @@ export interface ReadCall extends Call {
 }
 
 /** Returns the authenticated user, or null for an anonymous or internal call. */
-export function userOf({ author }: Pick<Call, "author">): Author | null {
+export function userOf({ author }: Pick<Call, "author">): AuthInfo | null {
   return author === "node" ? null : author;
 }
 
 /** Builds a ReadCall. It lists each field, because an object spread with extra fields is slow. */
-export function readCallWith(
+export function toReadCall(
   call: Call,
   {
     consistency,
@@ -68,7 +68,7 @@ export function readCallWith(
 }
 
 /** An anonymous call with only a timeout. */
-export function callWithin(timeoutMs: number, clock: Pick<Clock, "now"> = nodeClock): Call {
+export function callWithTimeout(timeoutMs: number, clock: Pick<Clock, "now"> = nodeClock): Call {
   const deadline = (clock.now() + timeoutMs) as Millis;
   return {
     deadline,
@@ -81,5 +81,5 @@ export function callWithin(timeoutMs: number, clock: Pick<Clock, "now"> = nodeCl
 
 /** An internal call, which has all permissions. */
 export function internalCall(timeoutMs: number): Call {
-  return { ...callWithin(timeoutMs), author: "node" };
+  return { ...callWithTimeout(timeoutMs), author: "node" };
 }

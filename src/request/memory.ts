@@ -9,7 +9,7 @@
 import { must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import { FairShares } from "../lib/fair-shares.ts";
-import { TransientMap, TransientSet } from "../lib/transient.ts";
+import { TransientMap, TransientSet } from "../lib/transient-map.ts";
 import { ServiceError } from "./errors.ts";
 
 export interface MemoryLimits {
@@ -160,7 +160,7 @@ export class MemoryBudget {
     if (!waiters.has(waiter)) return null;
     return new Promise((resolve, reject) => {
       const stopTimer = this.clock.after(deadline - this.clock.now(), () => {
-        this.#dequeue(waiter, noMemory());
+        this.#dequeue(waiter, noMemoryError());
         this.#grant();
       });
       waiter.done = (error) => {
@@ -173,7 +173,7 @@ export class MemoryBudget {
 
   /** Rejects the reservation's pending waits. */
   cancel(reservation: Reservation): void {
-    for (const waiter of reservation.waiters) this.#dequeue(waiter, noMemory());
+    for (const waiter of reservation.waiters) this.#dequeue(waiter, noMemoryError());
     this.#grant();
   }
 
@@ -323,7 +323,7 @@ class Transfer {
   }
 }
 
-export function noMemory(): ServiceError {
+export function noMemoryError(): ServiceError {
   const text = "this node has no memory for the request now: try again, or use another node";
   return new ServiceError("OVERLOADED", text);
 }

@@ -1,5 +1,5 @@
 /** A streamed response. It accounts for unread bytes, and applies back pressure to the sender. */
-import { UNCOUNTED_BYTES } from "./limits.ts";
+import { UNRESERVED_BYTES_MAX } from "./limits.ts";
 import type { MemoryBudget, Reservation, SharedBytes } from "./memory.ts";
 
 /** The connection to the client. It reports sent bytes through `ResponseStream.sent`. */
@@ -75,7 +75,7 @@ export class ResponseStream {
    * once.
    */
   write(bytes: Uint8Array): boolean {
-    const isShared = bytes.length > UNCOUNTED_BYTES;
+    const isShared = bytes.length > UNRESERVED_BYTES_MAX;
     const ownBytes = PART_BYTES + (isShared ? 0 : bytes.length);
     this.#queue({ bytes, holder: this.#deps.reservation, ownBytes, isShared });
     return !this.isFull;

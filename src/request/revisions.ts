@@ -8,7 +8,7 @@ export function checkRevisionReadable(store: KvStore, revision: number): void {
   if (problem === null) return;
   if (problem === "REVISION_IN_FUTURE") throw futureRevisionError(store, revision);
   const text = `revision ${revision} is compacted: the oldest is ${store.compactRevision}`;
-  throw new ServiceError(problem, text, { details: detailsOf(store) });
+  throw new ServiceError(problem, text, { details: revisionErrorDetails(store) });
 }
 
 /**
@@ -21,7 +21,7 @@ export function checkRevisionInHistory(store: KvStore, revision: number): void {
   const text =
     `revision ${revision} is from before the cluster was restored: start again from the ` +
     "current state";
-  throw new ServiceError("REVISION_COMPACTED", text, { details: detailsOf(store) });
+  throw new ServiceError("REVISION_COMPACTED", text, { details: revisionErrorDetails(store) });
 }
 
 /** The revision of every new cluster. */
@@ -31,9 +31,9 @@ function futureRevisionError(store: KvStore, revision: number): ServiceError {
   const text =
     `the cluster is at revision ${store.revision}, and was never at ${revision}: if it was ` +
     "recreated, start again from the current state";
-  return new ServiceError("REVISION_IN_FUTURE", text, { details: detailsOf(store) });
+  return new ServiceError("REVISION_IN_FUTURE", text, { details: revisionErrorDetails(store) });
 }
 
-export function detailsOf({ compactRevision, revision }: KvStore) {
+export function revisionErrorDetails({ compactRevision, revision }: KvStore) {
   return { oldest: compactRevision, current: revision };
 }

@@ -11,8 +11,8 @@ import type { Millis } from "../lib/clock.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { FairShares } from "../lib/fair-shares.ts";
 import { ServiceError } from "./errors.ts";
-import { SMALL_BYTES, TIMEOUT_DEFAULT_MS, UNCOUNTED_BYTES } from "./limits.ts";
-import { MemoryBudget, type MemoryLimits, noMemory, Reservation } from "./memory.ts";
+import { INLINE_WORK_BYTES, TIMEOUT_DEFAULT_MS, UNRESERVED_BYTES_MAX } from "./limits.ts";
+import { MemoryBudget, type MemoryLimits, noMemoryError, Reservation } from "./memory.ts";
 import { ResponseStream, type ResponseSink } from "./response-stream.ts";
 
 export interface RequestLayerOptions {
@@ -212,7 +212,7 @@ export class RequestScope {
    * null if there is no need to wait. The promise rejects with OVERLOADED at the deadline.
    */
   reserve(bytes: number, deadline = this.deadline): Promise<void> | null {
-    if (bytes <= SMALL_BYTES || bytes <= this.reservedBytes) return null;
+    if (bytes <= INLINE_WORK_BYTES || bytes <= this.reservedBytes) return null;
     if (this.#isClosed) return Promise.reject(cancelled());
     const { memory } = this.layer;
     return memory.reserve(this.#held, bytes, deadline ?? memory.clock.now() + this.timeoutMs);
@@ -231,7 +231,7 @@ export class RequestScope {
    * the scope closes, so the request can be evicted if its client does not read.
    */
   buffer(bytes: number, kind: "data" | "response" = "data"): boolean {
-    const counted = bytes <= UNCOUNTED_BYTES || this.#isReleased ? 0 : bytes;
+    const counted = bytes <= UNRESERVED_BYTES_MAX || this.#isReleased ? 0 : bytes;
     const more = counted - (this.#reservation?.held.buffers ?? 0);
     const { memory } = this.layer;
     if (more > 0 && !memory.hasRoom("buffers", this.#handler.client)) return false;
@@ -293,7 +293,7 @@ export class RequestScope {
   /** A client that stopped sending gets an error. One that stopped reading can only be aborted. */
   #onStalled(): void {
     if (Number.isFinite(this.#held.sending.progressAt)) return this.#evict();
-    this.fail(noMemory());
+    this.fail(noMemoryError());
     this.close();
     this.#dispose();
   }

@@ -3,8 +3,8 @@ import type { IncrementalRead } from "../kv/mvcc/range.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "./call.ts";
 import { ServiceError } from "./errors.ts";
-import { SMALL_BYTES } from "./limits.ts";
-import { noMemory } from "./memory.ts";
+import { INLINE_WORK_BYTES } from "./limits.ts";
+import { noMemoryError } from "./memory.ts";
 import { cancelled } from "./scope.ts";
 
 /** Resolves when the next slice of this kind of work may run. */
@@ -13,7 +13,11 @@ export function nextSlice(scheduler: Scheduler, what: string): Promise<void> {
 }
 
 /** Reserves memory for a read, and resolves when its first slice may run. */
-export async function takeTurn(scheduler: Scheduler, call: Call, bytes = 0): Promise<void> {
+export async function waitForFirstSlice(
+  scheduler: Scheduler,
+  call: Call,
+  bytes = 0,
+): Promise<void> {
   const reserved = call.scope?.reserve(bytes, deadlineOf(call)) ?? null;
   if (reserved !== null) await reserved;
   await nextSlice(scheduler, "a read");
@@ -21,7 +25,7 @@ export async function takeTurn(scheduler: Scheduler, call: Call, bytes = 0): Pro
   if (error !== null) throw error;
 }
 
-/** Runs the first slice immediately, and schedules the others. Await `takeTurn` first. */
+/** Runs the first slice immediately, and schedules the others. Await `waitForFirstSlice` first. */
 export async function inSlices<Result>(
   scheduler: Scheduler,
   call: Call,
@@ -42,8 +46,12 @@ export function resultBytesMax({ scope }: Call): number {
 }
 
 /** Accounts for a result that exceeds its reservation. Throws `errorOf()` if there is no room. */
-export function checkEstimate({ scope }: Call, bytes: number, errorOf = noMemory): void {
-  if (scope === undefined || bytes <= Math.max(SMALL_BYTES, scope.reservedBytes)) return;
+export function reserveBeyondEstimate(
+  { scope }: Call,
+  bytes: number,
+  errorOf = noMemoryError,
+): void {
+  if (scope === undefined || bytes <= Math.max(INLINE_WORK_BYTES, scope.reservedBytes)) return;
   if (!scope.buffer(bytes)) throw errorOf();
 }
 

@@ -17,14 +17,14 @@ import {
 import { memoryAllowances } from "../config/memory.ts";
 import type { Quota } from "../kv/commands/command.ts";
 import { FORMAT } from "../kv/format.ts";
-import { LOWERED_FORMAT } from "../kv/snapshot/oldest-format.ts";
+import { DOWNGRADE_FORMAT } from "../kv/snapshot/downgrade.ts";
 import { type KvResult, KvStore } from "../kv/store.ts";
 import type { Runtime } from "../lib/clock.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { isClientUrl } from "../lib/node-url.ts";
 import { Prng } from "../lib/random.ts";
 import type { CurrentConfiguration } from "../node/node.ts";
-import { openOrRepair, type Repaired, type RepairOptions } from "../node/repair.ts";
+import { openOrRepair, type RepairResult, type RepairOptions } from "../node/repair.ts";
 import type { SnapshotEvent } from "../node/snapshots.ts";
 import type { Log } from "../process/log.ts";
 import { collectGarbage } from "../process/v8-flags.ts";
@@ -38,10 +38,10 @@ import { StorageError } from "../storage/storage-error.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { Context } from "./context.ts";
 import { beginRecovery, endRecovery, reportOpenedData, openPeerRegistry } from "./damage.ts";
-import type { Parts } from "./parts.ts";
+import type { NodeComponents } from "./components.ts";
 import { createPeerTransport, type PeerEvents } from "./peer-transport.ts";
-import { roleChangeMessage, membershipMessage, snapshotMessage } from "./report.ts";
-import { guardOf } from "./requests.ts";
+import { roleChangeMessage, membershipMessage, snapshotMessage } from "./status-messages.ts";
+import { createGuard } from "./requests.ts";
 
 /** Raft emits these only in its turns, and the first turn runs after `openNode` has subscribed. */
 type RaftEvents = EventEmitter<{
@@ -54,9 +54,9 @@ type RaftEvents = EventEmitter<{
  * StorageError if the data directory must not be used.
  */
 export async function openNode(
-  { disk, self }: Pick<Parts, "disk" | "self">,
+  { disk, self }: Pick<NodeComponents, "disk" | "self">,
   context: Context,
-): Promise<{ readonly parts: Parts; readonly peerEvents: PeerEvents }> {
+): Promise<{ readonly parts: NodeComponents; readonly peerEvents: PeerEvents }> {
   const { log, requests } = context;
   // From here on, `config.name` is the node id, which can differ from the configured name.
   const config = { ...fitToResources(context.config, disk.space()), name: self.id };
@@ -67,7 +67,7 @@ export async function openNode(
     random,
     context,
   );
-  const guard = guardOf(log, (error, what) => requests.report(error, what));
+  const guard = createGuard(log, (error, what) => requests.report(error, what));
   const leaders = new LeaderWatch(config.name, guard);
   const store = new KvStore(undefined, guard);
   const raftEvents: RaftEvents = new EventEmitter();
@@ -114,7 +114,7 @@ export async function openNode(
   return { parts, peerEvents };
 }
 
-function onConfiguration(parts: Parts, now: CurrentConfiguration, context: Context): void {
+function onConfiguration(parts: NodeComponents, now: CurrentConfiguration, context: Context): void {
   const { store, service, leaders } = parts;
   updatePeers(parts);
   store.guard.contained("a membership request", () => service.members.update());
@@ -124,7 +124,7 @@ function onConfiguration(parts: Parts, now: CurrentConfiguration, context: Conte
 }
 
 function onStatus(
-  parts: Parts,
+  parts: NodeComponents,
   { now, before }: { readonly now: RaftStatus; readonly before: RaftStatus },
   { log, monitoring }: Context,
 ): void {
@@ -141,11 +141,13 @@ function onStatus(
  * restored node is recognized by having a snapshot but no recorded peers. A revision bump may
  * follow the snapshot.
  */
-function foundedAt(parts: Pick<Parts, "self" | "peerRegistry" | "opened" | "store">): number {
+function foundedAt(
+  parts: Pick<NodeComponents, "self" | "peerRegistry" | "opened" | "store">,
+): number {
   const { self, peerRegistry, opened, store } = parts;
   const { snapshotIndex, configuration } = opened.node.status();
   const hasNoKnownPeers = configuration.members.every(({ id }) => peerRegistry.get(id) === null);
-  return store.format === LOWERED_FORMAT && self.since === 0 && hasNoKnownPeers
+  return store.format === DOWNGRADE_FORMAT && self.since === 0 && hasNoKnownPeers
     ? snapshotIndex + 1
     : 0;
 }
@@ -166,7 +168,7 @@ function observersOf(options: Context) {
   };
 }
 
-interface ServiceParts extends Pick<Parts, "self" | "peers" | "transport" | "opened"> {
+interface ServiceParts extends Pick<NodeComponents, "self" | "peers" | "transport" | "opened"> {
   readonly log: Log;
 }
 
@@ -203,7 +205,7 @@ function capacityOf(config: Config, headroom: Headroom): () => Quota {
 
 /** Persists the number of voters, which decides whether the node can recover from data loss. */
 function recordVoterCount(
-  { disk, self }: Pick<Parts, "disk" | "self">,
+  { disk, self }: Pick<NodeComponents, "disk" | "self">,
   now: CurrentConfiguration,
 ): void {
   const voters = now.configuration.voters.length;
@@ -213,7 +215,7 @@ function recordVoterCount(
   if (isCertain && isFinal && voters !== self.voters) self.change(disk, { voters });
 }
 
-function updatePeers({ peers, opened: { node } }: Parts): void {
+function updatePeers({ peers, opened: { node } }: NodeComponents): void {
   peers.applyConfiguration(
     node.currentMembers().configuration,
     node.committedMembers().configuration,
@@ -227,7 +229,7 @@ function reportSnapshotEvent(event: SnapshotEvent, { log, monitoring }: Context)
   if (event.type === "loading") collectGarbage();
 }
 
-function open(options: RepairOptions<KvResult>): Promise<Repaired<KvResult>> {
+function open(options: RepairOptions<KvResult>): Promise<RepairResult<KvResult>> {
   return new Promise((resolve, reject) => {
     openOrRepair(options, (repaired) => {
       if (repaired instanceof StorageError) reject(repaired);

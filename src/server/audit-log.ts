@@ -5,8 +5,8 @@ import { serializeKeys } from "../http/routes/serializers.ts";
 import { BOUND_BYTES_MAX } from "../kv/mvcc/key.ts";
 import type { KeyRange } from "../kv/mvcc/query.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
-import type { Action, AuditLog, AuditRecord } from "../service/audit.ts";
-import { textOfName } from "../service/auth/names.ts";
+import type { AuditAction, AuditLog, AuditRecord } from "../service/audit.ts";
+import { nameFromByteString } from "../service/auth/names.ts";
 import { ServiceError } from "../request/errors.ts";
 import { StartError } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
@@ -126,7 +126,7 @@ function reopenAfterRotation(path: string, { fd, sink, log }: OpenLogFile): void
 }
 
 /** Estimates the length of an action's line. JSON escapes can make it six times as long. */
-function charsOf({ range }: Action): number {
+function charsOf({ range }: AuditAction): number {
   return LINE_CHARS + (range === undefined ? 0 : boundsOf(range).join("").length);
 }
 
@@ -135,13 +135,13 @@ function lineOf(node: string, record: AuditRecord) {
   return {
     time: new Date().toISOString(),
     node,
-    user: user && textOfName(user),
+    user: user && nameFromByteString(user),
     client,
     action,
     // Omit the keys of unauthenticated clients, who could otherwise write very long lines.
     ...(range !== undefined && !UNAUTHENTICATED_RESULTS.includes(result) && describeRange(range)),
     ...(lease !== undefined && { lease: String(lease) }),
-    ...(about !== undefined && { about: textOfName(about) }),
+    ...(about !== undefined && { about: nameFromByteString(about) }),
     result,
     revision,
   };

@@ -10,15 +10,15 @@ import { startMemberDiscovery } from "./members/moved-members.ts";
 import { publishPeerUrl } from "./members/own-membership.ts";
 import { publishProfile } from "./members/own-profile.ts";
 import { warnIfNoLeader, watchMembers } from "./members/reachability.ts";
-import type { Parts } from "./parts.ts";
+import type { NodeComponents } from "./components.ts";
 import { startDivergenceCheck } from "./quarantine.ts";
-import { statusMessage } from "./report.ts";
-import { watchSpace } from "./space-watch.ts";
+import { statusMessage } from "./status-messages.ts";
+import { watchSpace } from "./space-monitor.ts";
 
 /** How often the other nodes are asked for their client URLs. */
 const CLIENT_URLS_INTERVAL_MS = 5_000;
 
-export function startBackgroundJobs(parts: Parts, gate: Gate, context: Context): void {
+export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: Context): void {
   const { log, jobs, monitoring } = context;
   jobs.onStop(monitoring.loopMonitor.start());
   jobs.onStop(parts.opened.node.start());
@@ -29,7 +29,7 @@ export function startBackgroundJobs(parts: Parts, gate: Gate, context: Context):
   startMaintenanceJobs(parts, context);
 }
 
-function startMembershipJobs(parts: Parts, context: Context): void {
+function startMembershipJobs(parts: NodeComponents, context: Context): void {
   const { config, jobs, security } = context;
   const { peers } = parts;
   startMemberDiscovery(parts, { config, jobs, dispatcher: security.dispatcher });
@@ -44,7 +44,7 @@ function startMembershipJobs(parts: Parts, context: Context): void {
   if (shouldJoin(config)) warnIfNoLeader(parts, context);
 }
 
-function startMaintenanceJobs(parts: Parts, context: Context): void {
+function startMaintenanceJobs(parts: NodeComponents, context: Context): void {
   const { config, log, jobs, backupTarget } = context;
   const { opened, service } = parts;
   watchSpace(parts, context);

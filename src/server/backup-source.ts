@@ -1,10 +1,10 @@
 /** Connects the backup schedule to a node. */
-import { type BackupSource, rankOf } from "../backup/schedule.ts";
+import { type BackupSource, backupPriorityOf } from "../backup/schedule.ts";
 import type { NodeId } from "../raft/types.ts";
-import type { Parts } from "./parts.ts";
+import type { NodeComponents } from "./components.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 
-export function backupSourceOf(parts: Parts): BackupSource {
+export function backupSourceOf(parts: NodeComponents): BackupSource {
   const { self, leaders, opened, peers, service } = parts;
   const isRunning = (id: NodeId): boolean =>
     id === self.id || peers.get(id)?.isResponding !== false;
@@ -12,7 +12,7 @@ export function backupSourceOf(parts: Parts): BackupSource {
     backups: service.backups,
     rank() {
       const { voters } = opened.node.currentMembers().configuration;
-      return rankOf(self.id, leaders.leader, voters.filter(isRunning));
+      return backupPriorityOf(self.id, leaders.leader, voters.filter(isRunning));
     },
     clusterId: () => publicClusterId(parts),
   };

@@ -14,10 +14,10 @@ import type { Listener } from "../net/listener.ts";
 import type { TlsOptions } from "../net/tls.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "../config/config.ts";
-import { addressText, asAddress, isLoopback } from "../config/values.ts";
+import { formatAddress, asAddress, isLoopback } from "../config/values.ts";
 import { profileOf } from "../bootstrap/local-identity.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
-import { drainable, listen, withTls } from "../bootstrap/listen.ts";
+import { enableDraining, listen, attachTlsOptions } from "../bootstrap/listen.ts";
 import type { Log } from "../process/log.ts";
 import { isMonitoringRequest, metricsListener } from "../metrics/listener.ts";
 import { gauge, type MetricTable } from "../metrics/registry.ts";
@@ -88,15 +88,15 @@ export class ClientListener {
       traffic: grpc.traffic,
       metrics: () => metrics.text(),
     });
-    this.#drain = drainable(this.#http.app);
+    this.#drain = enableDraining(this.#http.app);
   }
 
   /** Throws StartError if an address cannot be used. */
   async listen({ clientListen, metricsListen }: Config, tls: TlsOptions | null): Promise<void> {
-    await listen(this.#http.listener, withTls(clientListen, tls), "--client-listen");
+    await listen(this.#http.listener, attachTlsOptions(clientListen, tls), "--client-listen");
     if (metricsListen.length === 0) return;
     this.#metrics = metricsListener((...exchange) => this.#http.app.routing(...exchange));
-    await listen(this.#metrics, withTls(metricsListen, tls), "--metrics-listen");
+    await listen(this.#metrics, attachTlsOptions(metricsListen, tls), "--metrics-listen");
   }
 
   /** The cluster id is unknown until the node is open. */
@@ -171,7 +171,7 @@ function accessRules({
 }: Config): AccessRules {
   const listening = clientListen.map(asAddress);
   const advertised = clientUrls.map((url) => new URL(url));
-  const own = [...listening.map((at) => new URL(`http://${addressText(at)}`)), ...advertised];
+  const own = [...listening.map((at) => new URL(`http://${formatAddress(at)}`)), ...advertised];
   return {
     hosts: [...own.map(({ hostname }) => hostname), ...allowHost],
     allowPrivateHosts: !hasStrictHostList && listening.some(({ host }) => !isLoopback(host)),

@@ -2,11 +2,11 @@
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
-import { connectionsFor } from "../config/memory.ts";
+import { maxClientConnections } from "../config/memory.ts";
 import { largeQuotaWarning } from "../config/sizing.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import { WorkProfiler } from "../lib/work-profiler.ts";
-import { clampToFdLimit, fdLimitWarning, filesMax } from "../process/descriptors.ts";
+import { clampToFdLimit, fdLimitWarning, openFileLimit } from "../process/descriptors.ts";
 import { cpuTimeMs } from "../process/event-loop-monitor.ts";
 import { Jobs } from "../process/jobs.ts";
 import type { Log } from "../process/log.ts";
@@ -46,9 +46,9 @@ export async function createContext(options: StartOptions): Promise<Context> {
   const security = await openSecurity(config, log);
   const backupTarget = config.backupTo === null ? null : await openTarget(config.backupTo);
   const signedTokens = await openSignedTokens(config.authToken);
-  const files = filesMax();
+  const files = openFileLimit();
   const wanted = {
-    clients: Math.min(clientServerLimits.connectionsMax, connectionsFor()),
+    clients: Math.min(clientServerLimits.connectionsMax, maxClientConnections()),
     peers: PEER_CONNECTIONS_MAX,
   };
   const warnings = [

@@ -4,9 +4,9 @@ import { convertEtcdData } from "../bootstrap/swap/conversion.ts";
 import { loadOrCreateIdentity, checkFirstStart } from "../bootstrap/first-start.ts";
 import { forceNewCluster } from "../bootstrap/force-new-cluster.ts";
 import { LocalIdentity } from "../bootstrap/local-identity.ts";
-import { joinByPeers, type PeerJoinOptions } from "../bootstrap/peer-join.ts";
+import { joinViaPeerPort, type PeerJoinOptions } from "../bootstrap/peer-join.ts";
 import { embedsEtcdId } from "../cluster/node-member-ids.ts";
-import { join } from "../node/identity.ts";
+import { markJoined } from "../node/identity.ts";
 import { recoveringIdentity } from "../node/repair.ts";
 import { failStop } from "../process/lifetime.ts";
 import { announceWaiting } from "../process/ready.ts";
@@ -16,11 +16,11 @@ import { type NodeDisk, openNodeDisk } from "../storage/node-disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Context } from "./context.ts";
 import { RECOVERING_MESSAGE } from "./damage.ts";
-import type { Parts } from "./parts.ts";
-import { inUseMs } from "./peer-port.ts";
-import { hello } from "./peer-transport.ts";
-import { SlowDisk } from "./report.ts";
-import { warnOfFullDisk } from "./space-watch.ts";
+import type { NodeComponents } from "./components.ts";
+import { livenessWindowMs } from "./peer-port.ts";
+import { sendHello } from "./peer-transport.ts";
+import { SlowDisk } from "./status-messages.ts";
+import { warnOfFullDisk } from "./space-monitor.ts";
 
 interface StageInput extends Pick<PeerJoinOptions, "releasePeerPort"> {
   readonly directory: DataDirectory;
@@ -80,7 +80,7 @@ export async function resolveIdentity(
     electionMs: config.electionMs,
     dispatcher: security.dispatcher,
     token: config.joinToken,
-    joinByPeers: (incarnation) => joinByPeers(incarnation, { ...context, releasePeerPort }),
+    joinViaPeerPort: (incarnation) => joinViaPeerPort(incarnation, { ...context, releasePeerPort }),
   });
   gate.waitsFor = null;
   return new LocalIdentity(identity, config.peerUrl);
@@ -91,7 +91,7 @@ export async function resolveIdentity(
  * has run before, which would mean that it lost its data. A joined node skips this check, because
  * the cluster added it with its current incarnation.
  */
-export async function confirmFirstStart(parts: Parts, context: Context): Promise<void> {
+export async function confirmFirstStart(parts: NodeComponents, context: Context): Promise<void> {
   const { disk, self, opened } = parts;
   const { log } = context;
   const hasJoined = self.since !== null && self.since > 0;
@@ -103,12 +103,12 @@ export async function confirmFirstStart(parts: Parts, context: Context): Promise
     identity = recoveringIdentity(identity, self.incarnation);
     opened.raft.startRecovering(self.incarnation);
   }
-  await new Promise<void>((resolve) => join(disk, identity, resolve));
+  await new Promise<void>((resolve) => markJoined(disk, identity, resolve));
   self.setIdentity({ ...identity, joined: true });
 }
 
 function checkWithFounders(
-  { self, transport }: Parts,
+  { self, transport }: NodeComponents,
   { config, log, signal }: Context,
 ): Promise<"new" | "lost"> {
   const onWaiting = (): void => {
@@ -124,9 +124,9 @@ function checkWithFounders(
   const check = {
     identity: self.identity,
     voters: self.bootstrap.voters,
-    hello: (peer: NodeId) => hello(transport, peer),
+    hello: (peer: NodeId) => sendHello(transport, peer),
     onWaiting,
-    inUseMs: inUseMs(config),
+    inUseMs: livenessWindowMs(config),
   };
   return checkFirstStart(check, signal);
 }

@@ -10,7 +10,7 @@ import { internalCall } from "../request/call.ts";
 import { asServiceError, ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
-import type { Parts } from "./parts.ts";
+import type { NodeComponents } from "./components.ts";
 import { canReachQuorum } from "./quorum-probe.ts";
 
 interface Options {
@@ -23,7 +23,7 @@ const QUEUE_ELECTIONS = 4;
 /** More than one, because a single probe can fail while a busy process opens its connections. */
 const FAILED_PROBES_MIN = 2;
 
-export function openGate(gate: Gate, parts: Parts, options: Options): void {
+export function openGate(gate: Gate, parts: NodeComponents, options: Options): void {
   const { service, opened } = parts;
   const { config, jobs } = options;
   const defer = (run: () => void) => service.scheduler.defer("requests queued during startup", run);
@@ -73,7 +73,7 @@ function queueRequests(gate: Gate, defer: (run: () => void) => void, timeoutMs: 
 }
 
 /** After a crash, an auth command that is not reapplied yet may already have been in effect. */
-function mayLackPermissions({ opened, store }: Parts): boolean {
+function mayLackPermissions({ opened, store }: NodeComponents): boolean {
   if (opened.commit?.isFinal === true && !isReplaying(opened)) return false;
   return unappliedCommands(opened.raft).some((command) => store.typeOf(command) === "auth");
 }
@@ -83,7 +83,7 @@ function mayLackPermissions({ opened, store }: Parts): boolean {
  * failed before proposing one, so this node proposes a no-op command. Resolves to false if the node
  * stops first.
  */
-async function settleClusterId(parts: Parts, { config, jobs }: Options): Promise<boolean> {
+async function settleClusterId(parts: NodeComponents, { config, jobs }: Options): Promise<boolean> {
   const { service, leaders } = parts;
   while (publicClusterId(parts) === null) {
     if (jobs.signal.aborted || leaders.isRemoved) return false;

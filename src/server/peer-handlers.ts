@@ -1,15 +1,15 @@
 /** Handles requests from peers, including those that arrive before Raft has started. */
 import { finalStatusHandler } from "../bootstrap/swap/status.ts";
-import { Joins } from "../cluster/joins.ts";
-import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
+import { JoinHandler } from "../cluster/join-handler.ts";
+import { acceptForward, acceptMembershipRequest, acceptRead } from "../cluster/leader-rpc.ts";
 import type { PeerVerifier } from "../cluster/peer-verifier.ts";
 import type { SelfReport } from "../cluster/self-report.ts";
 import { memberOf } from "../raft/membership.ts";
-import type { CallRefused, Claim } from "../transport/call-schemas.ts";
+import type { CallRefused, IdentityClaim } from "../transport/call-schemas.ts";
 import type { Sender } from "../transport/identity.ts";
 import type { PeerHandlers } from "../transport/peer-calls.ts";
-import type { Parts } from "./parts.ts";
-import { vouch } from "./peer-transport.ts";
+import type { NodeComponents } from "./components.ts";
+import { confirmPeerIdentity } from "./peer-transport.ts";
 
 export interface PeerTarget {
   readonly clientUrl: string;
@@ -19,12 +19,12 @@ export interface PeerTarget {
    * Whether another process with the sender's name was active so recently that it must be running.
    */
   isInUse(sender: Sender): boolean;
-  knows(claim: Claim): boolean;
+  knows(claim: IdentityClaim): boolean;
   /** False until it is confirmed that this node may take part in the cluster. */
   isRunning(): boolean;
 }
 
-export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
+export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHandlers {
   const { node } = parts.opened;
   const { service } = parts;
   const joins = joinsOf(parts);
@@ -50,7 +50,7 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
     vouch: (_sender, claim) => target.knows(claim),
 
     async members({ from }, request) {
-      if (target.isRunning()) return acceptMembers(node, { from, request });
+      if (target.isRunning()) return acceptMembershipRequest(node, { from, request });
       return request.type === "change"
         ? { type: "changed", result: { refused: "not_leader" } }
         : { type: "transferred", result: "not_leader" };
@@ -84,7 +84,7 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
 }
 
 async function helloReply(
-  { self, peerRegistry, peers, opened: { node } }: Parts,
+  { self, peerRegistry, peers, opened: { node } }: NodeComponents,
   target: PeerTarget,
   sender: Sender,
 ) {
@@ -108,13 +108,13 @@ async function helloReply(
   };
 }
 
-function joinsOf({ self, service, store, transport }: Parts): Joins {
-  return new Joins({
+function joinsOf({ self, service, store, transport }: NodeComponents): JoinHandler {
+  return new JoinHandler({
     self,
     members: service.members,
     store,
     timeouts: service.timeouts,
     catchUp: () => service.catchUpForPeer(),
-    vouch: (peer, claim) => vouch(transport, peer, claim),
+    vouch: (peer, claim) => confirmPeerIdentity(transport, peer, claim),
   });
 }

@@ -1,22 +1,22 @@
 /** Sets up the peer port: the admission checks and the request handlers. */
-import { admission } from "../cluster/admission.ts";
-import { otherClusterMessage } from "../cluster/other-cluster.ts";
+import { createPeerAdmission } from "../cluster/admission.ts";
+import { clusterMismatchMessage } from "../cluster/cluster-mismatch.ts";
 import { PeerVerifier } from "../cluster/peer-verifier.ts";
 import { provesRollback } from "../cluster/rollback-detection.ts";
 import { FORMAT } from "../kv/format.ts";
 import { memberOf } from "../raft/membership.ts";
-import type { Claim } from "../transport/call-schemas.ts";
+import type { IdentityClaim } from "../transport/call-schemas.ts";
 import type { Admission, Sender } from "../transport/identity.ts";
 import { createPeerServer, type PeerServer, peerServerLimits } from "../transport/peer-server.ts";
-import type { Parts } from "./parts.ts";
-import { vouch } from "./peer-transport.ts";
+import type { NodeComponents } from "./components.ts";
+import { confirmPeerIdentity } from "./peer-transport.ts";
 import type { Config } from "../config/config.ts";
 import type { Context } from "./context.ts";
 import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
 import { throttled } from "../process/throttle.ts";
 
 /** A process that was in contact within this time may still be running. */
-export function inUseMs({ electionMs }: Config): number {
+export function livenessWindowMs({ electionMs }: Config): number {
   return 2 * electionMs;
 }
 
@@ -28,7 +28,7 @@ export interface PeerPort extends PeerServer {
   activate(onRollback: () => void): void;
 }
 
-export function createPeerPort(parts: Parts, context: Context): PeerPort {
+export function createPeerPort(parts: NodeComponents, context: Context): PeerPort {
   let onRollback: (() => void) | null = null;
   const server = peerServer(parts, context, {
     isRunning: () => onRollback !== null,
@@ -41,23 +41,23 @@ interface Activation extends Pick<PeerTarget, "isRunning"> {
   readonly onRollbackDetected: () => void;
 }
 
-function peerServer(parts: Parts, context: Context, activation: Activation): PeerServer {
+function peerServer(parts: NodeComponents, context: Context, activation: Activation): PeerServer {
   const { config, log, requests, monitoring, connections } = context;
   const { isRunning, onRollbackDetected } = activation;
   const { self, peerRegistry, opened, peers, transport } = parts;
   peers.listen();
   const { node } = opened;
-  const knows = ({ id, incarnation }: Claim) => {
+  const knows = ({ id, incarnation }: IdentityClaim) => {
     if (id === self.id) return incarnation === self.incarnation;
     const member = memberOf(node.currentMembers().configuration, id);
     return peerRegistry.incarnationOf(id) === incarnation || member?.incarnation === incarnation;
   };
-  const isInUse = (sender: Sender) => peers.silentMs(sender) < inUseMs(config);
+  const isInUse = (sender: Sender) => peers.silentMs(sender) < livenessWindowMs(config);
   const proofs = new PeerVerifier({
     guard: requests.scheduler.guard,
     knows,
     peers: () => peers.members.map(({ id }) => id),
-    vouch: (peer, claim) => vouch(transport, peer, claim),
+    vouch: (peer, claim) => confirmPeerIdentity(transport, peer, claim),
     onUnknown: throttled(({ from, peerUrl }: Sender) => {
       log.warn(
         `refused: a node that claims to be ${from}, which no member can confirm. If it is one ` +
@@ -87,7 +87,7 @@ function peerServer(parts: Parts, context: Context, activation: Activation): Pee
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     limits: { ...peerServerLimits(config.electionMs), connectionsMax: connections.peers },
     onForeignCluster: throttled((cluster) =>
-      log.error(otherClusterMessage(cluster, node.status())),
+      log.error(clusterMismatchMessage(cluster, node.status())),
     ),
   });
 }
@@ -98,15 +98,15 @@ type AdmissionParts = Pick<
 >;
 
 function admissionOf(
-  { self, peerRegistry, peers, service, store, transport, opened: { node } }: Parts,
+  { self, peerRegistry, peers, service, store, transport, opened: { node } }: NodeComponents,
   { proofs, isInUse, onRollbackDetected, log }: AdmissionParts,
 ): Admission {
   const onOutdated = throttled(({ from }: Sender) => {
     log.error(`refused: ${from} runs an older version that cannot read this data: upgrade it`);
   });
-  return admission({
+  return createPeerAdmission({
     node,
-    book: peerRegistry,
+    peerRegistry,
     isProven: (sender) => proofs.isVerified(sender),
     recordAddress: (sender) => peers.recordAddress(sender),
     recordRequest: (sender) => peers.recordRequest(sender),

@@ -3,13 +3,13 @@ import { EventEmitter } from "node:events";
 import { Peers } from "../cluster/peers.ts";
 import type { Random } from "../lib/random.ts";
 import type { NodeId } from "../raft/types.ts";
-import type { Claim, HelloReply } from "../transport/call-schemas.ts";
+import type { IdentityClaim, HelloReply } from "../transport/call-schemas.ts";
 import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
 import type { RefusalCode } from "../transport/identity.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import type { Context } from "./context.ts";
 import { revealsDataLoss } from "./damage.ts";
-import type { Parts } from "./parts.ts";
+import type { NodeComponents } from "./components.ts";
 
 /** What the operator can do about a refusal. */
 const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
@@ -28,13 +28,13 @@ export type PeerEvents = EventEmitter<{
   removed: [reason: string];
 }>;
 
-export interface PeerTransport extends Pick<Parts, "transport" | "peers"> {
+export interface PeerTransport extends Pick<NodeComponents, "transport" | "peers"> {
   readonly peerEvents: PeerEvents;
 }
 
 /** A connection opens when the address of its peer is known. */
 export function createPeerTransport(
-  { self, peerRegistry, disk }: Pick<Parts, "self" | "peerRegistry" | "disk">,
+  { self, peerRegistry, disk }: Pick<NodeComponents, "self" | "peerRegistry" | "disk">,
   random: Random,
   { config, log, security }: Context,
 ): PeerTransport {
@@ -42,7 +42,7 @@ export function createPeerTransport(
   const peers = new Peers(
     self.id,
     (urls) => transport.setPeers(urls),
-    (peer) => hello(transport, peer),
+    (peer) => sendHello(transport, peer),
   );
   const transport: HttpTransport = new HttpTransport({
     self,
@@ -69,15 +69,15 @@ export function createPeerTransport(
 }
 
 /** Requests a peer's identity. Resolves to null if the peer does not respond. */
-export function hello(transport: HttpTransport, peer: NodeId): Promise<HelloReply | null> {
+export function sendHello(transport: HttpTransport, peer: NodeId): Promise<HelloReply | null> {
   return responseOrNull(transport.calls.hello(peer, null, transport.callTimeoutMs));
 }
 
 /** Asks a peer to confirm a claimed identity. Resolves to false if the peer does not respond. */
-export async function vouch(
+export async function confirmPeerIdentity(
   transport: HttpTransport,
   peer: NodeId,
-  claim: Claim,
+  claim: IdentityClaim,
 ): Promise<boolean> {
   return (
     (await responseOrNull(transport.calls.vouch(peer, claim, transport.callTimeoutMs))) ?? false

@@ -3,13 +3,13 @@
  * keeps it quarantined after a restart, because its snapshots hold the diverged state.
  */
 import { QUARANTINE_FILE } from "../node/identity.ts";
-import { byteString, bytesOf } from "../lib/bytes.ts";
+import { byteString, byteStringToBytes } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { type MemberDigests, DivergenceCheck } from "../cluster/divergence.ts";
 import { replaceFile } from "../storage/disk.ts";
-import type { Parts } from "./parts.ts";
+import type { NodeComponents } from "./components.ts";
 import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
 
@@ -19,7 +19,7 @@ const REMEDY =
   "stop it, move its data directory aside, start it again with --join <the URL of another node>";
 
 export interface QuarantineTarget {
-  readonly parts: Parts;
+  readonly parts: NodeComponents;
   readonly gate: Gate;
   /** Closes the connections of all clients. */
   readonly closeClients: () => void;
@@ -42,7 +42,7 @@ export function setUpQuarantine(target: QuarantineTarget, log: Log): (why: strin
   const begin = (where: string) => {
     if (target.gate.quarantined !== null) return;
     enter(where);
-    const file = { name: QUARANTINE_FILE, bytes: bytesOf(`${where}\n`) };
+    const file = { name: QUARANTINE_FILE, bytes: byteStringToBytes(`${where}\n`) };
     replaceFile(disk, file, () =>
       log.error("the quarantine is saved on disk, and persists across restarts"),
     );
@@ -52,7 +52,7 @@ export function setUpQuarantine(target: QuarantineTarget, log: Log): (why: strin
 }
 
 /** Compares the states of all members while this node is the leader. Returns a stop function. */
-export function startDivergenceCheck(parts: Parts, log: Log): () => void {
+export function startDivergenceCheck(parts: NodeComponents, log: Log): () => void {
   const { opened, store, leaders, service, transport } = parts;
   return new DivergenceCheck({
     node: opened.node,

@@ -3,10 +3,10 @@ import { quorumReached } from "../raft/quorum.ts";
 import type { NodeId } from "../raft/types.ts";
 import { asCallError } from "../cluster/leader-calls.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
-import type { Parts } from "./parts.ts";
-import { hello } from "./peer-transport.ts";
+import type { NodeComponents } from "./components.ts";
+import { sendHello } from "./peer-transport.ts";
 
-type Prober = Pick<Parts, "opened" | "transport">;
+type Prober = Pick<NodeComponents, "opened" | "transport">;
 
 /** Resolves to whether this node has a leader, or reaches enough voters to elect one. */
 export async function canReachQuorum(parts: Prober, timeoutMs: number): Promise<boolean> {
@@ -22,7 +22,7 @@ export async function canReachQuorum(parts: Prober, timeoutMs: number): Promise<
 
 /** Whether the peer is up and can vote. The hello call also detects a rollback of this node. */
 async function canVote({ transport }: Prober, peer: NodeId, timeoutMs: number): Promise<boolean> {
-  const reply = await hello(transport, peer);
+  const reply = await sendHello(transport, peer);
   if (reply === null || reply.fresh) return false;
   const report = await transport.calls.report(peer, null, timeoutMs).catch(asCallError);
   // Version 0.1.0 does not implement the report call.

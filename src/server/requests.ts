@@ -30,13 +30,13 @@ const REQUEST_METRICS: MetricTable<{ requests: RequestLayer; bytesMax: number }>
   ),
 };
 
-export function guardOf(log: Log, report: GuardDeps["report"]): Guard {
+export function createGuard(log: Log, report: GuardDeps["report"]): Guard {
   return new Guard({ failStop: (error) => failStop(log, error), report });
 }
 
 export function createRequestLayer(log: Log, turns: WorkProfiler, metrics: Metrics): RequestLayer {
   const bytesMax = memoryAllowances().requests;
-  const guard = guardOf(log, (error, what) => requests.report(error, what));
+  const guard = createGuard(log, (error, what) => requests.report(error, what));
   const requests: RequestLayer = new RequestLayer({
     scheduler: new Scheduler(nodeClock, (what) => turns.begin(what), guard),
     memory: { bytesMax, stallTimeoutMs: clientServerLimits.stallTimeoutMs },

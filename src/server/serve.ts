@@ -1,8 +1,8 @@
 /** Starts a node in named stages, and stops it. */
 import { prepareDataDirectory } from "../bootstrap/directory/data-directory.ts";
-import { listen, reserveAll, withTls } from "../bootstrap/listen.ts";
+import { listen, reserveAddresses, attachTlsOptions } from "../bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../cluster/rollback-detection.ts";
-import { DRAIN_MS } from "../config/sizing.ts";
+import { DRAIN_TIMEOUT_MS } from "../config/sizing.ts";
 import type { RunningServer } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
 import { Gate } from "../service/gate.ts";
@@ -15,13 +15,13 @@ import { applyInitialCluster } from "./members/moved-members.ts";
 import { resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
 import { confirmFirstStart, openDisk, prepareData, resolveIdentity } from "./open-data.ts";
 import { openGate } from "./open-gate.ts";
-import type { Parts } from "./parts.ts";
+import type { NodeComponents } from "./components.ts";
 import { createPeerPort, type PeerPort } from "./peer-port.ts";
 import { setUpQuarantine } from "./quarantine.ts";
 
 export interface ServeOptions extends StartOptions {
   /** The result of `checkOpenPorts`. */
-  readonly confirmOpenPorts: (parts: Parts, log: Log) => Promise<void>;
+  readonly confirmOpenPorts: (parts: NodeComponents, log: Log) => Promise<void>;
 }
 
 /** The client port is open throughout startup. The gate holds requests until the node is ready. */
@@ -44,7 +44,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const { config, log } = context;
   const directory = await prepareDataDirectory(context);
   const { gate, clients } = await openClientPort(context);
-  const releasePeerPort = await reserveAll(config.peerListen, "--peer-listen");
+  const releasePeerPort = await reserveAddresses(config.peerListen, "--peer-listen");
   await prepareData({ directory, gate, releasePeerPort }, context);
 
   const disk = await openDisk(directory, context);
@@ -73,15 +73,23 @@ async function openClientPort(context: Context): Promise<ClientPort> {
   return { gate, clients };
 }
 
-async function openPeerPort(parts: Parts, context: Context): Promise<PeerPort> {
+async function openPeerPort(parts: NodeComponents, context: Context): Promise<PeerPort> {
   const { config, log, security } = context;
   const peerPort = createPeerPort(parts, context);
-  await listen(peerPort.listener, withTls(config.peerListen, security.peerPort), "--peer-listen");
+  await listen(
+    peerPort.listener,
+    attachTlsOptions(config.peerListen, security.peerPort),
+    "--peer-listen",
+  );
   log.info(`clients: ${config.clientUrl}, peers: ${config.peerUrl}, data: ${config.dataDir}`);
   return peerPort;
 }
 
-function startServing(parts: Parts, { gate, clients, peerPort }: Ports, context: Context): void {
+function startServing(
+  parts: NodeComponents,
+  { gate, clients, peerPort }: Ports,
+  context: Context,
+): void {
   const { log } = context;
   openGate(gate, parts, context);
   const quarantine = setUpQuarantine(
@@ -92,13 +100,17 @@ function startServing(parts: Parts, { gate, clients, peerPort }: Ports, context:
   startBackgroundJobs(parts, gate, context);
 }
 
-async function shutDown(parts: Parts, ports: Ports, { log, jobs }: Context): Promise<void> {
+async function shutDown(
+  parts: NodeComponents,
+  ports: Ports,
+  { log, jobs }: Context,
+): Promise<void> {
   const { service, transport, opened } = parts;
   await resignLeadership(parts, log);
   ports.gate.stop();
   service.watches.close();
   service.locks.close();
-  await ports.clients.close(DRAIN_MS);
+  await ports.clients.close(DRAIN_TIMEOUT_MS);
   jobs.stop();
   await ports.peerPort.app.close();
   await transport.close();

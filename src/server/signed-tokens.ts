@@ -1,11 +1,11 @@
 /** Signs and verifies JWTs (RFC 7519), compatible with etcd's `--auth-token jwt,…`. */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
-import type { Author } from "../kv/auth/users.ts";
+import type { AuthInfo } from "../kv/auth/users.ts";
 import { readPemFile } from "../lib/node-pem.ts";
 import { readFileBytes } from "../lib/node-text.ts";
 import { parseDuration, parseList } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
-import { byteName, textOfName } from "../service/auth/names.ts";
+import { nameToByteString, nameFromByteString } from "../service/auth/names.ts";
 import { ServiceError } from "../request/errors.ts";
 import { StartError } from "../process/lifetime.ts";
 
@@ -36,7 +36,7 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
         throw new ServiceError("INVALID_REQUEST", text);
       }
       const { SignJWT } = await import("jose");
-      return new SignJWT({ username: textOfName(user), revision: authRevision })
+      return new SignJWT({ username: nameFromByteString(user), revision: authRevision })
         .setProtectedHeader({ alg, typ: "JWT" })
         .setExpirationTime(new Date(Date.now() + ttlMs))
         .sign(privateKey);
@@ -122,6 +122,6 @@ function parseClaims({ exp, ...claims }: Readonly<Record<string, unknown>>) {
   const isComplete =
     typeof username === "string" && typeof revision === "number" && typeof exp === "number";
   if (!isComplete) return null;
-  const author: Author = { user: byteName(username), authRevision: revision };
+  const author: AuthInfo = { user: nameToByteString(username), authRevision: revision };
   return { author, leftMs: exp * 1_000 - Date.now() };
 }

@@ -1,10 +1,10 @@
 /** Lists, raises and disarms the alarms of the cluster. See kv/alarms.ts. */
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import { WARNING_SHARE } from "../cluster/space-warning.ts";
+import { QUOTA_WARNING_RATIO } from "../cluster/space-warning.ts";
 import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../kv/alarms.ts";
 import { encodeCommand } from "../kv/commands/command.ts";
 import { FORMAT_3, FORMAT_4 } from "../kv/format.ts";
-import { FIXED } from "../kv/rules.ts";
+import { FIXED_RULES } from "../kv/rules.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
@@ -81,12 +81,12 @@ export class Alarms {
     const { store, node, clock, leaders, write } = this.#deps;
     const { quota, usedBytes, format } = store;
     const isKnown = this.active.some(({ kind, raisedAt }) => {
-      const isRecent = node.clusterTime() - raisedAt < FIXED.alarmLingerMs / 2;
+      const isRecent = node.clusterTime() - raisedAt < FIXED_RULES.alarmLingerMs / 2;
       return kind === "noSpace" || (kind === "refused" && (isRecent || !quota.keepsHistory));
     });
     if (isKnown || format < FORMAT_3) return;
     // Caps the required space, so that one huge rejected write cannot keep the alarm raised.
-    const wanted = Math.min(bytes, Math.floor(quota.bytes * (1 - WARNING_SHARE)));
+    const wanted = Math.min(bytes, Math.floor(quota.bytes * (1 - QUOTA_WARNING_RATIO)));
     const neededBytes = quota.isDiskLow ? 0 : Math.max(wanted, quota.bytes - usedBytes + 1);
     const alarm = { kind: "refused", member: leaders.self, neededBytes } as const;
     const command = encodeCommand({ type: "alarm", isOn: true, ...alarm });

@@ -13,7 +13,7 @@ import { tokenId } from "./auth/names.ts";
 import type { ErrorCode } from "../request/errors.ts";
 
 /** One action that a client performed or attempted. */
-export interface Action {
+export interface AuditAction {
   /** Such as `put`, `read`, `revoke`, `addUser` or `sign in`. */
   readonly action: string;
   readonly range?: KeyRange;
@@ -22,7 +22,7 @@ export interface Action {
   readonly about?: string;
 }
 
-export interface AuditRecord extends Action {
+export interface AuditRecord extends AuditAction {
   /** A byte string; null for an anonymous client. */
   readonly user: string | null;
   /** The address of the client. */
@@ -37,13 +37,16 @@ export interface AuditLog {
   readonly lostLines: number;
   record(record: AuditRecord): void;
   /** Reserves space for the records of an in-flight write. Returns a function that releases it. */
-  reserve(actions: readonly Action[]): () => void;
+  reserve(actions: readonly AuditAction[]): () => void;
   /** Throws a ServiceError if the log cannot accept records, so that nothing goes unrecorded. */
   requireWritable(): void;
 }
 
 /** The actions of a command. For a transaction with a result, only the branch that ran. */
-export function actionsOf(command: PlainCommand, result: KvResult | null): readonly Action[] {
+export function auditActionsOf(
+  command: PlainCommand,
+  result: KvResult | null,
+): readonly AuditAction[] {
   switch (command.type) {
     case "put":
     case "delete":
@@ -74,13 +77,13 @@ export function actionsOf(command: PlainCommand, result: KvResult | null): reado
   }
 }
 
-function actionOfImport(change: ImportedChange): Action {
+function actionOfImport(change: ImportedChange): AuditAction {
   const range = change.type === "put" ? { key: change.key } : change.range;
   return { action: change.type, range, about: "import" };
 }
 
 /** Setting a role yields one action for each of its permissions. */
-function actionsOfChange(change: AuthChange): readonly Action[] {
+function actionsOfChange(change: AuthChange): readonly AuditAction[] {
   const { type: action } = change;
   switch (action) {
     case "enable":
@@ -121,15 +124,19 @@ function actionsOfChange(change: AuthChange): readonly Action[] {
   }
 }
 
-function actionOfPermission(action: string, role: string, { right, ...range }: Permission): Action {
+function actionOfPermission(
+  action: string,
+  role: string,
+  { right, ...range }: Permission,
+): AuditAction {
   return { action, about: `${role} ${right}`, range };
 }
 
 function actionsInTxn(
   { compares, success, failure }: Txn,
   result: TxnResult | null,
-): readonly Action[] {
-  const compared = compares.map((range): Action => ({ action: "read", range }));
+): readonly AuditAction[] {
+  const compared = compares.map((range): AuditAction => ({ action: "read", range }));
   const chosen = result?.succeeded ? success : failure;
   const done = result === null ? [...success, ...failure] : chosen;
   const actions = done.flatMap((operation, at) =>
@@ -138,7 +145,10 @@ function actionsInTxn(
   return [...compared, ...actions];
 }
 
-function actionsOfOperation(operation: Operation, result?: OperationResult): readonly Action[] {
+function actionsOfOperation(
+  operation: Operation,
+  result?: OperationResult,
+): readonly AuditAction[] {
   if (operation.type === "txn") {
     return actionsInTxn(operation, result?.type === "txn" ? result : null);
   }

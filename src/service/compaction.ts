@@ -8,7 +8,7 @@ import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "../request/call.ts";
-import { takeTurn } from "../request/slices.ts";
+import { waitForFirstSlice } from "../request/slices.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import { type CompactionPolicy, compactionSchedule } from "./auto-compaction.ts";
 
@@ -61,6 +61,6 @@ export async function whenPurged(
   { store, scheduler }: Pick<CompactionDeps, "store" | "scheduler">,
   call: Call,
 ): Promise<void> {
-  do await takeTurn(scheduler, call);
+  do await waitForFirstSlice(scheduler, call);
   while (store.purge(PURGE_MAX) === PURGE_MAX);
 }

@@ -4,7 +4,7 @@ import { rangeRequirement, leaseKeyRequirements } from "../kv/auth/authorize.ts"
 import type { PlainCommand, Quota } from "../kv/commands/command.ts";
 import type { ClusterIds } from "../kv/format.ts";
 import type { Lease } from "../kv/leases.ts";
-import { type Done, resultBytes } from "../kv/commands/result.ts";
+import { type SuccessResult, resultBytes } from "../kv/commands/result.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -29,7 +29,7 @@ import { LeaderLoss } from "../cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "../cluster/leader-watch.ts";
 import { Renewals, startExpiry } from "./leases.ts";
 import type { ServiceLimits } from "./limits.ts";
-import { Load } from "../cluster/load.ts";
+import { ClientRequestStats } from "../cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "../cluster/members.ts";
 import { QuotaManager } from "../cluster/quota-manager.ts";
@@ -43,8 +43,8 @@ import type { Txn } from "../kv/commands/operation.ts";
 import { isReadOnly } from "../kv/commands/txn.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import { type Timeouts, timeoutsFor } from "../lib/timeouts.ts";
-import { workBytes } from "../request/limits.ts";
-import { checkEstimate } from "../request/slices.ts";
+import { workingMemoryBytes } from "../request/limits.ts";
+import { reserveBeyondEstimate } from "../request/slices.ts";
 import { returnedBytes } from "./estimates.ts";
 
 export type ServedNode = BackupDeps["node"] &
@@ -126,7 +126,7 @@ export class KvService {
   readonly users: UserAdmin;
   readonly alarms: Alarms;
   readonly leaderLoss: LeaderLoss;
-  readonly load = new Load();
+  readonly load = new ClientRequestStats();
   /** Null if auditing is off. */
   readonly audit: AuditLog | null;
   readonly #deps: KvServiceDeps;
@@ -228,7 +228,7 @@ export class KvService {
    * Resolves when the command is applied. Commands with the same idempotency key are applied once.
    * Rejects with a ServiceError also if the store refused the command.
    */
-  async write(command: PlainCommand, call: Call): Promise<WithExpiry<Done>> {
+  async write(command: PlainCommand, call: Call): Promise<WithExpiry<SuccessResult>> {
     // Apply cannot require an author, because automatic compactions have none. So this node
     // authorizes the request itself, after catching up with the auth state.
     if (command.type === "compact") await this.#readBarrier.waitLinearizable(call);
@@ -236,19 +236,20 @@ export class KvService {
     const { idempotencyKey: key, deadline } = call;
     const whole = key === null ? command : ({ type: "once", key, command } as const);
     const reserved = call.scope?.reserve(
-      workBytes(returnedBytes(this.#deps.store, command)),
+      workingMemoryBytes(returnedBytes(this.#deps.store, command)),
       deadline,
     );
     if (reserved) await reserved;
     const result = await this.#writer.propose(whole, call, deadline);
     if (!result.ok) throw refusalError(result);
-    if (result.txn !== undefined) checkEstimate(call, resultBytes(result), noMemoryForResult);
+    if (result.txn !== undefined)
+      reserveBeyondEstimate(call, resultBytes(result), noMemoryForResult);
     const lease = result.current?.lease;
     return lease === undefined ? result : { ...result, ...this.reads.expiryOf(lease) };
   }
 
   /** A read-only transaction runs as a read, and adds no log entry. */
-  txn(txn: Txn, call: Call): Promise<Done> {
+  txn(txn: Txn, call: Call): Promise<SuccessResult> {
     if (isReadOnly(txn)) return this.reads.txn(txn, call);
     const { compares, success, failure } = txn;
     return this.write({ type: "txn", compares, success, failure }, call);
@@ -327,7 +328,7 @@ export class KvService {
   #tokenExpiryOf({ author }: Call): number {
     const { store } = this.#deps;
     const hash = author === "node" ? undefined : author?.token;
-    const token = hash === undefined ? null : store.users.tokens.any(hash);
+    const token = hash === undefined ? null : store.users.tokens.findIncludingExpired(hash);
     return token?.endsAt ?? Number.POSITIVE_INFINITY;
   }
 

@@ -8,7 +8,7 @@ import type { KeyPage, KeyPageLimits, Lease } from "../kv/leases.ts";
 import type { Txn } from "../kv/commands/operation.ts";
 import type { PageQuery, Query } from "../kv/mvcc/query.ts";
 import type { IncrementalRead, Page } from "../kv/mvcc/range.ts";
-import { type Done, resultBytes } from "../kv/commands/result.ts";
+import { type SuccessResult, resultBytes } from "../kv/commands/result.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { KeyValue, LeaseId, Metadata } from "../kv/mvcc/version.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -20,11 +20,16 @@ import { ContentHash } from "./node-content-hash.ts";
 import { checkRevisionReadable } from "../request/revisions.ts";
 import { refusalError } from "./refusals.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
-import { listBytes, WINDOW_BYTES, workBytes } from "../request/limits.ts";
-import { checkEstimate, inSlices, resultBytesMax, takeTurn } from "../request/slices.ts";
+import { listMemoryBytes, WINDOW_BYTES, workingMemoryBytes } from "../request/limits.ts";
+import {
+  reserveBeyondEstimate,
+  inSlices,
+  resultBytesMax,
+  waitForFirstSlice,
+} from "../request/slices.ts";
 import { rangeBytes, returnedBytes, TXN_BYTES_MAX } from "./estimates.ts";
 
-export interface KeysAt {
+export interface KeysAtRevision {
   readonly keys: readonly Key[];
   /** Null means the current revision. */
   readonly revision: number | null;
@@ -117,12 +122,12 @@ export class Reads {
   ): Promise<RangeResult<PageWithExpiry>> {
     const { store } = this.#deps;
     const { revision = null } = query;
-    const memory = () => workBytes(Math.min(rangeBytes(store, query), bytesMax));
+    const memory = () => workingMemoryBytes(Math.min(rangeBytes(store, query), bytesMax));
     const { found: page, ...listing } = await this.#read(
       { call, revision, needs: [rangeRequirement(query, "read")], memory },
       (at) => store.readPage(query, at, bytesMax),
     );
-    checkEstimate(
+    reserveBeyondEstimate(
       call,
       bytesOf(page.items) + page.prefixes.reduce((sum, { length }) => sum + length, 0),
     );
@@ -152,15 +157,16 @@ export class Reads {
     }
     const most = countOnly ? 0 : limit || Number.POSITIVE_INFINITY;
     // At an old revision, the range may have had many more keys than it has now.
-    const mustCount = at !== null && query.end !== undefined && listBytes(most) > 0;
+    const mustCount = at !== null && query.end !== undefined && listMemoryBytes(most) > 0;
     const past = mustCount ? await this.query({ ...query, countOnly: true }, 0, call) : null;
-    const memory = () => listBytes(Math.min(most, (past?.found ?? store.sumsOf(query)).count));
+    const memory = () =>
+      listMemoryBytes(Math.min(most, (past?.found ?? store.sumsOf(query)).count));
     const { found, ...listing } = await this.#read(
       { call, revision: at, needs: [rangeRequirement(query, "read")], memory },
       (revision) => store.readQuery(query, revision, bytesMax),
     );
     if (found === null) throw tooLarge(bytesMax);
-    checkEstimate(call, listBytes(found.versions.length));
+    reserveBeyondEstimate(call, listMemoryBytes(found.versions.length));
     if (found.bytes > WINDOW_BYTES) {
       // After compaction, the result may be the only reference to replaced versions, so it must
       // account for them.
@@ -173,7 +179,7 @@ export class Reads {
 
   /** Returns one result per key, in order, with null for a missing key. */
   async getMany(
-    wanted: KeysAt,
+    wanted: KeysAtRevision,
     call: ReadCall,
   ): Promise<RangeResult<readonly (WithExpiry<KeyValue> | null)[]>> {
     const needs = wanted.keys.map((key) => rangeRequirement({ key }, "read"));
@@ -181,13 +187,13 @@ export class Reads {
     const { keys, revision } = wanted;
     const memory = () => {
       const bytes = keys.reduce((sum, key) => sum + rangeBytes(store, { key, revision }), 0);
-      return workBytes(Math.min(bytes, wanted.bytesMax));
+      return workingMemoryBytes(Math.min(bytes, wanted.bytesMax));
     };
     const { found, ...listing } = await this.#read({ call, revision, needs, memory }, (at) =>
       store.readKeys({ ...wanted, revision: at }),
     );
     if (found === null) throw tooLarge(wanted.bytesMax);
-    checkEstimate(call, bytesOf(found));
+    reserveBeyondEstimate(call, bytesOf(found));
     return { ...listing, found: found.map((each) => each && this.withExpiry(each)) };
   }
 
@@ -203,17 +209,21 @@ export class Reads {
   }
 
   /** Runs a transaction that has no writes in either branch. */
-  async txn(txn: Txn, call: Call): Promise<Done> {
+  async txn(txn: Txn, call: Call): Promise<SuccessResult> {
     const { readBarrier, store, permissions, scheduler } = this.#deps;
     await readBarrier.waitLinearizable(call);
     const command = { type: "txn", ...txn } as const;
     const bytesMax = Math.max(TXN_BYTES_MAX, resultBytesMax(call));
-    await takeTurn(scheduler, call, workBytes(returnedBytes(store, command, bytesMax)));
+    await waitForFirstSlice(
+      scheduler,
+      call,
+      workingMemoryBytes(returnedBytes(store, command, bytesMax)),
+    );
     permissions.authorize(call, "user");
     const result = await inSlices(scheduler, call, store.readTxn(txn, userOf(call), bytesMax));
     permissions.recordResult(call, command, result);
     if (!result.ok) throw refusalError(result);
-    checkEstimate(call, resultBytes(result));
+    reserveBeyondEstimate(call, resultBytes(result));
     return result;
   }
 
@@ -221,7 +231,7 @@ export class Reads {
   async lease(id: LeaseId, keys: KeyPageLimits | null, call: Call): Promise<LeaseWithKeys | null> {
     await this.#deps.readBarrier.waitLinearizable(call);
     const { store, permissions, scheduler } = this.#deps;
-    if (keys !== null) await takeTurn(scheduler, call);
+    if (keys !== null) await waitForFirstSlice(scheduler, call);
     permissions.authorize(call, "user");
     const lease = store.leases.get(id);
     if (lease === null) return null;
@@ -234,7 +244,7 @@ export class Reads {
   async leases(from: LeaseId, limit: number, call: Call): Promise<readonly Lease[]> {
     await this.#deps.readBarrier.waitLinearizable(call);
     const { store, permissions, scheduler } = this.#deps;
-    await takeTurn(scheduler, call, listBytes(Math.min(limit, store.leases.size)));
+    await waitForFirstSlice(scheduler, call, listMemoryBytes(Math.min(limit, store.leases.size)));
     permissions.authorize(call, "user");
     return inSlices(scheduler, call, this.#leasesFrom(from, limit, call));
   }
@@ -265,7 +275,7 @@ export class Reads {
   /** The `expiry` of keys that are attached to this lease. */
   expiryOf(id: LeaseId): WithExpiry<object> {
     const { store, node } = this.#deps;
-    const lease = store.leases.any(id);
+    const lease = store.leases.findIncludingHidden(id);
     if (lease === null) return {};
     const ttlMs = Math.max(0, lease.deadline - node.clusterTime());
     return { expiry: { lease: store.leases.get(id) === null ? null : id, ttlMs } };
@@ -277,7 +287,7 @@ export class Reads {
   ): Promise<RangeResult<Found>> {
     const how = await this.waitAndAuthorize(call);
     const { store, permissions, scheduler } = this.#deps;
-    await takeTurn(scheduler, call, memory?.());
+    await waitForFirstSlice(scheduler, call, memory?.());
     // While the read was queued, the permission may have been revoked or the revision compacted.
     permissions.authorize(call, ...needs);
     const storeRevision = store.revision;

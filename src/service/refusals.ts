@@ -1,12 +1,12 @@
 /** Converts rejections from the store and the watch hub into actionable client errors. */
-import type { KvRefusal, Refused } from "../kv/commands/result.ts";
+import type { KvRefusal, RefusedResult } from "../kv/commands/result.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Metadata } from "../kv/mvcc/version.ts";
 import type { WatchRefusal } from "../watch/hub.ts";
-import { textOfName } from "./auth/names.ts";
-import { FIXED } from "../kv/rules.ts";
+import { nameFromByteString } from "./auth/names.ts";
+import { FIXED_RULES } from "../kv/rules.ts";
 import { ServiceError } from "../request/errors.ts";
-import { detailsOf } from "../request/revisions.ts";
+import { revisionErrorDetails } from "../request/revisions.ts";
 
 const TXN_TOO_LARGE =
   "the transaction would read too much: read fewer keys in one transaction, or use a list";
@@ -46,11 +46,11 @@ export function accessRefused(code: AuthRefused, user?: string): ServiceError {
   if (user === undefined) return new ServiceError(code, text);
   return new ServiceError(
     code,
-    text.replace(/^this user/, () => textOfName(user)),
+    text.replace(/^this user/, () => nameFromByteString(user)),
   );
 }
 
-export function refusalError(refused: Refused): ServiceError {
+export function refusalError(refused: RefusedResult): ServiceError {
   const { code, revision } = refused;
   if (isAuthError(code)) return accessRefused(code);
   const isReplay = refused.isReplay === true;
@@ -76,7 +76,7 @@ export function refusalError(refused: Refused): ServiceError {
     case "IMPORT_IN_PROGRESS": {
       const text =
         "an import from etcd is running: writes are refused until it ends, or for " +
-        `${FIXED.importLockMs / 1_000} s after it is killed`;
+        `${FIXED_RULES.importLockMs / 1_000} s after it is killed`;
       return new ServiceError(code, text);
     }
     case "IDEMPOTENCY_CONFLICT":
@@ -129,7 +129,7 @@ export function watchRefused(refusal: WatchRefusal, store: KvStore): ServiceErro
       return new ServiceError("TOO_MANY_WATCHERS", "this node has reached its limit of watchers");
     case "COMPACTED": {
       const text = `the changes before revision ${store.compactRevision} are compacted`;
-      return new ServiceError("REVISION_COMPACTED", text, { details: detailsOf(store) });
+      return new ServiceError("REVISION_COMPACTED", text, { details: revisionErrorDetails(store) });
     }
   }
 }

@@ -6,13 +6,13 @@
 import { hasAlarm } from "../kv/alarms.ts";
 import {
   decodeCommand,
-  encodeValid,
+  encodeValidatedCommand,
   type IdempotentCommand,
   type PlainCommand,
 } from "../kv/commands/command.ts";
 import { formatOf } from "../kv/format.ts";
-import { withOldTtl } from "../kv/commands/old-ttl.ts";
-import { mayHaveFirstRelease } from "../kv/quota.ts";
+import { withLegacyTtlEncoding } from "../kv/commands/legacy-ttl.ts";
+import { mayIncludeFirstRelease } from "../kv/quota.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import { validateCommand } from "../kv/commands/validate.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -24,14 +24,14 @@ import type { NodeId } from "../raft/types.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import type { Forwarded, LeaderCalls } from "../cluster/leader-calls.ts";
+import type { ForwardResult, LeaderCalls } from "../cluster/leader-calls.ts";
 import { LeaderRequest, type LeaderRequestSteps } from "../cluster/leader-request.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
-import type { Load } from "../cluster/load.ts";
+import type { ClientRequestStats } from "../cluster/client-request-stats.ts";
 import { accessRefused, isAuthError, noSpace, refusalError } from "./refusals.ts";
 import { userOf } from "../request/call.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
-import { checkedReplay } from "./replays.ts";
+import { validateReplayedResult } from "./idempotent-replay.ts";
 
 /** Limits on in-flight writes. A longer queue would only use memory. */
 export interface WriteLimits {
@@ -45,13 +45,13 @@ export interface WriterDeps {
   readonly store: Pick<KvStore, "hasRoom" | "format" | "quota" | "commands" | "alarms" | "guard">;
   readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly leaders: LeaderWatch;
-  readonly forwarding: Pick<LeaderCalls<Uint8Array, Forwarded>, "submit">;
+  readonly forwarding: Pick<LeaderCalls<Uint8Array, ForwardResult>, "submit">;
   readonly clock: Clock;
   readonly limits: WriteLimits;
   readonly valueBytesMax: number;
   /** Raises the alarm for a write of this size, before its client gets the error. */
   readonly onNoSpace: (bytes: number, deadline: Millis) => Promise<void>;
-  readonly load: Load;
+  readonly load: ClientRequestStats;
   readonly permissions: Permissions;
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
@@ -99,10 +99,10 @@ export class Writer {
     const whole = author === null ? command : ({ type: "as", author, command } as const);
     const problem = validateCommand(whole, this.#deps.valueBytesMax);
     if (problem !== null) throw new ServiceError(problem.code, problem.message);
-    const applied = this.write(encodeValid(whole), deadline);
+    const applied = this.write(encodeValidatedCommand(whole), deadline);
     const plain = command.type === "once" ? command.command : command;
     const written =
-      plain === command ? applied : applied.then((result) => checkedReplay(plain, result));
+      plain === command ? applied : applied.then((result) => validateReplayedResult(plain, result));
     const result = await permissions.recordWrite(actor, plain, written);
     if (result.ok || !isAuthError(result.code)) return result;
     throw accessRefused(result.code, author?.user);
@@ -227,7 +227,7 @@ class PendingWrite implements LeaderRequestSteps {
     decided.catch(fail).catch(store.guard.reporter("a write"));
   }
 
-  #onReply(reply: Forwarded): void {
+  #onReply(reply: ForwardResult): void {
     if (this.#request.isEnded) return;
     if (reply === "not_leader") return this.#request.retry();
     if (reply === "busy") return this.#backOff();
@@ -324,8 +324,8 @@ function isReadable(command: Uint8Array, { format }: Pick<KvStore, "format">): b
 
 /** Re-encodes the command for the first release. Returns null if no change is needed. */
 function encodeForFirstRelease(command: Uint8Array, store: WriterDeps["store"]): Uint8Array | null {
-  if (!mayHaveFirstRelease(store)) return null;
-  const older = encodeValid(withOldTtl(decodeCommand(command)));
+  if (!mayIncludeFirstRelease(store)) return null;
+  const older = encodeValidatedCommand(withLegacyTtlEncoding(decodeCommand(command)));
   return older.every((byte, at) => byte === command[at]) ? null : older;
 }
 

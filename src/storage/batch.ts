@@ -41,7 +41,7 @@ import { decodeEntry, type Entry, entryLength, entryMemory } from "../raft/entry
 import { asIndex, asTerm, type HardState, isNodeId, type Position } from "../raft/types.ts";
 import { type CommitRecord, putCommitRecord, readCommitRecord } from "./commit-record.ts";
 import {
-  asTag,
+  checksumToTag,
   paddingOf,
   SECTOR_BYTES,
   SectorReader,
@@ -66,7 +66,7 @@ export interface Batch {
 }
 
 /** The position of a batch on disk, with the checksum of the previous batch. */
-export interface Location {
+export interface BatchLocation {
   readonly segment: number;
   readonly offset: number;
   /** The checksum of the batch before; 0 for the first ever. */
@@ -74,7 +74,7 @@ export interface Location {
 }
 
 /** A location whose `chain` is null if the previous batch is unknown. */
-export type UnchainedLocation = Omit<Location, "chain"> & { readonly chain: number | null };
+export type UnchainedLocation = Omit<BatchLocation, "chain"> & { readonly chain: number | null };
 
 /** `checksum` becomes the `chain` field of the next batch. */
 export interface EncodedBatch {
@@ -118,7 +118,7 @@ const WITH_RESET = 4;
 /** Pooled, because V8 must move a small standalone array off its heap before creating a view. */
 const pool = new BytePool();
 
-export function encodeBatch(batch: Batch, location: Location): EncodedBatch {
+export function encodeBatch(batch: Batch, location: BatchLocation): EncodedBatch {
   const state = encodeState(batch);
   let entriesLength = 0;
   for (const entry of batch.entries) entriesLength += entry.bytes.length;
@@ -155,7 +155,7 @@ export function readBatch(file: Uint8Array, location: UnchainedLocation): ReadBa
   const first = new SectorReader(file, offset).take(HEADER_BYTES);
   // The oldest segment has no predecessor, so its chain value is read from the batch itself.
   const chain = location.chain ?? viewOf(first).getUint32(CHAIN_AT);
-  const expected: Location = { segment, offset, chain };
+  const expected: BatchLocation = { segment, offset, chain };
   const state = sectorState(file, offset, tagAt(expected));
   if (state === "foreign") return damaged(offset, "another batch belongs here");
   if (state === "written") return readFrom(file, expected, first);
@@ -167,7 +167,7 @@ export function readBatch(file: Uint8Array, location: UnchainedLocation): ReadBa
 export function readHead(sector: Uint8Array, location: UnchainedLocation): BatchHead | null {
   const bytes = sector.subarray(TAG_BYTES, HEAD_BYTES);
   const chain = location.chain ?? viewOf(bytes).getUint32(CHAIN_AT);
-  const expected: Location = { ...location, chain };
+  const expected: BatchLocation = { ...location, chain };
   if (sectorState(sector, 0, tagAt(expected)) !== "written") return null;
   const header = decodeHeader(bytes, expected);
   if (header === null) return null;
@@ -197,7 +197,7 @@ export function readSegmentStart(
   return position && { position, end: head.end };
 }
 
-function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array): ReadBatch {
+function readFrom(file: Uint8Array, location: BatchLocation, headerBytes: Uint8Array): ReadBatch {
   const { offset } = location;
   const header = decodeHeader(headerBytes, location);
   if (header === null) return damaged(offset, "the batch's header is damaged");
@@ -228,7 +228,7 @@ function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array)
  * Returns null if all sectors of the batch have its tag, and `torn` if some were never written and
  * nothing follows. Missing sectors followed by more data are damage, because appends never overlap.
  */
-function checkSectors(file: Uint8Array, location: Location, end: number): ReadBatch | null {
+function checkSectors(file: Uint8Array, location: BatchLocation, end: number): ReadBatch | null {
   const tag = tagAt(location);
   let complete = end <= file.length;
   for (let at = location.offset; at < Math.min(end, file.length); at += SECTOR_BYTES) {
@@ -249,12 +249,12 @@ function damaged(offset: number, what: string): ReadBatch {
 /**
  * The tag on each sector of a batch, derived from its location and the previous batch's checksum.
  */
-function tagAt(location: Location): number {
+function tagAt(location: BatchLocation): number {
   const bytes = new Uint8Array(20);
   putU64(bytes, 0, location.segment);
   putU64(bytes, 8, location.offset);
   putU32(bytes, 16, location.chain);
-  return asTag(crc32c(bytes));
+  return checksumToTag(crc32c(bytes));
 }
 
 interface Header {
@@ -265,7 +265,7 @@ interface Header {
 }
 
 /** Returns null if the header is damaged or belongs to another location. */
-function decodeHeader(bytes: Uint8Array, { segment, offset, chain }: Location): Header | null {
+function decodeHeader(bytes: Uint8Array, { segment, offset, chain }: BatchLocation): Header | null {
   const reader = new ByteReader(bytes);
   if (reader.u32() !== MAGIC) return null;
   const checksum = reader.u32();

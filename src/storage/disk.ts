@@ -1,7 +1,7 @@
 /** The interface to the data directory, which has files but no subdirectories. */
 
 /** Called once, when the bytes and the directory entry are durable. It is not called on failure. */
-export type Done = () => void;
+export type OnDurable = () => void;
 
 /** A part of a file. */
 export interface Range {
@@ -27,7 +27,7 @@ export interface DiskSpace {
 }
 
 /** A file that is removed when the disk is full, to free its space: src/storage/headroom.ts. */
-export const RESERVE = "reserve";
+export const RESERVE_FILE = "reserve";
 
 export interface ReadableDisk {
   /** The names of all files, sorted. */
@@ -39,8 +39,8 @@ export interface ReadableDisk {
 /**
  * One data directory. Writes are durable when `done` is called. A failed write or fsync leaves the
  * disk in an unknown state, so the implementation exits the process. A full disk is not fatal: the
- * write removes RESERVE, or waits for free space. Calls for one file complete in order, and `done`
- * is never called synchronously. `list` and `read` block the event loop.
+ * write removes RESERVE_FILE, or waits for free space. Calls for one file complete in order, and
+ * `done` is never called synchronously. `list` and `read` block the event loop.
  */
 export interface Disk extends ReadableDisk {
   /** Returns the size of a file. Blocks the event loop. */
@@ -52,7 +52,7 @@ export interface Disk extends ReadableDisk {
    * change until `done`. Without chunks, it only fsyncs. A process's first append to a file also
    * fsyncs the directory, because an earlier process may not have done so.
    */
-  append(name: string, chunks: readonly Uint8Array[], done: Done): void;
+  append(name: string, chunks: readonly Uint8Array[], done: OnDurable): void;
   /**
    * Like `append`, but reports false if the disk is full, possibly after a partial write. This is
    * for files that the node can do without.
@@ -62,9 +62,9 @@ export interface Disk extends ReadableDisk {
    * Durably overwrites the file from `offset`, and truncates it after these bytes. Also fsyncs the
    * directory.
    */
-  replaceEnd(name: string, end: FileEnd, done: Done): void;
+  replaceEnd(name: string, end: FileEnd, done: OnDurable): void;
   /** Renames the file durably, and replaces any file of that name. */
-  rename(from: string, to: string, done: Done): void;
+  rename(from: string, to: string, done: OnDurable): void;
   /** Removes the file, if it exists. A crash may undo this. */
   remove(name: string): void;
   /** The disk space now. */
@@ -78,7 +78,7 @@ export interface Disk extends ReadableDisk {
 export function replaceFile(
   disk: Disk,
   { name, bytes }: { readonly name: string; readonly bytes: Uint8Array },
-  done: Done,
+  done: OnDurable,
 ): void {
   const temporary = `${name}.tmp`;
   disk.remove(temporary);

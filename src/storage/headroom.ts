@@ -5,7 +5,7 @@
  * Other programs may also fill the disk. So a reserve file is kept, and removed when the disk is
  * full, to make room for elections, deletes and compaction.
  */
-import { type Disk, type DiskSpace, type Done, RESERVE } from "./disk.ts";
+import { type Disk, type DiskSpace, type OnDurable, RESERVE_FILE } from "./disk.ts";
 import type { SnapshotStore } from "./snapshots.ts";
 import type { Wal } from "./wal.ts";
 
@@ -84,12 +84,12 @@ export class Headroom {
   }
 
   /** Shrinks a reserve file left by a run with a larger quota, since it counts as used space. */
-  shrinkReserve(done: Done): void {
+  shrinkReserve(done: OnDurable): void {
     const { disk } = this.deps;
     const offset = reserveBytes(disk.space());
-    const hasReserve = disk.list().includes(RESERVE);
-    const isTooLarge = hasReserve && disk.read(RESERVE, { offset, length: 1 }).length > 0;
-    if (isTooLarge) disk.replaceEnd(RESERVE, { offset, bytes: new Uint8Array() }, done);
+    const hasReserve = disk.list().includes(RESERVE_FILE);
+    const isTooLarge = hasReserve && disk.read(RESERVE_FILE, { offset, length: 1 }).length > 0;
+    if (isTooLarge) disk.replaceEnd(RESERVE_FILE, { offset, bytes: new Uint8Array() }, done);
     else done();
   }
 
@@ -103,7 +103,7 @@ export class Headroom {
     this.filesBytes = replaced;
     const snapshot = Math.min(state.heldBytes, replaced);
     const logBytesMax = Math.min(this.deps.logBytesMax, Math.max(LOG_BYTES_USUAL, snapshot));
-    const hasReserve = disk.list().includes(RESERVE);
+    const hasReserve = disk.list().includes(RESERVE_FILE);
     // Excludes the bytes of the last delete. The next change frees them, so they must not block
     // that change.
     const next = Math.min(state.heldBytes - state.lastDeletedBytes, replaced);
@@ -121,14 +121,14 @@ export class Headroom {
 
   private makeReserve(bytes: number): void {
     const { disk } = this.deps;
-    const temporary = `${RESERVE}.tmp`;
+    const temporary = `${RESERVE_FILE}.tmp`;
     this.isMakingReserve = true;
     const end = () => {
       this.isMakingReserve = false;
     };
     const noise = incompressible();
     const write = (left: number): void => {
-      if (left === 0) return disk.rename(temporary, RESERVE, end);
+      if (left === 0) return disk.rename(temporary, RESERVE_FILE, end);
       // Makes each block unique, because some file systems deduplicate blocks.
       for (let at = 0; at < noise.length; at += BLOCK_WORDS) noise[at] = left;
       const piece = new Uint8Array(noise.buffer, 0, Math.min(left, PIECE_BYTES));

@@ -17,14 +17,14 @@ import { join, resolve } from "node:path";
 import {
   type Disk,
   type DiskSpace,
-  type Done,
+  type OnDurable,
   type FileEnd,
   type Range,
   type ReadableDisk,
-  RESERVE,
+  RESERVE_FILE,
 } from "./disk.ts";
 import {
-  isFull,
+  isDiskFullError,
   makePrivate,
   readRange,
   readRangeSync,
@@ -153,7 +153,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     });
   }
 
-  append(name: string, chunks: readonly Uint8Array[], done: Done): void {
+  append(name: string, chunks: readonly Uint8Array[], done: OnDurable): void {
     const what = `append to ${name}`;
     this.#queues.add(name, (next) => {
       const finish = () => {
@@ -183,7 +183,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     });
   }
 
-  replaceEnd(name: string, end: FileEnd, done: Done): void {
+  replaceEnd(name: string, end: FileEnd, done: OnDurable): void {
     const what = `rewrite ${name}`;
     const path = this.#pathOf(name);
     this.#queues.add(name, (next) => {
@@ -214,7 +214,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     return diskSpaceOf(path, bytesMax);
   }
 
-  rename(from: string, to: string, done: Done): void {
+  rename(from: string, to: string, done: OnDurable): void {
     const what = `rename ${from}`;
     this.#queues.add(from, (next) => {
       this.#files.close(from);
@@ -258,7 +258,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
   #hasFailed(error: Error | null, what: string): boolean {
     if (this.#queues.isStopped || error === null) return this.#queues.isStopped;
     // Some file systems report a full disk only at fsync. The next start needs some space.
-    if (isFull(error)) rmSync(this.#pathOf(RESERVE), { force: true });
+    if (isDiskFullError(error)) rmSync(this.#pathOf(RESERVE_FILE), { force: true });
     this.#queues.stop();
     this.#options.fail(error, `cannot ${what}: ${describeFsError(error)}`);
     return true;
@@ -268,10 +268,10 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
    * Returns true if the caller must stop, because of a failure or a full disk. On a full disk it
    * schedules `again`: as soon as the reserve file is removed or, if there is none, after a delay.
    */
-  #retryIfFull(error: NodeJS.ErrnoException | null, what: string, again: Done): boolean {
+  #retryIfFull(error: NodeJS.ErrnoException | null, what: string, again: OnDurable): boolean {
     const { onFull } = this.#options;
-    if (!isFull(error) || onFull === undefined) return this.#hasFailed(error, what);
-    unlink(this.#pathOf(RESERVE), (missing) => {
+    if (!isDiskFullError(error) || onFull === undefined) return this.#hasFailed(error, what);
+    unlink(this.#pathOf(RESERVE_FILE), (missing) => {
       // Some file systems free the space only when the removal is durable.
       if (missing === null) return this.#syncDirectory(what, again);
       onFull(
@@ -288,8 +288,8 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     then: (full: Error | null, left: readonly Uint8Array[]) => void,
   ): void {
     const failed = (error: NodeJS.ErrnoException | null, left: readonly Uint8Array[]) => {
-      if (isFull(error)) then(error, left);
-      return isFull(error) || this.#hasFailed(error, what);
+      if (isDiskFullError(error)) then(error, left);
+      return isDiskFullError(error) || this.#hasFailed(error, what);
     };
     this.#files.open(name, (openError, file) => {
       if (file === null) return void failed(openError, chunks);
@@ -311,7 +311,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     });
   }
 
-  #sync(fd: number, what: string, then: Done): void {
+  #sync(fd: number, what: string, then: OnDurable): void {
     const start = performance.now();
     fdatasync(fd, (error) => {
       if (this.#hasFailed(error, what)) return;
@@ -320,7 +320,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     });
   }
 
-  #syncDirectory(what: string, then: Done): void {
+  #syncDirectory(what: string, then: OnDurable): void {
     fsync(this.#directory, (error) => {
       if (!this.#hasFailed(error, what)) then();
     });

@@ -166,6 +166,6 @@ function bytesIn(path: string): number {
 }
 
 /** Whether the disk is full, so that the call may succeed later. */
-export function isFull(error: NodeJS.ErrnoException | null): boolean {
+export function isDiskFullError(error: NodeJS.ErrnoException | null): boolean {
   return error?.code === "ENOSPC" || error?.code === "EDQUOT";
 }

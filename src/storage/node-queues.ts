@@ -1,18 +1,18 @@
 /** Runs calls for the same file one after the other, and calls for different files in parallel. */
-import type { Done } from "./disk.ts";
+import type { OnDurable } from "./disk.ts";
 
 interface Queue {
-  readonly waiting: ((next: Done) => void)[];
+  readonly waiting: ((next: OnDurable) => void)[];
   isBusy: boolean;
 }
 
 export class FileQueues {
   readonly #queues = new Map<string, Queue>();
   #stopped = false;
-  #onIdle: Done = () => {};
+  #onIdle: OnDurable = () => {};
 
   /** Runs `run` when all earlier calls for the file have called their `next`. */
-  add(name: string, run: (next: Done) => void): void {
+  add(name: string, run: (next: OnDurable) => void): void {
     if (this.#stopped) return;
     const queue = this.#queues.get(name) ?? { waiting: [], isBusy: false };
     this.#queues.set(name, queue);

@@ -9,7 +9,7 @@ import { type HardState, type Index, ZERO_POSITION, type Position } from "../raf
 import type { SavedState } from "../raft/options.ts";
 import type { CommitRecord } from "./commit-record.ts";
 import { coveredSegments } from "./covered-segments.ts";
-import type { Disk, Done } from "./disk.ts";
+import type { Disk, OnDurable } from "./disk.ts";
 import { type RecoveredLog, recoverLog } from "./recovery.ts";
 import { segmentName, segmentSequence } from "./segment.ts";
 import { type FoundSnapshots, newestSnapshot, type SnapshotFile } from "./snapshot-files.ts";
@@ -142,7 +142,7 @@ function withSnapshotTerm(hardState: HardState, snapshot: Position | null): Hard
   return { term: snapshot.term, vote: null };
 }
 
-type Step = (done: Done) => void;
+type Step = (done: OnDurable) => void;
 
 /** The steps that must be durable before the first write, in order. */
 function repairs(disk: Disk, log: RecoveredLog, { damaged }: FoundSnapshots): readonly Step[] {
@@ -160,7 +160,7 @@ function repairs(disk: Disk, log: RecoveredLog, { damaged }: FoundSnapshots): re
   return steps;
 }
 
-function runInSequence(steps: readonly Step[], done: Done): void {
+function runInSequence(steps: readonly Step[], done: OnDurable): void {
   const [first, ...rest] = steps;
   if (first === undefined) done();
   else first(() => runInSequence(rest, done));

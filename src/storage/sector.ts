@@ -96,6 +96,6 @@ export function sectorState(source: Uint8Array, offset: number, tag: number): Se
 }
 
 /** Sets two bits, so that neither a flipped bit nor a lost byte can make the tag zero. */
-export function asTag(checksum: number): number {
+export function checksumToTag(checksum: number): number {
   return (checksum | 0x8000_0001) >>> 0;
 }

@@ -1,6 +1,6 @@
 /** The files of the log: `wal-<sequence, 16 digits>.log`, numbered from 1 without gaps. */
 import type { Index } from "../raft/types.ts";
-import type { Disk, Done } from "./disk.ts";
+import type { Disk, OnDurable } from "./disk.ts";
 import { snapshotPosition } from "./snapshot-files.ts";
 
 export interface Segment {
@@ -30,7 +30,11 @@ const SUFFIX = ".damaged";
  * Overwrites files that were set aside earlier. Calls `done` when the renames are durable. Safe to
  * rerun after an interruption.
  */
-export function setAside(disk: Disk, what: "log" | "log and snapshots", done: Done): void {
+export function setAsideDamagedFiles(
+  disk: Disk,
+  what: "log" | "log and snapshots",
+  done: OnDurable,
+): void {
   const names = disk.list();
   const shouldMove = (name: string) =>
     segmentSequence(name) !== null ||

@@ -10,7 +10,7 @@ import type { Write } from "../raft/message.ts";
 import { asIndex, type HardState, type Index, type Position } from "../raft/types.ts";
 import { type Batch, encodeBatch } from "./batch.ts";
 import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
-import type { Disk, Done } from "./disk.ts";
+import type { Disk, OnDurable } from "./disk.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
 /** The log on disk when it is opened. */
@@ -25,7 +25,7 @@ export interface WalStart {
   /** The segment to write, and the checksum of the last batch before it. */
   readonly next: { readonly sequence: number; readonly chain: number };
   /** Prepares the disk. All calls of `write` wait until it calls `done`. */
-  readonly prepare: (done: Done) => void;
+  readonly prepare: (done: OnDurable) => void;
 }
 
 export interface WalCounters {
@@ -54,7 +54,7 @@ export const EMPTY_WRITE: Write = { number: 0, hardState: null, reset: null, ent
 
 interface QueuedWrite {
   readonly write: LogWrite | null;
-  readonly done: Done;
+  readonly done: OnDurable;
 }
 
 type Content = Pick<Batch, "hardState" | "reset" | "entries" | "commit">;
@@ -96,7 +96,7 @@ export class Wal {
    * Calls `done` when this write and all earlier ones are durable, in the order of the writes. Null
    * only waits for earlier writes, and `done` is called at once if there are none.
    */
-  write(write: LogWrite | null, done: Done): void {
+  write(write: LogWrite | null, done: OnDurable): void {
     this.queue.push({ write, done });
     if (!this.busy) this.flush();
   }
@@ -176,7 +176,7 @@ export class Wal {
     return isEmpty ? null : { hardState, reset, entries, commit };
   }
 
-  private append(content: Content, done: Done): void {
+  private append(content: Content, done: OnDurable): void {
     const position = this.end;
     this.hardState = content.hardState ?? this.hardState;
     this.pendingReset = null;

@@ -58,7 +58,7 @@ function advertisedHosts({ name, clientUrls, peerUrls }: Config): readonly strin
 
 async function create(files: Pair, hosts: readonly string[], config: Config): Promise<void> {
   // Imported lazily, because most nodes never need the certificate library.
-  const { periodOf, selfSign } = await import("./certs/authority.ts");
+  const { validityPeriod: periodOf, selfSign } = await import("./certs/authority.ts");
   const subject = { name: config.name, hosts };
   const { certificate, key } = await selfSign(subject, periodOf(config.autoTlsDays));
   mkdirSync(dirname(files.cert), { recursive: true, mode: 0o700 });

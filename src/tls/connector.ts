@@ -29,7 +29,7 @@ export interface ConnectorOptions {
 const NO_TLS =
   "that node does not use TLS: give it certificates, or start this one with --allow-plain";
 
-export function connectorWith(options: ConnectorOptions): buildConnector.connector {
+export function createConnector(options: ConnectorOptions): buildConnector.connector {
   const {
     credentials,
     verifies,

@@ -7,7 +7,7 @@ import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
 import { autoTlsFiles } from "./auto-tls.ts";
 import { opensslCiphers, TLS_1_3_SUITES } from "../config/cipher-suites.ts";
-import { connectorWith } from "./connector.ts";
+import { createConnector } from "./connector.ts";
 import type { TlsFiles, TlsPolicy } from "./credentials.ts";
 import { LiveCredentials } from "./live-credentials.ts";
 import { portsWithTls, tlsWarnings } from "../config/tls-settings.ts";
@@ -40,7 +40,7 @@ export async function openSecurity(config: Config, log: Log): Promise<Security> 
     own === null
       ? getGlobalDispatcher()
       : new Agent({
-          connect: connectorWith({
+          connect: createConnector({
             credentials: own,
             verifies: clients === null ? !config.peerAutoTls : !config.autoTls,
             check: certificateCheck(own.revocations, { commonNames: [], hosts: [] }),
@@ -135,7 +135,7 @@ function connectorsWith(credentials: LiveCredentials, config: Config, log: Log) 
     const onProblem = throttled((text: string) => {
       log.error(`cannot reach ${name} at ${text}`);
     });
-    return connectorWith({
+    return createConnector({
       credentials,
       verifies: !config.peerAutoTls,
       check: peerCheck(credentials, config),

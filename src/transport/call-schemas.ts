@@ -26,8 +26,8 @@ const position = tuple<Position>({
   decode: (source) => ({ index: index.decode(source), term: term.decode(source) }),
 });
 
-export const nothing = tuple<null>({ encode: () => {}, decode: () => null });
-export const flag = tuple(bool);
+export const emptyBody = tuple<null>({ encode: () => {}, decode: () => null });
+export const booleanBody = tuple(bool);
 
 /** The proposal or read was rejected. `leader` is the leader known to the replying node. */
 const refused = merged(
@@ -145,7 +145,7 @@ const memberChange = mapped(
       peerUrl: text,
       incarnation: checked(text, (name) => name === "" || isPlainName(name), "not a name"),
       isJoining: bool,
-      given: wire.trailing(profile),
+      given: wire.optionalLast(profile),
     }),
   ),
   (change: MemberChange) => {
@@ -225,7 +225,7 @@ export type ForwardReply = ValueOf<typeof forwardReply>;
 export type CallRefused = Extract<ForwardReply, { readonly type: "refused" }>;
 export type ReadIndexReply = ValueOf<typeof readIndexReply>;
 export type HelloReply = ValueOf<typeof helloReply>;
-export type Claim = ValueOf<typeof claim>;
+export type IdentityClaim = ValueOf<typeof claim>;
 export type ChunkReply = ValueOf<typeof chunkReply>;
 export type DigestRequest = ValueOf<typeof digestRequest>;
 export type DigestReply = ValueOf<typeof digestReply>;

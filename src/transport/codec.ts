@@ -44,7 +44,7 @@ const message = wire.variants({
   recoveryRequest: fields({ term, incarnation: wire.text }),
   timeoutNow: fields({ term }),
 });
-const messages = wire.sealed(wire.list(wire.tuple(message), MESSAGES_COUNT_MAX));
+const messages = wire.checksummed(wire.list(wire.tuple(message), MESSAGES_COUNT_MAX));
 
 /** Valid entries have consecutive indexes, and terms that never decrease or exceed the leader's. */
 function isLog(sent: Omit<MessageOf<"append">, "type" | keyof Envelope>): boolean {

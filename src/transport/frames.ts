@@ -21,7 +21,7 @@ const COPY_BYTES_MAX = 2 * 1024;
 const ID_MAX = 0xffff_ffff;
 
 /** The id after this one. It is never 0. */
-export function idAfter(id: number): number {
+export function nextFrameId(id: number): number {
   return id >= ID_MAX ? 1 : id + 1;
 }
 

@@ -7,7 +7,7 @@ import { hash } from "node:crypto";
 import { isPeerUrl, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isPlainName, printable } from "../lib/text.ts";
 import { isNodeId, type NodeId } from "../raft/types.ts";
-import { FORMAT_HEADER, formatIn, PROTOCOL_VERSION } from "./protocol.ts";
+import { FORMAT_HEADER, parseFormatHeader, PROTOCOL_VERSION } from "./protocol.ts";
 
 /** A node, as it describes itself to others. */
 export interface Identity {
@@ -78,14 +78,14 @@ export interface Refusal {
 
 export interface Admission {
   /**
-   * Decides whether to accept the sender's requests. `stranger`: it was never a member. `removed`:
-   * it was removed. `no`: its name belongs to another data directory. `older`: its data directory
-   * was rolled back. `in use`: the same, and the node with the newer copy is running. `later`: it
-   * should retry. `outdated`: its version cannot read the cluster's data.
+   * Decides whether to accept the sender's requests. `non-member`: it was never a member.
+   * `removed`: it was removed. `no`: its name belongs to another data directory. `older`: its data
+   * directory was rolled back. `in use`: the same, and the node with the newer copy is running.
+   * `later`: it should retry. `outdated`: its version cannot read the cluster's data.
    */
   admit(
     sender: Sender,
-  ): "yes" | "stranger" | "removed" | "no" | "older" | "in use" | "later" | "outdated";
+  ): "yes" | "non-member" | "removed" | "no" | "older" | "in use" | "later" | "outdated";
 }
 
 const RECOVERING = "doubt";
@@ -191,7 +191,7 @@ function readSender(headers: Headers): Sender | Refusal {
   if (!isNamed || !hasNumbers || !isPeerUrl(peerUrl)) {
     return { code: "BAD_HEADERS", text: "received no valid sender identity" };
   }
-  const format = FORMAT_HEADER in headers && { format: formatIn(headers) };
+  const format = FORMAT_HEADER in headers && { format: parseFormatHeader(headers) };
   return { from, incarnation, since, start, epoch, peerUrl, ...format };
 }
 
@@ -208,7 +208,7 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
   switch (admission.admit(sender)) {
     case "yes":
       return null;
-    case "stranger":
+    case "non-member":
       return { code: "UNKNOWN_MEMBER", text: `does not know ${from} as a member` };
     case "removed":
       return { code: "REMOVED", text: `knows that ${from} was removed from the cluster` };

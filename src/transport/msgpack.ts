@@ -22,14 +22,14 @@ const SEAL_BYTES = 6;
  * Encodes `[CRC-32C of the encoded payload, payload]`. TCP's checksum misses one in 65,000 damaged
  * segments, and a flipped bit could change a commit index.
  */
-export function seal(payload: Packable): Uint8Array {
+export function encodeWithChecksum(payload: Packable): Uint8Array {
   const body = pack([TWO_32 - 1, payload]);
   putU32(body, SEAL.length, crc32c(body.subarray(SEAL_BYTES)));
   return body;
 }
 
 /** A reader for the payload. Throws MalformedError if the checksum is wrong. */
-export function unseal(body: Uint8Array): MsgpackReader {
+export function decodeWithChecksum(body: Uint8Array): MsgpackReader {
   if (body.length < SEAL_BYTES || body[0] !== SEAL[0] || body[1] !== SEAL[1]) {
     throw new MalformedError("not a sealed body");
   }

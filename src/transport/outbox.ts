@@ -39,7 +39,7 @@ export class Outbox {
     if (this.#supersede(message)) return;
     this.#queue.push(message);
     this.#bytes += bytes;
-    while (this.#isOver()) this.#drop();
+    while (this.#isOverLimit()) this.#drop();
   }
 
   /** Removes the next batch: at least one message, however large, unless the queue is empty. */
@@ -74,7 +74,7 @@ export class Outbox {
     return true;
   }
 
-  #isOver(): boolean {
+  #isOverLimit(): boolean {
     const { messages, bytes } = this.#limits;
     return this.#queue.length > 1 && (this.#queue.length > messages || this.#bytes > bytes);
   }

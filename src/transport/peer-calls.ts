@@ -11,7 +11,7 @@ import {
   SNAPSHOT_CHUNK_BYTES_MAX,
 } from "./protocol.ts";
 import { reportReply } from "./report-codec.ts";
-import { copiedBytes, type Sealed, sealed, text, tuple } from "./wire.ts";
+import { copiedBytes, type ChecksummedCodec, checksummed, text, tuple } from "./wire.ts";
 
 export interface PeerCall<Request = unknown, Reply = unknown> {
   readonly path: string;
@@ -20,10 +20,11 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
   /** Its frame kind on a stream. If omitted, the call always uses POST. */
   readonly frame?: number;
   /**
-   * Who may call besides members. `newcomers`: nodes that may still become members. `strangers`:
-   * any unauthenticated peer that names this cluster and node. `anybody`: any node at all.
+   * Who may call besides members. `newcomers`: nodes that may still become members.
+   * `unauthenticated`: any unauthenticated peer that names this cluster and node. `anybody`: any
+   * node at all.
    */
-  readonly openTo?: "newcomers" | "strangers" | "anybody";
+  readonly openTo?: "newcomers" | "unauthenticated" | "anybody";
   readonly request: {
     encode(this: void, request: Request): Uint8Array;
     decode(this: void, body: Uint8Array, envelope: Envelope): Request;
@@ -37,9 +38,9 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
 }
 
 const call = <Request, Reply>(declared: PeerCall<Request, Reply>) => declared;
-const nothing = sealed(schemas.nothing);
-const flag = sealed(schemas.flag);
-const noBody: Sealed<void> = { encode: () => new Uint8Array(0), decode: () => {} };
+const nothing = checksummed(schemas.emptyBody);
+const flag = checksummed(schemas.booleanBody);
+const noBody: ChecksummedCodec<void> = { encode: () => new Uint8Array(0), decode: () => {} };
 
 export const PEER_CALLS = {
   /** Raft messages, in order. */
@@ -55,8 +56,8 @@ export const PEER_CALLS = {
     path: "/raft/v1/forward",
     bytesMax: MESSAGES_BODY_BYTES_MAX,
     frame: 1,
-    request: sealed(schemas.proposals),
-    reply: sealed(schemas.forwardReply),
+    request: checksummed(schemas.proposals),
+    reply: checksummed(schemas.forwardReply),
     fits: ({ length }, reply) => reply.type === "refused" || reply.positions.length === length,
   }),
   /** Asks the leader for a read index. The request is true if the leader's lease is enough. */
@@ -65,15 +66,15 @@ export const PEER_CALLS = {
     bytesMax: KIB,
     frame: 2,
     request: flag,
-    reply: sealed(schemas.readIndexReply),
+    reply: checksummed(schemas.readIndexReply),
   }),
   /** Asks a member for the digests of its state, and sends the majority's earlier ones. */
   digest: call({
     path: "/raft/v1/digest",
     bytesMax: 5 * KIB, // Includes a key of up to 4 KiB.
     frame: 3,
-    request: sealed(schemas.digestRequest),
-    reply: sealed(schemas.digestReply),
+    request: checksummed(schemas.digestRequest),
+    reply: checksummed(schemas.digestReply),
   }),
   /** Requests a node's identity, and what it has recorded about the sender. */
   hello: call({
@@ -81,7 +82,7 @@ export const PEER_CALLS = {
     bytesMax: KIB,
     openTo: "newcomers",
     request: nothing,
-    reply: sealed(schemas.helloReply),
+    reply: checksummed(schemas.helloReply),
   }),
   /**
    * Asks whether a node has this incarnation, which cannot be guessed. Two nodes may verify each
@@ -90,44 +91,44 @@ export const PEER_CALLS = {
   vouch: call({
     path: "/raft/v1/vouch",
     bytesMax: KIB,
-    openTo: "strangers",
-    request: sealed(schemas.claim),
+    openTo: "unauthenticated",
+    request: checksummed(schemas.claim),
     reply: flag,
   }),
   /** Sends a snapshot chunk, possibly a duplicate. The handler may retain the request's buffer. */
   snapshot: call({
     path: "/raft/v1/snapshot",
     bytesMax: SNAPSHOT_CHUNK_BYTES_MAX + KIB,
-    request: sealed(schemas.snapshotChunk),
-    reply: sealed(schemas.chunkReply),
+    request: checksummed(schemas.snapshotChunk),
+    reply: checksummed(schemas.chunkReply),
     fits: ({ bytes }, reply) => reply.type === "refused" || reply.offset <= bytes,
   }),
   /** Asks the leader to change the members, or to transfer leadership. */
   members: call({
     path: "/raft/v1/members",
     bytesMax: 256 * KIB, // May list the names and URLs of all members.
-    request: sealed(schemas.membershipRequest),
-    reply: sealed(schemas.memberReply),
+    request: checksummed(schemas.membershipRequest),
+    reply: checksummed(schemas.memberReply),
   }),
   /** Asks a node for its status. Older versions do not know this call. */
   report: call({
     path: "/raft/v1/report",
     bytesMax: KIB,
     request: nothing,
-    reply: sealed(reportReply),
+    reply: checksummed(reportReply),
   }),
   /**
    * Asks a member to apply everything committed so far, and returns whether it did. Older versions
    * lack this call.
    */
   catchUp: call({ path: "/raft/v1/catch-up", bytesMax: KIB, request: nothing, reply: flag }),
-  /** Asks to become the member that has the sender's peer URL: see cluster/joins.ts. */
+  /** Asks to become the member that has the sender's peer URL: see cluster/join-handler.ts. */
   join: call({
     path: "/raft/v1/join",
     bytesMax: 4 * KIB,
     openTo: "anybody",
-    request: sealed(schemas.profile),
-    reply: sealed(schemas.joinReply),
+    request: checksummed(schemas.profile),
+    reply: checksummed(schemas.joinReply),
   }),
   /**
    * Asks for a member's progress in replacing the etcd cluster with this id. The reply is opaque
@@ -137,8 +138,8 @@ export const PEER_CALLS = {
     path: "/raft/v1/swap",
     bytesMax: KIB,
     openTo: "anybody",
-    request: sealed(tuple(text)),
-    reply: sealed(tuple(copiedBytes)),
+    request: checksummed(tuple(text)),
+    reply: checksummed(tuple(copiedBytes)),
   }),
 } as const;
 

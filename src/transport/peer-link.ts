@@ -18,7 +18,7 @@ import { PEER_CALLS, type PeerCall } from "./peer-calls.ts";
 import { PeerStream } from "./peer-stream.ts";
 import { type Post, PostError, type PostReply, post, upgrade } from "./post.ts";
 import {
-  formatIn,
+  parseFormatHeader,
   MEDIA_TYPE,
   REPLY_BODY_BYTES_MAX,
   STREAM_PATH,
@@ -97,7 +97,7 @@ export class PeerLink {
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
   /** The identity that this node had when the stream was opened. */
-  #streamOf: Pick<Identity, "incarnation" | "since"> | null = null;
+  #streamIdentity: Pick<Identity, "incarnation" | "since"> | null = null;
   #refusal: RefusalCode | null = null;
   #format: number | null = null;
 
@@ -146,7 +146,7 @@ export class PeerLink {
   /** Null if no stream is open, or if this node's identity has changed since it was opened. */
   get openStream(): PeerStream | null {
     const { incarnation, since } = this.#options.self;
-    const known = this.#streamOf;
+    const known = this.#streamIdentity;
     const isCurrent = known?.incarnation === incarnation && known.since === since;
     return isCurrent && this.#stream?.isClosed === false ? this.#stream : null;
   }
@@ -167,7 +167,7 @@ export class PeerLink {
     );
     if (socket === null) return null;
     this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: this.roundTrips, onLost });
-    this.#streamOf = { incarnation, since };
+    this.#streamIdentity = { incarnation, since };
     return this.#stream;
   }
 
@@ -227,7 +227,7 @@ export class PeerLink {
     const reply = await send(identity).catch((cause) => this.#fail(cause));
     const isOld = path === STREAM_PATH && reply.status === 404;
     if (reply.status < 300 || isOld) {
-      this.#format = formatIn(reply.headers);
+      this.#format = parseFormatHeader(reply.headers);
       // A peer may accept hello calls while it still rejects all other requests.
       if (path !== PEER_CALLS.hello.path) this.#refusal = null;
       return reply;

@@ -32,7 +32,7 @@ import { ALL_CALLS, PEER_CALLS, type PeerHandlers } from "./peer-calls.ts";
 import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
 import { FORMAT_HEADER, KIB, MEDIA_TYPE } from "./protocol.ts";
 import { addStreams } from "./stream-server.ts";
-import { sealed } from "./wire.ts";
+import { checksummed } from "./wire.ts";
 
 export interface PeerServerOptions extends PeerRequestDeps {
   readonly self: Identity;
@@ -123,7 +123,7 @@ export function createJoiningServer(
   const { app, listener } = createServer(peerServerLimits(electionMs), requests);
   const { vouch } = PEER_CALLS;
   app.post(vouch.path, (request, reply) => {
-    const asked = sealed(claim).decode(bytesOf(request));
+    const asked = checksummed(claim).decode(bytesOf(request));
     return reply.type(MEDIA_TYPE).send(vouch.reply.encode(asked.incarnation === incarnation));
   });
   const onRequest = (request: FastifyRequest, reply: FastifyReply, done: () => void) => {
@@ -224,7 +224,7 @@ function admit(
   }
   const forged = checkCertificate(request.raw.socket, sender, options);
   if (forged !== null) return forged;
-  if (openTo === "strangers") return sender;
+  if (openTo === "unauthenticated") return sender;
   const refusal = checkMember(sender, options.admission);
   if (refusal === null) {
     trust(request.raw.socket);

@@ -7,8 +7,8 @@
 import type { Duplex } from "node:stream";
 import { MalformedError } from "../lib/bytes.ts";
 import type { Histogram } from "../lib/histogram.ts";
-import { TransientMap } from "../lib/transient.ts";
-import { type Frame, FrameReader, idAfter, writeFrame } from "./frames.ts";
+import { TransientMap } from "../lib/transient-map.ts";
+import { type Frame, FrameReader, nextFrameId, writeFrame } from "./frames.ts";
 import { PostError } from "./post.ts";
 import { HANDLED, MESSAGES_FRAME, PING, REFUSED } from "./protocol.ts";
 
@@ -121,7 +121,7 @@ export class PeerStream {
   /** Resolves to the response. Rejects with a PostError. */
   call({ kind, body }: Omit<Frame, "id">, timeoutMs: number): Promise<Uint8Array> {
     if (this.isClosed) return Promise.reject(new PostError(new Error("closed"), false));
-    const id = idAfter(this.#lastId);
+    const id = nextFrameId(this.#lastId);
     this.#lastId = id;
     const call = Promise.withResolvers<Uint8Array>();
     const timer = setTimeout(() => {

@@ -24,7 +24,9 @@ export const REFUSED = 1;
  */
 export const FORMAT_HEADER = "quorate-format";
 
-export function formatIn(headers: Readonly<Record<string, string | string[] | undefined>>): number {
+export function parseFormatHeader(
+  headers: Readonly<Record<string, string | string[] | undefined>>,
+): number {
   const format = Number(headers[FORMAT_HEADER] ?? 1);
   return Number.isSafeInteger(format) && format > 0 ? format : 1;
 }

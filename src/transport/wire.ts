@@ -3,12 +3,19 @@ import { assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { checked, type Codec, combinators } from "../lib/codec.ts";
 import { type Index, isNodeId, type NodeId, type Term } from "../raft/types.ts";
-import { type MsgpackReader, type Packable, seal, unseal } from "./msgpack.ts";
+import {
+  type MsgpackReader,
+  type Packable,
+  encodeWithChecksum,
+  decodeWithChecksum,
+} from "./msgpack.ts";
 
 /** Writes and reads elements of a msgpack array. */
-export type Wire<Value> = Codec<Value, Packable[], MsgpackReader>;
+export type WireCodec<Value> = Codec<Value, Packable[], MsgpackReader>;
 
-function single<Value extends Packable>(decode: (source: MsgpackReader) => Value): Wire<Value> {
+function single<Value extends Packable>(
+  decode: (source: MsgpackReader) => Value,
+): WireCodec<Value> {
   return { encode: (out, value) => void out.push(value), decode };
 }
 
@@ -21,12 +28,12 @@ export const copiedBytes = single<Uint8Array>((source) => source.bin().slice());
 
 export const { fields, oneOf, variants, either } = combinators(uint);
 
-export const index = uint as Wire<Index>;
-export const term = uint as Wire<Term>;
-export const nodeId = checked(text, isNodeId, "not the name of a node") as Wire<NodeId>;
+export const index = uint as WireCodec<Index>;
+export const term = uint as WireCodec<Term>;
+export const nodeId = checked(text, isNodeId, "not the name of a node") as WireCodec<NodeId>;
 
 /** An array with the elements that `inner` writes. */
-export function tuple<Value>(inner: Wire<Value>): Wire<Value> {
+export function tuple<Value>(inner: WireCodec<Value>): WireCodec<Value> {
   return {
     encode(out, value) {
       const elements: Packable[] = [];
@@ -43,7 +50,7 @@ export function tuple<Value>(inner: Wire<Value>): Wire<Value> {
 }
 
 /** An array of at most `countMax` items, of one element each. */
-export function list<Item>(item: Wire<Item>, countMax: number): Wire<readonly Item[]> {
+export function list<Item>(item: WireCodec<Item>, countMax: number): WireCodec<readonly Item[]> {
   return tuple({
     encode(out, items) {
       assert(items.length <= countMax, "too many items");
@@ -58,7 +65,7 @@ export function list<Item>(item: Wire<Item>, countMax: number): Wire<readonly It
   });
 }
 
-export function nullable<Value>(item: Wire<Value>): Wire<Value | null> {
+export function nullable<Value>(item: WireCodec<Value>): WireCodec<Value | null> {
   return {
     encode: (out, value) => (value === null ? void out.push(null) : item.encode(out, value)),
     decode: (source) => (source.takeNil() ? null : item.decode(source)),
@@ -66,7 +73,7 @@ export function nullable<Value>(item: Wire<Value>): Wire<Value | null> {
 }
 
 /** An optional last element of a tuple. */
-export function trailing<Value>(item: Wire<Value>): Wire<Value | undefined> {
+export function optionalLast<Value>(item: WireCodec<Value>): WireCodec<Value | undefined> {
   return {
     encode: (out, value) => (value === undefined ? undefined : item.encode(out, value)),
     decode: (source) => (source.left > 0 ? item.decode(source) : undefined),
@@ -74,21 +81,21 @@ export function trailing<Value>(item: Wire<Value>): Wire<Value | undefined> {
 }
 
 /** A whole body: one element, sealed with a checksum. */
-export interface Sealed<Value> {
+export interface ChecksummedCodec<Value> {
   readonly encode: (value: Value) => Uint8Array;
   /** Throws MalformedError. */
   readonly decode: (body: Uint8Array) => Value;
 }
 
-export function sealed<Value>(codec: Wire<Value>): Sealed<Value> {
+export function checksummed<Value>(codec: WireCodec<Value>): ChecksummedCodec<Value> {
   return {
     encode(value) {
       const out: Packable[] = [];
       codec.encode(out, value);
-      return seal(out[0] ?? null);
+      return encodeWithChecksum(out[0] ?? null);
     },
     decode(body) {
-      const source = unseal(body);
+      const source = decodeWithChecksum(body);
       const value = codec.decode(source);
       source.end();
       return value;

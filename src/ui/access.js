@@ -2,8 +2,8 @@
 import { html, useState } from "./html.js";
 import { hasSession, signIn, signInWithToken, signOut } from "./api.js";
 import { loadCodeEditor } from "./editor.js";
-import { visible } from "./exact-text.js";
-import { Problem } from "./parts.js";
+import { revealInvisible } from "./exact-text.js";
+import { Problem } from "./components.js";
 import { poll } from "./poll.js";
 import { discardDraft } from "./router.js";
 import { change, notify, state } from "./store.js";
@@ -25,7 +25,7 @@ export function User() {
   const onError = ({ message }) => notify(`The token could not be revoked: ${message}`, true);
   const leave = () => discardDraft(() => void signOut().catch(onError));
   return html`
-    <span class="user">${visible(state.user)}</span>
+    <span class="user">${revealInvisible(state.user)}</span>
     ${hasSession() && html`<button onClick=${leave}>Sign out</button>`}
   `;
 }

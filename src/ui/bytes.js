@@ -2,7 +2,7 @@
  * The console holds keys and values as byte strings, with one character per byte. They sort in the
  * same order as in the store, and are decoded only for display.
  */
-import { visible } from "./exact-text.js";
+import { revealInvisible } from "./exact-text.js";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -29,7 +29,7 @@ export function bytesOfText(text) {
 }
 
 /** Returns null if the bytes are not UTF-8. A byte order mark is kept. */
-export function textOf(bytes) {
+export function decodeUtf8(bytes) {
   if (!NOT_ASCII.test(bytes)) return bytes;
   try {
     return decoder.decode(arrayOf(bytes));
@@ -39,12 +39,12 @@ export function textOf(bytes) {
 }
 
 /** Decodes a key or a value from the API. */
-export function decoded(text, encoding) {
+export function decodeField(text, encoding) {
   return encoding === "base64" ? atob(text) : bytesOfText(text);
 }
 
 /** Decodes a key from a list, which is either a string or an object with base64. */
-export function decodedName(name) {
+export function decodeName(name) {
   return typeof name === "string" ? bytesOfText(name) : atob(name.key);
 }
 
@@ -78,31 +78,31 @@ export function hexDump(bytes, offset = 0) {
 }
 
 /** Writes backslashes and all bytes that are not printable ASCII as `\xNN`. */
-export function escaped(bytes) {
+export function escapeBytes(bytes) {
   return bytes.replace(/[^ -~]|\\/g, (byte) => `\\x${hexOfByte(byte)}`);
 }
 
-export function unescaped(text) {
+export function unescapeBytes(text) {
   return bytesOfText(text).replace(/\\x([\da-f]{2})/gi, (_, digits) => byteOfHex(digits));
 }
 
 /** Whether the bytes are one line of text without invisible characters. */
 export function isPlain(bytes) {
-  const text = textOf(bytes);
-  return text !== null && !/[\n\t]/.test(text) && visible(text) === text;
+  const text = decodeUtf8(bytes);
+  return text !== null && !/[\n\t]/.test(text) && revealInvisible(text) === text;
 }
 
 /** Formats a key or a part of one for display. */
-export function labelOf(bytes) {
-  return isPlain(bytes) ? textOf(bytes) : escaped(bytes);
+export function keyLabel(bytes) {
+  return isPlain(bytes) ? decodeUtf8(bytes) : escapeBytes(bytes);
 }
 
 /** The first key after all keys with this prefix, which ends with a slash. */
-export function afterFolder(prefix) {
+export function keyAfterFolder(prefix) {
   return `${prefix.slice(0, -1)}0`;
 }
 
 /** The prefixes that contain a key, outermost first: `a/` and `a/b/` for `a/b/c`. */
-export function foldersOf(key) {
+export function parentFolders(key) {
   return [...key.matchAll(/\//g)].map(({ index }) => key.slice(0, index + 1));
 }

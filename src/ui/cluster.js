@@ -6,7 +6,7 @@ import { Events } from "./events.js";
 import { bytes, count, duration } from "./format.js";
 import { Health } from "./health.js";
 import { Members } from "./members.js";
-import { Card, Facts, saveFile } from "./parts.js";
+import { Card, Facts, saveFile } from "./components.js";
 import { Ring } from "./ring.js";
 import { change, notify, redrawSoon, state } from "./store.js";
 

@@ -1,11 +1,11 @@
 /** Two values side by side, with the lines that differ highlighted. */
 import { diffArrays } from "./lib/diff/array.js";
 import { html, useMemo } from "./html.js";
-import { hexDump, textOf } from "./bytes.js";
-import { indented, jsonTree, visible } from "./exact-text.js";
+import { hexDump, decodeUtf8 } from "./bytes.js";
+import { indentJson, jsonTree, revealInvisible } from "./exact-text.js";
 import { plural } from "./format.js";
 import { useSlice } from "./hooks.js";
-import { Pager } from "./parts.js";
+import { Pager } from "./components.js";
 
 const PAGE = 200;
 /** Unchanged lines that are shown on each side of a change. */
@@ -15,11 +15,11 @@ const DIFF_MS = 500;
 
 /** The lines of both values. JSON is indented, unless that would hide the only difference. */
 function linesOf(values) {
-  const texts = values.map((value) => textOf(value ?? ""));
+  const texts = values.map((value) => decodeUtf8(value ?? ""));
   if (texts.includes(null)) return { sides: values.map((value) => hexDump(value ?? "")) };
   const pretty = texts.map((text, side) => {
     const tree = jsonTree(text);
-    return values[side] === null ? "" : tree && indented(tree);
+    return values[side] === null ? "" : tree && indentJson(tree);
   });
   const isJson = !pretty.includes(undefined) && pretty[0] !== pretty[1];
   const sides = (isJson ? pretty : texts).map((text, side) => {
@@ -76,7 +76,7 @@ export function Comparison({ left, right, titles }) {
         if (skipped) return html`<p class="skipped">${plural(skipped, "unchanged line")}</p>`;
         return lines.map((line, side) => {
           const kind = isChanged && line !== null ? ["removed", "added"][side] : "";
-          return html`<pre class=${kind}>${visible(line ?? "")}</pre>`;
+          return html`<pre class=${kind}>${revealInvisible(line ?? "")}</pre>`;
         });
       })}
     </div>

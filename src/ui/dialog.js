@@ -1,6 +1,6 @@
 /** Modal dialogs, one at a time. Escape cancels them. */
 import { html, useLayoutEffect, useRef, useState } from "./html.js";
-import { sentence } from "./format.js";
+import { toSentence } from "./format.js";
 import { change } from "./store.js";
 
 let shown = null;
@@ -52,7 +52,7 @@ function Form({ about }) {
       await about.run(values);
       close();
     } catch (error) {
-      setStatus({ problem: sentence(error.message), isBusy: false });
+      setStatus({ problem: toSentence(error.message), isBusy: false });
     }
   };
   const kind = isDanger ? "main danger" : "main";

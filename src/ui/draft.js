@@ -1,37 +1,52 @@
 /** A key that is being edited. Saving an untouched draft writes exactly the original bytes. */
-import { bytesOfHex, bytesOfText, hexOf, isPlain, labelOf, textOf, unescaped } from "./bytes.js";
-import { editable, jsonTree, withEdit } from "./exact-text.js";
+import {
+  bytesOfHex,
+  bytesOfText,
+  hexOf,
+  isPlain,
+  keyLabel,
+  decodeUtf8,
+  unescapeBytes,
+} from "./bytes.js";
+import { normalizeLineEndings, jsonTree, applyEdit } from "./exact-text.js";
 
 export const FORMATS = { text: "Text", json: "JSON", yaml: "YAML", hex: "Hex" };
 
 /** A draft of an existing key. `revision` is the mod revision that saving may overwrite. */
 export function draftOf({ key, value, revision, expiresAt }) {
   const expiry = { keepsExpiry: expiresAt !== null, ttl: "" };
-  const draft = { key, name: "", hasEscapes: false, revision, ...contentOf(key, value), ...expiry };
+  const draft = {
+    key,
+    name: "",
+    hasEscapes: false,
+    revision,
+    ...editorContent(key, value),
+    ...expiry,
+  };
   return { ...draft, initial: { ...draft, value } };
 }
 
 /** A draft of a new key below a prefix. Its `key` is null, and the user types its `name`. */
 export function newDraft(prefix) {
   const empty = draftOf({ key: null, value: "", revision: 0, expiresAt: null });
-  const name = { name: labelOf(prefix), hasEscapes: !isPlain(prefix) };
+  const name = { name: keyLabel(prefix), hasEscapes: !isPlain(prefix) };
   return { ...empty, ...name, initial: { ...empty.initial, ...name } };
 }
 
 /** Converts a value to editor text, and chooses the format that fits it. */
-export function contentOf(key, value) {
-  const text = textOf(value);
+export function editorContent(key, value) {
+  const text = decodeUtf8(value);
   if (text === null) return { format: "hex", text: hexOf(value) };
   if (jsonTree(text) !== undefined) return { format: "json", text };
   return { format: /\.ya?ml$/.test(key ?? "") ? "yaml" : "text", text };
 }
 
-export function keyOf({ key, name, hasEscapes }) {
-  return key ?? (hasEscapes ? unescaped(name) : bytesOfText(name));
+export function draftKey({ key, name, hasEscapes }) {
+  return key ?? (hasEscapes ? unescapeBytes(name) : bytesOfText(name));
 }
 
 /** Returns null if the draft has invalid hex digits. */
-export function valueOf({ format, text }) {
+export function draftValue({ format, text }) {
   return format === "hex" ? bytesOfHex(text) : bytesOfText(text);
 }
 
@@ -40,21 +55,21 @@ export function isModified(draft) {
   if (draft === null) return false;
   const { initial } = draft;
   if (["name", "ttl", "keepsExpiry"].some((field) => draft[field] !== initial[field])) return true;
-  return valueOf(draft) !== initial.value;
+  return draftValue(draft) !== initial.value;
 }
 
 /** The exact text after an edit. The editor reports all line endings as LF. */
-export function textAfter({ text, initial }, edited) {
+export function textAfterEdit({ text, initial }, edited) {
   // Undo must also restore mixed line endings.
-  if (text !== initial.text && edited === editable(initial.text)) return initial.text;
-  return withEdit(text, edited);
+  if (text !== initial.text && edited === normalizeLineEndings(initial.text)) return initial.text;
+  return applyEdit(text, edited);
 }
 
 /** The same bytes in another format, or null if they cannot be shown in it. */
-export function inFormat(draft, format) {
+export function convertFormat(draft, format) {
   if ((format === "hex") === (draft.format === "hex")) return { format, text: draft.text };
-  const value = valueOf(draft);
-  const text = value === null ? null : format === "hex" ? hexOf(value) : textOf(value);
+  const value = draftValue(draft);
+  const text = value === null ? null : format === "hex" ? hexOf(value) : decodeUtf8(value);
   return text === null ? null : { format, text };
 }
 
@@ -82,8 +97,8 @@ export function ttlError({ keepsExpiry, ttl }) {
 }
 
 /** Converts a valid draft to a change for `guardedTxn` in transactions.js. */
-export function changeOf(draft) {
+export function draftToChange(draft) {
   const seconds = draft.ttl.trim() === "" ? undefined : Number(draft.ttl);
   const ttl = draft.keepsExpiry ? "keep" : seconds;
-  return { key: keyOf(draft), revision: draft.revision, value: valueOf(draft), ttl };
+  return { key: draftKey(draft), revision: draft.revision, value: draftValue(draft), ttl };
 }

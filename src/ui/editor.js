@@ -1,22 +1,22 @@
 /** The form that edits the draft of a key, and saves it unless the key has changed meanwhile. */
 import { html, useLayoutEffect, useMemo, useRef, useState } from "./html.js";
-import { bytesOfArray, labelOf } from "./bytes.js";
+import { bytesOfArray, keyLabel } from "./bytes.js";
 import { Comparison } from "./comparison.js";
 import {
-  changeOf,
-  contentOf,
+  draftToChange,
+  editorContent,
   FORMATS,
-  inFormat,
-  keyOf,
-  textAfter,
+  convertFormat,
+  draftKey,
+  textAfterEdit,
   ttlError,
-  valueOf,
+  draftValue,
   valueError,
 } from "./draft.js";
-import { editable, indented, jsonTree } from "./exact-text.js";
+import { normalizeLineEndings, indentJson, jsonTree } from "./exact-text.js";
 import { bytes } from "./format.js";
 import { commit } from "./key-api.js";
-import { Problem, timeLeft, whenUnlocked } from "./parts.js";
+import { Problem, timeLeft, whenUnlocked } from "./components.js";
 import { discardDraft, navigate } from "./router.js";
 import { keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
@@ -41,7 +41,7 @@ function update(patch) {
 }
 
 function onEdit(edited) {
-  update({ text: textAfter(state.draft, edited) });
+  update({ text: textAfterEdit(state.draft, edited) });
 }
 
 /** `item` is the key's current state: null if it does not exist, undefined while loading. */
@@ -84,9 +84,9 @@ export function Editor({ item }) {
 }
 
 async function save(draft) {
-  const key = keyOf(draft);
+  const key = draftKey(draft);
   if (key === "") throw new Error("Enter a key.");
-  const transaction = guardedTxn([changeOf(draft)]);
+  const transaction = guardedTxn([draftToChange(draft)]);
   const refusal = sizeError(transaction);
   if (refusal !== null) throw new Error(refusal);
   if (!(await commit(transaction))) {
@@ -94,7 +94,7 @@ async function save(draft) {
     if (draft.key === null) throw new Error("Not saved: this key already exists.");
     return notify("Not saved: another client has changed this key.", true);
   }
-  notify(`Saved ${labelOf(key)}`);
+  notify(`Saved ${keyLabel(key)}`);
   // The user may have kept typing, or navigated away, while the request was in flight.
   if (state.draft !== draft) return undefined;
   change({ draft: null });
@@ -113,7 +113,7 @@ function Conflict({ item }) {
       <span><b>This key ${what} while you were editing.</b> Saving would overwrite that.</span>
       <button type="button" onClick=${accept}>Keep my draft</button>
     </div>
-    <${Comparison} left=${item?.value ?? null} right=${valueOf(state.draft) ?? ""}
+    <${Comparison} left=${item?.value ?? null} right=${draftValue(state.draft) ?? ""}
       titles=${["Current", "Your draft"]} />
   `;
 }
@@ -143,19 +143,20 @@ function Toolbar({ isValid, onError }) {
   const { draft } = state;
   const file = useRef(null);
   const setFormat = (format) => {
-    const content = inFormat(draft, format);
+    const content = convertFormat(draft, format);
     onError(content === null ? "These bytes are not UTF-8 text, so they must stay in hex." : null);
     if (content !== null) update(content);
   };
   const indent = () => {
     const tree = jsonTree(draft.text);
-    if (tree !== undefined) onEdit(indented(tree) + /\n?$/.exec(draft.text)[0]);
+    if (tree !== undefined) onEdit(indentJson(tree) + /\n?$/.exec(draft.text)[0]);
   };
   const load = async ({ target }) => {
     const [chosen] = target.files;
     if (chosen === undefined) return;
     if (chosen.size > BODY_BYTES_MAX) onError(`A file of ${bytes(chosen.size)} is too large.`);
-    else update(contentOf(chosen.name, bytesOfArray(new Uint8Array(await chosen.arrayBuffer()))));
+    else
+      update(editorContent(chosen.name, bytesOfArray(new Uint8Array(await chosen.arrayBuffer()))));
     target.value = "";
   };
   return html`
@@ -187,15 +188,16 @@ function Code({ text, format }) {
   void loadCodeEditor();
   useLayoutEffect(() => {
     if (!codeEditor) return undefined;
-    const options = { text: editable(text), format, onInput: onEdit };
+    const options = { text: normalizeLineEndings(text), format, onInput: onEdit };
     editor.current = codeEditor.createEditor(host.current, options);
     if (document.activeElement.id !== "key-name") editor.current.focus();
     return editor.current.destroy;
   }, [codeEditor]);
-  useLayoutEffect(() => editor.current?.setText(editable(text)), [text]);
+  useLayoutEffect(() => editor.current?.setText(normalizeLineEndings(text)), [text]);
   if (codeEditor !== null) return html`<div class="code" ref=${host}></div>`;
   // Fall back to a textarea if CodeMirror could not be loaded.
-  return html`<textarea class="code" aria-label="Value" spellcheck=${false} value=${editable(text)}
+  return html`<textarea class="code" aria-label="Value" spellcheck=${false}
+    value=${normalizeLineEndings(text)}
     onInput=${({ target }) => onEdit(target.value)}></textarea>`;
 }
 

@@ -1,8 +1,8 @@
 /** Cluster events, such as elections and failures. */
 import { html } from "./html.js";
-import { clock } from "./format.js";
+import { timeOfDay } from "./format.js";
 import { useSlice } from "./hooks.js";
-import { Card, Pager } from "./parts.js";
+import { Card, Pager } from "./components.js";
 import { state } from "./store.js";
 
 const PAGE = 7;
@@ -24,7 +24,7 @@ export function Events() {
           const day = at.toDateString() === today ? "" : `${date.format(at)} `;
           return html`
             <li key=${id} class=${Date.now() - at < NEW_MS ? "new" : ""}>
-              <time datetime=${time}>${day}${clock(at)}</time><span>${text}</span>
+              <time datetime=${time}>${day}${timeOfDay(at)}</time><span>${text}</span>
             </li>
           `;
         })}

@@ -35,18 +35,18 @@ function nodeOf(tokens, depth) {
 }
 
 /** Formats a tree from `jsonTree` as indented JSON. */
-export function indented(node, indent = "") {
+export function indentJson(node, indent = "") {
   if (typeof node === "string") return node;
   const { brackets, entries } = node;
   if (entries.length === 0) return brackets;
   const lines = entries.map(([name, each]) => {
-    return `${indent}  ${brackets === "{}" ? `"${name}": ` : ""}${indented(each, `${indent}  `)}`;
+    return `${indent}  ${brackets === "{}" ? `"${name}": ` : ""}${indentJson(each, `${indent}  `)}`;
   });
   return `${brackets[0]}\n${lines.join(",\n")}\n${indent}${brackets[1]}`;
 }
 
 /** Replaces characters that are invisible, or that reorder the text, by visible symbols. */
-export function visible(text) {
+export function revealInvisible(text) {
   return text.replace(/(?![\n\t])[\p{Cc}\u202a-\u202e\u2066-\u2069\ufeff]/gu, (character) => {
     const code = character.charCodeAt(0);
     if (code < 0x20) return String.fromCharCode(0x2400 + code);
@@ -55,7 +55,7 @@ export function visible(text) {
 }
 
 /** Normalizes line endings to LF, as the editor does. */
-export function editable(text) {
+export function normalizeLineEndings(text) {
   return text.replace(/\r\n?/g, "\n");
 }
 
@@ -63,9 +63,9 @@ export function editable(text) {
  * Applies an edit to the original text. Line endings outside the edited part are preserved, and new
  * lines use the original's first line ending.
  */
-export function withEdit(original, edited) {
+export function applyEdit(original, edited) {
   if (!original.includes("\r")) return edited;
-  const before = editable(original);
+  const before = normalizeLineEndings(original);
   const shared = Math.min(before.length, edited.length);
   let head = 0;
   while (head < shared && before[head] === edited[head]) head += 1;

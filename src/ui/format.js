@@ -42,7 +42,7 @@ export function duration(ms) {
   return `${Math.floor(seconds / size)} ${unit}${rest > 0 ? ` ${rest} ${nextUnit}` : ""}`;
 }
 
-export function clock(at) {
+export function timeOfDay(at) {
   return time.format(new Date(at));
 }
 
@@ -52,7 +52,7 @@ export function plural(value, noun) {
 }
 
 /** Turns a message of the API, which is in lower case, into a sentence. */
-export function sentence(text) {
+export function toSentence(text) {
   // Do not capitalize a member name such as `n1`.
   const capitalized = text.replace(/^[a-z](?=[a-z]*[ ,:])/, (first) => first.toUpperCase());
   return /[.?…]$/.test(text) ? capitalized : `${capitalized}.`;

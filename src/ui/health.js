@@ -1,8 +1,8 @@
 /** The health of the cluster, and how many more members can fail. */
 import { html } from "./html.js";
 import { originOf } from "./failover.js";
-import { clock, NONE, plural, sentence, duration } from "./format.js";
-import { Facts } from "./parts.js";
+import { timeOfDay, NONE, plural, toSentence, duration } from "./format.js";
+import { Facts } from "./components.js";
 import { leaderOf, state } from "./store.js";
 
 /** Returns `{ tone, short, title, text }`. */
@@ -11,10 +11,10 @@ export function healthOf({ overview, problem, heardAt }) {
     const node = overview?.answered_by ?? location.host;
     const offline = { tone: "red", short: "Disconnected" };
     if (problem.code !== "NO_RESPONSE") {
-      return { ...offline, title: `${node} is unavailable`, text: sentence(problem.message) };
+      return { ...offline, title: `${node} is unavailable`, text: toSentence(problem.message) };
     }
     const age = duration(Date.now() - heardAt);
-    const last = `The last response was ${age} ago, at ${clock(heardAt)}.`;
+    const last = `The last response was ${age} ago, at ${timeOfDay(heardAt)}.`;
     const text = overview === null ? "Retrying every second." : last;
     return { ...offline, title: `${node} is not responding`, text };
   }
@@ -23,11 +23,11 @@ export function healthOf({ overview, problem, heardAt }) {
   }
   const { health, members } = overview;
   if (health.state === "no_majority") {
-    const text = `${sentence(health.text)} Data may be out of date, and writes will fail.`;
+    const text = `${toSentence(health.text)} Data may be out of date, and writes will fail.`;
     return { tone: "red", short: "No quorum", title: "No quorum", text };
   }
   if (health.state === "degraded") {
-    const text = sentence(health.text);
+    const text = toSentence(health.text);
     return { tone: "amber", short: "Degraded", title: "The cluster is degraded", text };
   }
   const all = members.length === 1 ? "The only member is" : `All ${members.length} members are`;

@@ -3,8 +3,8 @@
  * without a quorum.
  */
 import { namePath, request, write } from "./api.js";
-import { afterFolder, decoded, decodedName } from "./bytes.js";
-import { pathOf } from "./routes.js";
+import { keyAfterFolder, decodeField, decodeName } from "./bytes.js";
+import { apiPath } from "./routes.js";
 import { state } from "./store.js";
 
 const SCAN_PAGE = 1_000;
@@ -19,8 +19,8 @@ function itemOf(item) {
   if (item === null) return null;
   const { key, key_encoding: keyEncoding, value, encoding, ttl_ms: ttlMs } = item;
   return {
-    key: decoded(key, keyEncoding),
-    value: value === undefined ? null : decoded(value, encoding),
+    key: decodeField(key, keyEncoding),
+    value: value === undefined ? null : decodeField(value, encoding),
     version: item.version,
     createRevision: item.create_revision,
     revision: item.mod_revision,
@@ -30,7 +30,7 @@ function itemOf(item) {
 }
 
 function listPath(prefix, parameters) {
-  return pathOf("/v1/kv", { key_encoding: "base64", prefix: btoa(prefix), ...parameters });
+  return apiPath("/v1/kv", { key_encoding: "base64", prefix: btoa(prefix), ...parameters });
 }
 
 /**
@@ -46,7 +46,7 @@ export async function listKeys({ prefix, from, revision, limit, isGrouped, withV
     limit,
   });
   const page = await request(path, { signal });
-  const folders = page.prefixes.map((name) => ({ key: decodedName(name), isFolder: true }));
+  const folders = page.prefixes.map((name) => ({ key: decodeName(name), isFolder: true }));
   const items = [...folders, ...page.items.map(itemOf)].sort((a, b) => (a.key < b.key ? -1 : 1));
   const next = page.cursor === null ? null : after(items.at(-1));
   return { items, next, revision: page.revision };
@@ -57,7 +57,7 @@ const KEY_BYTES_MAX = 4_096;
 
 /** The first possible key after an entry of a list. */
 function after({ key, isFolder }) {
-  if (isFolder) return afterFolder(key);
+  if (isFolder) return keyAfterFolder(key);
   if (key.length < KEY_BYTES_MAX) return `${key}\0`;
   const stem = key.replace(/\xff+$/, "");
   return stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1);
@@ -83,7 +83,7 @@ export async function readKeys(keys, revision, signal) {
   if (keys.length === 0) return [];
   if (keys.length <= BATCH_KEYS) {
     const body = { keys: keys.map((key) => ({ key: btoa(key), encoding: "base64" })) };
-    const path = pathOf("/v1/batch/get", readAt(revision));
+    const path = apiPath("/v1/batch/get", readAt(revision));
     try {
       return (await request(path, { method: "POST", body, signal })).items.map(itemOf);
     } catch (error) {
@@ -121,7 +121,7 @@ export async function readableKeys(signal) {
   const entries = new Map();
   for (const { key, prefix, key_encoding: encoding } of readable) {
     if ((key ?? prefix) === undefined) continue;
-    const entry = { key: decoded(key ?? prefix, encoding), isFolder: prefix !== undefined };
+    const entry = { key: decodeField(key ?? prefix, encoding), isFolder: prefix !== undefined };
     entries.set(JSON.stringify(entry), entry);
   }
   const items = [...entries.values()].sort((a, b) => (a.key < b.key ? -1 : 1));

@@ -1,6 +1,6 @@
 /** The selected key: its value, history and actions. */
 import { html, useRef } from "./html.js";
-import { arrayOf, labelOf } from "./bytes.js";
+import { arrayOf, keyLabel } from "./bytes.js";
 import { Comparison } from "./comparison.js";
 import { openDialog } from "./dialog.js";
 import { draftOf } from "./draft.js";
@@ -8,10 +8,10 @@ import { Editor } from "./editor.js";
 import { bytes, count } from "./format.js";
 import { periodically, usePages, useRead } from "./hooks.js";
 import { commit, readKey } from "./key-api.js";
-import { CopyAsCurl, PaneHead } from "./pane-head.js";
-import { EditButton, Facts, Pager, saveFile, Status, Table, timeLeft } from "./parts.js";
+import { CopyAsCurl, PaneHead } from "./pane-header.js";
+import { EditButton, Facts, Pager, saveFile, Status, Table, timeLeft } from "./components.js";
 import { askToRestore } from "./restore.js";
-import { hashOf, keysHash } from "./routes.js";
+import { routeToHash, keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
 import { guardedTxn } from "./transactions.js";
 import { previewOf, useViews } from "./values.js";
@@ -71,12 +71,15 @@ function factsOf({ version, createRevision, revision, value, lease, expiresAt },
       "Expires",
       expiresAt === null ? "Never" : `in ${timeLeft(expiresAt)}`,
     ],
-    lease !== null && ["Lease", html`<a href=${hashOf({ tab: "leases", lease })}>${lease}</a>`],
+    lease !== null && [
+      "Lease",
+      html`<a href=${routeToHash({ tab: "leases", lease })}>${lease}</a>`,
+    ],
   ];
 }
 
 function download({ key, value }) {
-  const name = labelOf(key).split("/").findLast(Boolean) ?? "value";
+  const name = keyLabel(key).split("/").findLast(Boolean) ?? "value";
   saveFile(name, new Blob([arrayOf(value)], { type: "application/octet-stream" }));
 }
 
@@ -103,7 +106,7 @@ function PastActions({ old, current }) {
 }
 
 function askToDelete({ key, revision }) {
-  const label = labelOf(key);
+  const label = keyLabel(key);
   openDialog({
     title: `Delete ${label}?`,
     fields: [{ name: "name", label: "Type the key to confirm", mustBe: label }],

@@ -2,7 +2,7 @@
  * Decodes the kind and the metadata of a Kubernetes object. The API server stores built-in kinds as
  * Protocol Buffers, and custom resources as JSON.
  */
-import { labelOf, textOf } from "./bytes.js";
+import { keyLabel, decodeUtf8 } from "./bytes.js";
 
 const PROTOBUF = "k8s\0";
 const ENCRYPTED = /^k8s:enc:([\w-]+):(v\d+):([^:]{1,256}):/;
@@ -16,7 +16,7 @@ export function kubernetesObject(value) {
   if (encrypted !== null) {
     const fields = [
       ["Provider", `${encrypted[1]} ${encrypted[2]}`],
-      ["Key name", labelOf(encrypted[3])],
+      ["Key name", keyLabel(encrypted[3])],
     ];
     return { kind: "Encrypted object", fields, labels: [], annotations: [] };
   }
@@ -31,7 +31,7 @@ export function kubernetesObject(value) {
 
 function fromJson(value) {
   if (!value.startsWith("{") || !value.includes('"apiVersion"')) return null;
-  return JSON.parse(textOf(value));
+  return JSON.parse(decodeUtf8(value));
 }
 
 function summaryOf({ apiVersion, kind, metadata }) {
@@ -89,7 +89,7 @@ function message(bytes) {
   const all = (number, type) => {
     return fields.flatMap(([at, value]) => (at === number && typeof value === type ? [value] : []));
   };
-  const texts = (number) => all(number, "string").map((each) => textOf(each) ?? labelOf(each));
+  const texts = (number) => all(number, "string").map((each) => decodeUtf8(each) ?? keyLabel(each));
   return {
     texts,
     text: (number) => texts(number).at(-1) ?? "",

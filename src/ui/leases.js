@@ -1,14 +1,14 @@
 /** The tab for leases and locks. They are read through the leader, so they need a quorum. */
 import { html } from "./html.js";
 import { namePath, request, write } from "./api.js";
-import { bytesOfText, decodedName } from "./bytes.js";
+import { bytesOfText, decodeName } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { visible } from "./exact-text.js";
+import { revealInvisible } from "./exact-text.js";
 import { count, NONE, plural, duration } from "./format.js";
 import { periodically, usePages } from "./hooks.js";
-import { Card, EditButton, Facts, KeyLink, Pager, Status, Table, timeLeft } from "./parts.js";
+import { Card, EditButton, Facts, KeyLink, Pager, Status, Table, timeLeft } from "./components.js";
 import { navigate } from "./router.js";
-import { hashOf, keysHash, pathOf } from "./routes.js";
+import { routeToHash, keysHash, apiPath } from "./routes.js";
 import { notify, state } from "./store.js";
 
 const PAGE = 10;
@@ -23,13 +23,13 @@ export function Leases() {
 }
 
 async function readPage(path, parameters, signal) {
-  const page = await request(pathOf(path, { ...parameters, timeout: TIMEOUT }), { signal });
+  const page = await request(apiPath(path, { ...parameters, timeout: TIMEOUT }), { signal });
   return { ...page, next: page.cursor };
 }
 
 async function readLease(id, page, signal) {
   const lease = await readPage(`/v1/leases/${id}`, { keys: true, ...page }, signal);
-  return { ...lease, keys: lease.keys.map(decodedName), expiresAt: Date.now() + lease.deadline_ms };
+  return { ...lease, keys: lease.keys.map(decodeName), expiresAt: Date.now() + lease.deadline_ms };
 }
 
 async function readLeases(cursor, signal) {
@@ -44,7 +44,7 @@ async function readLeases(cursor, signal) {
   return { ...page, items: (await Promise.all(withKeys)).flat() };
 }
 
-const leaseHash = (lease) => hashOf({ tab: "leases", lease });
+const leaseHash = (lease) => routeToHash({ tab: "leases", lease });
 
 const LEASE_COLUMNS = [
   ["ID", ({ id }) => html`<a class="key" href=${leaseHash(id)}>${id}</a>`],
@@ -129,8 +129,8 @@ function RevokeButton({ id }) {
 const queueHash = (name) => keysHash({ prefix: bytesOfText(`locks/${encodeURIComponent(name)}/`) });
 
 const LOCK_COLUMNS = [
-  ["Name", ({ name }) => html`<a class="key" href=${queueHash(name)}>${visible(name)}</a>`],
-  ["Holder", ({ holder }) => (holder === null ? NONE : visible(holder.owner)), "wrap"],
+  ["Name", ({ name }) => html`<a class="key" href=${queueHash(name)}>${revealInvisible(name)}</a>`],
+  ["Holder", ({ holder }) => (holder === null ? NONE : revealInvisible(holder.owner)), "wrap"],
   ["Fencing token", ({ holder }) => String(holder?.token ?? NONE), "number"],
   ["Waiting", ({ waiting }) => count(waiting), "number"],
   ["", releaseButton, "action"],
@@ -139,15 +139,17 @@ const LOCK_COLUMNS = [
 function releaseButton({ name, holder }) {
   const ask = () => {
     openDialog({
-      title: `Release lock ${visible(name)}?`,
-      text: `Its holder, ${visible(holder.owner)}, may still be working and is not notified.`,
+      title: `Release lock ${revealInvisible(name)}?`,
+      text:
+        `Its holder, ${revealInvisible(holder.owner)}, may still be working ` +
+        "and is not notified.",
       action: "Release",
       isDanger: true,
       async run() {
-        const path = pathOf(namePath("locks", name), { token: holder.token });
+        const path = apiPath(namePath("locks", name), { token: holder.token });
         const { released } = await write("DELETE", path);
         if (!released) throw new Error("This holder no longer has the lock.");
-        notify(`Released ${visible(name)}`);
+        notify(`Released ${revealInvisible(name)}`);
       },
     });
   };

@@ -2,10 +2,10 @@
 import { html } from "./html.js";
 import { namePath, write } from "./api.js";
 import { openDialog } from "./dialog.js";
-import { visible } from "./exact-text.js";
+import { revealInvisible } from "./exact-text.js";
 import { count } from "./format.js";
 import { useSlice } from "./hooks.js";
-import { Card, EditButton, Pager, Table } from "./parts.js";
+import { Card, EditButton, Pager, Table } from "./components.js";
 import { notify } from "./store.js";
 
 const PAGE = 10;
@@ -36,13 +36,13 @@ export function mustBeNew(name, existing) {
 
 export function askToDelete(noun, name, text) {
   openDialog({
-    title: `Delete ${noun} ${visible(name)}?`,
+    title: `Delete ${noun} ${revealInvisible(name)}?`,
     text,
     action: "Delete",
     isDanger: true,
     async run() {
       await write("DELETE", namePath(`${noun}s`, name));
-      notify(`Deleted ${noun} ${visible(name)}`);
+      notify(`Deleted ${noun} ${revealInvisible(name)}`);
     },
   });
 }

@@ -1,7 +1,7 @@
 /** The console's entry point: the page layout and the view of each tab. */
 import { html, render } from "./html.js";
 import { LockButton, SignIn, User } from "./access.js";
-import { labelOf } from "./bytes.js";
+import { keyLabel } from "./bytes.js";
 import { Cluster } from "./cluster.js";
 import { Dialog, isDialogOpen } from "./dialog.js";
 import { healthOf, OtherNodes } from "./health.js";
@@ -9,7 +9,7 @@ import { Keys } from "./keys.js";
 import { Leases } from "./leases.js";
 import { startPolling } from "./poll.js";
 import { navigate, startRouter } from "./router.js";
-import { hashOf, TABS } from "./routes.js";
+import { routeToHash, TABS } from "./routes.js";
 import { onChange, state } from "./store.js";
 import { Users } from "./users.js";
 
@@ -53,7 +53,8 @@ function Header() {
       <nav class="tabs" aria-label="Sections">
         ${(needsUser ? [] : TABS).map((tab) => {
           const current = tab === route.tab ? "page" : null;
-          return html`<a href=${hashOf({ tab })} aria-current=${current}>${VIEWS[tab].title}</a>`;
+          const hash = routeToHash({ tab });
+          return html`<a href=${hash} aria-current=${current}>${VIEWS[tab].title}</a>`;
         })}
       </nav>
       ${
@@ -92,7 +93,7 @@ function Footer() {
 function titleOf({ route, needsUser }) {
   if (needsUser) return "Sign in";
   if (route.tab === "cluster") return healthOf(state).title;
-  return (route.tab === "keys" && labelOf(route.key ?? route.prefix)) || VIEWS[route.tab].title;
+  return (route.tab === "keys" && keyLabel(route.key ?? route.prefix)) || VIEWS[route.tab].title;
 }
 
 document.addEventListener("keydown", (event) => {

@@ -2,8 +2,8 @@
 import { html } from "./html.js";
 import { write } from "./api.js";
 import { originOf } from "./failover.js";
-import { bytes, count, millis, NONE, sentence, duration } from "./format.js";
-import { EditButton, Table } from "./parts.js";
+import { bytes, count, millis, NONE, toSentence, duration } from "./format.js";
+import { EditButton, Table } from "./components.js";
 import { notify, roleOf, state } from "./store.js";
 
 /** Values above these thresholds are highlighted. */
@@ -64,6 +64,6 @@ async function transferTo(target) {
     const { leader } = await write("POST", "/v1/cluster/leader", { body: { target } });
     notify(`${leader} is now the leader`);
   } catch (error) {
-    notify(sentence(error.message), true);
+    notify(toSentence(error.message), true);
   }
 }

@@ -1,14 +1,14 @@
 /** The keys below the selected prefix, now or at an earlier revision. */
 import { html } from "./html.js";
-import { labelOf } from "./bytes.js";
+import { keyLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
 import { newDraft } from "./draft.js";
 import { Editor } from "./editor.js";
 import { bytes, NONE, plural } from "./format.js";
 import { usePages, useRead, whenKeysChange } from "./hooks.js";
 import { countKeys, deletePrefix, listKeys } from "./key-api.js";
-import { CopyAsCurl, PaneHead } from "./pane-head.js";
-import { EditButton, KeyLink, Pager, Status, Table, timeLeft } from "./parts.js";
+import { CopyAsCurl, PaneHead } from "./pane-header.js";
+import { EditButton, KeyLink, Pager, Status, Table, timeLeft } from "./components.js";
 import { Differences } from "./restore.js";
 import { keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
@@ -81,7 +81,7 @@ function Actions({ total }) {
 }
 
 function askToDelete(prefix, total) {
-  const label = labelOf(prefix);
+  const label = keyLabel(prefix);
   openDialog({
     title: `Delete all keys that begin with ${label}?`,
     text: `This prefix currently has ${plural(total, "key")}.`,

@@ -1,17 +1,17 @@
 /** Compares a prefix at an earlier revision with its current state, and restores it. */
 import { html, useRef, useState } from "./html.js";
-import { labelOf } from "./bytes.js";
+import { keyLabel } from "./bytes.js";
 import { Comparison } from "./comparison.js";
 import { openDialog } from "./dialog.js";
 import { count, plural } from "./format.js";
 import { useRead, useSlice, useKeyedState } from "./hooks.js";
 import { commit, listKeys, readKey, readKeys, scanKeys } from "./key-api.js";
-import { PaneHead } from "./pane-head.js";
-import { EditButton, Pager, Problem, Status } from "./parts.js";
+import { PaneHead } from "./pane-header.js";
+import { EditButton, Pager, Problem, Status } from "./components.js";
 import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
 import { notify, redrawSoon, refresh, state } from "./store.js";
-import { countError, differing, restoreTxn, sizeError } from "./transactions.js";
+import { countError, diffKeys, restoreTxn, sizeError } from "./transactions.js";
 
 const PAGE = 20;
 /** The values of this many keys are in memory at once during a comparison. */
@@ -26,7 +26,7 @@ async function compare({ prefix, revision, onProgress }, signal) {
       yield item;
     }
   };
-  const found = await Array.fromAsync(differing(scan(revision), scan(present)));
+  const found = await Array.fromAsync(diffKeys(scan(revision), scan(present)));
   // A key may have been written again with the same value.
   const rewritten = found.filter(({ old, current }) => old && current).map(({ key }) => key);
   const equal = new Set();
@@ -98,7 +98,7 @@ function List({ all, present }) {
     <${Problem} error=${refusal} />
     <ul class="differences">
       ${shown.map((one) => {
-        const label = labelOf(one.key);
+        const label = keyLabel(one.key);
         return html`<li key=${one.key}>
           <input type="checkbox" aria-label="Restore ${label}" checked=${!excluded.has(one.key)}
             onChange=${() => toggle(one.key)} />
@@ -121,7 +121,7 @@ function Difference({ difference, present, startsOpen }) {
     <details open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
       <summary>
         <span class="key">
-          ${labelOf(difference.key)}</span><span class="badge ${kind}">${kind}
+          ${keyLabel(difference.key)}</span><span class="badge ${kind}">${kind}
         </span>
       </summary>
       ${

@@ -1,12 +1,12 @@
 /** Roles and their permissions. */
 import { html } from "./html.js";
 import { namePath, write } from "./api.js";
-import { decoded, labelOf } from "./bytes.js";
+import { decodeField, keyLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { visible } from "./exact-text.js";
+import { revealInvisible } from "./exact-text.js";
 import { useSlice } from "./hooks.js";
 import { askToDelete, ListCard, mustBeNew, ROOT } from "./list-card.js";
-import { EditButton, Pager } from "./parts.js";
+import { EditButton, Pager } from "./components.js";
 import { notify } from "./store.js";
 
 const RIGHTS = { read: "Read", write: "Write", readwrite: "Read and write" };
@@ -24,7 +24,7 @@ export function Roles({ roles, isAdmin }) {
     </span>`;
   };
   const columns = [
-    ["Name", ({ name }) => visible(name)],
+    ["Name", ({ name }) => revealInvisible(name)],
     ["Permissions", (role) => html`<${Permissions} ...${role} />`, "wrap"],
     ...(isAdmin ? [["", actions, "action"]] : []),
   ];
@@ -44,7 +44,7 @@ function Permissions({ name, permissions, operator }) {
 }
 
 function scopeOf({ key, prefix, start, end, key_encoding: encoding }) {
-  const code = (text) => html`<code>${labelOf(decoded(text, encoding))}</code>`;
+  const code = (text) => html`<code>${keyLabel(decodeField(text, encoding))}</code>`;
   if (key !== undefined) return html`key ${code(key)}`;
   if (prefix !== undefined) return prefix === "" ? "all keys" : html`prefix ${code(prefix)}`;
   return html`from ${code(start)}${end !== undefined && html` up to ${code(end)}`}`;
@@ -67,7 +67,7 @@ const NEW_ROW = { right: "read", scope: "prefix", text: "", end: "" };
 function editRole(role, roles) {
   const operates = "Operator: can change members and leadership, compact, and save snapshots";
   openDialog({
-    title: role ? `Edit role ${visible(role.name)}` : "New role",
+    title: role ? `Edit role ${revealInvisible(role.name)}` : "New role",
     isWide: true,
     fields: [
       ...(role ? [] : [{ name: "name", label: "Name", isRequired: true }]),
@@ -79,7 +79,7 @@ function editRole(role, roles) {
       if (role === null) mustBeNew(name, roles);
       const body = { permissions: rows.map(permissionOf), operator };
       await write("PUT", namePath("roles", name), { body });
-      notify(`Saved role ${visible(name)}`);
+      notify(`Saved role ${revealInvisible(name)}`);
     },
   });
 }

@@ -1,7 +1,7 @@
 /** Follows the browser's history, and asks before a navigation discards a draft. */
 import { openDialog } from "./dialog.js";
 import { isModified } from "./draft.js";
-import { hashOf, routeOf } from "./routes.js";
+import { routeToHash, parseRoute } from "./routes.js";
 import { change, state } from "./store.js";
 
 /** The position of the current view in the history. Each entry stores its own. */
@@ -10,7 +10,7 @@ let position = 0;
 export function startRouter() {
   position = history.state?.position ?? 0;
   history.replaceState({ position }, "");
-  change({ route: routeOf(location.hash) });
+  change({ route: parseRoute(location.hash) });
   addEventListener("popstate", follow);
   addEventListener("beforeunload", (event) => {
     if (isModified(state.draft)) event.preventDefault();
@@ -22,8 +22,8 @@ export function navigate(hash) {
 }
 
 function follow() {
-  const route = routeOf(location.hash);
-  const isSame = hashOf(route) === hashOf(state.route);
+  const route = parseRoute(location.hash);
+  const isSame = routeToHash(route) === routeToHash(state.route);
   if (history.state === null) history.replaceState({ position: position + (isSame ? 0 : 1) }, "");
   const target = history.state.position;
   if (isSame) {

@@ -8,7 +8,7 @@ export const TABS = ["cluster", "keys", "leases", "users"];
 const PARAMETERS = ["key", "prefix", "lease", "revision", "view"];
 
 /** Parses a fragment. Unknown and invalid parts are ignored. */
-export function routeOf(hash) {
+export function parseRoute(hash) {
   const [, tab, query = ""] = /^#\/([a-z]+)\/?(?:\?(.*))?$/s.exec(hash) ?? [];
   const given = new Map(
     query.split("&").map((part) => {
@@ -28,7 +28,7 @@ export function routeOf(hash) {
   };
 }
 
-export function hashOf(route) {
+export function routeToHash(route) {
   const given = PARAMETERS.filter((name) => (route[name] ?? "") !== "");
   const query = given.map((name) => `${name}=${encode(String(route[name]))}`).join("&");
   return `#/${route.tab}${query && `?${query}`}`;
@@ -36,7 +36,7 @@ export function hashOf(route) {
 
 /** The URL of a view of the Keys tab. */
 export function keysHash(route) {
-  return hashOf({ ...route, tab: "keys" });
+  return routeToHash({ ...route, tab: "keys" });
 }
 
 /** Percent-encodes a byte string, and keeps slashes readable. */
@@ -51,7 +51,7 @@ function decode(text) {
 }
 
 /** Builds an API path with a query, omitting parameters that are null or undefined. */
-export function pathOf(path, parameters) {
+export function apiPath(path, parameters) {
   const given = Object.entries(parameters).filter(([, value]) => (value ?? null) !== null);
   return `${path}?${new URLSearchParams(given)}`;
 }

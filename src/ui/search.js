@@ -1,9 +1,9 @@
 /** Finds keys that contain a text, by scanning their names until a page of results is full. */
 import { html, useLayoutEffect, useState } from "./html.js";
-import { bytesOfText, labelOf } from "./bytes.js";
+import { bytesOfText, keyLabel } from "./bytes.js";
 import { count, plural } from "./format.js";
 import { listKeys, readableKeys, scanKeys } from "./key-api.js";
-import { Pager, Problem } from "./parts.js";
+import { Pager, Problem } from "./components.js";
 import { redrawSoon, state } from "./store.js";
 import { KeyRow } from "./tree.js";
 
@@ -39,7 +39,7 @@ async function* matches({ text, revision, onScanned }, signal) {
     for await (const { key } of items) {
       onScanned();
       if (hasStart && key.startsWith(start)) continue;
-      if (labelOf(key).toLowerCase().includes(wanted)) yield key;
+      if (keyLabel(key).toLowerCase().includes(wanted)) yield key;
     }
   }
 }
@@ -94,7 +94,7 @@ export function Search({ text }) {
     <${Problem} error=${error} />
     <ul>
       ${found.slice(page * PAGE, (page + 1) * PAGE).map((key) => {
-        return html`<${KeyRow} key=${key} name=${key} text=${marked(labelOf(key), text)} />`;
+        return html`<${KeyRow} key=${key} name=${key} text=${marked(keyLabel(key), text)} />`;
       })}
     </ul>
     <${Pager} label="results" text=${`Page ${page + 1}`} isNeeded=${page > 0 || hasNext}

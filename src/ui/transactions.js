@@ -54,7 +54,7 @@ export function sizeError(transaction) {
 }
 
 /** Merges two ordered streams of keys, and yields those that were written or deleted in between. */
-export async function* differing(olds, currents) {
+export async function* diffKeys(olds, currents) {
   const next = async (stream) => (await stream.next()).value ?? null;
   let [old, current] = await Promise.all([next(olds), next(currents)]);
   while (old !== null || current !== null) {

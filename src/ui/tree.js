@@ -1,10 +1,10 @@
 /** The keys as a tree of folders. Each open folder reads one page at a time. */
 import { html, useRef } from "./html.js";
-import { foldersOf, labelOf } from "./bytes.js";
+import { parentFolders, keyLabel } from "./bytes.js";
 import { plural } from "./format.js";
 import { usePages, whenKeysChange } from "./hooks.js";
 import { listKeys, readableKeys } from "./key-api.js";
-import { Pager, Status } from "./parts.js";
+import { Pager, Status } from "./components.js";
 import { keysHash } from "./routes.js";
 import { change, state } from "./store.js";
 
@@ -17,7 +17,7 @@ let revealed = null;
 export function Tree() {
   const { key, prefix, revision } = state.route;
   const selected = key ?? prefix;
-  if (selected !== revealed) for (const folder of foldersOf(selected)) opened.add(folder);
+  if (selected !== revealed) for (const folder of parentFolders(selected)) opened.add(folder);
   revealed = selected;
   const current = prefix === "" ? "true" : null;
   return html`
@@ -56,7 +56,7 @@ function Folder({ prefix }) {
       ${data?.items.length === 0 && html`<p class="empty">No keys</p>`}
       <ul>
         ${data?.items.map((item) => {
-          const text = labelOf(item.key.slice(prefix.length) || item.key);
+          const text = keyLabel(item.key.slice(prefix.length) || item.key);
           if (item.isFolder)
             return html`<${FolderRow} key=${item.key} name=${item.key} text=${text} />`;
           const isChanged = item.revision > data.before;
@@ -65,7 +65,7 @@ function Folder({ prefix }) {
         })}
       </ul>
       ${ranges && html`<p class="hint">You can also read ${ranges}: see the Users tab.</p>`}
-      <${Pager} label=${labelOf(prefix) || "the top level"} ...${pager} />
+      <${Pager} label=${keyLabel(prefix) || "the top level"} ...${pager} />
     </div>
   `;
 }
@@ -89,7 +89,7 @@ function FolderRow({ name, text }) {
   };
   return html`
     <li>
-      <a class="row" href=${keysHash({ prefix: name, revision })} title=${labelOf(name)}
+      <a class="row" href=${keysHash({ prefix: name, revision })} title=${keyLabel(name)}
         tabindex="-1"
         aria-expanded=${String(isOpen)} aria-current=${prefix === name ? "true" : null}
         onClick=${() => setOpen(name, !(isOpen && prefix === name))} onKeyDown=${onKeyDown}>
@@ -105,7 +105,7 @@ export function KeyRow({ name, text, isChanged }) {
   const { key, revision } = state.route;
   return html`
     <li>
-      <a class="row leaf" href=${keysHash({ key: name, revision })} title=${labelOf(name)}
+      <a class="row leaf" href=${keysHash({ key: name, revision })} title=${keyLabel(name)}
         tabindex="-1" aria-current=${key === name ? "true" : null}>
         <span class="text">${text}</span>
         ${isChanged && html`<span class="changed">changed</span>`}

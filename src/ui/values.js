@@ -1,10 +1,10 @@
 /** The views of a value: a Kubernetes object, foldable JSON, text and hex. */
 import { html, useMemo, useState } from "./html.js";
-import { hexDump, hexOf, textOf } from "./bytes.js";
-import { jsonTree, visible } from "./exact-text.js";
+import { hexDump, hexOf, decodeUtf8 } from "./bytes.js";
+import { jsonTree, revealInvisible } from "./exact-text.js";
 import { useSlice } from "./hooks.js";
 import { kubernetesObject } from "./kubernetes.js";
-import { Facts, Pager } from "./parts.js";
+import { Facts, Pager } from "./components.js";
 
 const TEXT_PAGE = 100_000;
 const HEX_PAGE = 4_096;
@@ -19,10 +19,10 @@ const TYPES = { '"': "string", t: "boolean", f: "boolean", n: "null" };
 /** Returns a one-line preview of a value, for tables. */
 export function previewOf({ value }) {
   const kind = kubernetesObject(value)?.kind;
-  if (kind !== undefined) return html`<span class="badge">${visible(kind)}</span>`;
-  const text = textOf(value);
+  if (kind !== undefined) return html`<span class="badge">${revealInvisible(kind)}</span>`;
+  const text = decodeUtf8(value);
   if (text === null) return `${hexOf(value.slice(0, 8))}${value.length > 8 ? " …" : ""}`;
-  const start = visible(text.slice(0, PREVIEW_CHARS).replace(/\s+/g, " "));
+  const start = revealInvisible(text.slice(0, PREVIEW_CHARS).replace(/\s+/g, " "));
   return text.length > PREVIEW_CHARS ? `${start}…` : start;
 }
 
@@ -30,7 +30,7 @@ export function previewOf({ value }) {
 export function useViews(value) {
   return useMemo(() => {
     const object = kubernetesObject(value);
-    const text = textOf(value);
+    const text = decodeUtf8(value);
     const tree = text === null ? undefined : jsonTree(text);
     const views = [
       object && ["kubernetes", "Kubernetes", () => html`<${Kubernetes} ...${object} />`],
@@ -46,7 +46,7 @@ const EMPTY = "The value is empty.";
 
 function Text({ text }) {
   const { shown, pager } = useSlice(text, TEXT_PAGE);
-  const content = useMemo(() => visible(shown), [shown]);
+  const content = useMemo(() => revealInvisible(shown), [shown]);
   if (text === "") return html`<p class="empty">${EMPTY}</p>`;
   return html`<pre class="value" tabindex="0">${content}</pre>
   <${Pager} label="text" ...${pager} />`;
@@ -61,10 +61,10 @@ function Hex({ value }) {
 }
 
 function Json({ name, node, depth = 0 }) {
-  const label = name !== undefined && html`<span class="name">${visible(name)}</span>`;
+  const label = name !== undefined && html`<span class="name">${revealInvisible(name)}</span>`;
   if (typeof node === "string") {
     const type = TYPES[node[0]] ?? "numeral";
-    return html`<div>${label}<span class=${type}>${visible(node)}</span></div>`;
+    return html`<div>${label}<span class=${type}>${revealInvisible(node)}</span></div>`;
   }
   if (node.entries.length === 0) return html`<div>${label}${node.brackets}</div>`;
   return html`<${Branch} label=${label} node=${node} depth=${depth} />`;
@@ -92,12 +92,12 @@ function Branch({ label, node: { brackets, entries }, depth }) {
 
 function Kubernetes({ kind, fields, labels, annotations }) {
   const list = (pairs) => {
-    const facts = pairs.map((pair) => pair.map((text) => visible(text)));
+    const facts = pairs.map((pair) => pair.map((text) => revealInvisible(text)));
     return html`<${Facts} kind="pairs" facts=${facts} />`;
   };
   return html`
     <div class="kubernetes">
-      <h3><span class="badge">${visible(kind)}</span></h3>
+      <h3><span class="badge">${revealInvisible(kind)}</span></h3>
       ${list(fields)}
       ${labels.length > 0 && html`<h3>Labels</h3>${list(labels)}`}
       ${annotations.length > 0 && html`<h3>Annotations</h3>${list(annotations)}`}

@@ -2,11 +2,11 @@
 import { createParser } from "./lib/parse.js";
 import { html, useLayoutEffect } from "./html.js";
 import { send } from "./api.js";
-import { decoded, textOf } from "./bytes.js";
-import { clock, sentence } from "./format.js";
+import { decodeField, decodeUtf8 } from "./bytes.js";
+import { timeOfDay, toSentence } from "./format.js";
 import { useSlice } from "./hooks.js";
-import { KeyLink, Pager } from "./parts.js";
-import { keysHash, pathOf } from "./routes.js";
+import { KeyLink, Pager } from "./components.js";
+import { keysHash, apiPath } from "./routes.js";
 import { redrawSoon, state } from "./store.js";
 
 const CHANGES_MAX = 200;
@@ -43,10 +43,10 @@ async function keepWatching(target, signal) {
 
 /** The API watches only text, so a binary name is watched through its longest text prefix. */
 function queryOf({ key, prefix }) {
-  if (key !== undefined && textOf(key) !== null) return { key: textOf(key) };
+  if (key !== undefined && decodeUtf8(key) !== null) return { key: decodeUtf8(key) };
   let start = key ?? prefix;
-  while (textOf(start) === null) start = start.slice(0, -1);
-  return { prefix: textOf(start) };
+  while (decodeUtf8(start) === null) start = start.slice(0, -1);
+  return { prefix: decodeUtf8(start) };
 }
 
 /** Reads one stream. Returns the delay before reconnecting, or null after a permanent error. */
@@ -55,7 +55,7 @@ async function follow(target, stopped) {
   const signal = AbortSignal.any([stopped, stream.signal]);
   document.addEventListener("visibilitychange", () => stream.abort(), { signal });
   try {
-    const path = pathOf("/v1/watch", { ...queryOf(target), consistency: "stale" });
+    const path = apiPath("/v1/watch", { ...queryOf(target), consistency: "stale" });
     const response = await send(path, { signal });
     changes.problem = null;
     changes.count += 1;
@@ -73,7 +73,7 @@ async function follow(target, stopped) {
     }
   } catch (error) {
     if (signal.aborted) return signal.reason === "flood" ? PAUSE_MS : 0;
-    changes.problem = error.status > 0 ? sentence(error.message) : "Reconnecting…";
+    changes.problem = error.status > 0 ? toSentence(error.message) : "Reconnecting…";
     redrawSoon();
     if (error.status >= 400 && error.status < 500 && error.status !== 429) return null;
   } finally {
@@ -93,9 +93,9 @@ function floodMeter() {
 
 function recordEvent(target, event, about) {
   if (event === "error") {
-    changes.problem = sentence(about.error ?? "the watch has failed");
+    changes.problem = toSentence(about.error ?? "the watch has failed");
   } else {
-    const key = decoded(about.key, about.key_encoding);
+    const key = decodeField(about.key, about.key_encoding);
     if (target.key === undefined ? !key.startsWith(target.prefix) : key !== target.key) return;
     const { version, mod_revision: revision } = about;
     const what = event === "put" ? (version === 1 ? "created" : "updated") : `${event}d`;
@@ -124,7 +124,7 @@ export function Changes() {
         ${shown.map(({ key: name, what, revision, at }) => {
           return html`
             <li key=${`${revision} ${name}`}>
-              <time>${clock(at)}</time>
+              <time>${timeOfDay(at)}</time>
               <span>
                 ${key === null && html`<${KeyLink} name=${name} from=${prefix} /> `}${what}
               </span>

@@ -1,6 +1,6 @@
 /** Batches of events, which are encoded once and shared by all watchers that receive them. */
 import { assert, must } from "../lib/assert.ts";
-import { countOf, DeleteRun, type EventRun, revisionOf } from "./delete-run.ts";
+import { eventRunLength, DeleteRun, type EventRun, eventRunRevision } from "./delete-run.ts";
 import type { WatchEvent } from "./selection.ts";
 
 /** Encoding more events at once would delay heartbeats, however small the events are. */
@@ -46,18 +46,18 @@ export class Batch {
   /** Each fragment holds about `fragmentBytes`, and between one and FRAGMENT_EVENTS_MAX events. */
   constructor(runs: readonly EventRun[], fragmentBytes: number) {
     this.runs = runs;
-    this.length = runs.reduce((sum, run) => sum + countOf(run), 0);
+    this.length = runs.reduce((sum, run) => sum + eventRunLength(run), 0);
     this.#fragmentBytes = fragmentBytes;
   }
 
   /** The revision of the first event. */
   get first(): number {
-    return revisionOf(must(this.runs[0], "a batch is empty"));
+    return eventRunRevision(must(this.runs[0], "a batch is empty"));
   }
 
   /** The revision of the last event. */
   get last(): number {
-    return revisionOf(must(this.runs.at(-1), "a batch is empty"));
+    return eventRunRevision(must(this.runs.at(-1), "a batch is empty"));
   }
 
   /**
@@ -73,7 +73,7 @@ export class Batch {
   /** Returns the events newer than `revision`, or null if there are none. */
   after(revision: number): Batch | null {
     if (revision < this.first) return this;
-    const runs = this.runs.filter((run) => revisionOf(run) > revision);
+    const runs = this.runs.filter((run) => eventRunRevision(run) > revision);
     return runs.length === 0 ? null : new Batch(runs, this.#fragmentBytes);
   }
 
@@ -96,7 +96,7 @@ export class Batch {
   *#eventsFrom(from: number): Generator<WatchEvent, void> {
     let passed = 0;
     for (const run of this.runs) {
-      const count = countOf(run);
+      const count = eventRunLength(run);
       if (passed + count > from) {
         if (run instanceof DeleteRun) yield* run.from(Math.max(0, from - passed));
         else yield run;
@@ -114,7 +114,7 @@ export function batchesOf(runs: readonly EventRun[], bytesMax: number): Batch[] 
   for (const [at, run] of runs.entries()) {
     bytes += run instanceof DeleteRun ? bytesMax : bytesOfEvent(run);
     const next = runs[at + 1];
-    const endsRevision = next === undefined || revisionOf(next) !== revisionOf(run);
+    const endsRevision = next === undefined || eventRunRevision(next) !== eventRunRevision(run);
     if (at + 1 < runs.length && (bytes < bytesMax || !endsRevision)) continue;
     batches.push(new Batch(runs.slice(from, at + 1), bytesMax));
     from = at + 1;

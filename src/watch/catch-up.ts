@@ -42,7 +42,7 @@ export class CatchUp {
   readonly #live: LiveDelivery;
   /** The revision that the scan has reached. */
   #position = 0;
-  #isPartialsTurn = false;
+  #sendsPartialsNext = false;
   #changesRead = 0;
   /** The maximum number of groups to read the next slice for; null means all. */
   #groupsMax: number | null = null;
@@ -62,8 +62,8 @@ export class CatchUp {
    */
   step(): void {
     // Partial batches hold their events in memory, so while groups are limited, finish those first.
-    this.#isPartialsTurn = !this.#isPartialsTurn || this.#groupsMax !== null;
-    if (!this.#isPartialsTurn || !this.#sendPartials()) this.#sendSlice();
+    this.#sendsPartialsNext = !this.#sendsPartialsNext || this.#groupsMax !== null;
+    if (!this.#sendsPartialsNext || !this.#sendPartials()) this.#sendSlice();
   }
 
   /** Sends one fragment to every watcher that needs it next. Returns false if none is pending. */

@@ -39,10 +39,10 @@ export class DeleteRun {
 /** One event, or many delete events of one revision. */
 export type EventRun = WatchEvent | DeleteRun;
 
-export function revisionOf(run: EventRun): number {
+export function eventRunRevision(run: EventRun): number {
   return run instanceof DeleteRun ? run.revision : run.version.modRevision;
 }
 
-export function countOf(run: EventRun): number {
+export function eventRunLength(run: EventRun): number {
   return run instanceof DeleteRun ? run.count : 1;
 }

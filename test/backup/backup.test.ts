@@ -2,20 +2,20 @@
 import { expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
 import { backupName, parseBackupName } from "../../src/backup/target.ts";
-import { rankOf } from "../../src/backup/schedule.ts";
+import { backupPriorityOf } from "../../src/backup/schedule.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as NodeId[] as [NodeId, NodeId, NodeId];
 
 test("followers are ranked by name, and the leader is last", () => {
-  const ranks = [n1, n2, n3].map((self) => rankOf(self, n1, [n3, n1, n2]));
+  const ranks = [n1, n2, n3].map((self) => backupPriorityOf(self, n1, [n3, n1, n2]));
   expect(ranks).toEqual([2, 0, 1]);
-  expect(rankOf(n3, n1, [n1, n3])).toBe(0);
-  expect(rankOf(n1, n1, [n1])).toBe(0);
+  expect(backupPriorityOf(n3, n1, [n1, n3])).toBe(0);
+  expect(backupPriorityOf(n1, n1, [n1])).toBe(0);
 });
 
 test("a node makes no backups if there is no leader or it is not a voter", () => {
-  expect(rankOf(n1, null, [n1, n2])).toBeNull();
-  expect(rankOf(n3, n1, [n1, n2])).toBeNull();
+  expect(backupPriorityOf(n1, null, [n1, n2])).toBeNull();
+  expect(backupPriorityOf(n3, n1, [n1, n2])).toBeNull();
 });
 
 test("a backup name encodes the cluster and the time, and other names are ignored", () => {

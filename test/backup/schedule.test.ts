@@ -2,7 +2,7 @@
 import { testJobs } from "../support/jobs.ts";
 import { backupSourceOf } from "../../src/server/backup-source.ts";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { Parts } from "../../src/server/parts.ts";
+import type { NodeComponents } from "../../src/server/components.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
 import { startBackups } from "../../src/backup/schedule.ts";
 import type { Config } from "../../src/config/config.ts";
@@ -22,7 +22,7 @@ test("a failed backup is retried even if the wall clock is set back", async () =
     self: { cluster: "f0f0" },
     store: { commands: 1 },
     service: {},
-  } as unknown as Parts;
+  } as unknown as NodeComponents;
   startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
   await vi.advanceTimersByTimeAsync(61_000);
   expect(list).toHaveBeenCalledTimes(1);
@@ -48,7 +48,7 @@ test("an old backup that cannot be removed does not stop the pruning", async () 
     leaders: { leader: "n1" },
     opened: { node: { currentMembers: () => ({ configuration: { voters: ["n1"] } }) } },
     service: { backups: { begin: async () => ({ release() {} }) } },
-  } as unknown as Parts;
+  } as unknown as NodeComponents;
   const warn = vi.fn();
   const log = { warn, info() {} } as unknown as Log;
   const config = { backupEvery: "10m", backupKeep: 1 } as Config;
@@ -71,7 +71,7 @@ test("a new cluster makes no backup until its cluster id is set", async () => {
       raft: { core: { log: { applied: 0, lastIndex: 0 } } },
     },
     service: { backups: { begin: async () => ({ release() {}, replacedBytes: () => 0 }) } },
-  } as unknown as Parts;
+  } as unknown as NodeComponents;
   const log = { warn: vi.fn(), info() {} } as unknown as Log;
   const config = { backupEvery: "10m", backupKeep: 1 } as Config;
   startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });

@@ -6,9 +6,9 @@ import { nodeDirectoryOf } from "../../src/bootstrap/directory/data-directory.ts
 import { durableFiles } from "../../src/bootstrap/directory/durable-files.ts";
 import { inspect } from "../../src/bootstrap/inspect.ts";
 import { retireEtcdData } from "../../src/bootstrap/directory/member-directory.ts";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import { recover } from "../../src/bootstrap/recover.ts";
-import { clusterIdEmbedding } from "../../src/cluster/node-member-ids.ts";
+import { clusterIdFromEtcdId } from "../../src/cluster/node-member-ids.ts";
 import { writeBolt } from "../../src/etcd-data/bolt-writer.ts";
 import { readIdentity, writeIdentity } from "../../src/node/identity.ts";
 import { ReadOnlyNodeDisk } from "../../src/storage/node-disk.ts";
@@ -196,13 +196,13 @@ describe("migrating a node's files into member/quorate", () => {
     expect((await prepare(interrupted)).action).toBe("convert");
 
     const waiting = await oldDirectory("ranAgain");
-    await withDisk(waiting, (disk) => {
+    await withLockedDisk(waiting, (disk) => {
       const identity = {
         ...readIdentity(disk),
-        cluster: clusterIdEmbedding(1n, ""),
+        cluster: clusterIdFromEtcdId(1n, ""),
         joined: false,
       };
-      return durable((done) => writeIdentity(disk, identity, done));
+      return waitUntilDurable((done) => writeIdentity(disk, identity, done));
     });
     expect((await prepare(waiting)).action).toBe("convert");
   });
@@ -235,7 +235,7 @@ describe("migrating a node's files into member/quorate", () => {
 
   test("is refused while a node runs on the files", async () => {
     const dataDir = await oldDirectory("stopped");
-    await expect(withDisk(dataDir, () => prepare(dataDir))).rejects.toThrow("is in use");
+    await expect(withLockedDisk(dataDir, () => prepare(dataDir))).rejects.toThrow("is in use");
     expect(readdirSync(join(dataDir, "member")).toSorted()).toEqual(["snap", "wal"]);
   });
 });

@@ -1,7 +1,7 @@
 /** The decisions of members that replace etcd: single cases, and a simulation with faults. */
 import assert from "node:assert/strict";
 import { describe, expect, test } from "vitest";
-import { comparePositions, nextStep } from "../../src/bootstrap/swap/agreement.ts";
+import { comparePositions, nextSwapStep } from "../../src/bootstrap/swap/agreement.ts";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";
 
@@ -24,33 +24,33 @@ describe("the member that builds the initial state", () => {
   const [a, b, c] = [waiting("a", 7), waiting("b", 9), waiting("c", 8)];
 
   test("is chosen only when all voters respond", () => {
-    expect(nextStep(b, [a])).toEqual({ type: "wait", why: "absent", members: ["c"] });
-    expect(nextStep(b, [a, c])).toEqual({ type: "build", term: 2 });
-    expect(nextStep(a, [b, c])).toEqual({ type: "wait", why: "busy", members: ["b"] });
+    expect(nextSwapStep(b, [a])).toEqual({ type: "wait", why: "absent", members: ["c"] });
+    expect(nextSwapStep(b, [a, c])).toEqual({ type: "build", term: 2 });
+    expect(nextSwapStep(a, [b, c])).toEqual({ type: "wait", why: "busy", members: ["b"] });
   });
 
   test("has the log with the highest term, even if another is longer", () => {
     const newer = waiting("a", 7, { last: { term: 3, index: 7 }, term: 4 });
-    expect(nextStep(newer, [b, c])).toEqual({ type: "build", term: 4 });
+    expect(nextSwapStep(newer, [b, c])).toEqual({ type: "build", term: 4 });
   });
 
   test("has the newest database among equal logs", () => {
     const sameLog = waiting("a", 7, { last: b.report.last });
-    expect(nextStep(sameLog, [b, c])).toMatchObject({ type: "wait", members: ["b"] });
+    expect(nextSwapStep(sameLog, [b, c])).toMatchObject({ type: "wait", members: ["b"] });
   });
 
   test("supplies the membership of the new cluster", () => {
     const grown = waiting("b", 9, { members: [...VOTERS, member("d")] });
-    expect(nextStep(a, [grown, c])).toMatchObject({ why: "absent", members: ["d"] });
+    expect(nextSwapStep(a, [grown, c])).toMatchObject({ why: "absent", members: ["d"] });
     const shrunk = waiting("b", 9, { members: VOTERS.slice(0, 2) });
-    expect(nextStep(shrunk, [a])).toMatchObject({ type: "build" });
+    expect(nextSwapStep(shrunk, [a])).toMatchObject({ type: "build" });
     const running = at("running", shrunk, planOf(shrunk));
-    expect(nextStep(c, [running])).toMatchObject({ type: "refuse", why: "removed" });
+    expect(nextSwapStep(c, [running])).toMatchObject({ type: "refuse", why: "removed" });
   });
 
   test("must be able to replay its log", () => {
     const incomplete = waiting("b", 9, { isComplete: false });
-    expect(nextStep(a, [incomplete, c])).toEqual({
+    expect(nextSwapStep(a, [incomplete, c])).toEqual({
       type: "refuse",
       why: "incomplete",
       member: "b",
@@ -63,35 +63,35 @@ test.for([{ isLearner: true }, { name: "" }])(
   (kind) => {
     const members = [...VOTERS, member("d", kind)];
     const [a, b, c, d] = ["a", "b", "c", "d"].map((id) => waiting(id, 7, { members }));
-    expect(nextStep(a, [b, c])).toMatchObject({ type: "build" });
-    expect(nextStep(d, [at("prepared", a, planOf(a)), b, c])).toMatchObject({ type: "wait" });
-    expect(nextStep(d, [at("running", a, planOf(a))])).toMatchObject({ type: "follow" });
+    expect(nextSwapStep(a, [b, c])).toMatchObject({ type: "build" });
+    expect(nextSwapStep(d, [at("prepared", a, planOf(a)), b, c])).toMatchObject({ type: "wait" });
+    expect(nextSwapStep(d, [at("running", a, planOf(a))])).toMatchObject({ type: "follow" });
   },
 );
 
 test("the swap waits for voters that never started if a majority needs them", () => {
   const a = waiting("a", 7, { members: [member("a"), member("b", { name: "" })] });
-  expect(nextStep(a, [])).toMatchObject({ why: "absent", members: ["b"] });
+  expect(nextSwapStep(a, [])).toMatchObject({ why: "absent", members: ["b"] });
 });
 
 test.for([{ keysHash: "other" }, { revision: 8 }])(
   "databases that differ in %o are refused",
   (it) => {
     const [a, b] = [waiting("a", 7), waiting("b", 7, it)];
-    expect(nextStep(a, [b])).toEqual({ type: "refuse", why: "differs", member: "b" });
-    expect(nextStep(b, [a])).toEqual({ type: "refuse", why: "differs", member: "a" });
+    expect(nextSwapStep(a, [b])).toEqual({ type: "refuse", why: "differs", member: "b" });
+    expect(nextSwapStep(b, [a])).toEqual({ type: "refuse", why: "differs", member: "a" });
   },
 );
 
 test("a failure aborts the swap, except on a member whose etcd files are already retired", () => {
   const [a, failed] = [waiting("a", 7), { ...waiting("b", 7), stage: "failed" }];
-  expect(nextStep(a, [failed])).toEqual({ type: "refuse", why: "failed", member: "b" });
-  expect(nextStep(at("retired", a, planOf(a)), [failed]).type).not.toBe("refuse");
+  expect(nextSwapStep(a, [failed])).toEqual({ type: "refuse", why: "failed", member: "b" });
+  expect(nextSwapStep(at("retired", a, planOf(a)), [failed]).type).not.toBe("refuse");
 });
 
 test("a restored voter does not join members that still serve the pre-restore data", () => {
   const b = waiting("b", 9);
-  const step = nextStep(waiting("a", 3), [at("running", b, planOf(b))]);
+  const step = nextSwapStep(waiting("a", 3), [at("running", b, planOf(b))]);
   expect(step).toEqual({ type: "wait", why: "otherData", members: ["b"] });
 });
 
@@ -120,7 +120,7 @@ class Simulation {
   act(node): void {
     const { status } = node;
     if (!node.isUp || status.stage === "running") return;
-    const step = nextStep(status, node.seen);
+    const step = nextSwapStep(status, node.seen);
     assert(step.type !== "refuse" && step.type !== "follow", step.type);
     if (step.type === "build")
       node.status = at("prepared", status, planOf(status, `${this.plans++}`));

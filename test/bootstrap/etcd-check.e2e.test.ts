@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
-import { recordOf, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
+import { boltRecord, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
 import { keyRecordOf } from "../../src/etcd-data/records.ts";
 import { quorate } from "../cli/run.ts";
 import { fixtureOf, sourceOf } from "../etcd-data/fixtures.ts";
@@ -20,7 +20,7 @@ function largeMember() {
   const bolt = new BoltReader(sourceOf(readFileSync(file)));
   const copyOf = (name) => {
     return Array.from(bolt.records(name), (each) =>
-      recordOf(each.key.toString("latin1"), each.value),
+      boltRecord(each.key.toString("latin1"), each.value),
     );
   };
   const buckets = new Map(bolt.bucketNames.map((name) => [name, () => copyOf(name)]));

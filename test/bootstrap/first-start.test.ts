@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest"
 import {
   clusterIdOf,
   loadOrCreateIdentity,
-  isOwner,
+  identityMatchesSettings,
   checkFirstStart,
 } from "../../src/bootstrap/first-start.ts";
 import { readIdentity } from "../../src/node/identity.ts";
@@ -98,7 +98,7 @@ test("under quorate etcd, a sole member can change its name and address permanen
   const renamed = await loadOrCreateIdentity(disk, asEtcd(moved), start);
   expect(renamed).toMatchObject({ id: "n1", cluster: made.cluster, incarnation: made.incarnation });
   // The name must still be accepted when the member is no longer alone.
-  expect(isOwner(readIdentity(disk), { name: "n2" })).toBe(true);
+  expect(identityMatchesSettings(readIdentity(disk), { name: "n2" })).toBe(true);
 });
 
 test("under quorate etcd, one of several members cannot change name and address", async () => {

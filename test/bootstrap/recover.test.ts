@@ -5,7 +5,7 @@ import { beforeEach, expect, test } from "vitest";
 import { decodeCommand, encodeCommand } from "../../src/kv/commands/command.ts";
 import { must } from "../../src/lib/assert.ts";
 import { QUARANTINE_FILE, writeIdentity } from "../../src/node/identity.ts";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import { recover } from "../../src/bootstrap/recover.ts";
 import { restore } from "../../src/bootstrap/restore.ts";
 import { decodeConfiguration } from "../../src/raft/membership.ts";
@@ -99,10 +99,12 @@ test.each([
       data: Uint8Array.of(i),
     }),
   );
-  await withDisk(dataDir, (disk) => {
+  await withLockedDisk(dataDir, (disk) => {
     const { wal } = openStorage(disk, { segmentBytesMax: 1e6 });
     const hardState = { term: asTerm(term), vote: null };
-    return durable((done) => wal.write({ number: 0, hardState, reset: null, entries }, done));
+    return waitUntilDurable((done) =>
+      wal.write({ number: 0, hardState, reset: null, entries }, done),
+    );
   });
   expect(await recovered()).toMatchObject({ lastIndex: index + 2, lastTerm: 9 });
   const { saved } = await contentsOf(dataDir);
@@ -118,8 +120,8 @@ test.each([
 
 test("recover clears a node's recovering state, and reports it", async () => {
   const { identity } = await contentsOf(dataDir);
-  await withDisk(dataDir, (disk) =>
-    durable((done) => writeIdentity(disk, { ...identity, since: null }, done)),
+  await withLockedDisk(dataDir, (disk) =>
+    waitUntilDurable((done) => writeIdentity(disk, { ...identity, since: null }, done)),
   );
   expect(await recovered()).toMatchObject({ wasRecovering: true });
   expect((await contentsOf(dataDir)).identity.since).not.toBeNull();
@@ -133,7 +135,7 @@ test("recover refuses a wrong name or an unusable directory, and changes nothing
   const nowhere = join(dataDir, "nowhere");
   await expect(recovered({ dataDir: nowhere })).rejects.toThrow(/nowhere does not exist: use the/);
   expect(existsSync(nowhere)).toBe(false);
-  await withDisk(dataDir, async () => {
+  await withLockedDisk(dataDir, async () => {
     await expect(recovered()).rejects.toThrow(/is in use by process \d+/);
   });
   writeFileSync(join(dataDir, QUARANTINE_FILE), "");
@@ -150,13 +152,15 @@ test("recover refuses a wrong name or an unusable directory, and changes nothing
 
 /** Appends commands to the log, and returns the index of the first. */
 async function append(...commands: readonly Uint8Array[]): Promise<number> {
-  return withDisk(dataDir, async (disk) => {
+  return withLockedDisk(dataDir, async (disk) => {
     const { saved, wal } = openStorage(disk, { segmentBytesMax: 1e6 });
     const { index, term, time } = must(saved.entries.at(-1), "a log");
     const entries = commands.map((data, at) =>
       makeEntry({ index: asIndex(index + 1 + at), term, time, kind: "command", data }),
     );
-    await durable((done) => wal.write({ number: 0, hardState: null, reset: null, entries }, done));
+    await waitUntilDurable((done) =>
+      wal.write({ number: 0, hardState: null, reset: null, entries }, done),
+    );
     return index + 1;
   });
 }
@@ -165,9 +169,9 @@ test("recover invalidates a commit record that covers dropped entries", async ()
   const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
   const commit = { index: index + 2, isFinal: true };
   const open = (disk) => openStorage(disk, { segmentBytesMax: 1e6 });
-  const recorded = () => withDisk(dataDir, async (disk) => open(disk).commit);
-  await withDisk(dataDir, (disk) =>
-    durable((done) => open(disk).wal.write({ ...EMPTY_WRITE, commit }, done)),
+  const recorded = () => withLockedDisk(dataDir, async (disk) => open(disk).commit);
+  await withLockedDisk(dataDir, (disk) =>
+    waitUntilDurable((done) => open(disk).wal.write({ ...EMPTY_WRITE, commit }, done)),
   );
   expect(await recorded()).toEqual(commit);
   await recover({ name, dataDir }, { beforeEntry: index });

@@ -8,7 +8,7 @@ import { backupName } from "../../src/backup/target.ts";
 import { StartError } from "../../src/process/lifetime.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { clusterIdOf } from "../../src/bootstrap/first-start.ts";
-import { bumpEntry, restore } from "../../src/bootstrap/restore.ts";
+import { revisionBumpEntry, restore } from "../../src/bootstrap/restore.ts";
 import { decodeCommand } from "../../src/kv/commands/command.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { openNodeDisk } from "../../src/storage/node-disk.ts";
@@ -115,7 +115,7 @@ test("each member has a revision bump in its own term, far above the old revisio
 test("a 16-digit revision is bumped to the current Unix time in microseconds", async () => {
   const { meta } = await readBackup(backup.file);
   const before = Date.now() * 1_000;
-  const bump = decodeCommand(bumpEntry(meta, before - 86_400_000_000).data);
+  const bump = decodeCommand(revisionBumpEntry(meta, before - 86_400_000_000).data);
   expect(bump.type === "bump" && bump.revision).toBeGreaterThanOrEqual(before);
 });
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { openEtcdSource } from "../../src/bootstrap/swap/etcd-source.ts";
 import { memberPathsOf } from "../../src/bootstrap/directory/member-directory.ts";
-import { withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import {
   buildState,
   clearState,
@@ -21,7 +21,7 @@ async function builtState() {
     log: { info() {}, warn() {} },
     signal: new AbortController().signal,
   });
-  return withDisk(path, async (disk) => {
+  return withLockedDisk(path, async (disk) => {
     const plan = await buildState({ disk, path }, source, 7);
     return { plan, file: Buffer.from(disk.read(STATE_FILE)) };
   }).finally(() => source.close());
@@ -30,7 +30,7 @@ async function builtState() {
 test("a damaged transfer is discarded, and repeated or misplaced chunks are ignored", async () => {
   const { plan, file } = await builtState();
   const path = temporaryFolder();
-  await withDisk(path, async (disk) => {
+  await withLockedDisk(path, async (disk) => {
     let receiver = new StateReceiver({ disk, path }, plan);
     await receiver.accept(0, file.toReversed());
     expect(await receiver.finish()).toBe("damaged");

@@ -4,9 +4,9 @@
  */
 import { unreachable } from "../../src/lib/assert.ts";
 import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
-import { keyOf } from "../../src/kv/mvcc/key.ts";
+import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { bytesOfStored, type Stored, type Version } from "../../src/kv/mvcc/version.ts";
+import { storedValueBytes, type StoredValue, type Version } from "../../src/kv/mvcc/version.ts";
 import { openNodeDisk } from "../../src/storage/node-disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { readSnapshotChunks } from "../../src/storage/snapshot-files.ts";
@@ -77,7 +77,7 @@ export function readStoredHistory(store: KvStore, keys: readonly string[]): Stor
   const since = store.compactRevision;
   const changes = new Map<string, Change[]>();
   for (const key of keys) {
-    const first = store.getAt(keyOf(new TextEncoder().encode(key)), since);
+    const first = store.getAt(keyFromBytes(new TextEncoder().encode(key)), since);
     changes.set(key, first === null ? [] : [changeOf({ ...first, stored: first.value })]);
   }
   for (const version of expandChanges(store.changesFrom(since + 1))) {
@@ -94,8 +94,8 @@ function changeOf({
   return { revision, value: stored === null ? null : textOf(stored), version };
 }
 
-function textOf(stored: Stored): string {
-  return new TextDecoder().decode(bytesOfStored(stored));
+function textOf(stored: StoredValue): string {
+  return new TextDecoder().decode(storedValueBytes(stored));
 }
 
 /**

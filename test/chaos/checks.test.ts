@@ -4,7 +4,7 @@ import type { StoredHistory } from "./audit.ts";
 import { falseOutcomes } from "./audit.ts";
 import { RequestSplitter } from "./request-splitter.ts";
 import type { Operation } from "../checker/history.ts";
-import { orderViolations } from "./order.ts";
+import { orderViolations } from "./serializability-checks.ts";
 
 /** The log: `a` was put at 2 and 4, and deleted at 5; `b` was put at 3. */
 const storedHistory: StoredHistory = {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Prng } from "../support/prng.ts";
 import type { PeerProxy } from "../support/peer-proxy.ts";
 import type { ChaosNode } from "./chaos-node.ts";
-import { Claims } from "./claims.ts";
+import { NodeLocks } from "./node-locks.ts";
 import type { Replayer } from "./replayer.ts";
 
 export interface FaultContextOptions {
@@ -17,13 +17,13 @@ export class FaultContext {
   readonly replayers: readonly Replayer[];
   readonly random: Prng;
   readonly #end = new AbortController();
-  readonly #claims: Claims;
+  readonly #claims: NodeLocks;
 
   constructor({ nodes, replayers, random }: FaultContextOptions) {
     this.nodes = nodes;
     this.replayers = replayers;
     this.random = random;
-    this.#claims = new Claims(nodes.map(({ name }) => name));
+    this.#claims = new NodeLocks(nodes.map(({ name }) => name));
   }
 
   /** Ends all faults. */

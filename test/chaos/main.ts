@@ -7,7 +7,7 @@
  * 1 if any check fails.
  */
 import { parseArgs } from "node:util";
-import { runFill } from "./fill.ts";
+import { runFill } from "./full-quota.ts";
 import { summaryOf, tableOf } from "./report.ts";
 import { runChaos } from "./run.ts";
 

@@ -3,11 +3,11 @@ import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../support/prng.ts";
-import { waitForConvergence } from "./agreement.ts";
+import { waitForConvergence } from "./convergence.ts";
 import { falseOutcomes, recover, readStoredHistory } from "./audit.ts";
 import type { ChaosNode } from "./chaos-node.ts";
 import { saveArtifacts } from "./checkers.ts";
-import { orderViolations } from "./order.ts";
+import { orderViolations } from "./serializability-checks.ts";
 import { PowerCluster } from "./power-cluster.ts";
 import { PowerWriters } from "./power-writers.ts";
 

@@ -1,7 +1,7 @@
 /** One chaos run: injects faults into a cluster under load, and then runs all checks. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../support/prng.ts";
-import { differences, waitForConvergence, type NodeProgress } from "./agreement.ts";
+import { differences, waitForConvergence, type NodeProgress } from "./convergence.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import {
   falseOutcomes,
@@ -13,7 +13,7 @@ import {
 import { FaultContext } from "./fault-context.ts";
 import { floodNemeses } from "./floods.ts";
 import { runCheckers, saveArtifacts } from "./checkers.ts";
-import { changesOf, type OnDisk } from "./changes.ts";
+import { changesOf, type OnDisk } from "./expected-changes.ts";
 import { Load } from "./load.ts";
 import { type Nemesis, type FaultRecord, runFaultSchedule } from "./nemesis.ts";
 import { networkNemeses } from "./network-nemeses.ts";
@@ -21,7 +21,7 @@ import { forgedRequests } from "./forged-requests.ts";
 import { CpuShare } from "./cpu-share.ts";
 import { nodeNemeses } from "./node-nemeses.ts";
 import type { Tally } from "./recorder.ts";
-import { orderViolations } from "./order.ts";
+import { orderViolations } from "./serializability-checks.ts";
 import { Replayer } from "./replayer.ts";
 import { type Peaks, ResourceMonitor } from "./resource-monitor.ts";
 import { Workloads } from "./workloads.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Agent } from "undici";
 import type { Prng } from "../support/prng.ts";
 import { BankWorkload } from "./bank-workload.ts";
-import type { OnDisk } from "./changes.ts";
+import type { OnDisk } from "./expected-changes.ts";
 import { CounterWorkload } from "./counter-workload.ts";
 import { EtcdWorkload } from "./etcd-workload.ts";
 import { LeaseWorkload } from "./lease-workload.ts";

@@ -136,7 +136,7 @@ export interface UnseenWrite {
   readonly failure: readonly Step[];
 }
 
-export function unseenOn(task: Task, at: number): UnseenWrite {
+export function unseenWritesFor(task: Task, at: number): UnseenWrite {
   const compares = task.compares.filter((compare) => compare.at === at);
   const isOn = (step: Step) =>
     step.kind !== "get" && ("keys" in step ? step.keys.includes(at) : step.at === at);

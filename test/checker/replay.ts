@@ -3,7 +3,7 @@ import { must } from "../../src/lib/assert.ts";
 import type { StepResult } from "./history.ts";
 import type { Keys } from "./keys.ts";
 import { reconcile, holds, type KeyState, ABSENT } from "./model.ts";
-import { PossibleKey, type UnseenWrite, unseenOn } from "./possible-states.ts";
+import { PossibleKey, type UnseenWrite, unseenWritesFor } from "./possible-states.ts";
 import { afterStep } from "./store.ts";
 import { keysOf, type Step, type Task } from "./task.ts";
 
@@ -46,8 +46,8 @@ export class Replay {
     for (const task of deps.unseen) {
       for (const at of new Set(keysOf(task))) {
         const list = this.unseenBy.get(at);
-        if (list === undefined) this.unseenBy.set(at, [unseenOn(task, at)]);
-        else list.push(unseenOn(task, at));
+        if (list === undefined) this.unseenBy.set(at, [unseenWritesFor(task, at)]);
+        else list.push(unseenWritesFor(task, at));
       }
     }
   }
@@ -86,7 +86,7 @@ export class Replay {
       return this.take({ task: { ...task, succeeded: true }, revision });
     this.unknownBranches.add(revision);
     for (const at of new Set(keysOf(task)))
-      this.advance(turn, at).key.allowWrites([unseenOn(task, at)], 1);
+      this.advance(turn, at).key.allowWrites([unseenWritesFor(task, at)], 1);
     return null;
   }
 

@@ -11,7 +11,7 @@ interface Seen {
 }
 
 /** The writes that reads proved applied, with their revisions, and the remaining unseen writes. */
-export interface Placed {
+export interface AttributedWrites {
   readonly found: readonly Task[];
   readonly left: readonly Task[];
 }
@@ -29,11 +29,11 @@ interface NoWriter {
  * of them writes the value that was read, it gets that revision and is added to `owners`. If the
  * value identifies no write, it suffices that one of them could have written the key.
  */
-export function placeUnseen(
+export function attributeUnseenWrites(
   tasks: readonly Task[],
   owners: Map<number, Task>,
   unseen: readonly Task[],
-): Placed | NoWriter {
+): AttributedWrites | NoWriter {
   const left = new Set(unseen);
   const found: Task[] = [];
   const writers = writersOf(unseen);

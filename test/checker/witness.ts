@@ -8,7 +8,7 @@ import type { AnyOperation } from "./history.ts";
 import { Keys } from "./keys.ts";
 import { Replay } from "./replay.ts";
 import { type Task, tasksOf } from "./task.ts";
-import { placeUnseen } from "./unseen-writes.ts";
+import { attributeUnseenWrites } from "./unseen-writes.ts";
 
 /** Two responses that conflict, or one that is impossible. */
 export interface Contradiction {
@@ -32,7 +32,7 @@ export function checkWitness(operations: readonly AnyOperation[]): Contradiction
   const unseen = tasks.filter(
     (task) => task.revision === null && task.readAt === null && mayWrite(task),
   );
-  const placed = placeUnseen(tasks, owners, unseen);
+  const placed = attributeUnseenWrites(tasks, owners, unseen);
   if ("what" in placed) return placed;
   const known = [...tasks.filter((task) => task.succeeded !== null), ...placed.found];
   const replay = new Replay({ keys, owners, unseen: placed.left });

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import { restore } from "../../src/bootstrap/restore.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { byteString } from "../../src/lib/bytes.ts";
@@ -29,7 +29,7 @@ beforeEach(async () => {
 
 /** Appends commands that the member does not know to be committed. Returns the last index. */
 function append(dataDir, term, commands) {
-  return withDisk(dataDir, async (disk) => {
+  return withLockedDisk(dataDir, async (disk) => {
     const { wal, saved } = openStorage(disk, { segmentBytesMax: 1e6 });
     const { index, time } = saved.entries.at(-1) ?? saved.snapshot;
     const entries = commands.map((command, at) => {
@@ -37,14 +37,18 @@ function append(dataDir, term, commands) {
       return makeEntry({ index: index + at + 1, term, time, kind: "command", data });
     });
     const hardState = { term, vote: null };
-    await durable((done) => wal.write({ number: 0, hardState, reset: null, entries }, done));
+    await waitUntilDurable((done) =>
+      wal.write({ number: 0, hardState, reset: null, entries }, done),
+    );
     return index + commands.length;
   });
 }
 
 function changeIdentity(dataDir, changes) {
-  return withDisk(dataDir, (disk) => {
-    return durable((done) => writeIdentity(disk, { ...readIdentity(disk), ...changes }, done));
+  return withLockedDisk(dataDir, (disk) => {
+    return waitUntilDurable((done) =>
+      writeIdentity(disk, { ...readIdentity(disk), ...changes }, done),
+    );
   });
 }
 
@@ -111,7 +115,7 @@ test("warns that a recovering member does not count toward a majority", async ()
 });
 
 test("refuses a running member", async () => {
-  expect(await withDisk(n2, () => failure(n1, n2))).toContain("is in use by process");
+  expect(await withLockedDisk(n2, () => failure(n1, n2))).toContain("is in use by process");
 });
 
 test("refuses directories of different clusters", async () => {

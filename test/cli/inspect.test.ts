@@ -3,9 +3,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { show } from "../../src/cli/inspect-output.ts";
+import { printDirectoryReport } from "../../src/cli/inspect-output.ts";
 import { Output } from "../../src/cli/output.ts";
-import { recordOf, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
+import { boltRecord, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
 import { keyRecordOf } from "../../src/etcd-data/records.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
@@ -63,7 +63,7 @@ test("names data that cannot be converted, and exits with 1", async () => {
   const put = { key, stored: "v", version: 1, createRevision: 2, modRevision: 2, prev: null };
   const buckets = new Map([
     ["key", () => [keyRecordOf(put, 0)]],
-    ["meta", () => [recordOf("term", new Uint8Array(8))]],
+    ["meta", () => [boltRecord("term", new Uint8Array(8))]],
   ]);
   const database = Buffer.concat(Array.from(writeBolt(buckets), (pages) => Buffer.from(pages)));
   const { code, stdout } = await inspect(database, { terminal: true });
@@ -90,7 +90,7 @@ function shown(command): string {
   let text = "";
   const entries = [{ index: 1, term: 1, kind: "command", data: encodeCommand(command) }];
   const found = { identity: null, configuration: null, snapshots: [], entries, problems: [] };
-  show(found, { from: 1, to: 1 }, new Output({ write: (line) => (text += line) }));
+  printDirectoryReport(found, { from: 1, to: 1 }, new Output({ write: (line) => (text += line) }));
   return text;
 }
 

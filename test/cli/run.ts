@@ -7,7 +7,7 @@ import { cleanEnv, PROGRAM } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 
 export { PROGRAM };
-export const AS_TERMINAL = join(import.meta.dirname, "as-terminal.ts");
+export const AS_TERMINAL = join(import.meta.dirname, "fake-tty.ts");
 
 export interface Result {
   readonly code: number | null;

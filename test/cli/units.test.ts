@@ -1,10 +1,10 @@
 /** Numbers, sizes and times in the output of commands. */
 import { expect, test } from "vitest";
-import { pluralize, size, formatDuration } from "../../src/cli/units.ts";
+import { pluralize, formatSize, formatDuration } from "../../src/cli/units.ts";
 
 test("sizes are formatted in kB or MB, and never round to zero", () => {
   const sizes = [1, 8_097, 99_999, 100_000, 1_230_000, 150_400_000];
-  expect(sizes.map(size)).toEqual(["1 kB", "9 kB", "100 kB", "0.1 MB", "1.2 MB", "150 MB"]);
+  expect(sizes.map(formatSize)).toEqual(["1 kB", "9 kB", "100 kB", "0.1 MB", "1.2 MB", "150 MB"]);
 });
 
 test("nouns are plural unless the count is 1", () => {

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { REPEAT_MAX_MS } from "../../src/client/caller.ts";
+import { WRITE_RETRY_MAX_MS } from "../../src/client/caller.ts";
 import { QuorateError } from "../../src/client/index.ts";
 import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
 import { until } from "../support/until.ts";
@@ -138,10 +138,10 @@ test("a write is retried only while its idempotency key is retained", async () =
     outcome: "unknown",
   });
   // Each attempt waits for the full timeout in its header.
-  expect(timeoutsMs.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(REPEAT_MAX_MS);
+  expect(timeoutsMs.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(WRITE_RETRY_MAX_MS);
   expect(timeoutsMs.length).toBeGreaterThan(1);
-  // The last retry may be delayed in transit by another `REPEAT_MAX_MS`.
-  expect(2 * REPEAT_MAX_MS).toBeLessThanOrEqual(RESPONSE_MIN_MS);
+  // The last retry may be delayed in transit by another `WRITE_RETRY_MAX_MS`.
+  expect(2 * WRITE_RETRY_MAX_MS).toBeLessThanOrEqual(RESPONSE_MIN_MS);
   server.close();
 });
 

@@ -6,18 +6,18 @@ import { connectTimeoutMs } from "../../src/client/http-client.ts";
 import type { Caller } from "../../src/client/caller.ts";
 import { parseError, isTransient, QuorateError } from "../../src/client/error.ts";
 import { Lease } from "../../src/client/leases.ts";
-import { keepRenewed, renewAt, safeUntil } from "../../src/client/renewal.ts";
+import { keepRenewed, nextRenewalTime, guaranteedValidUntil } from "../../src/client/renewal.ts";
 import { backoffMs, RetryBudget } from "../../src/client/retries.ts";
 import {
-  entryOf,
-  pathOf,
-  queryOf,
-  secondsOf,
-  valueJson,
-  wholeNumber,
+  entryFromJson,
+  keyPath,
+  buildQueryString,
+  durationToSeconds,
+  valueToJson,
+  validateInteger,
 } from "../../src/client/values.ts";
 import { type Batch, decodeBatches } from "../../src/client/watch-stream.ts";
-import { FIXED } from "../../src/kv/rules.ts";
+import { FIXED_RULES } from "../../src/kv/rules.ts";
 
 describe("the retry budget", () => {
   test("allows a burst of 100 retries, and then one per ten requests", () => {
@@ -45,32 +45,32 @@ describe("the retry budget", () => {
 describe("values", () => {
   test("binary values are encoded and decoded as base64", () => {
     const whole = new Uint8Array([1, 2, 255, 254, 3]);
-    expect(valueJson(whole.subarray(2, 4))).toEqual({ value: "//4=", encoding: "base64" });
+    expect(valueToJson(whole.subarray(2, 4))).toEqual({ value: "//4=", encoding: "base64" });
     const metadata = { version: 1, create_revision: 2, mod_revision: 3 };
-    const entry = entryOf({ key: "k", value: "//4=", encoding: "base64", ...metadata });
+    const entry = entryFromJson({ key: "k", value: "//4=", encoding: "base64", ...metadata });
     expect([...entry.bytes]).toEqual([255, 254]);
     expect(entry.value).toBe("\ufffd\ufffd");
   });
 
   test("paths and queries escape special characters", () => {
-    expect(pathOf("kv", "a/../ä?")).toBe("/v1/kv/a%2F..%2F%C3%A4%3F");
-    expect(queryOf({ a: "&=", b: undefined, c: false, d: true, e: 0 })).toBe(
+    expect(keyPath("kv", "a/../ä?")).toBe("/v1/kv/a%2F..%2F%C3%A4%3F");
+    expect(buildQueryString({ a: "&=", b: undefined, c: false, d: true, e: 0 })).toBe(
       "?a=%26%3D&d=true&e=0",
     );
-    expect(queryOf({})).toBe("");
+    expect(buildQueryString({})).toBe("");
   });
 
   test.each([-1, 0.5, Number.NaN, 2 ** 53])(
     "%d is rejected as a non-negative safe integer",
     (value) => {
-      expect(() => wholeNumber("n", value)).toThrow(/^n must be a whole number of at least 0/);
+      expect(() => validateInteger("n", value)).toThrow(/^n must be a whole number of at least 0/);
     },
   );
 
   test("milliseconds become seconds", () => {
-    expect(secondsOf("t", 250)).toBe(0.25);
-    expect(secondsOf("t", undefined)).toBeUndefined();
-    expect(() => secondsOf("t", -1)).toThrow(TypeError);
+    expect(durationToSeconds("t", 250)).toBe(0.25);
+    expect(durationToSeconds("t", undefined)).toBeUndefined();
+    expect(() => durationToSeconds("t", -1)).toThrow(TypeError);
   });
 });
 
@@ -132,7 +132,7 @@ describe("events", () => {
   });
 
   test("an event can hold the largest value and the previous one, fully escaped", async () => {
-    const size = FIXED.valueBytesMax;
+    const size = FIXED_RULES.valueBytesMax;
     const value = `"value":"${"\\u0000".repeat(size)}"`;
     const parts = ['id: 9\nevent: put\ndata: {"key":"k",', value, ',"prev":{', value, "}}", "\n\n"];
     const [batch] = await batches(parts.map((part) => Buffer.from(part)));
@@ -157,9 +157,9 @@ describe("renewal", () => {
 
   test("renewal is due at a third of the TTL, and the local deadline precedes expiry", () => {
     const lifetime = { startedAt: 1_000, ttlMs: 3_000 };
-    expect(renewAt(lifetime)).toBe(2_000);
-    expect(safeUntil(lifetime)).toBeGreaterThan(3_500);
-    expect(safeUntil(lifetime)).toBeLessThan(4_000);
+    expect(nextRenewalTime(lifetime)).toBe(2_000);
+    expect(guaranteedValidUntil(lifetime)).toBeGreaterThan(3_500);
+    expect(guaranteedValidUntil(lifetime)).toBeLessThan(4_000);
   });
 
   test("failed renewals are retried until the lease's local deadline", async () => {
@@ -185,7 +185,11 @@ describe("renewal", () => {
 
   test("the delay between attempts does not extend past the lease's local deadline", async () => {
     const lifetime = { startedAt: 0, ttlMs: 200_000 };
-    const times = [renewAt(lifetime), safeUntil(lifetime) - 1, safeUntil(lifetime)];
+    const times = [
+      nextRenewalTime(lifetime),
+      guaranteedValidUntil(lifetime) - 1,
+      guaranteedValidUntil(lifetime),
+    ];
     let attempts = 0;
     const clock = vi.spyOn(performance, "now").mockImplementation(() => times[attempts]);
     onTestFinished(() => clock.mockRestore());

@@ -1,6 +1,6 @@
 /** Which peers a node admits during membership changes. */
 import { expect, test } from "vitest";
-import { admission } from "../../src/cluster/admission.ts";
+import { createPeerAdmission } from "../../src/cluster/admission.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
 
@@ -37,7 +37,7 @@ function node(about: {
   const { committed, at, current = committed, since = {} } = about;
   const addresses = new Map<string, string>();
   const accepted: string[] = [];
-  const policy = admission({
+  const policy = createPeerAdmission({
     node: {
       currentMembers: () => {
         const index = asIndex(at);
@@ -47,7 +47,7 @@ function node(about: {
         return { index: asIndex(at), configuration: membersOf(committed, since) };
       },
     },
-    book: { admit: (_from, { incarnation }) => VERDICTS[incarnation] ?? "yes" },
+    peerRegistry: { admit: (_from, { incarnation }) => VERDICTS[incarnation] ?? "yes" },
     isProven: ({ incarnation }) => incarnation !== "made-up",
     recordAddress: ({ from, peerUrl }) => addresses.set(from, peerUrl),
     recordRequest: ({ from }) => accepted.push(from),

@@ -12,7 +12,7 @@ import { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
 import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { apply, chunksOf, compact, put, restore } from "../kv/fixtures.ts";
-import { patch } from "../kv/patch.ts";
+import { corruptStore } from "../kv/corrupt-store.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { timeoutsFor } from "../../src/lib/timeouts.ts";
 import type { DigestRequest } from "../../src/transport/call-schemas.ts";
@@ -171,7 +171,7 @@ test.each([n1, n2])("detects a corrupted value of an idle key on %s", async (id)
   const members = new Members(THREE);
   for (let i = 0; i < 100; i++) members.write(`key/${i}`, "a");
   await members.rounds(4);
-  patch(members.node(id).store, "key/50", { stored: "b" });
+  corruptStore(members.node(id).store, "key/50", { stored: "b" });
   expect(await members.roundsUntilWrong(ROUNDS_MAX)).toBeLessThanOrEqual(ROUNDS_MAX);
   await members.rounds(4);
   expect(members.wrong).toEqual([id]);
@@ -182,7 +182,7 @@ test.each([n1, n3])("detects a different write result on %s", async (id) => {
   const members = new Members(THREE);
   members.write("key", "a");
   await members.rounds(4);
-  patch(members.node(id).store, "key", { version: 7 });
+  corruptStore(members.node(id).store, "key", { version: 7 });
   members.write("key", "b");
   expect(await members.roundsUntilWrong(ROUNDS_MAX)).toBeLessThanOrEqual(ROUNDS_MAX);
   await members.rounds(4);
@@ -196,7 +196,7 @@ test.each(["key/00000", "key/08999"])(
     const name = (i: number) => `key/${String(i).padStart(5, "0")}`;
     for (let i = 0; i < 9_000; i++) members.write(name(i), "a");
     await members.rounds(13);
-    patch(members.node(n3).store, victim, { stored: "b" });
+    corruptStore(members.node(n3).store, victim, { stored: "b" });
     for (let round = 0; round < 64 && members.wrong.length === 0; round++) {
       for (let i = 100; i < 600; i++) members.write(name(i), "c");
       await members.rounds(1);
@@ -214,7 +214,7 @@ test("no majority is reported if two nodes differ and the third is down", async 
   members.silent.add(n3);
   await members.rounds(4);
   expect(members.stalemates).toEqual([]);
-  patch(members.node(n2).store, "key", { stored: "b" });
+  corruptStore(members.node(n2).store, "key", { stored: "b" });
   await members.rounds(8);
   expect(members.wrong).toEqual([]);
   expect(members.stalemates.length).toBeGreaterThan(0);
@@ -228,7 +228,7 @@ test("two matching digests out of five are not a majority", async () => {
   members.write("key", "a");
   members.silent.add(n4);
   members.silent.add(n5);
-  patch(members.node(n3).store, "key", { stored: "b" });
+  corruptStore(members.node(n3).store, "key", { stored: "b" });
   await members.rounds(8);
   expect(members.wrong).toEqual([]);
   members.silent.delete(n5);
@@ -239,8 +239,8 @@ test("two matching digests out of five are not a majority", async () => {
 test("three different states have no majority, and no node is marked as corrupt", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
-  patch(members.node(n2).store, "key", { stored: "b" });
-  patch(members.node(n3).store, "key", { stored: "c" });
+  corruptStore(members.node(n2).store, "key", { stored: "b" });
+  corruptStore(members.node(n3).store, "key", { stored: "c" });
   await members.rounds(8);
   expect(members.wrong).toEqual([]);
   expect(members.stalemates.length).toBeGreaterThan(0);
@@ -249,11 +249,11 @@ test("three different states have no majority, and no node is marked as corrupt"
 test("learners do not count toward the majority, but are checked", async () => {
   const members = new Members({ voters: [n1, n2], learners: [n3, n4, n5] });
   members.write("key", "a");
-  patch(members.node(n2).store, "key", { stored: "b" });
+  corruptStore(members.node(n2).store, "key", { stored: "b" });
   await members.rounds(8);
   expect(members.wrong).toEqual([]);
-  patch(members.node(n2).store, "key", { stored: "a" });
-  patch(members.node(n4).store, "key", { stored: "b" });
+  corruptStore(members.node(n2).store, "key", { stored: "a" });
+  corruptStore(members.node(n4).store, "key", { stored: "b" });
   await members.rounds(8);
   expect(members.wrong).toEqual([n4]);
 });
@@ -271,7 +271,7 @@ test("a lagging or restored node is compared once it has caught up", async () =>
   }
   expect(members.wrong).toEqual([]);
   expect(consistencyCheck.agreed).toBe(1_003);
-  patch(store, "key", { version: 5 });
+  corruptStore(store, "key", { version: 5 });
   members.write("key", "last");
   await members.rounds(4);
   expect(members.wrong).toEqual([n3]);

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { encodeCommand, type Quota } from "../../src/kv/commands/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import type { Overview, Overviews } from "../../src/cluster/overview.ts";
+import type { Overview, OverviewCollector } from "../../src/cluster/overview.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { must } from "../../src/lib/assert.ts";
 import { eventually } from "../support/eventually.ts";
@@ -17,7 +17,7 @@ let asked: NodeId[];
 let silent: readonly NodeId[];
 /** The capacity of n2. The other nodes are unlimited. */
 const QUOTA: Quota = { bytes: 1_000, isDiskLow: false };
-let overviews: ReadonlyMap<NodeId, Overviews>;
+let overviews: ReadonlyMap<NodeId, OverviewCollector>;
 
 beforeEach(async () => {
   const capacityOf = (id: NodeId) => (id === "n2" ? QUOTA : NO_QUOTA);

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { PeerVerifier } from "../../src/cluster/peer-verifier.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import type { Claim } from "../../src/transport/call-schemas.ts";
+import type { IdentityClaim } from "../../src/transport/call-schemas.ts";
 import type { Sender } from "../../src/transport/identity.ts";
 
 const [n2, n3] = ["n2" as NodeId, "n3" as NodeId] as const;
@@ -14,7 +14,7 @@ function sender(incarnation: string): Sender {
 
 /** A node that knows one incarnation of n2. The test controls its peers' responses. */
 function node() {
-  const calls: { peer: NodeId; claim: Claim; respond: (isTrue: boolean) => void }[] = [];
+  const calls: { peer: NodeId; claim: IdentityClaim; respond: (isTrue: boolean) => void }[] = [];
   const unknown: string[] = [];
   const proofs = new PeerVerifier({
     guard: UNGUARDED,

@@ -1,7 +1,7 @@
 /** Peer addresses and last contact during membership changes. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { Peers } from "../../src/cluster/peers.ts";
-import { foundingConfiguration } from "../../src/raft/membership.ts";
+import { initialConfiguration } from "../../src/raft/membership.ts";
 import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
 
 let urls: Readonly<Record<string, string>>;
@@ -20,7 +20,7 @@ beforeEach(() => {
 });
 
 function members(found: Readonly<Record<string, string>>) {
-  return foundingConfiguration(new Map(Object.entries(found)) as Map<NodeId, string>);
+  return initialConfiguration(new Map(Object.entries(found)) as Map<NodeId, string>);
 }
 
 /** Applies a configuration that is also committed. */

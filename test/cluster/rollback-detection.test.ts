@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { asIndex, type NodeId } from "../../src/raft/types.ts";
-import { otherClusterMessage } from "../../src/cluster/other-cluster.ts";
+import { clusterMismatchMessage } from "../../src/cluster/cluster-mismatch.ts";
 import { provesRollback } from "../../src/cluster/rollback-detection.ts";
 import {
   checkAddress,
@@ -55,7 +55,7 @@ test.each<[string, Case]>([
 
 test("of two clusters in contact, only the one without a quorum is advised to join", () => {
   const messageOf = (leader: NodeId | null, voters: readonly NodeId[]) =>
-    otherClusterMessage("c2", { id: n1, leader, configuration: configurationOf({ voters }) });
+    clusterMismatchMessage("c2", { id: n1, leader, configuration: configurationOf({ voters }) });
   const healthy = messageOf(n2, [n1, n2, n3]);
   expect(healthy).toMatch(/different backup.*keep its data/);
   expect(healthy).not.toMatch(/--join|remove/);

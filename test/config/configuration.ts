@@ -2,7 +2,7 @@
 import { Command } from "commander";
 import { vi } from "vitest";
 import { addSettings, type Config, resolveConfig } from "../../src/config/config.ts";
-import { checkOpenPorts } from "../../src/server/open-ports.ts";
+import { checkInsecurePorts } from "../../src/server/insecure-ports.ts";
 
 type Values = Readonly<Record<string, string>>;
 
@@ -16,7 +16,7 @@ export function configWith(
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
   try {
     const config = resolveConfig(command.parse(args, { from: "user" }), file);
-    checkOpenPorts(config);
+    checkInsecurePorts(config);
     return config;
   } finally {
     vi.unstubAllEnvs();

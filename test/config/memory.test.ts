@@ -1,6 +1,6 @@
 /** The memory limits of a node's components. */
 import { expect, test } from "vitest";
-import { connectionsFor, memoryAllowances } from "../../src/config/memory.ts";
+import { maxClientConnections, memoryAllowances } from "../../src/config/memory.ts";
 
 const MIB = 1024 * 1024;
 
@@ -18,7 +18,7 @@ test("requests get an eighth of the memory, between 80 and 512 MiB", () => {
 });
 
 test("the connection limit uses under half of 256 MiB, and is 10,000 with 512 MiB", () => {
-  expect(19_000 * connectionsFor(256 * MIB)).toBeLessThan(128 * MIB);
-  expect((connectionsFor(512 * MIB) * 10) / 11).toBeGreaterThan(10_000);
-  expect(connectionsFor(32 * MIB)).toBe(1_024);
+  expect(19_000 * maxClientConnections(256 * MIB)).toBeLessThan(128 * MIB);
+  expect((maxClientConnections(512 * MIB) * 10) / 11).toBeGreaterThan(10_000);
+  expect(maxClientConnections(32 * MIB)).toBe(1_024);
 });

@@ -9,7 +9,7 @@ import { ROOT, toolMissing } from "./make-run.ts";
 test("selects changed tests, and the tests of changed source folders", () => {
   const changed = ["README.md", "src/kv/mvcc/key.ts", "src/kv/store.ts", "test/http/keys.test.ts"];
   const places = testPathsFor([...changed, "test/http/site.ts", "src/main.ts"]);
-  expect(places).toEqual(["test/tidy.test.ts", "test/kv/", "test/http/keys.test.ts"]);
+  expect(places).toEqual(["test/conventions.test.ts", "test/kv/", "test/http/keys.test.ts"]);
   expect(places.filter((place) => !existsSync(join(ROOT, place)))).toEqual([]);
 });
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { Prng } from "../support/prng.ts";
-import { waitForConvergence } from "../chaos/agreement.ts";
+import { waitForConvergence } from "../chaos/convergence.ts";
 import { runCheckers } from "../chaos/checkers.ts";
 import { Load } from "../chaos/load.ts";
 import { CpuShare } from "../chaos/cpu-share.ts";

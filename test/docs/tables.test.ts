@@ -1,7 +1,7 @@
 /** The tables of the manual that are generated from the source. */
 import { expect, test } from "vitest";
 import { prose, table } from "../../dev/docs/markdown.ts";
-import { pagesWithRegions, regenerate } from "../../dev/docs/regions.ts";
+import { pagesWithRegions, regenerate } from "../../dev/docs/generated-regions.ts";
 
 const START = "<!--generated:error-codes-->";
 const END = "<!--/generated-->";

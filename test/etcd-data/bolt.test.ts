@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { Meta } from "../../src/etcd-data/bolt-format.ts";
 import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
-import { recordOf, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
+import { boltRecord, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { sourceOf } from "./fixtures.ts";
 
@@ -10,7 +10,7 @@ const nameOf = (at: number) => String(at).padStart(6, "0");
 
 function fileOf(count: number, valueBytes: number): Buffer {
   const records = () =>
-    Array.from({ length: count }, (_, at) => recordOf(nameOf(at), Buffer.alloc(valueBytes, at)));
+    Array.from({ length: count }, (_, at) => boltRecord(nameOf(at), Buffer.alloc(valueBytes, at)));
   return Buffer.concat([
     ...writeBolt(
       new Map([

@@ -3,14 +3,14 @@ import { createReadStream, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test, vi } from "vitest";
 import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
-import { recordOf, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
+import { boltRecord, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
 import { readSnapshot } from "../../src/etcd-data/files.ts";
 import { encodeFields } from "../../src/etcd-data/protobuf.ts";
 import { revisionString, uint64String } from "../../src/etcd-data/records.ts";
 import { etcdSnapshot } from "../../src/etcd-data/snapshot-writer.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { restore } from "../../src/bootstrap/restore.ts";
 import { verifyPassword } from "../../src/service/auth/node-secrets.ts";
@@ -41,7 +41,7 @@ function edited(snapshot: Uint8Array | null, changes: Changes): Buffer {
     const all = [...new Map([...old, ...Object.entries(changes[name] ?? {})])];
     return [
       name,
-      () => all.toSorted(([a], [b]) => (a < b ? -1 : 1)).map((each) => recordOf(...each)),
+      () => all.toSorted(([a], [b]) => (a < b ? -1 : 1)).map((each) => boltRecord(...each)),
     ] as const;
   });
   return Buffer.concat([...writeBolt(new Map(buckets))]);
@@ -136,10 +136,13 @@ describe("a snapshot of Quorate", () => {
 
   test("does not restore API tokens after etcd has changed the users", () => {
     const changed = edited(snapshotFrom(filled()), {
-      auth: { authRevision: bytesOf(uint64String(99)) },
+      auth: { authRevision: byteStringToBytes(uint64String(99)) },
     });
     const { users } = storeFrom(changed);
-    expect([users.tokens.any("h"), users.roles.get("ops")?.isOperator]).toEqual([null, false]);
+    expect([users.tokens.findIncludingExpired("h"), users.roles.get("ops")?.isOperator]).toEqual([
+      null,
+      false,
+    ]);
     expect(finish(readSnapshot(sourceOf(changed))).warnings).toEqual([
       expect.stringContaining("tokens"),
     ]);
@@ -159,7 +162,7 @@ describe("a snapshot of Quorate", () => {
     const change = {
       type: "put",
       key: "a",
-      value: bytesOf("9"),
+      value: byteStringToBytes("9"),
       version: 9,
       createRevision: 2,
       lease: 0,
@@ -241,7 +244,10 @@ describe("quorate restore", () => {
     ["cut off", snapshot.subarray(0, 3 * 4096)],
     ["cut off", snapshot.subarray(0, -1)],
     ["not one of etcd", edited(null, { logs: {} })],
-    ["storage version 3.8.0", edited(snapshot, { meta: { storageVersion: bytesOf("3.8.0") } })],
+    [
+      "storage version 3.8.0",
+      edited(snapshot, { meta: { storageVersion: byteStringToBytes("3.8.0") } }),
+    ],
     ["CORRUPT alarm", edited(snapshot, { alarm: { "\x08\x01\x10\x02": new Uint8Array() } })],
     ['key "long/kkk', edited(snapshot, { key: putAt(history.revision + 1, longKey) })],
     ['key "long/kkk', edited(snapshot, { key: putAt(2, longKey) })],

@@ -10,7 +10,7 @@ import { must } from "../../src/lib/assert.ts";
 import { call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
-import { play } from "./play.ts";
+import { runSteps } from "./run-steps.ts";
 import { RpcClient } from "./rpc-client.ts";
 
 let cluster: Cluster;
@@ -47,7 +47,7 @@ test("responses match those recorded from etcd, including revisions", async () =
   const recorded: unknown = JSON.parse(
     readFileSync(join(import.meta.dirname, "recorded.json"), "utf8"),
   );
-  expect(await play(url)).toEqual(recorded);
+  expect(await runSteps(url)).toEqual(recorded);
 });
 
 describe("one store for both APIs", () => {

@@ -5,7 +5,7 @@
 import { create, type DescMessage, ScalarType, toJsonString } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test } from "vitest";
 import { GATEWAY_PATHS } from "../../src/etcd/gateway.ts";
-import { finishOrCancel, ROUNDS, SEED } from "../fuzz/strange.ts";
+import { finishOrCancel, ROUNDS, SEED } from "../fuzz/unusual-values.ts";
 import { Prng } from "../support/prng.ts";
 import { startEtcdSite } from "./etcd-site.ts";
 import { RpcStream } from "./rpc-client.ts";

@@ -1,9 +1,9 @@
 /** etcd's membership API, on in-process nodes. */
 import { createHash } from "node:crypto";
 import { afterEach, expect, test } from "vitest";
-import { Joins } from "../../src/cluster/joins.ts";
+import { JoinHandler } from "../../src/cluster/join-handler.ts";
 import {
-  clusterIdEmbedding,
+  clusterIdFromEtcdId,
   etcdClusterId,
   memberIdOf,
 } from "../../src/cluster/node-member-ids.ts";
@@ -12,7 +12,7 @@ import { clusterHandlers } from "../../src/etcd/cluster.ts";
 import { maintenanceHandlers } from "../../src/etcd/maintenance.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../src/raft/membership.ts";
 import { truncatedProfile } from "../../src/raft/profile.ts";
-import { etcdFounder } from "../../src/bootstrap/swap/etcd-founder.ts";
+import { convertedMemberIdentity } from "../../src/bootstrap/swap/converted-membership.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { Lab, type LabOptions, within } from "../service/lab.ts";
 
@@ -34,7 +34,7 @@ async function start(names: readonly string[], options: LabOptions = {}, stableL
     (await invoke("memberAdd", { peerURLs, isLearner })).member;
   /** `listening`: the incarnation of the node that listens at the member's URL. */
   const join = (from: string, incarnation: string, listening = incarnation) => {
-    const joins = new Joins({
+    const joins = new JoinHandler({
       self: { id: leader.id, cluster: "c1" },
       members: leader.service.members,
       store: leader.store,
@@ -146,7 +146,7 @@ test("a cluster that is converted from etcd keeps all ids, names and URLs", () =
     isLearner: name === "",
   }));
   const found = (memberId: bigint) =>
-    etcdFounder({ cluster: clusterIdEmbedding(5n, "data"), memberId, members });
+    convertedMemberIdentity({ cluster: clusterIdFromEtcdId(5n, "data"), memberId, members });
   const { cluster, bootstrap } = found(members[0].id);
   const stored = decodeConfiguration(encodeConfiguration(bootstrap));
   expect(etcdClusterId(cluster)).toBe(5n);

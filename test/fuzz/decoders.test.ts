@@ -3,7 +3,7 @@
  * error, and accepted input must survive a round trip.
  */
 import { describe, expect, test } from "vitest";
-import { bytesOf, MalformedError } from "../../src/lib/bytes.ts";
+import { byteStringToBytes, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { Prng } from "../support/prng.ts";
 import { decodeEntry, makeEntry } from "../../src/raft/entry.ts";
@@ -56,7 +56,7 @@ describe("regressions", () => {
     new SnapshotScanner().push(header);
     // The encoder never writes duplicates, so patch the last name by hand.
     const name = Buffer.from(header).lastIndexOf("n3");
-    header.set(bytesOf("n2"), name);
+    header.set(byteStringToBytes("n2"), name);
     const meta = header.subarray(16);
     new DataView(header.buffer, header.byteOffset).setUint32(12, crc32c(meta));
     expect(() => new SnapshotScanner().push(header)).toThrow("n2 is not in its place");

@@ -1,7 +1,7 @@
 /** Fuzz targets for etcd's database and WAL files. */
 import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
 import { UnsupportedError } from "../../src/etcd-data/limit-violations.ts";
-import { Fields } from "../../src/etcd-data/protobuf.ts";
+import { DecodedMessage } from "../../src/etcd-data/protobuf.ts";
 import { walRecords } from "../../src/etcd-data/wal.ts";
 import { assert } from "../../src/lib/assert.ts";
 import {
@@ -86,7 +86,10 @@ const log: Target = {
   },
   run(input) {
     const read = () =>
-      Array.from(walRecords([sourceOf(input)]), (each) => "data" in each && new Fields(each.data));
+      Array.from(
+        walRecords([sourceOf(input)]),
+        (each) => "data" in each && new DecodedMessage(each.data),
+      );
     return decoded(read) !== null;
   },
 };

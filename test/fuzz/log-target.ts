@@ -6,7 +6,7 @@ import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { type RecoveredLog, recoverLog } from "../../src/storage/recovery.ts";
-import { SEGMENT } from "./log-seals.ts";
+import { SEGMENT } from "./log-checksums.ts";
 import { assertSafeNumbers } from "./target.ts";
 
 const n1 = "n1" as NodeId;

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { startEtcdSite } from "../etcd/etcd-site.ts";
 import { Prng } from "../support/prng.ts";
-import { finishOrCancel, ROUNDS, SEED } from "./strange.ts";
+import { finishOrCancel, ROUNDS, SEED } from "./unusual-values.ts";
 
 /** A schema, a parameter or a reference to one. */
 interface Part {

@@ -18,7 +18,7 @@ import type { Message } from "../../src/raft/message.ts";
 import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
 import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
 import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
-import { message, n1, n2, resealed } from "../transport/arbitrary.ts";
+import { message, n1, n2, withValidChecksum } from "../transport/arbitrary.ts";
 import { CALL_EXAMPLES } from "../transport/call-examples.ts";
 import type { Mutator } from "./mutator.ts";
 import { assertSafeNumbers, assertSame, decoded, type Target } from "./target.ts";
@@ -61,9 +61,9 @@ function damagedBody(mutator: Mutator, body: Uint8Array, other: Uint8Array): Uin
   const kind = random.below(10);
   if (kind === 0) return mutator.bytes(body, other);
   const payload = body.subarray(SEAL_BYTES);
-  if (kind < 5) return resealed(mutator.bytes(payload, other.subarray(SEAL_BYTES)));
+  if (kind < 5) return withValidChecksum(mutator.bytes(payload, other.subarray(SEAL_BYTES)));
   const tree = mutator.tree(packr.unpack(payload.slice()), (bytes) => damagedEntry(mutator, bytes));
-  return resealed(new Uint8Array(packr.pack(tree)));
+  return withValidChecksum(new Uint8Array(packr.pack(tree)));
 }
 
 /** Mutates an entry, and usually repairs its checksum and length. */

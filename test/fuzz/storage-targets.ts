@@ -1,14 +1,14 @@
 /** Fuzz targets for the stored formats: commands, the log and snapshots. */
 import { assert } from "../../src/lib/assert.ts";
 import {
-  checkForwarded,
+  validateForwardedCommand,
   type Command,
   decodeCommand,
   encodeCommand,
   type PlainCommand,
 } from "../../src/kv/commands/command.ts";
 import { ABSENT, type Condition, EXISTS } from "../../src/kv/commands/compare.ts";
-import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import type { Operation } from "../../src/kv/commands/operation.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { IncomingSnapshot } from "../../src/node/incoming-snapshot.ts";
@@ -20,11 +20,11 @@ import { SnapshotEncoder, SnapshotScanner } from "../../src/storage/snapshot-for
 import { allAt } from "../kv/fixtures.ts";
 import { SimDisk } from "../sim/disk.ts";
 import { entries, entry, hardState, meta, position, text } from "../storage/fixtures.ts";
-import { resealedBatches, SEGMENT } from "./log-seals.ts";
+import { withValidBatchChecksums, SEGMENT } from "./log-checksums.ts";
 import { assertRecovers } from "./log-target.ts";
 import type { Mutator } from "./mutator.ts";
 import { damagedEntry } from "./peer-targets.ts";
-import { resealedSnapshot } from "./snapshot-seals.ts";
+import { withValidSnapshotChecksums } from "./snapshot-checksums.ts";
 import { assertSafeNumbers, assertSame, decoded, type Target } from "./target.ts";
 
 const n1 = "n1" as NodeId;
@@ -32,7 +32,7 @@ const voters = ["n1", "n2", "n3"] as NodeId[];
 
 // ---- commands
 
-const key = keyOf(text("a/key"));
+const key = keyFromBytes(text("a/key"));
 const later: Condition = { target: "modRevision", relation: "=", number: 2 ** 40 };
 const conditions: Condition[] = [{ target: "version", relation: "=", number: 3 }, EXISTS];
 const commands: readonly Command[] = [
@@ -103,7 +103,7 @@ const command: Target = {
   },
   run(input) {
     const found = decoded(() => {
-      checkForwarded(input);
+      validateForwardedCommand(input);
       return decodeCommand(input);
     });
     if (found === null) return false;
@@ -179,7 +179,7 @@ const log: Target = {
     if (random.chance(30)) return damaged;
     // Recovery rejects a file with a partial sector before it decodes anything.
     const whole = damaged.slice(0, damaged.length - (damaged.length % 512));
-    return random.chance(20) ? whole : resealedBatches(whole);
+    return random.chance(20) ? whole : withValidBatchChecksums(whole);
   },
   run: assertRecovers,
 };
@@ -253,7 +253,7 @@ function damagedSnapshot(mutator: Mutator, whole: Uint8Array): Uint8Array {
   const front = random.chance(70) ? 400 : whole.length;
   const damaged = mutator.bytes(whole.subarray(0, front), smallSnapshot);
   const all = new Uint8Array(Buffer.concat([damaged, whole.subarray(front)]));
-  return random.chance(25) ? all : resealedSnapshot(all);
+  return random.chance(25) ? all : withValidSnapshotChecksums(all);
 }
 
 function assertMeta(found: SnapshotMeta): void {

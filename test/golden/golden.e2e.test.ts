@@ -9,8 +9,8 @@ import { type KvResult, KvStore } from "../../src/kv/store.ts";
 import { PeerRegistry, readIdentity } from "../../src/node/identity.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { type OpenNode, openNode } from "../../src/node/open-node.ts";
-import type { Transport } from "../../src/node/ports.ts";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import type { Transport } from "../../src/node/interfaces.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/config/sizing.ts";
 import { memberOf } from "../../src/raft/membership.ts";
 import { ContentHash } from "../../src/service/node-content-hash.ts";
@@ -93,12 +93,12 @@ describe.each(versions)("the data directories of %s", (version) => {
   });
 
   test.each(KEPT)("%s opens without peers and replays to the recorded state", async (name) => {
-    await withDisk(join(copyOf(version), name), async (disk) => {
+    await withLockedDisk(join(copyOf(version), name), async (disk) => {
       const store = new KvStore();
       const { raft, notes } = await open(disk, store);
       // Without a leader the log is never committed, so read it again and apply it here.
       const { saved, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
-      await durable((done) => wal.write(null, done));
+      await waitUntilDurable((done) => wal.write(null, done));
       const snapshot = must(saved.snapshot, "a snapshot");
       const behind = saved.entries.filter(({ index }) => index > snapshot.index);
       // Entries after the snapshot ensure that the log format is tested too.

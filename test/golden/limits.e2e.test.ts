@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { KvStore } from "../../src/kv/store.ts";
 import { SEGMENT_BYTES_MAX } from "../../src/config/sizing.ts";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import { ContentHash } from "../../src/service/node-content-hash.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { chunksOf, restored, run } from "../kv/fixtures.ts";
@@ -16,9 +16,9 @@ async function commandsOf(commit: string) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-golden-"));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   execFileSync("tar", ["-xzf", fileOf(commit, "tar.gz"), "-C", folder]);
-  return withDisk(folder, async (disk) => {
+  return withLockedDisk(folder, async (disk) => {
     const { saved, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
-    await durable((done) => wal.write(null, done));
+    await waitUntilDurable((done) => wal.write(null, done));
     return saved.entries.filter(({ kind }) => kind === "command");
   });
 }

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { AssertionError, must } from "../../src/lib/assert.ts";
-import { ByteWriter, bytesOf, NewerFormatError } from "../../src/lib/bytes.ts";
+import { ByteWriter, byteStringToBytes, NewerFormatError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { Prng } from "../support/prng.ts";
 import { decodeCommand } from "../../src/kv/commands/command.ts";
@@ -22,13 +22,13 @@ import { nodeClock } from "../../src/lib/node-clock.ts";
 import { openOrRepair } from "../../src/node/repair.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/config/sizing.ts";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import { recover } from "../../src/bootstrap/recover.ts";
 import { type Entry, type EntryKind, makeEntry } from "../../src/raft/entry.ts";
 import {
   decodeConfiguration,
   encodeConfiguration,
-  foundingConfiguration,
+  initialConfiguration,
 } from "../../src/raft/membership.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
 import { encodeBatch, readBatch } from "../../src/storage/batch.ts";
@@ -45,7 +45,7 @@ import { configWith } from "../config/configuration.ts";
 
 const UPGRADE = /^[\x20-\x7e]+ is from a newer version of Quorate: upgrade this node$/;
 const NEWER_COMMAND = Uint8Array.of(1, 99);
-const configuration = foundingConfiguration(
+const configuration = initialConfiguration(
   new Map(["n1", "n2", "n3"].map((id) => [id as NodeId, `http://${id}.test`])),
 );
 const identity: NodeIdentity = {
@@ -150,17 +150,19 @@ function addField(folder: string, file: string, change: (value: never) => unknow
   const path = join(folder, file);
   const { checksum: _, ...value } = JSON.parse(readFileSync(path, "utf8")) as Record<string, never>;
   const changed = change(value as never) as Record<string, unknown>;
-  const checksum = crc32c(bytesOf(JSON.stringify(changed)));
+  const checksum = crc32c(byteStringToBytes(JSON.stringify(changed)));
   writeFileSync(path, JSON.stringify({ ...changed, checksum }));
 }
 
 /** Creates the directory of one of three members, so that repair from peers would be possible. */
 async function memberIn(folder: string, write: (disk: Disk) => Promise<void>): Promise<void> {
-  await withDisk(folder, async (disk) => {
+  await withLockedDisk(folder, async (disk) => {
     await write(disk);
     const peers = new PeerRegistry(disk);
-    await durable((done) => peers.record(n2, { incarnation: "x", since: 0, start: 0 }, done));
-    await durable((done) => writeIdentity(disk, identity, done));
+    await waitUntilDurable((done) =>
+      peers.record(n2, { incarnation: "x", since: 0, start: 0 }, done),
+    );
+    await waitUntilDurable((done) => writeIdentity(disk, identity, done));
   });
 }
 
@@ -168,7 +170,7 @@ function append(entry: Entry) {
   return async (disk: Disk): Promise<void> => {
     const { wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
     const hardState = { term: asTerm(1), vote: null };
-    await durable((done) => {
+    await waitUntilDurable((done) => {
       wal.write({ number: 1, hardState, reset: null, entries: [entry] }, done);
     });
   };
@@ -179,18 +181,18 @@ async function stateOfFormat7(disk: Disk): Promise<void> {
   const { snapshots, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
   const place = { index: asIndex(1), term: asTerm(1) };
   const meta = { ...place, time: 0 as ClusterTime, configuration };
-  await durable((done) => {
+  await waitUntilDurable((done) => {
     snapshots.save({ meta, chunks: [STATE_OF_FORMAT_7].values() }, () => done());
   });
   const hardState = { term: asTerm(1), vote: null };
-  await durable((done) => {
+  await waitUntilDurable((done) => {
     wal.write({ number: 1, hardState, reset: meta, entries: [] }, done);
   });
 }
 
 /** Opens the directory as the server does, and returns the resulting error. */
 function openError(folder: string): Promise<Error> {
-  return withDisk(folder, async (disk) => {
+  return withLockedDisk(folder, async (disk) => {
     const config = configWith({ name: n1 });
     const opened = await new Promise((resolve) => {
       const found = must(readIdentity(disk), "an identity");

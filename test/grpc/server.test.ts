@@ -2,7 +2,7 @@
 import Fastify from "fastify";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
-import { type Handlers, type BoundMethod, served } from "../../src/etcd/exchange.ts";
+import { type Handlers, type BoundMethod, bindService } from "../../src/etcd/exchange.ts";
 import { frameOf } from "./frames.ts";
 import { KV, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
@@ -51,7 +51,7 @@ test("no response is sent after the server destroys its connections", async () =
     isCalled = true;
     return promise;
   };
-  const { server, url } = await listening(served(Health, { check, watch() {} }));
+  const { server, url } = await listening(bindService(Health, { check, watch() {} }));
   const client = new RpcClient(url);
   onTestFinished(() => client.close());
   const call = client.open(Health.method.check).send({});
@@ -66,7 +66,7 @@ test("no response is sent after the server destroys its connections", async () =
 test("unknown fields are discarded during decoding", async () => {
   const found: unknown[] = [];
   const check = async (request: unknown) => (found.push(request), {});
-  const client = new RpcClient((await listening(served(Health, { check, watch() {} }))).url);
+  const client = new RpcClient((await listening(bindService(Health, { check, watch() {} }))).url);
   onTestFinished(() => client.close());
   const call = client.open(Health.method.check);
   call.stream.end(frameOf(Buffer.of(0x78, 0, 0x78, 0)));
@@ -85,7 +85,7 @@ async function rawConnection(url: string): Promise<RawConnection> {
 test("a call whose headers expand beyond the limit is reset", async () => {
   let begun = 0;
   const watch = () => void (begun += 1);
-  const { url } = await listening(served(Health, { check: async () => ({}), watch }));
+  const { url } = await listening(bindService(Health, { check: async () => ({}), watch }));
   const connection = await rawConnection(url);
   // HPACK: a 4,000-byte header enters the dynamic table, and each further byte references it.
   const head = Buffer.of(0x40, 1, 120, 127, 161, 30);
@@ -113,7 +113,7 @@ async function nonReadingCall(responseBytes: number) {
       exchange.send(new Uint8Array(responseBytes));
     });
   };
-  const { url, memory } = await listening(served(Watch, { watch }));
+  const { url, memory } = await listening(bindService(Watch, { watch }));
   const connection = await rawConnection(url);
   const noWindow = Buffer.of(0, 4, 0, 0, 0, 0);
   const payload = callHeaders("/etcdserverpb.Watch/Watch");
@@ -149,7 +149,7 @@ test.for([
     const gate = new Gate();
     gate.catchingUp = () => new Promise(() => {});
     const handlers = Object.fromEntries(KV.methods.map(({ localName }) => [localName, () => {}]));
-    const { url, memory } = await listening(served(KV, handlers as never), gate);
+    const { url, memory } = await listening(bindService(KV, handlers as never), gate);
     const connection = await rawConnection(url);
     const payload = callHeaders("/etcdserverpb.KV/Put");
     connection.send({ type: Type.headers, flags: Flag.endHeaders, stream: 1, payload });
@@ -170,7 +170,7 @@ test("a response sent after the call has ended does not reach the transport", ()
     exchange.send(Uint8Array.of(1));
   };
   const deps = { requests: testLayer(), access: new CallAccess(new Gate()) };
-  const [method] = rpcMethodsOf(new Map(served(Watch, { watch })), deps).values();
+  const [method] = rpcMethodsOf(new Map(bindService(Watch, { watch })), deps).values();
   const transport = { end: vi.fn(), beginMessage: vi.fn(), write: vi.fn() };
   method.open({ client: "", timeoutMs: null }, transport).close();
   expect(transport.end).toHaveBeenCalledExactlyOnceWith(null);

@@ -76,7 +76,9 @@ describe("a backup", () => {
     expect(store.digest).toBe(node.store.digest);
     expect([store.revision, store.compactRevision, store.liveKeys]).toEqual([5, 3, 3]);
     const { lease } = node.store.get(keyFor("b")) ?? {};
-    expect(store.leases.any(lease ?? 0)).toEqual(node.store.leases.any(lease ?? 0));
+    expect(store.leases.findIncludingHidden(lease ?? 0)).toEqual(
+      node.store.leases.findIncludingHidden(lease ?? 0),
+    );
     expect(meta.time).toBeLessThanOrEqual(node.node.status().clusterTime);
     await eventually(() => expect(views).toEqual({ open: 0, most: 1 }));
   });

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { encodeCursor } from "../../src/http/routes/cursor.ts";
 import type { Key } from "../../src/kv/mvcc/key.ts";
-import { queryOver } from "../../src/kv/mvcc/query.ts";
+import { queryForRange } from "../../src/kv/mvcc/query.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { Refusals } from "./refusals.ts";
 import type { RequestOptions } from "./site.ts";
@@ -46,7 +46,7 @@ async function firstCursor(): Promise<string> {
   return must(page.cursor, "another page");
 }
 
-const everything = queryOver({ key: "" as Key, end: null });
+const everything = queryForRange({ key: "" as Key, end: null });
 const forged = (revision: number, range = everything) =>
   encodeCursor(range, { revision, position: "a" as Key });
 const batch = { method: "POST", body: { keys: ["k"] } } as const;

@@ -1,6 +1,6 @@
 /** The API's behavior on followers, and in a cluster without a leader. */
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { keyOf } from "../../src/kv/mvcc/key.ts";
+import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { errorIn, Site } from "./site.ts";
@@ -65,7 +65,8 @@ describe("a follower", () => {
     expect(JSON.parse(data)).toEqual({ key: "e", mod_revision: Number(id) });
     // The expiry is a log entry, so all nodes agree on its revision.
     await eventually(() => {
-      for (const { store } of lab.nodes) expect(store.get(keyOf(Buffer.from("e")))).toBeNull();
+      for (const { store } of lab.nodes)
+        expect(store.get(keyFromBytes(Buffer.from("e")))).toBeNull();
     });
     expect(new Set(lab.nodes.map(({ store }) => store.revision))).toEqual(new Set([Number(id)]));
   });

@@ -1,10 +1,10 @@
 /** Key lists at `GET /v1/kv`, and HEAD requests. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { queryOver } from "../../src/kv/mvcc/query.ts";
+import { queryForRange } from "../../src/kv/mvcc/query.ts";
 import { encodeCursor } from "../../src/http/routes/cursor.ts";
 import { LIST_BYTES_MAX } from "../../src/http/limits.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import { bytes, keyFor, Lab, type LabNode, stale, within } from "../service/lab.ts";
 import { sized } from "../support/sized.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
@@ -123,7 +123,7 @@ describe("a list", () => {
   });
 
   test("returns binary keys and values as base64", async () => {
-    const name = keyOf(Uint8Array.of(0x78, 0x2f, 0xff, 0x2f, 0x01));
+    const name = keyFromBytes(Uint8Array.of(0x78, 0x2f, 0xff, 0x2f, 0x01));
     const value = Uint8Array.of(0xfe);
     const put = { type: "put", key: name, value, conditions: [], returnPrevious: false } as const;
     await committed(encodeCommand(put));
@@ -393,7 +393,7 @@ describe("a compacted revision", () => {
 describe("a slow range read", () => {
   test("is aborted at its deadline, and later reads still work", async () => {
     const { service, store } = node;
-    const range = queryOver({ key: "" as Key, end: null });
+    const range = queryForRange({ key: "" as Key, end: null });
     for (let i = 0; i < sized(8_000, 20_000); i++) {
       const put = { type: "put", key: keyFor(`x/${i}`), value: bytes("v") } as const;
       node.node.submit(
@@ -415,7 +415,7 @@ describe("a slow range read", () => {
 
 test("a cursor fits into a URL, even for the longest key", () => {
   const position = "k".repeat(4_097) as Key;
-  const range = queryOver({ key: "" as Key, end: null });
+  const range = queryForRange({ key: "" as Key, end: null });
   expect(encodeCursor(range, { revision: Number.MAX_SAFE_INTEGER, position }).length).toBeLessThan(
     6_000,
   );

@@ -4,7 +4,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { connect } from "node:net";
 import Fastify from "fastify";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { PIPELINES } from "../../src/http/limits.ts";
+import { PIPELINE_LIMITS } from "../../src/http/limits.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
@@ -48,7 +48,7 @@ test("only a bounded number of responses are built for a client that does not re
   const { length } = list.mock.calls;
   socket.destroy();
   await eventually(async () => expect(await connectionsOf(site.listener)).toBe(0));
-  expect(list.mock.calls.length - length).toBeLessThanOrEqual(PIPELINES.inFlightMax);
+  expect(list.mock.calls.length - length).toBeLessThanOrEqual(PIPELINE_LIMITS.inFlightMax);
   list.mockRestore();
 });
 
@@ -68,8 +68,8 @@ test("waiting requests cause no MaxListeners warning", async () => {
   process.on("warning", warned);
   const connection = await site.connect();
   const { revision } = node.store;
-  connection.send(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.inFlightMax));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.inFlightMax));
+  connection.send(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINE_LIMITS.inFlightMax));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINE_LIMITS.inFlightMax));
   connection.destroy();
   await eventually(() => expect(node.service.watches.count).toBe(0));
   process.off("warning", warned);
@@ -137,8 +137,8 @@ test("waiting requests are cancelled when their client disconnects", async () =>
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   const { revision } = node.store;
-  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.inFlightMax + 1));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.inFlightMax));
+  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINE_LIMITS.inFlightMax + 1));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINE_LIMITS.inFlightMax));
   socket.destroy();
   await eventually(() => expect(node.service.watches.count).toBe(0));
 });
@@ -177,8 +177,8 @@ test("a connection with queued requests is not read any further", async () => {
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   const { revision } = node.store;
-  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.inFlightMax));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.inFlightMax));
+  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINE_LIMITS.inFlightMax));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINE_LIMITS.inFlightMax));
   // Send more than the kernel can buffer. 64 KiB hold about a hundred of these requests.
   const long = `GET /livez HTTP/1.1\r\nhost: x\r\nx: ${"y".repeat(500)}\r\n\r\n`;
   const sent = long.repeat(200);

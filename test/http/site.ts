@@ -14,7 +14,7 @@ import { createClientServer } from "../../src/http/server.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
 import type { Listener } from "../../src/net/listener.ts";
 import { Gate } from "../../src/service/gate.ts";
-import type { Overviews } from "../../src/cluster/overview.ts";
+import type { OverviewCollector } from "../../src/cluster/overview.ts";
 import { Lab, type LabNode, type LabOptions } from "../service/lab.ts";
 import { createOverviews } from "../service/overviews.ts";
 import { closed, eventually } from "../support/eventually.ts";
@@ -41,7 +41,7 @@ export class Site {
   readonly listener: Listener;
   #port: Promise<number> | null = null;
   readonly gate = new Gate();
-  #overviews: Overviews | null = null;
+  #overviews: OverviewCollector | null = null;
   readonly requests;
   /** All registered routes. */
   readonly routes: { method: string; url: string }[] = [];

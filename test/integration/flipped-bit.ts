@@ -2,10 +2,10 @@
  * Preloaded into a node. On SIGUSR2, it corrupts the `flipped-…` keys in memory without going
  * through the log, as a bit flip or a bug would.
  */
-import { bytesOf } from "../../src/lib/bytes.ts";
-import { keyOf } from "../../src/kv/mvcc/key.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
+import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { patch } from "../kv/patch.ts";
+import { corruptStore } from "../kv/corrupt-store.ts";
 
 /** The key whose value is corrupted. Only hashing the stored data detects this. */
 export const VALUE = "flipped-value";
@@ -21,8 +21,8 @@ KvStore.prototype.apply = function (this: KvStore, bytes, time) {
 
 process.on("SIGUSR2", () => {
   for (const store of stores) {
-    const has = (name: string) => store.get(keyOf(bytesOf(name))) !== null;
-    if (has(VALUE)) patch(store, VALUE, { stored: "b" });
-    if (has(VERSION)) patch(store, VERSION, { version: 77 });
+    const has = (name: string) => store.get(keyFromBytes(byteStringToBytes(name))) !== null;
+    if (has(VALUE)) corruptStore(store, VALUE, { stored: "b" });
+    if (has(VERSION)) corruptStore(store, VERSION, { version: 77 });
   }
 });

@@ -1,4 +1,4 @@
-/** Runs every operation of every API as every user, against `permission-rows.ts`. */
+/** Runs every operation of every API as every user, against `permission-matrix.ts`. */
 import { request as httpRequest } from "node:http";
 import { type DescMessage, fromJson, type JsonValue, toJsonString } from "@bufbuild/protobuf";
 import type { FastifyInstance } from "fastify";
@@ -22,7 +22,7 @@ import {
   SECRET,
   USERS,
   type User,
-} from "./permission-rows.ts";
+} from "./permission-matrix.ts";
 
 const methods = etcdApi(new Backend({ gate: new Gate(), cluster: () => null }), {
   progressMs: 1,

@@ -4,7 +4,7 @@ import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { must } from "../../src/lib/assert.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
 import { asIndex } from "../../src/raft/types.ts";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { quorate } from "../cli/run.ts";
 import { put } from "../kv/fixtures.ts";
@@ -16,13 +16,15 @@ const COMMANDS = [Uint8Array.of(1, 1), encodeCommand(put("later", "v"))];
 
 /** Returns the position of the first command. */
 function poison({ dataDir }: Member) {
-  return withDisk(dataDir, async (disk) => {
+  return withLockedDisk(dataDir, async (disk) => {
     const { saved, wal } = openStorage(disk, { segmentBytesMax: 1e8 });
     const { index, term, time } = must(saved.entries.at(-1), "a log");
     const entries = COMMANDS.map((data, at) =>
       makeEntry({ index: asIndex(index + 1 + at), term, time, kind: "command", data }),
     );
-    await durable((done) => wal.write({ number: 0, hardState: null, reset: null, entries }, done));
+    await waitUntilDurable((done) =>
+      wal.write({ number: 0, hardState: null, reset: null, entries }, done),
+    );
     return { index: index + 1, term };
   });
 }

@@ -1,7 +1,7 @@
 /** From format 3 on, users, roles and tokens count against the quota, and sessions are kept. */
 import { expect, test } from "vitest";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
-import { FIXED } from "../../src/kv/rules.ts";
+import { FIXED_RULES } from "../../src/kv/rules.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { apply, chunksOf, key, restored } from "./fixtures.ts";
 
@@ -83,13 +83,13 @@ test("a login flood evicts no session, blocks no other user, and is freed on exp
   const store = storeOf(3, 1e6);
   for (const each of [role("r", 0), ANN, { ...ANN, user: "bob" }]) change(store, each);
   const { usedBytes } = store;
-  const results = Array.from({ length: FIXED.sessionsMin + 1 }, (_, at) =>
+  const results = Array.from({ length: FIXED_RULES.sessionsMin + 1 }, (_, at) =>
     change(store, token("ann", `ann-${at}`)),
   );
-  expect(results.indexOf("TOO_MANY_USERS")).toBe(FIXED.sessionsMin);
+  expect(results.indexOf("TOO_MANY_USERS")).toBe(FIXED_RULES.sessionsMin);
   expect(change(store, token("bob", "bob-0"))).toBe("ok");
   expect(store.users.tokens.find("ann-0", store.clusterTime)).not.toBeNull();
-  const end = store.users.tokens.any("ann-0")?.endsAt ?? 0;
+  const end = store.users.tokens.findIncludingExpired("ann-0")?.endsAt ?? 0;
   expect([end - 1, end].map((time) => store.users.tokens.nextExpiry(time))).toEqual([end, end + 1]);
   const clock = Uint8Array.of(1, 9);
   for (let at = 0; at < 3; at++) store.apply(clock, 1e6);

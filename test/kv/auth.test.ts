@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
 import { KeyRanges, spansOf } from "../../src/kv/auth/key-ranges.ts";
-import type { Author, Permission } from "../../src/kv/auth/users.ts";
+import type { AuthInfo, Permission } from "../../src/kv/auth/users.ts";
 import {
   type Command,
   encodeCommand,
@@ -11,9 +11,9 @@ import {
   type PlainCommand,
 } from "../../src/kv/commands/command.ts";
 import type { Operation, Txn } from "../../src/kv/commands/operation.ts";
-import { isIn, type KeyRange } from "../../src/kv/mvcc/query.ts";
+import { isKeyInRange, type KeyRange } from "../../src/kv/mvcc/query.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { apply, chunksOf, key, restored } from "./fixtures.ts";
 
 let store: KvStore;
@@ -29,16 +29,16 @@ function change(...changes: readonly AuthChange[]): void {
   }
 }
 
-function now(user: string): Author {
+function now(user: string): AuthInfo {
   return { user, authRevision: store.users.revision };
 }
 
-function by(user: string | Author, command: PlainCommand | IdempotentCommand): Command {
+function by(user: string | AuthInfo, command: PlainCommand | IdempotentCommand): Command {
   return { type: "as", author: typeof user === "string" ? now(user) : user, command };
 }
 
 /** Applies a command as this user, and returns "ok" or the error code. */
-function statusOf(user: string | Author, command: PlainCommand | IdempotentCommand): string {
+function statusOf(user: string | AuthInfo, command: PlainCommand | IdempotentCommand): string {
   const result = apply(store, by(user, command));
   return result.ok ? "ok" : result.code;
 }
@@ -56,7 +56,7 @@ function withAnn(...permissions: readonly Permission[]): void {
   );
 }
 
-const value = bytesOf("1");
+const value = byteStringToBytes("1");
 const plain = { value, lease: { kind: "none" }, returnPrevious: false } as const;
 const putNow = {
   type: "put",
@@ -227,8 +227,8 @@ test("in format 2, one user cannot exhaust the token limit", () => {
   for (let at = 1; at < 1_001; at++) expect(add("ann", at, "mine")).toBe("ok");
   expect(add("ann", 1_001, "mine")).toBe("TOO_MANY_USERS");
   // Only ann's own session was evicted.
-  expect(store.users.tokens.any("ann-0")).toBe(null);
-  expect(store.users.tokens.any("root-0")).not.toBe(null);
+  expect(store.users.tokens.findIncludingExpired("ann-0")).toBe(null);
+  expect(store.users.tokens.findIncludingExpired("root-0")).not.toBe(null);
   expect(add("root", 1, "mine")).toBe("ok");
 });
 
@@ -261,7 +261,12 @@ test("a token cannot create other tokens", () => {
 test("the quota check does not reveal a value's size to unauthorized users", () => {
   withAnn();
   const put = (value: string) => {
-    const change = { key: key("a"), value: bytesOf(value), conditions: [], returnPrevious: false };
+    const change = {
+      key: key("a"),
+      value: byteStringToBytes(value),
+      conditions: [],
+      returnPrevious: false,
+    };
     return { type: "put", ...change, lease: { kind: "ttl", ttlMs: 9_000 } } as const;
   };
   expect(statusOf("root", put("secret"))).toBe("ok");
@@ -310,11 +315,11 @@ test("a union of ranges covers a range exactly if it contains all its keys", () 
   fc.assert(
     fc.property(fc.array(someRange), someRange, (ranges, wanted) => {
       const isCovered = all
-        .filter((each) => isIn(each, wanted))
-        .every((each) => ranges.some((range) => isIn(each, range)));
+        .filter((each) => isKeyInRange(each, wanted))
+        .every((each) => ranges.some((range) => isKeyInRange(each, range)));
       // An empty range may be refused.
       if (!isCovered) expect(unionOf(ranges).covers(wanted)).toBe(false);
-      else if (all.some((each) => isIn(each, wanted))) {
+      else if (all.some((each) => isKeyInRange(each, wanted))) {
         expect(unionOf(ranges).covers(wanted)).toBe(true);
       }
     }),
@@ -344,7 +349,7 @@ test("a union of ranges covers a key set exactly if it contains each key", () =>
     fc.property(fc.array(someRange), fc.uniqueArray(someKey), (ranges, found) => {
       const keys = found.filter((each) => each !== "").toSorted();
       const firstFrom = (start: string) => keys.find((each) => each >= start) ?? null;
-      const areCovered = keys.every((each) => ranges.some((range) => isIn(each, range)));
+      const areCovered = keys.every((each) => ranges.some((range) => isKeyInRange(each, range)));
       expect(unionOf(ranges).coversEach(firstFrom)).toBe(areCovered);
     }),
   );

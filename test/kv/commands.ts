@@ -1,11 +1,11 @@
 /** fast-check generators for transactions, lease commands and their wrappers. */
 import fc from "fast-check";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import type { Command, PlainCommand } from "../../src/kv/commands/command.ts";
 import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
 import type { LeaseChoice, Operation, Txn } from "../../src/kv/commands/operation.ts";
 import type { Query } from "../../src/kv/mvcc/query.ts";
-import { validateTxn } from "../../src/kv/commands/txn-shape.ts";
+import { validateTxn } from "../../src/kv/commands/validate-txn.ts";
 import { key } from "./fixtures.ts";
 
 /** Few keys and ids, so that commands often touch the same ones. */
@@ -21,7 +21,7 @@ const ttlMs = fc.oneof(
   { weight: 1, arbitrary: fc.maxSafeNat() },
 );
 const someValue = fc.oneof(
-  fc.constantFrom("", "0", "7", "-3", "9007199254740991", "text").map(bytesOf),
+  fc.constantFrom("", "0", "7", "-3", "9007199254740991", "text").map(byteStringToBytes),
   fc.uint8Array({ maxLength: 3 }),
 );
 /** The value of a put. */

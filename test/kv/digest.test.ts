@@ -1,14 +1,14 @@
 /** The running hash over commands, and the digests of key pages. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ByteReader, ByteWriter, bytesOf } from "../../src/lib/bytes.ts";
+import { ByteReader, ByteWriter, byteStringToBytes } from "../../src/lib/bytes.ts";
 import { checkpointFor, CHECKPOINT_INTERVAL, CHECKPOINTS_MAX } from "../../src/kv/state-hash.ts";
 import { decodeDigest, Digest, encodeDigest } from "../../src/kv/digest.ts";
 import { digestOfPage } from "../../src/kv/digest.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import type { Version } from "../../src/kv/mvcc/version.ts";
 import { apply, chunksOf, compact, del, key, pageQuery, put, restored } from "./fixtures.ts";
-import { patch } from "./patch.ts";
+import { corruptStore } from "./corrupt-store.ts";
 
 function digestOf(...parts: readonly Uint8Array[]): string {
   const digest = new Digest();
@@ -43,9 +43,17 @@ describe("a digest", () => {
   });
 
   test("depends on the order and the boundaries of its inputs", () => {
-    const [a, b] = [bytesOf("abc"), bytesOf("def")];
-    const all = [digestOf(a, b), digestOf(b, a), digestOf(bytesOf("abcdef")), digestOf(a)];
-    all.push(digestOf(a, b, new Uint8Array()), digestOf(a, bytesOf("de"), bytesOf("f")));
+    const [a, b] = [byteStringToBytes("abc"), byteStringToBytes("def")];
+    const all = [
+      digestOf(a, b),
+      digestOf(b, a),
+      digestOf(byteStringToBytes("abcdef")),
+      digestOf(a),
+    ];
+    all.push(
+      digestOf(a, b, new Uint8Array()),
+      digestOf(a, byteStringToBytes("de"), byteStringToBytes("f")),
+    );
     expect(new Set(all).size).toBe(all.length);
   });
 
@@ -65,7 +73,7 @@ describe("a digest", () => {
 
   test("round-trips through its encoding", () => {
     const digest = new Digest();
-    digest.bytes(bytesOf("anything"));
+    digest.bytes(byteStringToBytes("anything"));
     const out = new ByteWriter();
     encodeDigest(out, digest);
     expect(decodeDigest(new ByteReader(out.finish())).text).toBe(digest.text);
@@ -74,7 +82,7 @@ describe("a digest", () => {
   test("is stable across machines and versions", () => {
     const digest = new Digest();
     digest.number(2 ** 53 - 1);
-    digest.bytes(bytesOf("Quorate"));
+    digest.bytes(byteStringToBytes("Quorate"));
     digest.bytes(new Uint8Array(1_000).fill(0xff));
     expect(digest.text).toBe("d7d9051d7d2ff193");
   });
@@ -98,7 +106,7 @@ describe("the state hash", () => {
     ["a value that is longer", { stored: "value 13 and more" }],
   ])("diverges at the next write to a corrupted key: %s", (_what, change) => {
     const [one, other] = identicalStores();
-    patch(other, "key/13", change);
+    corruptStore(other, "key/13", change);
     expect(other.digest).toBe(one.digest);
     for (const store of [one, other]) apply(store, put("key/13", "next"));
     expect(other.digest).not.toBe(one.digest);
@@ -199,7 +207,7 @@ describe("the digest of a page", () => {
     ["the lease", { lease: 12 }],
   ])("detects memory corruption without a write: %s", (_what, change) => {
     const [one, other] = identicalStores();
-    patch(other, "key/13", change);
+    corruptStore(other, "key/13", change);
     expect(walk(other, other.revision)).not.toEqual(walk(one, one.revision));
   });
 });

@@ -1,22 +1,28 @@
 /** Helpers that build commands, stores and snapshots. Keys and values are byte strings here. */
 import { must } from "../../src/lib/assert.ts";
-import { bytesOf, byteString, MalformedError } from "../../src/lib/bytes.ts";
+import { byteStringToBytes, byteString, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { itemOf, type RangeResult } from "../../src/kv/mvcc/selection.ts";
+import { toResultItem, type RangeResult } from "../../src/kv/mvcc/selection.ts";
 import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
 import type { Condition } from "../../src/kv/commands/compare.ts";
-import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import { type PageQuery, prefixRange, type Query } from "../../src/kv/mvcc/query.ts";
 import type { IncrementalRead } from "../../src/kv/mvcc/range.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
 import type { KeyValue } from "../../src/kv/mvcc/version.ts";
 
 export function key(text: string): Key {
-  return keyOf(bytesOf(text));
+  return keyFromBytes(byteStringToBytes(text));
 }
 
 export function put(name: string, value: string, ...conditions: Condition[]): Command {
-  return { type: "put", key: key(name), value: bytesOf(value), conditions, returnPrevious: true };
+  return {
+    type: "put",
+    key: key(name),
+    value: byteStringToBytes(value),
+    conditions,
+    returnPrevious: true,
+  };
 }
 
 export function del(name: string, ...conditions: Condition[]): Command {
@@ -57,7 +63,7 @@ export function runQuery(
   const range = start === undefined ? prefixRange(key("")) : { key: start };
   const query = { limit: 0, keysOnly: false, countOnly: false, ...range, ...given };
   const found = must(run(store.readQuery(query, revision, 1e9)), "it is not too large");
-  const items = found.versions.map((version) => itemOf(version, query));
+  const items = found.versions.map((version) => toResultItem(version, query));
   return { items, count: found.count, more: found.more };
 }
 

@@ -3,7 +3,7 @@
  * Tests count the work of each step, and the benchmark times it.
  */
 import { assert } from "../../src/lib/assert.ts";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { type Command, encodeCommand, LEASES_MAX } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { EXPIRED_KEYS_MAX } from "../../src/service/leases.ts";
@@ -13,7 +13,7 @@ import { compact, del, key } from "./fixtures.ts";
 export type Meter = (kind: string, step: () => void) => void;
 
 const TTL_MS = 10_000;
-const VALUE = bytesOf("a value of some 32 bytes in size");
+const VALUE = byteStringToBytes("a value of some 32 bytes in size");
 const PUT = { type: "put", value: VALUE, conditions: [], returnPrevious: false } as const;
 
 function apply(store: KvStore, command: Command, time = store.clusterTime): void {

@@ -2,7 +2,7 @@
 import { ABSENT, EXISTS } from "../../src/kv/commands/compare.ts";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
@@ -50,7 +50,10 @@ const change = {
   returnPrevious: fc.boolean(),
 };
 const anyValue = fc.oneof(
-  { weight: 6, arbitrary: fc.string({ unit: "binary-ascii", maxLength: 4 }).map(bytesOf) },
+  {
+    weight: 6,
+    arbitrary: fc.string({ unit: "binary-ascii", maxLength: 4 }).map(byteStringToBytes),
+  },
   { weight: 1, arbitrary: fc.constant("keep" as const) },
 );
 const action: fc.Arbitrary<Action> = fc.oneof(

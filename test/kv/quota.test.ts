@@ -1,6 +1,6 @@
 /** At the quota, commands that add data are refused, and all others succeed. */
 import { describe, expect, test } from "vitest";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
 import type { LeaseChoice, Operation } from "../../src/kv/commands/operation.ts";
 import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
@@ -20,7 +20,7 @@ function remove(name: string): PlainCommand {
 }
 
 function putWith(name: string, value: string, lease: LeaseChoice): PlainCommand {
-  const plain = { type: "put", key: key(name), value: bytesOf(value) } as const;
+  const plain = { type: "put", key: key(name), value: byteStringToBytes(value) } as const;
   return { ...plain, conditions: [], returnPrevious: false, lease };
 }
 
@@ -43,7 +43,12 @@ describe.each([
   ["a disk", true],
 ])("with no space left in %s", (_what, isDiskLow) => {
   const increment = { type: "increment", key: key("n"), by: 1, initial: 0 } as const;
-  const add = { type: "put", key: key("new"), value: bytesOf("v"), returnPrevious: false } as const;
+  const add = {
+    type: "put",
+    key: key("new"),
+    value: byteStringToBytes("v"),
+    returnPrevious: false,
+  } as const;
   const inner = { type: "txn", compares: [], success: [], failure: [increment] } as const;
 
   test.each<[string, Command]>([

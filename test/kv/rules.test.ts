@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type Command, decodeCommand, encodeCommand } from "../../src/kv/commands/command.ts";
 import { FORMAT, formatOf } from "../../src/kv/format.ts";
-import { FIXED, rulesOfFormat } from "../../src/kv/rules.ts";
+import { FIXED_RULES, rulesOfFormat } from "../../src/kv/rules.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { NewerFormatError } from "../../src/lib/bytes.ts";
 import { apply, chunksOf, key, put, restored } from "./fixtures.ts";
@@ -109,7 +109,7 @@ const OTHER_NUMBERS = {
     "commands/command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
     "format.ts: FORMAT FORMAT_3 FORMAT_4",
-    "commands/operation.ts: RETURN_PREVIOUS VALUE_STAYS",
+    "commands/operation.ts: RETURN_PREVIOUS KEEP_VALUE",
     "mvcc/query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED AT_REVISION REVERSE SINGLE FROM UP_TO",
   ],
   "they change the use of memory and time, but no result": [
@@ -120,7 +120,7 @@ const OTHER_NUMBERS = {
     "store.ts: DETACH_BATCH PURGE_PER_COMMAND",
     "mvcc/version-tree.ts: ENTRIES_MAX ENTRIES_FEW",
     "mvcc/value-store.ts: KIB MIB FILL_MAX FILL_SPREAD SHARED_BYTES_MAX SLAB_BYTES_MIN",
-    "mvcc/value-store.ts: STRING_BYTES_MAX UNUSED_BYTES_MIN UNUSED_SHARE",
+    "mvcc/value-store.ts: STRING_BYTES_MAX UNUSED_BYTES_MIN UNUSED_RATIO_MAX",
   ],
   "they are local to a node": [
     "auth/password-hash.ts: BCRYPT_COST_MAX BCRYPT_COST_MIN",
@@ -133,7 +133,10 @@ const OTHER_NUMBERS = {
 };
 
 test("the rules of every format match the recorded values", () => {
-  const all = Array.from({ length: FORMAT }, (_, at) => ({ ...FIXED, ...rulesOfFormat(at + 1) }));
+  const all = Array.from({ length: FORMAT }, (_, at) => ({
+    ...FIXED_RULES,
+    ...rulesOfFormat(at + 1),
+  }));
   expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4]);
 });
 

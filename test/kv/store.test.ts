@@ -15,7 +15,7 @@ import {
   put,
   withTextValue,
 } from "./fixtures.ts";
-import { patch } from "./patch.ts";
+import { corruptStore } from "./corrupt-store.ts";
 
 const missing = null;
 
@@ -236,7 +236,7 @@ describe("the digest", () => {
   test("differs if the same command has a different result", () => {
     const [one, other] = [new KvStore(), new KvStore()];
     for (const store of [one, other]) apply(store, put("k", "a"));
-    patch(other, "k", { version: 2 });
+    corruptStore(other, "k", { version: 2 });
     expect(other.digest).toBe(one.digest);
     for (const store of [one, other]) apply(store, put("k", "b"));
     expect(other.revision).toBe(one.revision);

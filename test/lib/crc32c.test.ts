@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import crc from "crc-32/crc32c.js";
 import { expect, test } from "vitest";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { createReducer, REDUCED_BYTES_MAX } from "../../src/lib/crc32c-reducer.ts";
 import { Prng } from "../support/prng.ts";
@@ -11,7 +11,7 @@ const random = new Prng("crc32c");
 const noise = Uint8Array.from({ length: 3 * REDUCED_BYTES_MAX }, () => random.below(256));
 
 test("matches the standard's check value", () => {
-  expect(crc32c(bytesOf("123456789"))).toBe(0xe3069283);
+  expect(crc32c(byteStringToBytes("123456789"))).toBe(0xe3069283);
 });
 
 test("the SIMD fast path matches the table-based CRC at any length and seed", () => {

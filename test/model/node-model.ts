@@ -19,7 +19,7 @@ import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, type HardState, type Index, type NodeId } from "../../src/raft/types.ts";
 import { copyOf, describe, describeEntry, renamed } from "./values.ts";
-import { nothingSaved } from "../raft/defaults.ts";
+import { emptySavedState } from "../raft/defaults.ts";
 
 export const NODES = ["n1", "n2", "n3"] as NodeId[];
 const NOW = 1_000 as Millis;
@@ -176,7 +176,7 @@ export class NodeModel {
       unappliedBytesMax: LARGE,
       random: { below: () => 0 },
     };
-    return new Raft(options, { ...nothingSaved, hardState, entries }, NOW);
+    return new Raft(options, { ...emptySavedState, hardState, entries }, NOW);
   }
 
   private intern(raft: Raft, disk: Disk, writes: readonly PendingWrite[]): NodeState {

@@ -1,6 +1,6 @@
 /** All planted bugs. */
 import { clients } from "./catalogue/clients.ts";
-import { crowds } from "./catalogue/crowds.ts";
+import { overload } from "./catalogue/overload.ts";
 import { divergence } from "./catalogue/divergence.ts";
 import { recoveringNodes } from "./catalogue/recovering.ts";
 import { elections } from "./catalogue/elections.ts";
@@ -12,13 +12,13 @@ import { replication } from "./catalogue/replication.ts";
 import { requests } from "./catalogue/requests.ts";
 import { restarts } from "./catalogue/restarts.ts";
 import { restores } from "./catalogue/restores.ts";
-import { room } from "./catalogue/room.ts";
+import { capacity } from "./catalogue/capacity.ts";
 import { sessions } from "./catalogue/sessions.ts";
 import { snapshots } from "./catalogue/snapshots.ts";
 import { storage } from "./catalogue/storage.ts";
 import { streams } from "./catalogue/streams.ts";
-import { turns } from "./catalogue/turns.ts";
-import { strangers } from "./catalogue/strangers.ts";
+import { eventLoop } from "./catalogue/event-loop.ts";
+import { unauthenticatedPeers } from "./catalogue/unauthenticated-peers.ts";
 import { userRights } from "./catalogue/users.ts";
 import { watch } from "./catalogue/watch.ts";
 import { webPages } from "./catalogue/web-pages.ts";
@@ -30,7 +30,7 @@ export const catalogue: readonly Mutation[] = [
   ...replication,
   ...members,
   ...leadership,
-  ...strangers,
+  ...unauthenticatedPeers,
   ...storage,
   ...snapshots,
   ...recoveringNodes,
@@ -41,11 +41,11 @@ export const catalogue: readonly Mutation[] = [
   ...watch,
   ...ranges,
   ...restores,
-  ...room,
+  ...capacity,
   ...divergence,
   ...webPages,
-  ...turns,
-  ...crowds,
+  ...eventLoop,
+  ...overload,
   ...requests,
   ...streams,
   ...etcd,

@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { socketOf } from "../../src/net/stream-socket.ts";
+import { socketForStream } from "../../src/net/stream-socket.ts";
 import { eventually } from "../support/eventually.ts";
 
 test.for([null, 1_000])(
@@ -14,7 +14,7 @@ test.for([null, 1_000])(
     const fields = length === null ? [] : [{ name: "content-length", value: String(length) }];
     const head = { method: "PUT", path: "/", authority: "a", contentLength: length, fields };
     const stream = { head, isRequestComplete: false, openWindow() {}, reset() {} };
-    const socket = socketOf(stream, {}, new Scheduler(nodeClock));
+    const socket = socketForStream(stream, {}, new Scheduler(nodeClock));
     const server = createServer();
     server.emit("connection", socket);
     const [request] = await once(server, "request");

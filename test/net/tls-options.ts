@@ -1,12 +1,12 @@
 /** TLS for a listener in this process. */
-import { periodOf, selfSign } from "../../src/tls/certs/authority.ts";
+import { validityPeriod, selfSign } from "../../src/tls/certs/authority.ts";
 import type { TlsOptions } from "../../src/net/tls.ts";
 
 /** With a self-signed certificate for 127.0.0.1, which clients must trust as `ca`. */
 export async function selfSignedTls(given: Partial<TlsOptions> = {}) {
   const { certificate: cert, key } = await selfSign(
     { name: "n1", hosts: ["127.0.0.1"] },
-    periodOf(1),
+    validityPeriod(1),
   );
   const current = { options: { cert, key, ca: cert } };
   const tls: TlsOptions = {

@@ -2,11 +2,11 @@
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import {
-  join,
+  markJoined,
   type NodeIdentity,
   PeerRegistry,
   readIdentity,
-  startNumber,
+  newStartNumber,
 } from "../../src/node/identity.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { NodeId } from "../../src/raft/types.ts";
@@ -68,7 +68,7 @@ test("a recovered incarnation replaces the previous one", () => {
 
 /** A start number with the given random part. */
 function startOf(segment: number, chance: number): number {
-  return startNumber(segment, { below: () => chance });
+  return newStartNumber(segment, { below: () => chance });
 }
 
 test("a rolled-back data directory is detected by its start number", () => {
@@ -95,7 +95,7 @@ test("a rolled-back data directory is detected by its start number", () => {
 test("any flipped bit in identity.json or peers.json is detected or harmless", () => {
   const { disk, scheduler } = openRig();
   new PeerRegistry(disk).record(n2, first, () => {});
-  join(disk, identity, () => {});
+  markJoined(disk, identity, () => {});
   scheduler.settle();
   const found = must(readIdentity(disk), "the identity is there");
   expect(found).toEqual({ ...identity, joined: true });

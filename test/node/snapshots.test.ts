@@ -20,7 +20,7 @@ import {
   text,
   writeNow,
 } from "../storage/fixtures.ts";
-import { nothingSaved } from "../raft/defaults.ts";
+import { emptySavedState } from "../raft/defaults.ts";
 
 const n1 = "n1" as NodeId;
 const n2 = "n2" as NodeId;
@@ -61,7 +61,7 @@ let calls: string[];
 beforeEach(() => {
   rig = openRig();
   rig.scheduler.settle();
-  raft = new Raft(raftOptions, nothingSaved, 0 as Millis);
+  raft = new Raft(raftOptions, emptySavedState, 0 as Millis);
   inputs = [];
   state = [];
   deferred = [];
@@ -221,7 +221,7 @@ test("a damaged snapshot is discarded, and leaves no file", () => {
 test("an oversized log is compacted even if no new snapshot fits on the disk", () => {
   const large = new Uint8Array(LIMITS.logBytes / 4);
   const saved = {
-    ...nothingSaved,
+    ...emptySavedState,
     hardState: hardState(1),
     snapshot: meta(3, 1),
     entries: [1, 2, 3, 4, 5].map((index) => entry(index, 1, large)),
@@ -239,7 +239,7 @@ test("entries that a follower needs after a snapshot are kept until the log is h
     const large = new Uint8Array(LIMITS.logBytes / 4);
     const indexes = Array.from({ length: count }, (_, at) => at + 1);
     const saved = {
-      ...nothingSaved,
+      ...emptySavedState,
       hardState: hardState(1),
       snapshot: meta(3, 1),
       entries: indexes.map((index) => entry(index, 1, large)),
@@ -260,7 +260,7 @@ test("entries that a follower needs after a snapshot are kept until the log is h
 
 test("a repair snapshot does not reset the log after a newer snapshot was installed", () => {
   const at = meta(3, 1);
-  const saved = { ...nothingSaved, snapshot: at, base: { index: at.index, term: at.term } };
+  const saved = { ...emptySavedState, snapshot: at, base: { index: at.index, term: at.term } };
   raft = new Raft(raftOptions, saved, 0 as Millis);
   writeNow(rig, { hardState: hardState(1), reset: at });
   let isHealed = false;

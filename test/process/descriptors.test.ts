@@ -1,7 +1,7 @@
 /** Connection limits under a low `ulimit -n`. */
 import { expect, test } from "vitest";
-import { refusedMax } from "../../src/net/connection-limits.ts";
-import { clampToFdLimit, fdLimitWarning, filesMax } from "../../src/process/descriptors.ts";
+import { maxRefusedConnections } from "../../src/net/connection-limits.ts";
+import { clampToFdLimit, fdLimitWarning, openFileLimit } from "../../src/process/descriptors.ts";
 
 const wanted = { clients: 12_288, peers: 512 };
 
@@ -10,7 +10,9 @@ test.each([64, 256, 1_024, 4_096])(
   (files) => {
     const { clients, peers } = clampToFdLimit(wanted, files);
     expect(clients).toBeGreaterThan(0);
-    expect(clients + refusedMax(clients)).toBeLessThanOrEqual(files - Math.min(1_024, files / 2));
+    expect(clients + maxRefusedConnections(clients)).toBeLessThanOrEqual(
+      files - Math.min(1_024, files / 2),
+    );
     expect(peers).toBe(Math.min(512, files / 4));
     expect(fdLimitWarning(wanted, files)).toContain(`limited to ${files} open files`);
   },
@@ -23,5 +25,5 @@ test("a high descriptor limit leaves the connection limits unchanged, without a 
 });
 
 test("the descriptor limit is read from the operating system", () => {
-  expect(filesMax()).toBeGreaterThan(0);
+  expect(openFileLimit()).toBeGreaterThan(0);
 });

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { machineBytes } from "../../src/process/heap-limit.ts";
+import { machineMemoryBytes } from "../../src/process/heap-limit.ts";
 import { diskSpaceOf } from "../../src/storage/node-files.ts";
 import { cleanEnv, PROGRAM } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
@@ -14,7 +14,7 @@ import { until } from "../support/until.ts";
 const MIB = 1024 * 1024;
 
 test.each([
-  ["the machine", [], machineBytes()],
+  ["the machine", [], machineMemoryBytes()],
   ["a heap that the operator has limited", ["--max-old-space-size=256"], 256 * MIB],
 ])(
   "the default quota is a quarter of %s, and SIGTERM stops the node",

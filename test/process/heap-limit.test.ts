@@ -1,9 +1,9 @@
 /** When a process re-executes itself to get a larger heap. */
 import { expect, test } from "vitest";
-import { environmentFor, type Launch } from "../../src/process/heap-limit.ts";
+import { reexecEnvironment, type LaunchContext } from "../../src/process/heap-limit.ts";
 
 const GIB = 1024 ** 3;
-const usual: Launch = {
+const usual: LaunchContext = {
   names: ["node", "/usr/bin/quorate"],
   args: ["serve"],
   execArgv: [],
@@ -13,28 +13,28 @@ const usual: Launch = {
 };
 
 test("serve raises the heap limit to the machine's memory, and only once", () => {
-  const env = environmentFor(usual);
+  const env = reexecEnvironment(usual);
   expect(env).toMatchObject({
     HOME: "/root",
     NODE_OPTIONS: "--max-semi-space-size=16 --max-old-space-size=24576",
   });
-  expect(environmentFor({ ...usual, env })).toBeNull();
+  expect(reexecEnvironment({ ...usual, env })).toBeNull();
 });
 
 test("the heap limit is also raised for restore and for a program named etcd", () => {
-  expect(environmentFor({ ...usual, names: ["node", "/bin/etcd"], args: [] })).not.toBeNull();
-  expect(environmentFor({ ...usual, args: ["restore", "file"] })).not.toBeNull();
+  expect(reexecEnvironment({ ...usual, names: ["node", "/bin/etcd"], args: [] })).not.toBeNull();
+  expect(reexecEnvironment({ ...usual, args: ["restore", "file"] })).not.toBeNull();
 });
 
 test("existing Node.js options and allocator variables are preserved", () => {
   const env = { NODE_OPTIONS: "--use-openssl-ca", MALLOC_TRIM_THRESHOLD_: "1" };
-  expect(environmentFor({ ...usual, env })).toMatchObject({
+  expect(reexecEnvironment({ ...usual, env })).toMatchObject({
     NODE_OPTIONS: "--max-semi-space-size=16 --use-openssl-ca --max-old-space-size=24576",
     MALLOC_TRIM_THRESHOLD_: "1",
   });
 });
 
-test.each<[string, Partial<Launch>]>([
+test.each<[string, Partial<LaunchContext>]>([
   ["it is a client", { args: ["get", "serve"] }],
   ["its heap is large enough", { machineBytes: 2 * GIB }],
   ["an option limits its heap", { execArgv: ["--max-old-space-size=128"] }],
@@ -43,10 +43,10 @@ test.each<[string, Partial<Launch>]>([
   ["it is debugged", { execArgv: ["--inspect-brk"] }],
   ["it reads an inherited file", { args: ["serve", "--config", "/dev/fd/3"] }],
 ])("the process does not re-execute itself if %s", (_why, launch) => {
-  expect(environmentFor({ ...usual, ...launch })).toBeNull();
+  expect(reexecEnvironment({ ...usual, ...launch })).toBeNull();
 });
 
 test("a small machine keeps the young generation that V8 chose for it", () => {
   const small = { ...usual, heapLimitBytes: 2 ** 27, machineBytes: 2 ** 28 };
-  expect(environmentFor(small)?.["NODE_OPTIONS"]).toBe("--max-old-space-size=256");
+  expect(reexecEnvironment(small)?.["NODE_OPTIONS"]).toBe("--max-old-space-size=256");
 });

@@ -6,8 +6,8 @@ import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import {
   configurationAfter,
-  firstStep,
-  withoutOutgoing,
+  nextConfiguration,
+  leaveJoint,
   type MemberChange,
 } from "../../src/raft/change.ts";
 import {
@@ -53,9 +53,9 @@ function randomChanges(random: Prng): readonly MemberChange[] {
 function stepBy(config: Configuration, change: MemberChange, at: number): Configuration {
   const target = configurationAfter(config, [change], asIndex(at));
   if ("problem" in target) throw new Error(`${target.problem} ${target.id}`);
-  const first = firstStep(config, target);
+  const first = nextConfiguration(config, target);
   expect(decodeConfiguration(encodeConfiguration(first))).toEqual(first);
-  return isJoint(first) ? withoutOutgoing(first) : first;
+  return isJoint(first) ? leaveJoint(first) : first;
 }
 
 test("a joint change and the same changes made one by one reach the same configuration", () => {
@@ -67,9 +67,9 @@ test("a joint change and the same changes made one by one reach the same configu
     const at = asIndex(run + 1);
     const target = configurationAfter(config, changes, at);
     if ("problem" in target) continue;
-    const joint = firstStep(config, target);
+    const joint = nextConfiguration(config, target);
     expect(decodeConfiguration(encodeConfiguration(joint))).toEqual(joint);
-    expect(withoutOutgoing(joint)).toEqual(target);
+    expect(leaveJoint(joint)).toEqual(target);
     // Order the single changes so that no step leaves the cluster without voters.
     const inOrder = [...changes].sort((a, b) => weight(a) - weight(b));
     const single = inOrder.reduce((before, change) => stepBy(before, change, at), config);
@@ -110,8 +110,8 @@ describe("for every pair of old and new voter sets", () => {
       const from = configurationOf({ voters: old });
       const learners = old.filter((id) => !next.includes(id));
       const to = configurationOf({ voters: next, learners: learners.slice(0, 1) });
-      const between = firstStep(from, to);
-      const steps = [from, between, withoutOutgoing(between)];
+      const between = nextConfiguration(from, to);
+      const steps = [from, between, leaveJoint(between)];
       for (const [at, config] of steps.slice(1).entries()) {
         expect(quorumsIntersect(steps[at] as Configuration, config)).toBe(true);
       }

@@ -3,9 +3,9 @@ import { describe, expect, test } from "vitest";
 import {
   type ChangeProblem,
   configurationAfter,
-  firstStep,
-  isDone,
-  withoutOutgoing,
+  nextConfiguration,
+  isChangeApplied,
+  leaveJoint,
   type MemberChange,
 } from "../../src/raft/change.ts";
 import { configurationOf, memberOf, MEMBERS_MAX } from "../../src/raft/membership.ts";
@@ -114,7 +114,7 @@ describe("a change", () => {
     const moved = after(config, [{ type: "move", id: "n2" as NodeId, peerUrl: "http://new" }]);
     expect(memberOf(moved, "n2" as NodeId)?.peerUrl).toBe("http://new");
     expect(showConfiguration(moved)).toBe("{n1,n2+n3}");
-    expect(firstStep(config, moved)).toEqual(moved);
+    expect(nextConfiguration(config, moved)).toEqual(moved);
   });
 
   test("can swap the peer URLs of two members", () => {
@@ -201,13 +201,13 @@ describe("isDone detects changes that are already applied", () => {
     ["moving n1 to another peer URL", { type: "move", id: "n1" as NodeId, ...url("n2") }, false],
     ["moving an unknown member", { type: "move", id: "n9" as NodeId, ...url("n9") }, false],
   ])("%s", (_, change, done) => {
-    expect(isDone(config, change)).toBe(done);
+    expect(isChangeApplied(config, change)).toBe(done);
   });
 
   test("no change counts as done in a joint configuration", () => {
-    const joint = firstStep(config, after(config, [parseChange("^n4")]));
-    expect(isDone(joint, parseChange("^n1"))).toBe(false);
-    expect(isDone(joint, parseChange("^n4"))).toBe(false);
+    const joint = nextConfiguration(config, after(config, [parseChange("^n4")]));
+    expect(isChangeApplied(joint, parseChange("^n1"))).toBe(false);
+    expect(isChangeApplied(joint, parseChange("^n4"))).toBe(false);
   });
 });
 
@@ -222,15 +222,15 @@ describe("the steps of a change", () => {
   ])("from %s, %j first yields %s", (from, changes, first) => {
     const config = cluster(from);
     const target = after(config, changes.map(parseChange));
-    const step = firstStep(config, target);
+    const step = nextConfiguration(config, target);
     expect(showConfiguration(step)).toBe(first);
-    expect(withoutOutgoing(step)).toEqual(target);
+    expect(leaveJoint(step)).toEqual(target);
   });
 
   test("keep a removed voter's record until the change is complete", () => {
     const config = cluster("{n1,n2,n3}");
-    const step = firstStep(config, after(config, [parseChange("-n2")]));
+    const step = nextConfiguration(config, after(config, [parseChange("-n2")]));
     expect(memberOf(step, "n2" as NodeId)).toEqual(memberOf(config, "n2" as NodeId));
-    expect(memberOf(withoutOutgoing(step), "n2" as NodeId)).toBeUndefined();
+    expect(memberOf(leaveJoint(step), "n2" as NodeId)).toBeUndefined();
   });
 });

@@ -5,7 +5,7 @@ import { configurationOf } from "../../src/raft/membership.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { LIMITS, TICK_MS, nothingSaved } from "./defaults.ts";
+import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { parseNodes } from "./notation.ts";
 
 const HEARTBEAT_MS = 20;
@@ -24,7 +24,7 @@ class SingleNode {
       ...LIMITS,
       random: new Prng("time"),
     };
-    this.raft = new Raft(options, nothingSaved, 0 as Millis);
+    this.raft = new Raft(options, emptySavedState, 0 as Millis);
     while (this.raft.core.role.kind !== "leader") this.tick(TICK_MS);
   }
 

@@ -19,7 +19,7 @@ export const LIMITS = {
 } as const satisfies Partial<RaftOptions>;
 
 /** The saved state of a node that has never run. */
-export const nothingSaved: SavedState = {
+export const emptySavedState: SavedState = {
   hardState: { term: 0 as Term, vote: null },
   snapshot: null,
   base: ZERO_POSITION,

@@ -11,7 +11,7 @@ import { Raft } from "../../src/raft/raft.ts";
 import type { SavedState } from "../../src/raft/options.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, asTerm, type NodeId } from "../../src/raft/types.ts";
-import { LIMITS, TICK_MS, nothingSaved } from "./defaults.ts";
+import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { parseEntries, parseNodes } from "./notation.ts";
 
 const ELECTION_MS = 1000;
@@ -43,14 +43,16 @@ function settle(raft: Raft, now: number): Ready {
 
 test("a leader lease must be shorter than the election timeout", () => {
   const withLease = (leaseMs: number) => ({ ...options("n1", "n1,n2,n3", "lease"), leaseMs });
-  expect(() => new Raft(withLease(ELECTION_MS), nothingSaved, at(0))).toThrow(
+  expect(() => new Raft(withLease(ELECTION_MS), emptySavedState, at(0))).toThrow(
     "longer than electionMs",
   );
-  expect(new Raft(withLease(ELECTION_MS - 1), nothingSaved, at(0)).core.role.kind).toBe("follower");
+  expect(new Raft(withLease(ELECTION_MS - 1), emptySavedState, at(0)).core.role.kind).toBe(
+    "follower",
+  );
 });
 
 test("a process that stalls repeatedly still campaigns", () => {
-  const raft = new Raft(options("n1", "n1,n2,n3", "slow"), nothingSaved, at(0));
+  const raft = new Raft(options("n1", "n1,n2,n3", "slow"), emptySavedState, at(0));
   let now = 0;
   while (raft.core.role.kind === "follower" && now < 7 * ELECTION_MS) {
     now += (3 * ELECTION_MS) / 10;
@@ -63,7 +65,7 @@ test("a process that stalls repeatedly still campaigns", () => {
 
 describe("election timeouts", () => {
   test("are between electionMs and twice that, and are redrawn for each campaign", () => {
-    const raft = new Raft(options("n1", "n1,n2,n3", "timeouts"), nothingSaved, at(0));
+    const raft = new Raft(options("n1", "n1,n2,n3", "timeouts"), emptySavedState, at(0));
     const timeouts: number[] = [];
     let before = 0;
     for (let now = TICK_MS; timeouts.length < 300; now += TICK_MS) {
@@ -83,7 +85,7 @@ describe("election timeouts", () => {
 
   test("differ between nodes", () => {
     const deadlines = ["n1", "n2", "n3"].map((id) => {
-      return new Raft(options(id, "n1,n2,n3", id), nothingSaved, at(0)).core.electionAt;
+      return new Raft(options(id, "n1,n2,n3", id), emptySavedState, at(0)).core.electionAt;
     });
     expect(new Set(deadlines).size).toBe(3);
   });
@@ -102,7 +104,7 @@ describe("election timeouts", () => {
     const rafts = new Map(
       parseNodes(ids).map((id) => [
         id,
-        new Raft(options(id, ids, `${seed}/${id}`), nothingSaved, at(0)),
+        new Raft(options(id, ids, `${seed}/${id}`), emptySavedState, at(0)),
       ]),
     );
     let flight: { readonly message: Message; readonly due: number }[] = [];
@@ -127,7 +129,7 @@ describe("election timeouts", () => {
 
 describe("cluster time", () => {
   // The time of the last entry is 2000.
-  const saved: SavedState = { ...nothingSaved, entries: parseEntries("1@1,2@1") };
+  const saved: SavedState = { ...emptySavedState, entries: parseEntries("1@1,2@1") };
 
   function lead(raft: Raft, from: number): number {
     let now = from;
@@ -176,7 +178,7 @@ describe("cluster time", () => {
 test("drain returns committed entries in batches, and sets moreCommitted", () => {
   const raft = new Raft(
     options("n2", "n1,n2,n3", "portion"),
-    { ...nothingSaved, entries: parseEntries("1@1,2@1,3@1,4@1") },
+    { ...emptySavedState, entries: parseEntries("1@1,2@1,3@1,4@1") },
     at(0),
   );
   raft.step(

@@ -1,6 +1,6 @@
 /** The entry encoding: round trips, and detection of damage. */
 import { describe, expect, test } from "vitest";
-import { bytesOf, MalformedError } from "../../src/lib/bytes.ts";
+import { byteStringToBytes, MalformedError } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
 import {
   decodeEntry,
@@ -18,7 +18,7 @@ const fields: EntryFields = {
   term: asTerm(3),
   time: 12_345 as ClusterTime,
   kind: "command",
-  data: bytesOf("put a 1"),
+  data: byteStringToBytes("put a 1"),
 };
 
 function numbers(value: number): EntryFields {
@@ -41,7 +41,7 @@ describe("an entry", () => {
   });
 
   test("has a stable byte layout", () => {
-    const { bytes } = makeEntry({ ...fields, data: bytesOf("hi") });
+    const { bytes } = makeEntry({ ...fields, data: byteStringToBytes("hi") });
     const hex = Buffer.from(bytes).toString("hex");
     expect(hex.slice(8)).toBe(
       "00000002" + "01" + "0000000000000007" + "0000000000000003" + "0000000000003039" + "6869",
@@ -50,10 +50,10 @@ describe("an entry", () => {
   });
 
   test("copies the caller's buffer", () => {
-    const data = bytesOf("abc");
+    const data = byteStringToBytes("abc");
     const entry = makeEntry({ ...fields, data });
     data.fill(0);
-    expect(entry.data).toEqual(bytesOf("abc"));
+    expect(entry.data).toEqual(byteStringToBytes("abc"));
   });
 
   test("has its length in its header", () => {
@@ -83,7 +83,7 @@ describe("a damaged entry", () => {
   });
 
   test("is rejected if two adjacent bytes are swapped", () => {
-    const { bytes } = makeEntry({ ...fields, data: bytesOf("0123456789") });
+    const { bytes } = makeEntry({ ...fields, data: byteStringToBytes("0123456789") });
     for (let at = 0; at + 1 < bytes.length; at++) {
       const damaged = bytes.slice();
       const [a = 0, b = 0] = [damaged[at], damaged[at + 1]];

@@ -9,7 +9,7 @@ import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
 import { forgedMessage } from "./forged.ts";
-import { LIMITS, nothingSaved } from "./defaults.ts";
+import { LIMITS, emptySavedState } from "./defaults.ts";
 
 const [n1, n2, n3] = ["n1" as NodeId, "n2" as NodeId, "n3" as NodeId] as const;
 const ids = [n1, n2, n3];
@@ -26,7 +26,7 @@ function fuzzNode(seed: string): ReadonlySet<string> {
       electionMs: 50,
       random,
     },
-    nothingSaved,
+    emptySavedState,
     0 as Millis,
   );
   const seen = new Set<string>();
@@ -71,7 +71,11 @@ test("a node survives arbitrary messages from members", () => {
 test("an implausible term, index or time is rejected", () => {
   const options = { bootstrap: configurationOf({ voters: ids }), heartbeatMs: 10, electionMs: 50 };
   const random = new Prng("x");
-  const { core } = new Raft({ ...LIMITS, ...options, id: n1, random }, nothingSaved, 0 as Millis);
+  const { core } = new Raft(
+    { ...LIMITS, ...options, id: n1, random },
+    emptySavedState,
+    0 as Millis,
+  );
   const reasonFor = (term: number, body: MessageBody = { type: "higherTerm" }) =>
     implausibleReason(core, { from: n2, to: n1, term: asTerm(term), ...body });
   const append = (index: number, time: number): MessageBody => {
@@ -106,7 +110,7 @@ test("many small increments cannot bypass the plausibility limits", () => {
       electionMs: 50,
     };
     const random = new Prng("x");
-    const raft = new Raft({ ...LIMITS, ...options, id: n1, random }, nothingSaved, 0 as Millis);
+    const raft = new Raft({ ...LIMITS, ...options, id: n1, random }, emptySavedState, 0 as Millis);
     const { core } = raft;
     for (let minute = 0; minute < minutes; minute++) {
       const now = (minute * 60_000) as Millis;

@@ -20,7 +20,7 @@ import {
   type NodeId,
   type SnapshotMeta,
 } from "../../src/raft/types.ts";
-import { LIMITS, nothingSaved } from "./defaults.ts";
+import { LIMITS, emptySavedState } from "./defaults.ts";
 import { parseConfiguration, parseEntries, parseEntry, parseNodes } from "./notation.ts";
 
 const n2 = "n2" as NodeId;
@@ -39,7 +39,7 @@ function follower(): Raft {
       random: new Prng("invariants"),
     },
     {
-      ...nothingSaved,
+      ...emptySavedState,
       hardState: { term: asTerm(3), vote: n2 },
       entries: parseEntries("1@1,2@1,3@2,4@3,5@3:{n1,n2}"),
     },

@@ -6,7 +6,7 @@ import type { Message, Ready } from "../../src/raft/message.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import type { Index, NodeId } from "../../src/raft/types.ts";
-import { LIMITS, TICK_MS, nothingSaved } from "./defaults.ts";
+import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { parseNodes } from "./notation.ts";
 
 const ELECTION_MS = 1_000;
@@ -25,7 +25,7 @@ let now: number;
 
 beforeEach(() => {
   now = 0;
-  raft = new Raft(OPTIONS, nothingSaved, 0 as Millis);
+  raft = new Raft(OPTIONS, emptySavedState, 0 as Millis);
 });
 
 function settle(): void {

@@ -18,7 +18,7 @@ import {
   parsePosition,
   showEntries,
 } from "./notation.ts";
-import { nothingSaved } from "./defaults.ts";
+import { emptySavedState } from "./defaults.ts";
 
 const NO_LIMITS = { entries: 1000, bytes: 1 << 20 };
 
@@ -29,10 +29,10 @@ function metaAt(position: Position): SnapshotMeta {
 
 function saved(entries: string, snapshot?: string, base = snapshot): SavedState {
   return {
-    ...nothingSaved,
+    ...emptySavedState,
     entries: parseEntries(entries),
     snapshot: snapshot === undefined ? null : metaAt(parsePosition(snapshot)),
-    base: base === undefined ? nothingSaved.base : parsePosition(base),
+    base: base === undefined ? emptySavedState.base : parsePosition(base),
   };
 }
 
@@ -42,7 +42,7 @@ function contents(log: RaftLog): string {
 
 describe("a log", () => {
   test("that is empty has index, term and time 0", () => {
-    const log = new RaftLog(nothingSaved);
+    const log = new RaftLog(emptySavedState);
     expect([log.lastIndex, log.lastTerm, log.lastTime, log.committed]).toEqual([0, 0, 0, 0]);
     expect(log.has(asIndex(0), asTerm(0))).toBe(true);
     expect(log.termAt(1)).toBeNull();
@@ -95,7 +95,7 @@ describe("a log", () => {
   });
 
   test("returns committed entries in batches once their write has started", () => {
-    const log = new RaftLog(nothingSaved);
+    const log = new RaftLog(emptySavedState);
     for (const entry of parseEntries("1@1,2@1,3@1,4@1")) log.append(entry);
     expect(log.takeCommitted(10)).toEqual([]);
     log.commitTo(asIndex(3));
@@ -238,7 +238,7 @@ describe("compared with an array model", () => {
   test("the log matches under random operations", () => {
     const random = new Prng("log");
     for (let run = 0; run < 200; run++) {
-      const log = new RaftLog(nothingSaved);
+      const log = new RaftLog(emptySavedState);
       const model = new Model();
       for (let i = 0; i < 60; i++) {
         step(log, model, random);

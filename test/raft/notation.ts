@@ -4,7 +4,7 @@
  * `{n1,n2|n2,n3+n4}` is joint and has the learner n4), or `4@2:n3?x` (a recovery request of n3 with
  * incarnation x).
  */
-import { byteString, bytesOf } from "../../src/lib/bytes.ts";
+import { byteString, byteStringToBytes } from "../../src/lib/bytes.ts";
 import { type Entry, makeEntry } from "../../src/raft/entry.ts";
 import type { MemberChange } from "../../src/raft/change.ts";
 import {
@@ -108,7 +108,7 @@ export function parseEntry(text: string): Entry {
     return makeEntry({ ...position, time, kind: "recovery", data });
   }
   if (!content.startsWith("{")) {
-    return makeEntry({ ...position, time, kind: "command", data: bytesOf(content) });
+    return makeEntry({ ...position, time, kind: "command", data: byteStringToBytes(content) });
   }
   const data = encodeConfiguration(parseConfiguration(content));
   return makeEntry({ ...position, time, kind: "config", data });

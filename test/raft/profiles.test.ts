@@ -1,18 +1,18 @@
 /** Member profiles: their encoding, and how membership changes affect them. */
 import { expect, test } from "vitest";
-import { configurationAfter, isDone } from "../../src/raft/change.ts";
+import { configurationAfter, isChangeApplied } from "../../src/raft/change.ts";
 import { ConfigurationHistory } from "../../src/raft/configuration-history.ts";
 import {
   decodeConfiguration,
   encodeConfiguration,
-  foundingConfiguration,
+  initialConfiguration,
   memberOf,
 } from "../../src/raft/membership.ts";
 import { truncatedProfile } from "../../src/raft/profile.ts";
 
 const [urlA, urlB] = ["http://a.test:2380", "http://b.test:2380"];
 const memberId = "00000000000000ab";
-const founded = foundingConfiguration(new Map([["n1", "http://n1.test:2380"]]));
+const founded = initialConfiguration(new Map([["n1", "http://n1.test:2380"]]));
 const announce = (name: string) => {
   const profile = truncatedProfile({ memberId, name, peerUrls: [urlA, urlB] });
   const add = { type: "add", id: "a", peerUrl: urlA, incarnation: "", isJoining: false, profile };
@@ -46,7 +46,7 @@ test.each([claim, { ...arrival, type: "add", isJoining: true }])(
       isJoining: false,
       profile: { ...own, memberId, peerUrls: [urlA, urlB] },
     });
-    expect(isDone(after, change)).toBe(true);
+    expect(isChangeApplied(after, change)).toBe(true);
   },
 );
 
@@ -54,7 +54,7 @@ test("a joining node can claim only a matching member that has not started yet",
   const claimed = configurationAfter(announce(""), [claim], 6);
   const second = { ...claim, incarnation: "second" };
   for (const before of [founded, claimed]) {
-    expect(isDone(before, second)).toBe(false);
+    expect(isChangeApplied(before, second)).toBe(false);
     expect(configurationAfter(before, [second], 7)).toMatchObject({ problem: "unknown" });
   }
   const ofFounder = { ...claim, id: "n1", peerUrl: "http://n1.test:2380" };
@@ -84,7 +84,10 @@ test("publishing a profile keeps the member id and the peer URLs set by an opera
   const describe = { type: "describe", id: "a", profile: { ...own, peerUrls: [urlA] } };
   const after = configurationAfter(announce("a"), [describe], 6);
   expect(memberOf(after, "a").profile).toEqual({ ...own, memberId, peerUrls: [urlA, urlB] });
-  expect([isDone(announce("a"), describe), isDone(after, describe)]).toEqual([false, true]);
+  expect([isChangeApplied(announce("a"), describe), isChangeApplied(after, describe)]).toEqual([
+    false,
+    true,
+  ]);
 });
 
 test("publishing a profile does not count as a membership change", () => {

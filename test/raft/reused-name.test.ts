@@ -19,7 +19,7 @@ import {
   type NodeId,
   ZERO_POSITION,
 } from "../../src/raft/types.ts";
-import { LIMITS, nothingSaved } from "./defaults.ts";
+import { LIMITS, emptySavedState } from "./defaults.ts";
 import { parseConfiguration, parseEntries, parseNodes } from "./notation.ts";
 
 const n1 = "n1" as NodeId;
@@ -36,7 +36,7 @@ function rejoined(): Configuration {
 }
 
 /** A joining n4, which knows the members but has no log yet. */
-function joining(saved: SavedState = nothingSaved): Raft {
+function joining(saved: SavedState = emptySavedState): Raft {
   return new Raft(
     {
       id: n4,
@@ -115,7 +115,7 @@ test("a joining node neither votes nor campaigns as an earlier voter of the same
 test("a snapshot that covers the entry that added the node completes the join", () => {
   const meta = { index: asIndex(9), term: asTerm(2), time: 9_000 as ClusterTime };
   const snapshot = { ...meta, configuration: rejoined() };
-  const raft = joining({ ...nothingSaved, snapshot, base: meta });
+  const raft = joining({ ...emptySavedState, snapshot, base: meta });
   expect(deliver(raft, heartbeat, 10)).toMatchObject([{ type: "heartbeatResponse" }]);
 });
 
@@ -123,7 +123,7 @@ test("a founding member counts as joined from the start", () => {
   const founded = configurationOf({ voters: parseNodes("n1,n2,n4") });
   const raft = new Raft(
     { ...joining().core.options, bootstrap: founded },
-    nothingSaved,
+    emptySavedState,
     0 as Millis,
   );
   expect(deliver(raft, append(1, 1), 10)).toMatchObject([{ type: "appended", matchIndex: 1 }]);

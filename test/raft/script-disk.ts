@@ -3,7 +3,7 @@ import type { Entry } from "../../src/raft/entry.ts";
 import type { Write } from "../../src/raft/message.ts";
 import type { SavedState } from "../../src/raft/options.ts";
 import type { HardState, Index, Position, SnapshotMeta, Term } from "../../src/raft/types.ts";
-import { nothingSaved } from "./defaults.ts";
+import { emptySavedState } from "./defaults.ts";
 
 export class ScriptDisk {
   hardState: HardState;
@@ -12,7 +12,7 @@ export class ScriptDisk {
   private base: Position;
   private entries: readonly Entry[];
 
-  constructor(saved: SavedState = nothingSaved) {
+  constructor(saved: SavedState = emptySavedState) {
     this.hardState = saved.hardState;
     this.snapshot = saved.snapshot;
     this.base = saved.base;
@@ -35,7 +35,7 @@ export class ScriptDisk {
 
   /** Erases the disk, and marks the node as recovering. */
   lose(incarnation: string): void {
-    this.rollBack(nothingSaved);
+    this.rollBack(emptySavedState);
     this.startRecovery(incarnation);
   }
 

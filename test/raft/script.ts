@@ -3,7 +3,7 @@
  * delivery advance only by command, and election timeouts are fixed, so a script pins one schedule.
  * `scripts/README.md` lists the commands.
  */
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { SavedState } from "../../src/raft/options.ts";
@@ -15,7 +15,7 @@ import {
   type NodeId,
   ZERO_POSITION,
 } from "../../src/raft/types.ts";
-import { LIMITS, TICK_MS, nothingSaved } from "./defaults.ts";
+import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { ScriptNode, type SharedOptions, type ScriptContext } from "./script-node.ts";
 import { Network, parseLink, parsePattern } from "./network.ts";
 import {
@@ -110,7 +110,7 @@ class Script implements ScriptContext {
       this.disks.get(who as NodeId)?.lose(fields.get("as") ?? "new"),
     copy: (line) => this.each(line, ({ id, disk }) => void this.copies.set(id, disk.recover())),
     putback: (line) =>
-      this.each(line, ({ id, disk }) => disk.rollBack(this.copies.get(id) ?? nothingSaved)),
+      this.each(line, ({ id, disk }) => disk.rollBack(this.copies.get(id) ?? emptySavedState)),
     recover: ({ words: [who], fields }) => {
       const incarnation = fields.get("as") ?? "new";
       const machine = this.node(who);
@@ -222,7 +222,7 @@ class Script implements ScriptContext {
     const time = ((position?.index ?? 0) * 1000) as ClusterTime;
     const base = fields.get("base");
     return {
-      ...nothingSaved,
+      ...emptySavedState,
       hardState: {
         term: asTerm(Number(fields.get("term") ?? 0)),
         vote: (fields.get("vote") ?? null) as NodeId | null,
@@ -324,7 +324,7 @@ class Script implements ScriptContext {
 
   private propose(machine: ScriptNode, data: readonly string[]): void {
     machine.act((raft) => {
-      const taken = raft.propose(data.map(bytesOf), machine.now);
+      const taken = raft.propose(data.map(byteStringToBytes), machine.now);
       if (typeof taken === "string") this.print(`${machine.id} refuses: ${taken}`);
     });
   }

@@ -5,7 +5,7 @@ import type { Message, Ready } from "../../src/raft/message.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import type { Index, NodeId } from "../../src/raft/types.ts";
-import { LIMITS, TICK_MS, nothingSaved } from "./defaults.ts";
+import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { parseNodes } from "./notation.ts";
 
 export const ELECTION_MS = 1_000;
@@ -26,7 +26,7 @@ export class TestLeader {
       ...more,
       random: new Prng("lead"),
     };
-    this.raft = new Raft(options, nothingSaved, 0 as Millis);
+    this.raft = new Raft(options, emptySavedState, 0 as Millis);
     while (this.raft.core.role.kind === "follower") this.tick();
     this.receive("n2", { type: "preVoteResponse", round: this.raft.core.round, granted: true });
     this.receive("n2", { type: "voteResponse", granted: true });

@@ -1,9 +1,9 @@
 /** A simulated three-node cluster without other faults, whose disks can be copied and damaged. */
 import { assert, must } from "../../src/lib/assert.ts";
-import { bytesOf, byteString } from "../../src/lib/bytes.ts";
+import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { keyOf } from "../../src/kv/mvcc/key.ts";
+import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { EventQueue } from "../sim/events.ts";
 import { SimNetwork } from "../sim/network.ts";
@@ -121,7 +121,7 @@ export class RepairCluster {
 
   /** Reads a key from a node's local store. */
   read(node: SimNode, key: string): string | null {
-    const found = must(node.life, "it runs").store.get(keyOf(bytesOf(key)));
+    const found = must(node.life, "it runs").store.get(keyFromBytes(byteStringToBytes(key)));
     return found === null ? null : byteString(found.value);
   }
 
@@ -155,7 +155,11 @@ export class RepairCluster {
 }
 
 function putCommand(key: string, value: string): Uint8Array {
-  const put = { type: "put", key: keyOf(bytesOf(key)), value: bytesOf(value) } as const;
+  const put = {
+    type: "put",
+    key: keyFromBytes(byteStringToBytes(key)),
+    value: byteStringToBytes(value),
+  } as const;
   return encodeCommand({ ...put, conditions: [], returnPrevious: false });
 }
 

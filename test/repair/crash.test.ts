@@ -9,7 +9,7 @@ import type { Random } from "../../src/lib/random.ts";
 import { Prng } from "../support/prng.ts";
 import { KvStore, type KvResult } from "../../src/kv/store.ts";
 import { type NodeIdentity, readIdentity } from "../../src/node/identity.ts";
-import { openOrRepair, recoverIdentity, type Repaired } from "../../src/node/repair.ts";
+import { openOrRepair, recoverIdentity, type RepairResult } from "../../src/node/repair.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import type { NodeId } from "../../src/raft/types.ts";
@@ -38,7 +38,7 @@ function diskOf(files: Files): SimDisk {
 class Start {
   readonly scheduler = new DiskScheduler();
   readonly disk: SimDisk;
-  result: Repaired<KvResult> | StorageError | null = null;
+  result: RepairResult<KvResult> | StorageError | null = null;
 
   constructor(disk: SimDisk, voters: readonly NodeId[] = VOTERS) {
     this.disk = disk.fork(this.scheduler.schedule);
@@ -147,7 +147,7 @@ function afterCrash(disk: SimDisk): void {
   const identity = start.finish();
   expect(identity.since).toBe(null);
   expect(identity.incarnation).not.toBe(original.incarnation);
-  const { opened } = start.result as Repaired<KvResult>;
+  const { opened } = start.result as RepairResult<KvResult>;
   expect(opened.raft.core.recovering?.request.incarnation).toBe(identity.incarnation);
   // The recovering identity must be durable before the node sends anything.
   let isReady = false;
@@ -175,7 +175,7 @@ test("only the latest set of damaged files is kept", () => {
   const setAside = () => first.disk.list().filter((name) => name.endsWith(".damaged"));
   const before = setAside();
   expect(before).toEqual(segments.map((name) => `${name}.damaged`));
-  const { opened } = first.result as Repaired<KvResult>;
+  const { opened } = first.result as RepairResult<KvResult>;
   opened.wal.write({ number: 1, hardState: null, reset: null, entries: [] }, () => {});
   first.scheduler.settle();
   const [log] = first.disk.list().filter((name) => /^wal-\d+\.log$/.test(name));

@@ -1,9 +1,9 @@
 /** Key-value clients for a simulated cluster, which record their history. */
 import { must } from "../../src/lib/assert.ts";
-import { bytesOf, byteString } from "../../src/lib/bytes.ts";
+import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import type { Condition } from "../../src/kv/commands/compare.ts";
-import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import type { Operation, KeyResult } from "../checker/history.ts";
 import type { SimNode } from "../sim/sim-node.ts";
 import type { Cluster, SubmitOutcome } from "./harness.ts";
@@ -67,7 +67,7 @@ export class Clients {
       in: ifVersion === null ? { value } : { value, ifVersion },
     };
     this.track(request, done, (response) => {
-      const command = { type: "put", key: keyFor(key), value: bytesOf(value) } as const;
+      const command = { type: "put", key: keyFor(key), value: byteStringToBytes(value) } as const;
       const data = encodeCommand({ ...command, conditions, returnPrevious: false });
       const node = this.cluster.node(client.node);
       this.cluster.propose(node, data, (submitted) => response(toResponse(submitted, value)));
@@ -139,7 +139,7 @@ export interface Client {
 }
 
 export function keyFor(text: string): Key {
-  return keyOf(bytesOf(text));
+  return keyFromBytes(byteStringToBytes(text));
 }
 
 function toResponse(submitted: SubmitOutcome, value: string): ClientResponse {

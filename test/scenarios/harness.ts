@@ -8,10 +8,10 @@
  * are identified by their ordinal number instead of their log index.
  */
 import { assert, must } from "../../src/lib/assert.ts";
-import { bytesOf, byteString } from "../../src/lib/bytes.ts";
+import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
 import { decodeCommand, encodeCommand } from "../../src/kv/commands/command.ts";
-import { keyOf } from "../../src/kv/mvcc/key.ts";
+import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import type { KvResult } from "../../src/kv/store.ts";
 import type { Outcome } from "../../src/node/waiters.ts";
 import type { Entry } from "../../src/raft/entry.ts";
@@ -346,10 +346,10 @@ export class Cluster {
 /** The outcome of a submitted command. */
 export type SubmitOutcome = Outcome<KvResult> | { readonly kind: "refused" };
 
-const KEY = keyOf(bytesOf("k"));
+const KEY = keyFromBytes(byteStringToBytes("k"));
 
 function put(text: string): Uint8Array {
-  const command = { type: "put", key: KEY, value: bytesOf(text) } as const;
+  const command = { type: "put", key: KEY, value: byteStringToBytes(text) } as const;
   return encodeCommand({ ...command, conditions: [], returnPrevious: false });
 }
 

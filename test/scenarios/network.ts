@@ -1,6 +1,6 @@
 /** A simulated network with the faults of the MIT labs, and traffic counters. */
 import type { Prng } from "../support/prng.ts";
-import type { Transport } from "../../src/node/ports.ts";
+import type { Transport } from "../../src/node/interfaces.ts";
 import type { Message } from "../../src/raft/message.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
 import type { EventQueue } from "../sim/events.ts";

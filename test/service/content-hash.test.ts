@@ -1,8 +1,8 @@
 /** The content hash depends only on the keys at its revision. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { bytesOf } from "../../src/lib/bytes.ts";
-import { keyOf } from "../../src/kv/mvcc/key.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
+import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import type { Command } from "../../src/kv/commands/command.ts";
 import type { Page, IncrementalRead } from "../../src/kv/mvcc/range.ts";
 import { KvStore } from "../../src/kv/store.ts";
@@ -28,8 +28,8 @@ function hashOf(store: KvStore, revision = store.revision, between?: () => void)
 }
 
 function plainPut(name: string, value: string) {
-  const key = keyOf(bytesOf(name));
-  const bare = { key, value: bytesOf(value), conditions: [], returnPrevious: false };
+  const key = keyFromBytes(byteStringToBytes(name));
+  const bare = { key, value: byteStringToBytes(value), conditions: [], returnPrevious: false };
   return { type: "put", ...bare } as const;
 }
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
-import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import { FORMAT } from "../../src/kv/format.ts";
 import type { Quota } from "../../src/kv/commands/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
@@ -14,12 +14,16 @@ import type { RaftNode } from "../../src/node/node.ts";
 import type { Millis, Runtime } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { type OpenNode, openNode } from "../../src/node/open-node.ts";
-import type { Transport } from "../../src/node/ports.ts";
+import type { Transport } from "../../src/node/interfaces.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { NodeId, Term } from "../../src/raft/types.ts";
-import { acceptForward, acceptMembers, acceptRead } from "../../src/cluster/leader-rpc.ts";
-import { type Call, callWithin } from "../../src/request/call.ts";
+import {
+  acceptForward,
+  acceptMembershipRequest,
+  acceptRead,
+} from "../../src/cluster/leader-rpc.ts";
+import { type Call, callWithTimeout } from "../../src/request/call.ts";
 import { KvService } from "../../src/service/kv-service.ts";
 import { type ServiceLimits, serviceLimits } from "../../src/service/limits.ts";
 import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
@@ -308,7 +312,7 @@ export class Lab {
       members: (to: NodeId, request: MembershipRequest) =>
         ask(
           { type: "members", to, proposals: 0 },
-          (node) => acceptMembers(node, { from, request }),
+          (node) => acceptMembershipRequest(node, { from, request }),
           () => Promise.resolve(),
         ),
       forward: (to: NodeId, proposals: readonly Uint8Array[]) =>
@@ -346,7 +350,7 @@ export class Lab {
 }
 
 export function keyFor(text: string): Key {
-  return keyOf(Buffer.from(text));
+  return keyFromBytes(Buffer.from(text));
 }
 
 export function bytes(text: string): Uint8Array {
@@ -361,7 +365,7 @@ export function putOf(key: string, value: string) {
 
 /** A call with only a timeout. */
 export function within(timeoutMs = 5_000): Call {
-  return callWithin(timeoutMs);
+  return callWithTimeout(timeoutMs);
 }
 
 export function linearizable(timeoutMs = 5_000): ReadCall {

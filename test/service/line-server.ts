@@ -5,8 +5,8 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { createInterface } from "node:readline";
-import { keyOf } from "../../src/kv/mvcc/key.ts";
-import { type Call, callWithin } from "../../src/request/call.ts";
+import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
+import { type Call, callWithTimeout } from "../../src/request/call.ts";
 import { NotLeaderError, ServiceError } from "../../src/request/errors.ts";
 import type { Gate } from "../../src/service/gate.ts";
 
@@ -46,7 +46,7 @@ export class LineServer {
   async #answer(line: string): Promise<string> {
     const [, command, key = "", value = ""] = /^(\w+) ?(\S*) ?(.*)$/.exec(line) ?? [];
     const { timeoutMs, mayForward } = this.#options;
-    const call = { ...callWithin(timeoutMs), mayForward };
+    const call = { ...callWithTimeout(timeoutMs), mayForward };
     try {
       if (command === "GET") return await this.#get(key, call);
       if (command === "SET") return await this.#set(key, value, call);
@@ -63,12 +63,16 @@ export class LineServer {
     const how = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
     const { found } = await this.#gate
       .open()
-      .reads.get(keyOf(Buffer.from(key)), null, { ...call, ...how });
+      .reads.get(keyFromBytes(Buffer.from(key)), null, { ...call, ...how });
     return found === null ? "NONE" : `VALUE ${Buffer.from(found.value).toString()}`;
   }
 
   async #set(key: string, value: string, call: Call): Promise<string> {
-    const change = { key: keyOf(Buffer.from(key)), value: Buffer.from(value), conditions: [] };
+    const change = {
+      key: keyFromBytes(Buffer.from(key)),
+      value: Buffer.from(value),
+      conditions: [],
+    };
     const put = { type: "put", ...change, returnPrevious: false } as const;
     return `OK ${(await this.#gate.open().write(put, call)).revision}`;
   }

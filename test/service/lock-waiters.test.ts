@@ -1,6 +1,6 @@
 /** The queue keys of lock waiters: their leases, their positions, and which one holds the lock. */
 import { afterEach, expect, test } from "vitest";
-import { mayHaveFirstRelease } from "../../src/kv/quota.ts";
+import { mayIncludeFirstRelease } from "../../src/kv/quota.ts";
 import type { LockRequest } from "../../src/service/locks/layout.ts";
 import { openRequest, testLayer } from "../request/layer.ts";
 import { eventually } from "../support/eventually.ts";
@@ -27,7 +27,7 @@ function acquire(request: Partial<LockRequest> & { owner: string }, call = withi
 
 const state = () => node.service.locks.state(name, within());
 const keyOfB = () => node.store.get(keyFor("locks/job/b"));
-const leaseOfB = () => node.store.leases.any(keyOfB()?.lease ?? 0);
+const leaseOfB = () => node.store.leases.findIncludingHidden(keyOfB()?.lease ?? 0);
 
 test("a waiter's lease is short, and is renewed without new revisions", async () => {
   const { release } = await start();
@@ -44,7 +44,7 @@ test("a waiter's lease is short, and is renewed without new revisions", async ()
 
 test("while a member may run version 0.1, a waiter's key is renewed by a put", async () => {
   const { release } = await start({ format: 1 });
-  expect(mayHaveFirstRelease(node.store)).toBe(true);
+  expect(mayIncludeFirstRelease(node.store)).toBe(true);
   const waiting = acquire({ owner: "b", waitMs: LONG_MS });
   await eventually(() => expect(keyOfB()?.version).toBeGreaterThan(1));
   const token = keyOfB()?.createRevision;

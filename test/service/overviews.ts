@@ -1,7 +1,7 @@
 /** Builds overviews for in-process nodes, which exchange their reports directly. */
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { Overviews } from "../../src/cluster/overview.ts";
+import { OverviewCollector } from "../../src/cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../src/cluster/self-report.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import type { LabNode } from "./lab.ts";
@@ -19,7 +19,7 @@ const PROCESS_STATUS: Omit<ProcessStatus, "clientUrl"> = {
 export function createOverviews(
   nodes: readonly LabNode[],
   onAsk: (peer: NodeId) => void = () => {},
-): ReadonlyMap<NodeId, Overviews> {
+): ReadonlyMap<NodeId, OverviewCollector> {
   const selves = new Map(
     nodes.map(({ id, service, leaders }, at) => {
       const time = `2026-12-23T00:00:0${at}.000Z`;
@@ -44,7 +44,7 @@ export function createOverviews(
   return new Map(
     nodes.map(({ id, service }) => {
       const self = selves.get(id) as SelfReport;
-      return [id, new Overviews({ ...deps, service, self, timeouts: service.timeouts })];
+      return [id, new OverviewCollector({ ...deps, service, self, timeouts: service.timeouts })];
     }),
   );
 }

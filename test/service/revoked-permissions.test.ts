@@ -1,6 +1,6 @@
 /** Permissions that are revoked during a request, or that a lagging node has not applied yet. */
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { Author } from "../../src/kv/auth/users.ts";
+import type { AuthInfo } from "../../src/kv/auth/users.ts";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
 import { prefixEnd } from "../../src/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
@@ -18,7 +18,7 @@ afterEach(async () => {
   await lab.close();
 });
 
-function by(author: Author): Call {
+function by(author: AuthInfo): Call {
   return { ...within(), author };
 }
 
@@ -27,7 +27,7 @@ function byRoot({ store }: LabNode): Call {
 }
 
 /** Creates the user eve, an operator who may read and write keys with this prefix. */
-async function withEve(node: LabNode, prefix: string): Promise<Author> {
+async function withEve(node: LabNode, prefix: string): Promise<AuthInfo> {
   const key = keyFor(prefix);
   const permissions = [{ right: "readwrite", key, end: prefixEnd(key) }] as const;
   await node.service.users.change({ type: "enable", passwordHash: "" }, within());

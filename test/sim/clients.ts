@@ -1,7 +1,7 @@
 /** Simulated clients, and the history of their requests and responses. */
 import type { Prng } from "../support/prng.ts";
 import type { AnyOperation, ExpireOperation } from "../checker/history.ts";
-import { callWithin } from "../../src/request/call.ts";
+import { callWithTimeout } from "../../src/request/call.ts";
 import { isSupportedByEtcd, sendEtcdRequest } from "./etcd-requests.ts";
 import type { EventQueue } from "./events.ts";
 import type { SwarmOptions } from "./options.ts";
@@ -262,7 +262,7 @@ export class Clients {
       const timeoutMs = random.pick(TIMEOUTS_MS);
       const isLeased = options.leaseMs > 0 && random.chance(70);
       const consistency = isLeased ? "lease" : "linearizable";
-      const call = { ...callWithin(timeoutMs, services.clockOf(node)), idempotencyKey };
+      const call = { ...callWithTimeout(timeoutMs, services.clockOf(node)), idempotencyKey };
       const reading = { consistency, maxStaleMs: null, minRevision: null } as const;
       // Even-numbered clients use the etcd API when it supports the request.
       const isPlain = idempotencyKey === null && !isLeased;

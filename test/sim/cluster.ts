@@ -18,7 +18,7 @@ import { SimNetwork } from "./network.ts";
 import { drawOptions, ELECTION_MS, type SwarmOptions } from "./options.ts";
 import { Operators } from "./operators.ts";
 import { DurabilityChecker } from "./durability-checker.ts";
-import { watchRaft } from "./raft-watch.ts";
+import { observeRaft } from "./raft-observer.ts";
 import { RareStates } from "./rare-states.ts";
 import { Restarts } from "./restarts.ts";
 import { quotaAt } from "./quota.ts";
@@ -165,7 +165,7 @@ export class SimCluster {
           onEvent: (node) => this.checkNode(node),
           onStart: (node, life) => {
             this.promises.start(node, life);
-            watchRaft(life.raft, configurations, sometimes);
+            observeRaft(life.raft, configurations, sometimes);
             this.services.start(node, life);
             this.restarts.start(node, life, must(this.services.serviceOf(node), "it has started"));
             this.watchers.start(life);

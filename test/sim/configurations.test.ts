@@ -2,8 +2,8 @@
 import { describe, expect, test } from "vitest";
 import {
   configurationAfter,
-  firstStep,
-  withoutOutgoing,
+  nextConfiguration,
+  leaveJoint,
   type MemberChange,
 } from "../../src/raft/change.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -37,10 +37,10 @@ function committing(...list: readonly Configuration[]): () => void {
 
 describe("committed configurations", () => {
   const target = after(three, [{ type: "remove", id: n3 }], 1);
-  const joint = firstStep(three, target);
+  const joint = nextConfiguration(three, target);
 
   test("accept a joint configuration followed by its final configuration", () => {
-    expect(committing(joint, withoutOutgoing(joint))).not.toThrow();
+    expect(committing(joint, leaveJoint(joint))).not.toThrow();
   });
 
   test("reject a change of voters without a joint configuration", () => {

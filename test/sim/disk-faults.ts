@@ -1,6 +1,6 @@
 /** Injects latency, hangs and failures into the operations of a simulated disk. */
 import type { Prng } from "../support/prng.ts";
-import type { Complete, Schedule } from "./disk.ts";
+import type { CompleteOperation, Schedule } from "./disk.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimOptions } from "./options.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";
@@ -13,7 +13,7 @@ interface DiskUser {
   /** Runs `action` unless the process of that generation has exited. */
   run(generation: number, action: () => void): void;
   /** Called when a disk operation fails. */
-  failDisk(complete: Complete): void;
+  failDisk(complete: CompleteOperation): void;
 }
 
 export interface DiskFaultsDeps {

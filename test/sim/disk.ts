@@ -11,10 +11,10 @@ import { must } from "../../src/lib/assert.ts";
 import type { Random } from "../../src/lib/random.ts";
 import {
   type Disk,
-  type Done,
+  type OnDurable,
   type FileEnd,
   type Range,
-  RESERVE,
+  RESERVE_FILE,
   type DiskSpace,
 } from "../../src/storage/disk.ts";
 import { StorageError } from "../../src/storage/storage-error.ts";
@@ -43,8 +43,8 @@ export interface Operation {
  * Called when an operation starts. It calls `complete` to finish the operation, or never to
  * simulate a hang. A `failed` operation never calls back, and the process must exit.
  */
-export type Schedule = (operation: Operation, complete: Complete) => void;
-export type Complete = (how?: "failed") => void;
+export type Schedule = (operation: Operation, complete: CompleteOperation) => void;
+export type CompleteOperation = (how?: "failed") => void;
 
 /** A started operation: its completion step, and the file that it changes. */
 interface StartedOperation {
@@ -106,9 +106,9 @@ export class SimDisk implements Disk {
     });
   }
 
-  append(name: string, chunks: readonly Uint8Array[], done: Done): void {
+  append(name: string, chunks: readonly Uint8Array[], done: OnDurable): void {
     const operation = { kind: "append", name, bytes: 0 } as const;
-    const write = (bytes: Uint8Array, next: Done): void => {
+    const write = (bytes: Uint8Array, next: OnDurable): void => {
       const free = this.freeBytes();
       if (bytes.length <= free) {
         return this.start(
@@ -119,8 +119,8 @@ export class SimDisk implements Disk {
       }
       const rest = bytes.subarray(this.writePart(name, bytes, free));
       const again = () => write(rest, next);
-      if (!this.directory.get(RESERVE)) return void this.stuck.push(again);
-      this.directory.change({ kind: "remove", name: RESERVE });
+      if (!this.directory.get(RESERVE_FILE)) return void this.stuck.push(again);
+      this.directory.change({ kind: "remove", name: RESERVE_FILE });
       again();
     };
     this.enqueue(name, (next) => write(concat(chunks), next));
@@ -136,7 +136,7 @@ export class SimDisk implements Disk {
     });
   }
 
-  replaceEnd(name: string, { offset, bytes }: FileEnd, done: Done): void {
+  replaceEnd(name: string, { offset, bytes }: FileEnd, done: OnDurable): void {
     this.run({ kind: "replace", name, bytes: bytes.length }, () => {
       const inode = must(this.directory.get(name), "no such file");
       if (bytes.length > 0) this.change(inode, { kind: "write", offset, bytes });
@@ -173,7 +173,7 @@ export class SimDisk implements Disk {
     return this.stuck.length > 0;
   }
 
-  rename(from: string, to: string, done: Done): void {
+  rename(from: string, to: string, done: OnDurable): void {
     this.run({ kind: "rename", name: from, bytes: 0 }, () => {
       const inode = must(this.directory.get(from), "no such file");
       this.directory.change({ kind: "rename", name: from, to, inode });
@@ -262,7 +262,7 @@ export class SimDisk implements Disk {
   }
 
   /** Returns the start step of an append, which syncs when it completes. */
-  private adding(name: string, bytes: Uint8Array, done: Done): () => StartedOperation {
+  private adding(name: string, bytes: Uint8Array, done: OnDurable): () => StartedOperation {
     return () => {
       const inode = this.directory.get(name) ?? this.create(name);
       if (bytes.length > 0) {
@@ -318,7 +318,7 @@ export class SimDisk implements Disk {
     this.enqueue(operation.name, (next) => this.start(operation, begin, next));
   }
 
-  private start(operation: Operation, begin: () => StartedOperation, next: Done): void {
+  private start(operation: Operation, begin: () => StartedOperation, next: OnDurable): void {
     const { life } = this;
     const { end, inode } = begin();
     this.schedule(operation, (how) => {
@@ -329,7 +329,7 @@ export class SimDisk implements Disk {
     });
   }
 
-  private enqueue(name: string, run: (next: Done) => void): void {
+  private enqueue(name: string, run: (next: OnDurable) => void): void {
     const lane = this.lanes.get(name) ?? { busy: false, waiting: [] };
     this.lanes.set(name, lane);
     const next = () => {

@@ -28,9 +28,9 @@ import {
 } from "../../src/etcd/proto/etcd_pb.ts";
 import { asRpcError } from "../../src/etcd/errors.ts";
 import { Code } from "../../src/grpc/status.ts";
-import { keyOf, prefixEnd } from "../../src/kv/mvcc/key.ts";
+import { keyFromBytes, prefixEnd } from "../../src/kv/mvcc/key.ts";
 import { bytesOfKey } from "../../src/etcd/messages.ts";
-import { bytesOf, byteString } from "../../src/lib/bytes.ts";
+import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
 import { must } from "../../src/lib/assert.ts";
 import type { Call } from "../../src/request/call.ts";
 import { Gate } from "../../src/service/gate.ts";
@@ -110,7 +110,7 @@ class EtcdClient {
   }
 
   async #get(key: string): Promise<RequestResult> {
-    const { header, kvs } = await this.#read({ key: bytesOf(key) });
+    const { header, kvs } = await this.#read({ key: byteStringToBytes(key) });
     return {
       outcome: "ok",
       out: { ...keyStateOf(kvs[0]), storeRevision: Number(header?.revision) },
@@ -128,13 +128,13 @@ class EtcdClient {
 
   async #write(op: KeyOperation["op"], key: string, value = ""): Promise<RequestResult> {
     if (op === "delete") {
-      const request = { key: bytesOf(key) };
+      const request = { key: byteStringToBytes(key) };
       const { header, deleted } = await this.#delete(request);
       const revision = Number(header?.revision);
       const told = { version: 0, revision, storeRevision: revision, deleted: Number(deleted) };
       return { outcome: "ok", out: told };
     }
-    const request = { key: bytesOf(key), value: bytesOf(value), prevKv: true };
+    const request = { key: byteStringToBytes(key), value: byteStringToBytes(value), prevKv: true };
     const { header, prevKv } = await this.#put(request);
     const revision = Number(header?.revision);
     const version = 1 + Number(prevKv?.version ?? 0n);
@@ -206,8 +206,11 @@ function decoded<Of extends DescMessage>(schema: Of, message: MessageInitShape<O
 }
 
 function prefixed(prefix: string) {
-  const end = prefixEnd(keyOf(bytesOf(prefix)));
-  return { key: bytesOf(prefix), rangeEnd: end === null ? Uint8Array.of(0) : bytesOfKey(end) };
+  const end = prefixEnd(keyFromBytes(byteStringToBytes(prefix)));
+  return {
+    key: byteStringToBytes(prefix),
+    rangeEnd: end === null ? Uint8Array.of(0) : bytesOfKey(end),
+  };
 }
 
 const RESULTS = {
@@ -218,11 +221,11 @@ const RESULTS = {
 } as const;
 
 function compareOf({ key, target, relation, to }: Compare): MessageInitShape<typeof CompareSchema> {
-  const of = { key: bytesOf(key), result: RESULTS[relation] };
+  const of = { key: byteStringToBytes(key), result: RESULTS[relation] };
   const number = BigInt(target === "value" ? 0 : to);
   switch (target) {
     case "value":
-      const value = bytesOf(String(to));
+      const value = byteStringToBytes(String(to));
       return { ...of, target: Target.VALUE, targetUnion: { case: "value", value } };
     case "version":
       return { ...of, target: Target.VERSION, targetUnion: { case: target, value: number } };
@@ -236,13 +239,15 @@ function compareOf({ key, target, relation, to }: Compare): MessageInitShape<typ
 function operationOf(step: TxnStep): MessageInitShape<typeof RequestOpSchema> {
   switch (step.op) {
     case "get":
-      return { request: { case: "requestRange", value: { key: bytesOf(step.key) } } };
+      return { request: { case: "requestRange", value: { key: byteStringToBytes(step.key) } } };
     case "put": {
-      const value = { key: bytesOf(step.key), value: bytesOf(step.value) };
+      const value = { key: byteStringToBytes(step.key), value: byteStringToBytes(step.value) };
       return { request: { case: "requestPut", value } };
     }
     case "delete":
-      return { request: { case: "requestDeleteRange", value: { key: bytesOf(step.key) } } };
+      return {
+        request: { case: "requestDeleteRange", value: { key: byteStringToBytes(step.key) } },
+      };
     case "deletePrefix":
       return { request: { case: "requestDeleteRange", value: prefixed(step.prefix) } };
     case "increment":

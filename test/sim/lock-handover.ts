@@ -9,7 +9,7 @@ import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { assert, must } from "../../src/lib/assert.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { type Call, callWithin } from "../../src/request/call.ts";
+import { type Call, callWithTimeout } from "../../src/request/call.ts";
 import type { Locks } from "../../src/service/locks/locks.ts";
 import { Prng } from "../support/prng.ts";
 import { EventQueue } from "./events.ts";
@@ -169,7 +169,7 @@ export class LockHandover {
 
   /** All clocks run at the same rate. */
   #call(): Call {
-    return callWithin(TIMEOUT_MS, { now: () => this.#events.time });
+    return callWithTimeout(TIMEOUT_MS, { now: () => this.#events.time });
   }
 
   async #settle<T>(promise: Promise<T>): Promise<T> {

@@ -2,7 +2,7 @@
  * A simulated network that drops, duplicates, delays and reorders messages. Each direction of a
  * link can be cut, stalled or saturated.
  */
-import type { Transport } from "../../src/node/ports.ts";
+import type { Transport } from "../../src/node/interfaces.ts";
 import type { SnapshotChunk } from "../../src/node/incoming-snapshot.ts";
 import type { ChunkResponse } from "../../src/node/snapshots.ts";
 import type { Message } from "../../src/raft/message.ts";

@@ -1,12 +1,12 @@
 /** Opens the data directory of a simulated machine, as the server does at startup. */
 import { assert } from "../../src/lib/assert.ts";
 import type { KvResult } from "../../src/kv/store.ts";
-import { join, PeerRegistry } from "../../src/node/identity.ts";
+import { markJoined, PeerRegistry } from "../../src/node/identity.ts";
 import {
   openOrRepair,
   recoveringIdentity,
   recoverIdentity,
-  type Repaired,
+  type RepairResult,
   type RepairOptions,
 } from "../../src/node/repair.ts";
 import type { NodeId } from "../../src/raft/types.ts";
@@ -34,7 +34,7 @@ export interface StartingMachine {
 export function openData(
   machine: StartingMachine,
   options: Omit<RepairOptions<KvResult>, "identity" | "newIncarnation">,
-  done: (repaired: Repaired<KvResult>, book: PeerRegistry) => void,
+  done: (repaired: RepairResult<KvResult>, peerRegistry: PeerRegistry) => void,
 ): void {
   const { disk, id, incarnation, epoch: since } = machine;
   const newIncarnation = () => `${id}.${machine.generation}`;
@@ -50,10 +50,10 @@ export function openData(
       if (damage !== null) machine.trace(`${id} is damaged: ${damage}`);
       const mayBeDamaged = machine.hasFlipped || machine.hasLost;
       assert(damage === null || mayBeDamaged, "a whole disk looks damaged");
-      join(disk, identity, () => {
+      markJoined(disk, identity, () => {
         machine.hasRun = true;
-        openPeerRegistry(machine, (book) => {
-          done({ ...repaired, identity: { ...identity, joined: true } }, book);
+        openPeerRegistry(machine, (peerRegistry) => {
+          done({ ...repaired, identity: { ...identity, joined: true } }, peerRegistry);
         });
       });
     });
@@ -62,7 +62,7 @@ export function openData(
 
 function openPeerRegistry(
   { disk, hasFlipped }: StartingMachine,
-  done: (book: PeerRegistry) => void,
+  done: (peerRegistry: PeerRegistry) => void,
 ): void {
   try {
     done(new PeerRegistry(disk));

@@ -3,7 +3,7 @@ import type { RaftNode } from "../../src/node/node.ts";
 import type { PeerRegistry } from "../../src/node/identity.ts";
 import type { KvResult } from "../../src/kv/store.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { admission } from "../../src/cluster/admission.ts";
+import { createPeerAdmission } from "../../src/cluster/admission.ts";
 import type { Sender } from "../../src/transport/identity.ts";
 import type { DiskCopies } from "./disk-copies.ts";
 import type { Receiver, SimNetwork } from "./network.ts";
@@ -11,7 +11,7 @@ import type { Receiver, SimNetwork } from "./network.ts";
 export interface ReceiverDeps {
   readonly id: NodeId;
   readonly node: RaftNode<KvResult>;
-  readonly book: PeerRegistry;
+  readonly peerRegistry: PeerRegistry;
   readonly network: SimNetwork;
   readonly copies: DiskCopies;
   /** Runs `action` now or after a pause, unless the process has exited by then. */
@@ -20,12 +20,12 @@ export interface ReceiverDeps {
   readonly presents: () => Sender;
 }
 
-export function receiverOf(deps: ReceiverDeps): Receiver {
-  const { id, node, book, network, copies, run, presents } = deps;
+export function createReceiver(deps: ReceiverDeps): Receiver {
+  const { id, node, peerRegistry, network, copies, run, presents } = deps;
   const isProven = (sender: Sender) => network.isGenuine(sender);
-  const admitted = admission({
+  const admitted = createPeerAdmission({
     node,
-    book,
+    peerRegistry,
     isProven,
     recordAddress: () => {},
     recordRequest: () => {},
@@ -41,7 +41,7 @@ export function receiverOf(deps: ReceiverDeps): Receiver {
       if (answer === "older") network.deliver(id, from, (receiver) => receiver.refused(sender));
       // A real peer would retry immediately.
       if (answer === "later" && isProven(sender))
-        book.record(sender.from, sender, () => hear(sender, receive));
+        peerRegistry.record(sender.from, sender, () => hear(sender, receive));
     });
   return {
     receive: (message, sender) => hear(sender, () => node.receive([message])),

@@ -1,11 +1,11 @@
 /** Sends one client request to a node's service, and converts the response for the history. */
 import { must } from "../../src/lib/assert.ts";
-import { bytesOf, byteString } from "../../src/lib/bytes.ts";
+import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
 import type { PlainCommand } from "../../src/kv/commands/command.ts";
-import { keyOf, prefixEnd } from "../../src/kv/mvcc/key.ts";
+import { keyFromBytes, prefixEnd } from "../../src/kv/mvcc/key.ts";
 import type { Compare } from "../../src/kv/commands/compare.ts";
 import { NO_LEASE, type Operation, type Txn } from "../../src/kv/commands/operation.ts";
-import { queryOver } from "../../src/kv/mvcc/query.ts";
+import { queryForRange } from "../../src/kv/mvcc/query.ts";
 import type { OperationResult } from "../../src/kv/commands/result.ts";
 import { isReadOnly } from "../../src/kv/commands/txn.ts";
 import type { KeyValue } from "../../src/kv/mvcc/version.ts";
@@ -95,7 +95,7 @@ async function range(
     return { outcome: "ok", out: { items, storeRevision } };
   }
   const start = keyNamed(prefix);
-  const span = queryOver({ key: start, end: prefixEnd(start) });
+  const span = queryForRange({ key: start, end: prefixEnd(start) });
   if (revision !== null) span.revision = revision;
   if (limit === 0) {
     const { found, storeRevision } = await service.reads.count(span, call);
@@ -143,7 +143,7 @@ function commandOf({ op, key, in: input }: Pick<KeyOperation, "key" | "op" | "in
   if (op !== "put") return { type: "delete", ...change };
   const life =
     lease === undefined ? {} : ({ lease: { kind: "ttl", ttlMs: ttlOf(lease) } } as const);
-  return { type: "put", ...change, value: bytesOf(value), ...life };
+  return { type: "put", ...change, value: byteStringToBytes(value), ...life };
 }
 
 async function txn(
@@ -166,7 +166,7 @@ async function txn(
 
 function compareOf({ key, target, relation, to }: TxnOperation["in"]["compare"][number]): Compare {
   const of = { key: keyNamed(key), relation } as const;
-  if (target === "value") return { ...of, target, value: bytesOf(String(to)) };
+  if (target === "value") return { ...of, target, value: byteStringToBytes(String(to)) };
   return { ...of, target, number: Number(to) };
 }
 
@@ -178,7 +178,7 @@ function operationOf(step: TxnStep): Operation {
     }
     case "put": {
       const key = keyNamed(step.key);
-      const value = bytesOf(step.value);
+      const value = byteStringToBytes(step.value);
       return { type: "put", key, value, lease: NO_LEASE, returnPrevious: false };
     }
     case "increment":
@@ -221,5 +221,5 @@ function itemOf({ key, version, modRevision, value }: KeyValue): Item {
 }
 
 function keyNamed(name: string) {
-  return keyOf(bytesOf(name));
+  return keyFromBytes(byteStringToBytes(name));
 }

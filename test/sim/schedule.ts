@@ -57,7 +57,9 @@ export interface TransferRequest {
 }
 
 /** An absolute time, or a delay after the election of the Nth leader. */
-export type When = { readonly at: number } | { readonly leader: number; readonly afterMs: number };
+export type FaultTrigger =
+  | { readonly at: number }
+  | { readonly leader: number; readonly afterMs: number };
 
 /** A fault that targets the leader instead of a fixed node. */
 export type LeaderFault =
@@ -68,7 +70,7 @@ export type LeaderFault =
 
 export type ScheduledFault =
   | { readonly when: { readonly at: number }; readonly trouble: Fault }
-  | { readonly when: Exclude<When, { at: number }>; readonly trouble: LeaderFault };
+  | { readonly when: Exclude<FaultTrigger, { at: number }>; readonly trouble: LeaderFault };
 
 /** Faults are scheduled for at most this many leaders. */
 export const LEADERS_MAX = 200;

@@ -3,12 +3,12 @@
  * exactly once, and the other that a lease never expires early.
  */
 import { assert, must } from "../../src/lib/assert.ts";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import type { Prng } from "../support/prng.ts";
 import type { PlainCommand } from "../../src/kv/commands/command.ts";
-import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
-import type { Done } from "../../src/kv/commands/result.ts";
-import { type Call, callWithin } from "../../src/request/call.ts";
+import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
+import type { SuccessResult } from "../../src/kv/commands/result.ts";
+import { type Call, callWithTimeout } from "../../src/request/call.ts";
 import type { LeaseId } from "../../src/kv/mvcc/version.ts";
 import { ServiceError } from "../../src/request/errors.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
@@ -95,7 +95,7 @@ export class Sessions {
 
   /** Returns false if the lease has already expired. */
   private async putWithLease(id: LeaseId): Promise<boolean> {
-    const put = { type: "put", key: this.leased, value: bytesOf("v") } as const;
+    const put = { type: "put", key: this.leased, value: byteStringToBytes("v") } as const;
     const hangs = { lease: { kind: "lease", id }, conditions: [] } as const;
     try {
       return (await this.write({ ...put, ...hangs, returnPrevious: false })) !== null;
@@ -133,7 +133,7 @@ export class Sessions {
   }
 
   /** Retries on random nodes until the write succeeds. Returns null if the run ends first. */
-  private async write(command: PlainCommand): Promise<Done | null> {
+  private async write(command: PlainCommand): Promise<SuccessResult | null> {
     const idempotencyKey = `request-${++this.requests}`;
     while (!this.isStopped) {
       const result = await this.send((service, call) => {
@@ -163,7 +163,7 @@ export class Sessions {
         const service = services.serviceOf(node);
         if (service === null) return;
         services.hasSettled = true;
-        const call = callWithin(TIMEOUT_MS, services.clockOf(node));
+        const call = callWithTimeout(TIMEOUT_MS, services.clockOf(node));
         request(service, call).then(resolve, (error: Error) => {
           if (!isRetryable(error)) return reject(error);
           if (error.code === "NO_SPACE") this.noteRefused();
@@ -196,5 +196,5 @@ function isRetryable(error: Error): error is ServiceError {
 }
 
 function keyNamed(name: string): Key {
-  return keyOf(bytesOf(`session/${name}`));
+  return keyFromBytes(byteStringToBytes(`session/${name}`));
 }

@@ -7,10 +7,10 @@ import { Prng } from "../support/prng.ts";
 import { KvStore, type KvResult } from "../../src/kv/store.ts";
 import type { RaftNode } from "../../src/node/node.ts";
 import { type NodeIdentity, writeIdentity } from "../../src/node/identity.ts";
-import { canRecover, recoveringIdentity, type Repaired } from "../../src/node/repair.ts";
-import type { Restarted } from "../../src/node/restart.ts";
+import { canRecover, recoveringIdentity, type RepairResult } from "../../src/node/repair.ts";
+import type { RestartedNode } from "../../src/node/restart.ts";
 import type { SnapshotEvent } from "../../src/node/snapshots.ts";
-import type { Transport } from "../../src/node/ports.ts";
+import type { Transport } from "../../src/node/interfaces.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { RaftStatus } from "../../src/raft/status.ts";
 import { configurationOf, isJoint, isVoter, memberOf } from "../../src/raft/membership.ts";
@@ -20,11 +20,11 @@ import { type Scrub, SCRUB_STEP_MS } from "../../src/storage/scrub.ts";
 import type { Wal } from "../../src/storage/wal.ts";
 import type { Sender } from "../../src/transport/identity.ts";
 import { type DiskAge, DiskCopies } from "./disk-copies.ts";
-import { type Complete, SimDisk } from "./disk.ts";
+import { type CompleteOperation, SimDisk } from "./disk.ts";
 import { DiskFaults } from "./disk-faults.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
-import { receiverOf } from "./receiver.ts";
+import { createReceiver } from "./receiver.ts";
 import { SimClock } from "./sim-clock.ts";
 import { openData } from "./open-data.ts";
 import { raftOptions, type SimOptions, TICK_MS } from "./options.ts";
@@ -57,7 +57,7 @@ export interface SimNodeDeps {
 }
 
 /** The components of one running process. */
-export interface SimProcess extends Restarted {
+export interface SimProcess extends RestartedNode {
   readonly node: RaftNode<KvResult>;
   readonly store: KvStore;
   readonly wal: Wal;
@@ -204,7 +204,7 @@ export class SimNode {
         assert(event.type !== "damaged" || this.hasFlipped, "a whole file is taken for damaged");
       },
     };
-    openData(this, options, ({ opened, identity }, book) => {
+    openData(this, options, ({ opened, identity }, peerRegistry) => {
       if (generation !== this.generation) return;
       const { node, raft, wal, scrub, headroom, start, commit } = opened;
       this.identity = identity;
@@ -219,7 +219,10 @@ export class SimNode {
       const { network } = deps;
       const run = (action: () => void) => this.run(generation, action);
       const presents = () => this.presents();
-      network.connect(id, receiverOf({ id, node, book, network, copies, run, presents }));
+      network.connect(
+        id,
+        createReceiver({ id, node, peerRegistry, network, copies, run, presents }),
+      );
       this.sayHello();
       options.runtime.every(HELLO_MS, () => this.sayHello());
       deps.onEvent(this);
@@ -236,7 +239,7 @@ export class SimNode {
     };
   }
 
-  private noteStart({ raft, notes }: Repaired<KvResult>["opened"]): void {
+  private noteStart({ raft, notes }: RepairResult<KvResult>["opened"]): void {
     const { sometimes } = this.deps;
     if (raft.core.snapshot !== null) sometimes?.saw("a node began with a snapshot");
     if (notes.some((note) => note.includes("ended in an incomplete append"))) {
@@ -381,7 +384,7 @@ export class SimNode {
   }
 
   /** As in production, the process exits immediately and sends no more messages. */
-  failDisk(complete: Complete): void {
+  failDisk(complete: CompleteOperation): void {
     this.trace(`${this.id} a disk operation fails`);
     const log = this.life?.raft.core.log;
     if (this.leads && log !== undefined && log.lastIndex > log.durable) {

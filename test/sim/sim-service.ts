@@ -13,7 +13,7 @@ import type { Clock, Millis } from "../../src/lib/clock.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import {
   acceptForward,
-  acceptMembers,
+  acceptMembershipRequest,
   acceptRead,
   type LeaderNode,
 } from "../../src/cluster/leader-rpc.ts";
@@ -193,7 +193,9 @@ export class SimServices {
       readIndex: (peer, mayLease, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptRead(asked, mayLease ? "lease" : "quorum")),
       members: (peer, request, timeoutMs) =>
-        call(peer, timeoutMs, (asked) => acceptMembers(asked, { from: node.id, request })),
+        call(peer, timeoutMs, (asked) =>
+          acceptMembershipRequest(asked, { from: node.id, request }),
+        ),
       catchUp: () => Promise.reject(new Error("no simulated client changes rights")),
       digest: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),

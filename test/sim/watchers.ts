@@ -5,10 +5,10 @@
 import { assert, must } from "../../src/lib/assert.ts";
 import type { Prng } from "../support/prng.ts";
 import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
-import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
-import { isIn, prefixRange } from "../../src/kv/mvcc/query.ts";
+import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
+import { isKeyInRange, prefixRange } from "../../src/kv/mvcc/query.ts";
 import { EVENT_KINDS, type Selection } from "../../src/watch/selection.ts";
-import { changeOf } from "../watch/change-of.ts";
+import { expectedChange } from "../watch/expected-change.ts";
 import { type Change, validateStream, lastEventId } from "../watch/validate.ts";
 import { FakeWatchClient } from "../watch/fixtures.ts";
 import type { EventQueue } from "./events.ts";
@@ -70,7 +70,7 @@ export class Watchers {
       const { client, selection, since, life, node } = stream;
       const isOpen = !stream.isClosed && node.life === life;
       const { kinds, withPrevious } = selection;
-      const selects = (name: string) => isIn(name as Key, selection);
+      const selects = (name: string) => isKeyInRange(name as Key, selection);
       const { messages } = client.reader;
       const told = { since, selects, kinds, withPrevious, messages };
       const completeTo = must(known.get(node), "every node knows something");
@@ -84,7 +84,7 @@ export class Watchers {
     this.compacted = Math.max(this.compacted, store.compactRevision);
     if (store.revision <= this.newest) return;
     for (const version of expandChanges(store.changesFrom(this.newest + 1)))
-      this.history.push(changeOf(version));
+      this.history.push(expectedChange(version));
     this.newest = store.revision;
   }
 
@@ -136,7 +136,7 @@ export class Watchers {
 
 function drawSelection(random: Prng): Selection {
   const name = random.pick(["", "key", "session/", "session/leased"]);
-  const key = keyOf(Buffer.from(name, "latin1"));
+  const key = keyFromBytes(Buffer.from(name, "latin1"));
   return {
     ...(name === "session/leased" ? { key } : prefixRange(key)),
     kinds: new Set(random.chance(70) ? EVENT_KINDS : [random.pick(EVENT_KINDS)]),

@@ -21,7 +21,7 @@ import { type OpenStorage, openStorage } from "../../src/storage/open.ts";
 import { readSnapshotChunks, snapshotName } from "../../src/storage/snapshot-files.ts";
 import { SimDisk } from "../sim/disk.ts";
 import { entries, entry, hardState, meta, positionsOf, position, text, write } from "./fixtures.ts";
-import { nothingSaved } from "../raft/defaults.ts";
+import { emptySavedState } from "../raft/defaults.ts";
 
 const SEGMENT_BYTES_MAX = 512;
 const UNLIMITED = { entries: 1_000, bytes: 1_000_000 };
@@ -116,7 +116,7 @@ describe.each([
 
   describe("initial state", () => {
     test("get_initial_state_without_init", async () => {
-      expect(await reopen()).toEqual(nothingSaved);
+      expect(await reopen()).toEqual(emptySavedState);
       expect(storage.snapshotName).toBe(null);
     });
 

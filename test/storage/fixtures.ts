@@ -12,7 +12,7 @@ import {
   type Position,
   type SnapshotMeta,
 } from "../../src/raft/types.ts";
-import type { Done } from "../../src/storage/disk.ts";
+import type { OnDurable } from "../../src/storage/disk.ts";
 import { type OpenStorage, openStorage } from "../../src/storage/open.ts";
 import { readSnapshotChunks } from "../../src/storage/snapshot-files.ts";
 import { type Schedule, SimDisk } from "../sim/disk.ts";
@@ -55,7 +55,7 @@ export function write(fields: Partial<Omit<Write, "number">>): Write {
 
 /** Holds simulated disk operations until the test completes them. */
 export class DiskScheduler {
-  readonly waiting: { readonly what: string; readonly complete: Done }[] = [];
+  readonly waiting: { readonly what: string; readonly complete: OnDurable }[] = [];
   /** Every operation that began, as `append wal-….log`. */
   readonly began: string[] = [];
 

@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { type Done, RESERVE } from "../../src/storage/disk.ts";
+import { type OnDurable, RESERVE_FILE } from "../../src/storage/disk.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import { eventually } from "../support/eventually.ts";
 import { temporaryDirectory } from "../support/cluster.ts";
@@ -11,7 +11,7 @@ import { canMount, SmallDisk } from "../support/small-disk.ts";
 const KIB = 1024;
 const RESERVE_BYTES = 64 * KIB;
 const bytes = (length: number) => new Uint8Array(length).fill(7);
-const durable = (run: (done: Done) => void) => new Promise<void>((resolve) => run(resolve));
+const durable = (run: (done: OnDurable) => void) => new Promise<void>((resolve) => run(resolve));
 
 describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
   let folder: string;
@@ -28,7 +28,7 @@ describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
     });
     await durable((done) => disk.append("reserve.tmp", [bytes(RESERVE_BYTES)], done));
     // The rename closes the file. Removing an open file would not free its space.
-    await durable((done) => disk.rename("reserve.tmp", RESERVE, done));
+    await durable((done) => disk.rename("reserve.tmp", RESERVE_FILE, done));
     small.fill();
   });
   afterEach(async () => {
@@ -40,7 +40,7 @@ describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
 
   test("one append frees the reserve file, and the next waits for free space", async () => {
     await durable((done) => disk.append("log", [bytes(40 * KIB)], done));
-    expect(disk.list()).not.toContain(RESERVE);
+    expect(disk.list()).not.toContain(RESERVE_FILE);
     let isDone = false;
     disk.append("log", [bytes(200 * KIB)], () => {
       isDone = true;
@@ -58,6 +58,6 @@ describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
       disk.tryAppend("snapshot", [bytes(40 * KIB)], resolve);
     });
     expect(isWritten).toBe(false);
-    expect(disk.list()).toContain(RESERVE);
+    expect(disk.list()).toContain(RESERVE_FILE);
   });
 });

@@ -1,7 +1,7 @@
 /** Detection of low disk space, and how a node frees space (docs/DESIGN-NOTES.md#full-disks). */
 import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test } from "vitest";
-import { RESERVE } from "../../src/storage/disk.ts";
+import { RESERVE_FILE } from "../../src/storage/disk.ts";
 import { Headroom } from "../../src/storage/headroom.ts";
 import type { SimDisk } from "../sim/disk.ts";
 import { entries, meta, openRig, type Rig, saveNow, text, writeNow } from "./fixtures.ts";
@@ -42,25 +42,25 @@ function occupy(disk: SimDisk, bytes: number): void {
 
 test("the reserve file is created at the first check, and again after it was used", () => {
   check();
-  expect(rig.disk.read(RESERVE).length).toBe(RESERVE_BYTES);
+  expect(rig.disk.read(RESERVE_FILE).length).toBe(RESERVE_BYTES);
   leaveFree(100);
   writeNow(rig, { entries: entries(1, 1, 1) });
-  expect(rig.disk.list()).not.toContain(RESERVE);
+  expect(rig.disk.list()).not.toContain(RESERVE_FILE);
   check();
   expect(headroom.isLow).toBe(true);
-  expect(rig.disk.list()).not.toContain(RESERVE);
+  expect(rig.disk.list()).not.toContain(RESERVE_FILE);
   leaveFree(CAPACITY / 2);
   check();
   expect(headroom.isLow).toBe(false);
   check();
-  expect(rig.disk.list()).toContain(RESERVE);
+  expect(rig.disk.list()).toContain(RESERVE_FILE);
 });
 
 test("the reserve file resists compression and block deduplication", () => {
   const [bytes, blockBytes] = [3 * 1024 * 1024, 4096];
   rig.disk.resize(32 * bytes);
   check();
-  const reserve = Buffer.from(rig.disk.read(RESERVE));
+  const reserve = Buffer.from(rig.disk.read(RESERVE_FILE));
   const blocks = Array.from({ length: bytes / blockBytes }, (_, at) =>
     reserve.toString("hex", at * blockBytes, (at + 1) * blockBytes),
   );
@@ -74,9 +74,9 @@ test("the reserve shrinks when the quota is lowered", () => {
   rig.disk.resize(smaller);
   headroom.shrinkReserve(check);
   rig.scheduler.settle();
-  expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
+  expect(rig.disk.read(RESERVE_FILE).length).toBe(smaller / 32);
   headroom.shrinkReserve(check);
-  expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
+  expect(rig.disk.read(RESERVE_FILE).length).toBe(smaller / 32);
 });
 
 test("a write to a full disk without a reserve resumes once space is freed", () => {

@@ -19,7 +19,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { Done } from "../../src/storage/disk.ts";
+import type { OnDurable } from "../../src/storage/disk.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import { lockDirectory } from "../../src/storage/node-lock.ts";
 import { openStorage } from "../../src/storage/open.ts";
@@ -39,7 +39,7 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 const hasFlock = spawnSync("flock", ["--version"]).status === 0;
 const failed = (_error: Error, what: string) => expect.fail(what);
 const open = () => openNodeDisk({ path, fail: failed });
-const durable = (run: (done: Done) => void) => new Promise<void>((resolve) => run(resolve));
+const durable = (run: (done: OnDurable) => void) => new Promise<void>((resolve) => run(resolve));
 
 describe("files", () => {
   let disk: NodeDisk;

@@ -57,7 +57,7 @@ export class NodeProcess {
    * modules, so the node then runs from source instead of from the bundle.
    */
   constructor(args: readonly string[], imports: readonly string[] = [], program = PROGRAM) {
-    const before = ["dev/local-cluster/with-parent.ts", ...imports];
+    const before = ["dev/local-cluster/exit-with-parent.ts", ...imports];
     const file = imports.length > 0 ? SOURCE : program;
     const flags = before.flatMap((file) => ["--import", join(ROOT, file)]);
     const child = spawn(process.execPath, [...flags, file, ...args], {

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { autoTlsFiles } from "../../src/tls/auto-tls.ts";
-import { periodOf, selfSign } from "../../src/tls/certs/authority.ts";
+import { validityPeriod, selfSign } from "../../src/tls/certs/authority.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 test.each(["cert", "key"])(
@@ -45,7 +45,7 @@ describe("with etcd's file names", () => {
     [-0.5, false],
   ])("a certificate for another host with %d days left is kept: %s", async (days, isKept) => {
     const { open, folder, cert } = setUp();
-    const old = await selfSign({ name: "old", hosts: ["old"] }, periodOf(days));
+    const old = await selfSign({ name: "old", hosts: ["old"] }, validityPeriod(days));
     mkdirSync(folder, { recursive: true });
     writeFileSync(cert, old.certificate);
     writeFileSync(join(folder, "key.pem"), old.key);

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { type ConnectionOptions, connect } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { commonNameOf, isValidForAnyHost, tlsConnectionOf } from "../../src/lib/node-tls.ts";
-import { handshaker, type TlsOptions } from "../../src/net/tls.ts";
+import { createTlsAcceptor, type TlsOptions } from "../../src/net/tls.ts";
 import { openSecurity } from "../../src/tls/security.ts";
 import { configWith } from "../config/configuration.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
@@ -80,7 +80,7 @@ async function securityWith(given: Record<string, string | Buffer>) {
 
 /** Starts a server that replies with the client's user name or the refusal. Returns its port. */
 async function serve(tls: TlsOptions): Promise<number> {
-  const start = handshaker(tls, ["http/1.1"], (socket) => {
+  const start = createTlsAcceptor(tls, ["http/1.1"], (socket) => {
     const verdict = tlsConnectionOf(socket)?.refusal?.text ?? commonNameOf(socket) ?? "anonymous";
     socket.on("error", () => {}).end(verdict);
   });

@@ -15,7 +15,7 @@ export function entryAt(index: number, term: number, data: Uint8Array): Entry {
 }
 
 /** Adds a valid checksum to `payload`, so that only the decoder can reject it. */
-export function resealed(payload: Uint8Array): Uint8Array {
+export function withValidChecksum(payload: Uint8Array): Uint8Array {
   const body = new Uint8Array(6 + payload.length);
   body.set([0x92, 0xce]);
   new DataView(body.buffer).setUint32(2, crc32c(payload));

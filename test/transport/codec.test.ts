@@ -7,14 +7,14 @@ import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { ClusterTime, Index, Term } from "../../src/raft/types.ts";
 import { decodeMessages, encodeMessages, messageBytes } from "../../src/transport/codec.ts";
-import { type Packable, seal } from "../../src/transport/msgpack.ts";
+import { type Packable, encodeWithChecksum } from "../../src/transport/msgpack.ts";
 import { MESSAGES_BODY_BYTES_MAX, MESSAGES_COUNT_MAX } from "../../src/transport/protocol.ts";
-import { appendOf, byType, entryAt, message, n1, n2, resealed } from "./arbitrary.ts";
+import { appendOf, byType, entryAt, message, n1, n2, withValidChecksum } from "./arbitrary.ts";
 
 const envelope = { from: n1, to: n2 };
 const decode = (body: Uint8Array) => decodeMessages(body, envelope);
 /** A body with one tuple and a valid checksum. */
-const tuple = (...fields: readonly Packable[]) => seal([fields]);
+const tuple = (...fields: readonly Packable[]) => encodeWithChecksum([fields]);
 
 const APPEND = 4;
 const COMMIT = 9;
@@ -96,9 +96,12 @@ describe("the decoder rejects", () => {
     ["a repeated entry", append(3, 7, [entry, entry])],
     ["an entry of an older term than the one before it", append(3, 8, [entry])],
     ["an entry of a later term than its leader", tuple(APPEND, 6, 3, 6, 0, [entry])],
-    ["too many messages", seal(Array.from({ length: MESSAGES_COUNT_MAX + 1 }, () => [10, 1]))],
-    ["a message that is not a tuple", seal([7])],
-    ["a body that is not a list", seal(7)],
+    [
+      "too many messages",
+      encodeWithChecksum(Array.from({ length: MESSAGES_COUNT_MAX + 1 }, () => [10, 1])),
+    ],
+    ["a message that is not a tuple", encodeWithChecksum([7])],
+    ["a body that is not a list", encodeWithChecksum(7)],
     ["an empty body", new Uint8Array()],
     ["a body of another format", new TextEncoder().encode('{"type":"commit"}')],
     ["a body that is too large", new Uint8Array(MESSAGES_BODY_BYTES_MAX + 1)],
@@ -111,9 +114,9 @@ describe("the decoder rejects", () => {
     ["a message that overlaps the next", [0x92, 0x94, COMMIT, 7, 3, 0x93, COMMIT, 7, 3]],
     ["a message that ends before its last field", [0x92, 0x92, COMMIT, 7, 3, 0x93, COMMIT, 7, 3]],
   ])("%s, despite a valid checksum", (_what, payload) => {
-    expect(() => decode(resealed(Uint8Array.from(payload)))).toThrow(MalformedError);
+    expect(() => decode(withValidChecksum(Uint8Array.from(payload)))).toThrow(MalformedError);
     const sound = [0x92, 0x93, COMMIT, 7, 3, 0x93, COMMIT, 7, 3];
-    expect(decode(resealed(Uint8Array.from(sound)))).toHaveLength(2);
+    expect(decode(withValidChecksum(Uint8Array.from(sound)))).toHaveLength(2);
   });
 
   test("one flipped bit anywhere", () => {

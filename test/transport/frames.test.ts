@@ -3,7 +3,7 @@ import { PassThrough } from "node:stream";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
-import { type Frame, FrameReader, idAfter, writeFrame } from "../../src/transport/frames.ts";
+import { type Frame, FrameReader, nextFrameId, writeFrame } from "../../src/transport/frames.ts";
 import { MESSAGES_BODY_BYTES_MAX } from "../../src/transport/protocol.ts";
 
 const frames = fc.array(
@@ -45,5 +45,5 @@ test("an oversized frame is rejected from its header alone", () => {
 });
 
 test("ids skip 0, which means that no response is expected", () => {
-  expect([idAfter(0), idAfter(1), idAfter(0xffff_ffff)]).toEqual([1, 2, 1]);
+  expect([nextFrameId(0), nextFrameId(1), nextFrameId(0xffff_ffff)]).toEqual([1, 2, 1]);
 });

@@ -1,7 +1,7 @@
 /** Raft messages to real servers: ordering, batching, limits and failures. */
 import { once } from "node:events";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { Transport } from "../../src/node/ports.ts";
+import type { Transport } from "../../src/node/interfaces.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { Index, NodeId, Term } from "../../src/raft/types.ts";
 import { transportLimits } from "../../src/transport/http-transport.ts";

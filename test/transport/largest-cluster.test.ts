@@ -1,7 +1,7 @@
 /** Every message that lists the members can be decoded for the largest allowed cluster. */
 import { expect, test } from "vitest";
 import { PEER_URL_CHARS_MAX } from "../../src/lib/node-url.ts";
-import { foundingConfiguration, MEMBERS_MAX } from "../../src/raft/membership.ts";
+import { initialConfiguration, MEMBERS_MAX } from "../../src/raft/membership.ts";
 import { truncatedProfile } from "../../src/raft/profile.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
 import { snapshotBytes, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
@@ -25,7 +25,7 @@ const members = Array.from({ length: MEMBERS_MAX }, (_, at) => ({
 
 test("a snapshot and a join reply can hold the largest configuration", () => {
   const urls = new Map(members.map(({ id, peerUrl }) => [id, peerUrl]));
-  const configuration = { ...foundingConfiguration(urls), members };
+  const configuration = { ...initialConfiguration(urls), members };
   const meta = { index: asIndex(1), term: asTerm(1), time: 0 as ClusterTime, configuration };
   const scanner = new SnapshotScanner();
   for (const bytes of snapshotBytes(meta, [].values())) scanner.push(bytes);

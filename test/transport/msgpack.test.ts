@@ -7,7 +7,7 @@ import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import * as wire from "../../src/transport/wire.ts";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";
-import { n1, n2, resealed } from "./arbitrary.ts";
+import { n1, n2, withValidChecksum } from "./arbitrary.ts";
 import { CALL_EXAMPLES } from "./call-examples.ts";
 
 const reader = (...bytes: readonly number[]) => new MsgpackReader(Uint8Array.from(bytes));
@@ -25,7 +25,7 @@ describe("reader", () => {
     const value = { numbers, texts, blobs, flags: [true, false, null] };
     const items = [wire.uint, wire.text, wire.copiedBytes, wire.nullable(wire.bool)];
     const shape = Object.keys(value).map((name, at) => [name, wire.list(items[at], 10)]);
-    const { encode, decode } = wire.sealed(wire.tuple(wire.fields(Object.fromEntries(shape))));
+    const { encode, decode } = wire.checksummed(wire.tuple(wire.fields(Object.fromEntries(shape))));
     expect(decode(encode(value))).toEqual(value);
   });
 
@@ -79,8 +79,8 @@ describe("every decoder rejects", () => {
   test.each(hostile)("%s", (_what, payload) => {
     const listed = Buffer.concat([Uint8Array.of(0x91), payload]);
     for (const decode of decoders) {
-      expect(() => decode(resealed(payload))).toThrow(MalformedError);
-      expect(() => decode(resealed(listed))).toThrow(MalformedError);
+      expect(() => decode(withValidChecksum(payload))).toThrow(MalformedError);
+      expect(() => decode(withValidChecksum(listed))).toThrow(MalformedError);
       expect(() => decode(payload)).toThrow(MalformedError);
     }
     expect(Object.keys(Object.prototype)).toEqual([]);
@@ -139,7 +139,7 @@ describe("fuzzing", () => {
       const decode = random.pick(decoders);
       const payload = random.chance(20) ? randomBody() : mutate(random.pick(samples).subarray(6));
       // Usually add a valid checksum, which would otherwise reject nearly all of them.
-      const body = random.chance(90) ? resealed(payload) : payload;
+      const body = random.chance(90) ? withValidChecksum(payload) : payload;
       if (accepted(decode, body)) taken += 1;
       else refused += 1;
     }

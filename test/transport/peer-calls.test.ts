@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { MEMBERS_MAX } from "../../src/raft/membership.ts";
-import { type Packable, seal } from "../../src/transport/msgpack.ts";
+import { type Packable, encodeWithChecksum } from "../../src/transport/msgpack.ts";
 import { ALL_CALLS, PEER_CALLS } from "../../src/transport/peer-calls.ts";
 import { FORWARD_COUNT_MAX } from "../../src/transport/protocol.ts";
 import golden from "../golden/peer-calls.json" with { type: "json" };
@@ -48,7 +48,7 @@ describe("invalid bodies", () => {
     ({ decode }) =>
     (...fields: readonly Packable[]) =>
     () =>
-      decode(seal(fields));
+      decode(encodeWithChecksum(fields));
   const [memberRequest, memberReply] = [members.request, members.reply].map(read);
   const [digestRequest, digestReply] = [digest.request, digest.reply].map(read);
   const [proposed, indexed, chunk] = [forward.request, readIndex.reply, snapshot.request].map(read);

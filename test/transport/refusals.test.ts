@@ -71,7 +71,7 @@ describe("the server, before it reads the body", () => {
     const server = await lab.server({
       admission: {
         admit: ({ from, incarnation }) => {
-          if (from !== n1) return "stranger";
+          if (from !== n1) return "non-member";
           if (incarnation === "n1-gone") return "removed";
           if (incarnation === "n1-copy") return "older";
           if (incarnation === "n1-beside") return "in use";
@@ -158,7 +158,7 @@ describe("the transport", () => {
   });
 
   test("does not consider a rejection resolved after a successful hello call", async () => {
-    const server = await lab.server({ admission: { admit: () => "stranger" } });
+    const server = await lab.server({ admission: { admit: () => "non-member" } });
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
     for (let i = 0; i < 3; i++) {

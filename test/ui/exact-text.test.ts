@@ -1,10 +1,16 @@
 /** The console shows and edits values without changing them. */
 import { expect, test } from "vitest";
-import { editable, indented, jsonTree, visible, withEdit } from "../../src/ui/exact-text.js";
+import {
+  normalizeLineEndings,
+  indentJson,
+  jsonTree,
+  revealInvisible,
+  applyEdit,
+} from "../../src/ui/exact-text.js";
 
 test("JSON keeps its digits, escapes, order and repeated names", () => {
   const json = '{"b":1234567890123456789,"1":[1.0,{}],"b":"\\u00e4\\",]"}';
-  expect(indented(jsonTree(json)).replace(/\s/g, "")).toBe(json);
+  expect(indentJson(jsonTree(json)).replace(/\s/g, "")).toBe(json);
   expect([jsonTree("{"), jsonTree("7"), jsonTree("[".repeat(500) + "]".repeat(500))]).toEqual([
     undefined,
     undefined,
@@ -19,10 +25,10 @@ test.each([
   ["a\r\n\r\nb", "a\nb", "a\r\nb"],
   ["a\rb", "a\n\nb", "a\r\n\nb"],
 ])("%j edited to %j is saved as %j", (original, edited, saved) => {
-  expect(withEdit(original, edited)).toBe(saved);
-  expect(editable(saved)).toBe(edited);
+  expect(applyEdit(original, edited)).toBe(saved);
+  expect(normalizeLineEndings(saved)).toBe(edited);
 });
 
 test("control characters are visible", () => {
-  expect(visible("a\r\n\t\u001b\u202e")).toBe("a␍\n\t␛\\u202e");
+  expect(revealInvisible("a\r\n\t\u001b\u202e")).toBe("a␍\n\t␛\\u202e");
 });

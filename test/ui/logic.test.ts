@@ -3,13 +3,13 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { keyFromPath } from "../../src/http/request.ts";
-import { txnBody, txnFrom } from "../../src/http/routes/txn-body.ts";
+import { txnBody, txnFromBody } from "../../src/http/routes/txn-body.ts";
 import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
-import { bytesOfText, escaped, hexDump, labelOf, unescaped } from "../../src/ui/bytes.js";
-import { curlOf } from "../../src/ui/curl.js";
+import { bytesOfText, escapeBytes, hexDump, keyLabel, unescapeBytes } from "../../src/ui/bytes.js";
+import { curlCommand } from "../../src/ui/curl.js";
 import * as drafts from "../../src/ui/draft.js";
 import { kubernetesObject } from "../../src/ui/kubernetes.js";
-import { keysHash, routeOf } from "../../src/ui/routes.js";
+import { keysHash, parseRoute } from "../../src/ui/routes.js";
 import * as transactions from "../../src/ui/transactions.js";
 import { POD } from "./pod.ts";
 
@@ -26,14 +26,14 @@ describe("URLs", () => {
     fc.assert(
       fc.property(anyBytes, (key) => {
         const { hash } = new URL(`http://n1/ui${keysHash({ key, revision: 7 })}`);
-        expect(routeOf(hash)).toMatchObject({ tab: "keys", key, prefix: null, revision: 7 });
+        expect(parseRoute(hash)).toMatchObject({ tab: "keys", key, prefix: null, revision: 7 });
       }),
     );
   });
 
   test("ignore invalid parts", () => {
-    expect(routeOf("#/nowhere").tab).toBe("cluster");
-    expect(routeOf("#/keys?revision=-1&lease=../x&prefix=%zz")).toMatchObject({
+    expect(parseRoute("#/nowhere").tab).toBe("cluster");
+    expect(parseRoute("#/keys?revision=-1&lease=../x&prefix=%zz")).toMatchObject({
       revision: null,
       lease: null,
       prefix: "%zz",
@@ -42,19 +42,19 @@ describe("URLs", () => {
 
   test.each(["x/../victim", "victim/", "victim//", "a b?c#d%2F"])("curl reads %s", (key) => {
     const route = { key, prefix: null, revision: null };
-    const [, url] = curlOf({ route, user: null, origin: "http://n1" }).split("'");
+    const [, url] = curlCommand({ route, user: null, origin: "http://n1" }).split("'");
     expect(keyFromPath(new URL(url).pathname, "/v1/kv/")).toBe(key);
   });
 });
 
 describe("bytes", () => {
   test("survive escaping", () => {
-    fc.assert(fc.property(anyBytes, (bytes) => unescaped(escaped(bytes)) === bytes));
+    fc.assert(fc.property(anyBytes, (bytes) => unescapeBytes(escapeBytes(bytes)) === bytes));
   });
 
   test("are shown as text only if every character is visible", () => {
     const names = [bytesOfText("ü/x"), "a\xff", "a\nb", bytesOfText("\u202e")];
-    expect(names.map(labelOf)).toEqual(["ü/x", "a\\xff", "a\\x0ab", "\\xe2\\x80\\xae"]);
+    expect(names.map(keyLabel)).toEqual(["ü/x", "a\\xff", "a\\x0ab", "\\xe2\\x80\\xae"]);
     expect(hexDump("A\0", 16)).toEqual([`000010  ${"41 00".padEnd(47)}  A.`]);
   });
 });
@@ -64,10 +64,13 @@ describe("a draft", () => {
     fc.assert(
       fc.property(anyBytes, (value) => {
         const draft = draftOf(value);
-        const hex = { ...draft, ...drafts.inFormat(draft, "hex") };
-        const back = { ...hex, ...drafts.inFormat(hex, "text") };
+        const hex = { ...draft, ...drafts.convertFormat(draft, "hex") };
+        const back = { ...hex, ...drafts.convertFormat(hex, "text") };
         for (const each of [draft, hex, back]) {
-          expect([drafts.changeOf(each).value, drafts.isModified(each)]).toEqual([value, false]);
+          expect([drafts.draftToChange(each).value, drafts.isModified(each)]).toEqual([
+            value,
+            false,
+          ]);
         }
       }),
     );
@@ -75,9 +78,9 @@ describe("a draft", () => {
 
   test("restores its mixed line endings on undo", () => {
     const draft = draftOf("a\r\nb\nc");
-    const cut = { ...draft, text: drafts.textAfter(draft, "") };
+    const cut = { ...draft, text: drafts.textAfterEdit(draft, "") };
     expect(drafts.isModified(cut)).toBe(true);
-    expect(drafts.textAfter(cut, "a\nb\nc")).toBe("a\r\nb\nc");
+    expect(drafts.textAfterEdit(cut, "a\nb\nc")).toBe("a\r\nb\nc");
   });
 
   test("reports invalid JSON, hex and TTLs", () => {
@@ -120,9 +123,9 @@ describe("a restore", () => {
 
   test("guards every changed key in a transaction that the server accepts", async () => {
     const [olds, currents] = [stream({ a: 1, b: 2, "\xff": 3 }), stream({ a: 1, b: 7, c: 8 })];
-    const differences = await Array.fromAsync(transactions.differing(olds, currents));
+    const differences = await Array.fromAsync(transactions.diffKeys(olds, currents));
     const body = JSON.parse(JSON.stringify(transactions.restoreTxn(differences)));
-    expect(txnFrom(txnBody.parse(body))).toMatchObject({
+    expect(txnFromBody(txnBody.parse(body))).toMatchObject({
       compares: [
         { key: "b", target: "modRevision", relation: "=", number: 7 },
         { key: "c", target: "modRevision", relation: "=", number: 8 },

@@ -1,11 +1,11 @@
 /** Fixtures for watch tests: a hub whose store records every change, fake clients and a clock. */
 import type { Millis } from "../../src/lib/clock.ts";
 import { Prng } from "../support/prng.ts";
-import { bytesOf } from "../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
 import { keyAfter } from "../../src/kv/mvcc/key.ts";
 import type { Operation } from "../../src/kv/commands/operation.ts";
-import { isIn, prefixRange } from "../../src/kv/mvcc/query.ts";
+import { isKeyInRange, prefixRange } from "../../src/kv/mvcc/query.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { encodeBookmark, encodeEvents, encodeFailure } from "../../src/http/routes/sse.ts";
@@ -89,7 +89,7 @@ export class FakeWatchClient implements WatchSink {
   }
 
   keepAlive(): boolean {
-    return this.#take(bytesOf(":\n\n"));
+    return this.#take(byteStringToBytes(":\n\n"));
   }
 
   fail(failure: WatchFailure): void {
@@ -171,7 +171,7 @@ export class WatchFixture {
     const success = changes.map(({ name, value }): Operation => {
       const about = { key: key(name), returnPrevious: false };
       if (value === null) return { type: "delete", end: keyAfter(about.key), ...about };
-      return { type: "put", value: bytesOf(value), lease: { kind: "none" }, ...about };
+      return { type: "put", value: byteStringToBytes(value), lease: { kind: "none" }, ...about };
     });
     this.#run({ type: "txn", compares: [], success, failure: [] }, changes);
   }
@@ -245,7 +245,7 @@ export class WatchFixture {
   /** Validates a client's stream, which must be complete up to `completeTo` if that is given. */
   problems({ client, selection, since }: OpenedWatch, completeTo?: number): readonly string[] {
     const { kinds, withPrevious } = selection;
-    const selects = (name: string) => isIn(key(name), selection);
+    const selects = (name: string) => isKeyInRange(key(name), selection);
     const { messages } = client.reader;
     const stream = { since, selects, kinds, withPrevious, messages };
     const about = completeTo === undefined ? stream : { ...stream, completeTo };

@@ -8,15 +8,15 @@ import { ReadOnlyNodeDisk } from "../../storage/node-disk.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import { findForeignData } from "./foreign-data.ts";
 import {
-  hasGuard,
+  hasEtcdGuardFile,
   isDirectory,
-  isRetiring,
+  isRetirementInProgress,
   type MemberPaths,
-  namesIn,
+  listDirectory,
 } from "./member-directory.ts";
-import { migrationIn } from "./migration.ts";
-import { nodeFilesAmong } from "./file-names.ts";
-import { oldConversionIn, ORIGIN_FILE } from "./old-conversion.ts";
+import { readMigrationState } from "./migration.ts";
+import { classifyNodeFiles } from "./file-names.ts";
+import { readLegacyConversion, ORIGIN_FILE } from "./legacy-conversion.ts";
 import type { DirectoryContents } from "./startup-decision.ts";
 import { isSwapUnfinished } from "../swap/status.ts";
 
@@ -27,10 +27,12 @@ export async function describeDirectory(
   paths: MemberPaths,
   options: { readonly convertsEtcdData: boolean; readonly signal: AbortSignal },
 ): Promise<DirectoryContents> {
-  const names = namesIn(paths.dataDir);
-  const migration = migrationIn(paths);
-  const top = migration ?? nodeFilesAmong(names);
-  const member = isDirectory(paths.quorate) ? nodeFilesAmong(namesIn(paths.quorate)) : null;
+  const names = listDirectory(paths.dataDir);
+  const migration = readMigrationState(paths);
+  const top = migration ?? classifyNodeFiles(names);
+  const member = isDirectory(paths.quorate)
+    ? classifyNodeFiles(listDirectory(paths.quorate))
+    : null;
   // `quorate serve` treats any other `member/` as foreign data, which may be unreadable.
   const readsEtcd = options.convertsEtcdData || member !== null || names.includes(ORIGIN_FILE);
   const etcd = readsEtcd ? etcdDataIn(paths) : "none";
@@ -39,17 +41,17 @@ export async function describeDirectory(
   return {
     top,
     member,
-    layout: layoutIn(paths),
+    layout: readLayoutVersion(paths),
     etcd,
     oldConversion:
-      migration === null ? await oldConversionIn(paths, { ...options, hasEtcdData }) : null,
+      migration === null ? await readLegacyConversion(paths, { ...options, hasEtcdData }) : null,
     isSwapping: member !== null && isSwapUnfinished(new ReadOnlyNodeDisk(paths.quorate)),
     foreignFile: isNew ? findForeignData(paths.dataDir, readsEtcd ? ["member"] : []) : null,
   };
 }
 
 /** The layout version, or null if etcd has not been retired. Throws StorageError on damage. */
-export function layoutIn({ layoutFile }: MemberPaths): number | null {
+export function readLayoutVersion({ layoutFile }: MemberPaths): number | null {
   if (!existsSync(layoutFile)) return null;
   const text = readFileSync(layoutFile, "utf8");
   try {
@@ -60,10 +62,10 @@ export function layoutIn({ layoutFile }: MemberPaths): number | null {
 }
 
 function etcdDataIn(paths: MemberPaths): DirectoryContents["etcd"] {
-  if (isRetiring(paths)) return "retiring";
-  if (hasGuard(paths)) return "retired";
-  const hasLog = namesIn(paths.etcd.wal).some((name) => name.endsWith(".wal"));
-  if (!namesIn(paths.snap).includes("db")) return hasLog ? "log-only" : "none";
+  if (isRetirementInProgress(paths)) return "retiring";
+  if (hasEtcdGuardFile(paths)) return "retired";
+  const hasLog = listDirectory(paths.etcd.wal).some((name) => name.endsWith(".wal"));
+  if (!listDirectory(paths.snap).includes("db")) return hasLog ? "log-only" : "none";
   return hasLog || !isBlank(paths.etcd.database) ? "data" : "none";
 }
 

@@ -6,7 +6,7 @@ import { IDENTITY_FILE } from "../../node/identity.ts";
 import type { Log } from "../../process/log.ts";
 import { makePrivate, describeFsError } from "../../storage/node-files.ts";
 import { StorageError } from "../../storage/storage-error.ts";
-import { describeDirectory, layoutIn } from "./contents.ts";
+import { describeDirectory, readLayoutVersion } from "./contents.ts";
 import { type DurableFiles, durableFiles } from "./durable-files.ts";
 import { shouldJoin } from "../join.ts";
 import {
@@ -15,10 +15,15 @@ import {
   memberPathsOf,
   retireEtcdData,
 } from "./member-directory.ts";
-import { migrate, migrationIn, setAside, SUPERSEDED } from "./migration.ts";
-import { withDisk } from "../offline-disk.ts";
+import {
+  migrateLayout,
+  readMigrationState,
+  moveSupersededFiles,
+  SUPERSEDED_DIRECTORY,
+} from "./migration.ts";
+import { withLockedDisk } from "../offline-disk.ts";
 import { foreignFileMessage, refusalMessage } from "./refusals.ts";
-import { decideStartup, LAYOUT_VERSION, type Repair } from "./startup-decision.ts";
+import { decideStartup, LAYOUT_VERSION, type DirectoryRepair } from "./startup-decision.ts";
 
 export interface DataDirectory {
   /** The directory of the node's files. */
@@ -82,27 +87,27 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
 }
 
 async function runRepair(
-  repair: Repair,
+  repair: DirectoryRepair,
   paths: MemberPaths,
   { log, files = durableFiles }: PrepareOptions,
 ): Promise<void> {
   const { dataDir, member, quorate } = paths;
-  const inMember = (work: () => void) => withDisk(quorate, async () => work());
+  const inMember = (work: () => void) => withLockedDisk(quorate, async () => work());
   // Lock the data directory itself, in case a node is running on files at its top level.
-  await withDisk(dataDir, async () => {
+  await withLockedDisk(dataDir, async () => {
     switch (repair) {
       case "retire-etcd":
         return inMember(() => retireEtcdData(paths, { files }));
       case "unblock-etcd":
         return files.remove(paths.walBlocker);
       case "migrate":
-        await inMember(() => migrate(paths, files));
+        await inMember(() => migrateLayout(paths, files));
         return log.info(`moved this node's files to ${quorate}; etcd cannot start on ${dataDir}`);
       case "set-aside":
-        if (!setAside(paths, files)) return;
+        if (!moveSupersededFiles(paths, files)) return;
         return log.warn(
           `${member} supersedes the node's files beside it. They were moved to ` +
-            `${join(member, SUPERSEDED)}, which you can delete`,
+            `${join(member, SUPERSEDED_DIRECTORY)}, which you can delete`,
         );
     }
   });
@@ -114,10 +119,10 @@ async function runRepair(
  */
 export function nodeDirectoryOf(dataDir: string): string {
   const paths = memberPathsOf(dataDir);
-  if (migrationIn(paths) !== null) {
+  if (readMigrationState(paths) !== null) {
     throw new StorageError(`the migration of ${dataDir} was interrupted: start the node once`);
   }
-  const layout = layoutIn(paths);
+  const layout = readLayoutVersion(paths);
   const hasIdentity = (directory: string) => existsSync(join(directory, IDENTITY_FILE));
   if (hasIdentity(dataDir)) {
     if (layout === null || !hasIdentity(paths.quorate)) return dataDir;

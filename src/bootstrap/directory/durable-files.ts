@@ -15,7 +15,7 @@ import { dirname } from "node:path";
 export interface DurableFiles {
   /** Does nothing if the directory exists. Its parent must exist. */
   mkdir(path: string): void;
-  /** Not atomic: see `replace`. */
+  /** Not atomic: see `replaceAtomically`. */
   write(path: string, content: string | Uint8Array): void;
   copy(from: string, to: string): void;
   rename(from: string, to: string): void;
@@ -59,7 +59,11 @@ function sync(...paths: readonly string[]): void {
 }
 
 /** Creates or replaces a file atomically. */
-export function replace(files: DurableFiles, path: string, content: string | Uint8Array): void {
+export function replaceAtomically(
+  files: DurableFiles,
+  path: string,
+  content: string | Uint8Array,
+): void {
   files.write(`${path}.tmp`, content);
   files.rename(`${path}.tmp`, path);
 }

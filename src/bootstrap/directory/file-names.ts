@@ -1,6 +1,6 @@
 /** Recognizes a node's own files in its data directory. */
 import { IDENTITY_FILE, PEERS_FILE, QUARANTINE_FILE } from "../../node/identity.ts";
-import { RESERVE } from "../../storage/disk.ts";
+import { RESERVE_FILE } from "../../storage/disk.ts";
 import { segmentSequence } from "../../storage/segment.ts";
 import { snapshotPosition } from "../../storage/snapshot-files.ts";
 import type { NodeFiles } from "./startup-decision.ts";
@@ -14,7 +14,7 @@ const FIXED_NAMES: ReadonlySet<string> = new Set([
   IDENTITY_FILE,
   PEERS_FILE,
   QUARANTINE_FILE,
-  RESERVE,
+  RESERVE_FILE,
   JOIN_FILE,
   INSECURE_FILE,
 ]);
@@ -25,7 +25,7 @@ export function isNodeFile(name: string): boolean {
   return FIXED_NAMES.has(base) || isLogOrSnapshot(base) || name.startsWith("incoming-");
 }
 
-export function nodeFilesAmong(names: readonly string[]): NodeFiles {
+export function classifyNodeFiles(names: readonly string[]): NodeFiles {
   if (names.includes(IDENTITY_FILE)) return "complete";
   if (names.some((name) => isLogOrSnapshot(name.replace(/\.damaged$/, "")))) return "no-identity";
   return names.includes(JOIN_FILE) ? "joining" : "none";

@@ -22,7 +22,7 @@ import { dirname, join, resolve } from "node:path";
 import { type EtcdPaths, etcdPathsOf } from "../../etcd-data/data-dir.ts";
 import { isLockedByAnother } from "../../storage/node-lock.ts";
 import { StorageError } from "../../storage/storage-error.ts";
-import { type DurableFiles, durableFiles, replace, unusedPath } from "./durable-files.ts";
+import { type DurableFiles, durableFiles, replaceAtomically, unusedPath } from "./durable-files.ts";
 import { LAYOUT_VERSION } from "./startup-decision.ts";
 
 const LAYOUT_FILE = "layout.json";
@@ -102,26 +102,27 @@ export interface RetireOptions {
 export function retireEtcdData(paths: MemberPaths, options: RetireOptions = {}): void {
   const { files = durableFiles, verify } = options;
   if (isDirectory(paths.snap)) {
-    if (!isRetiring(paths)) blockEtcd(paths, files, verify);
+    if (!isRetirementInProgress(paths)) blockEtcd(paths, files, verify);
     retireDatabase(paths, files);
   }
   files.mkdir(paths.member);
-  if (!existsSync(paths.snap)) replace(files, paths.snap, GUARD_TEXT);
+  if (!existsSync(paths.snap)) replaceAtomically(files, paths.snap, GUARD_TEXT);
   retireLog(paths, files);
   files.mkdir(paths.quorate);
   if (!existsSync(paths.layoutFile)) {
-    replace(files, paths.layoutFile, `${JSON.stringify({ version: LAYOUT_VERSION })}\n`);
+    replaceAtomically(files, paths.layoutFile, `${JSON.stringify({ version: LAYOUT_VERSION })}\n`);
   }
   files.remove(paths.walBlocker);
-  if (isMovable(paths.etcd) && namesIn(paths.etcd.wal).length === 0) files.remove(paths.etcd.wal);
+  if (isMovable(paths.etcd) && listDirectory(paths.etcd.wal).length === 0)
+    files.remove(paths.etcd.wal);
 }
 
 /** Whether `retireEtcdData` has passed the point of no return, and has not finished. */
-export function isRetiring(paths: MemberPaths): boolean {
+export function isRetirementInProgress(paths: MemberPaths): boolean {
   return existsSync(paths.walBlocker);
 }
 
-export function hasGuard({ snap }: MemberPaths): boolean {
+export function hasEtcdGuardFile({ snap }: MemberPaths): boolean {
   return existsSync(snap) && !isDirectory(snap);
 }
 
@@ -163,7 +164,7 @@ function retireDatabase(paths: MemberPaths, files: DurableFiles): void {
 }
 
 function retireLog(paths: MemberPaths, files: DurableFiles): void {
-  const names = namesIn(paths.etcd.wal).filter((name) => /\.(wal|tmp|broken)$/.test(name));
+  const names = listDirectory(paths.etcd.wal).filter((name) => /\.(wal|tmp|broken)$/.test(name));
   for (const name of names.filter((each) => each !== WAL_BLOCKER)) {
     if (!existsSync(paths.retired.wal)) {
       files.mkdir(dirname(paths.retired.wal));
@@ -199,6 +200,6 @@ export function isDirectory(path: string): boolean {
 }
 
 /** The sorted entries of a directory, or none if it does not exist. */
-export function namesIn(path: string): string[] {
+export function listDirectory(path: string): string[] {
   return isDirectory(path) ? readdirSync(path).toSorted() : [];
 }

@@ -6,14 +6,14 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { bytesOf } from "../../lib/bytes.ts";
+import { byteStringToBytes } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { IDENTITY_FILE } from "../../node/identity.ts";
 import { ReadOnlyNodeDisk } from "../../storage/node-disk.ts";
-import { type DurableFiles, replace } from "./durable-files.ts";
-import { hasGuard, type MemberPaths, retireEtcdData } from "./member-directory.ts";
+import { type DurableFiles, replaceAtomically } from "./durable-files.ts";
+import { hasEtcdGuardFile, type MemberPaths, retireEtcdData } from "./member-directory.ts";
 import { isNodeFile } from "./file-names.ts";
-import { ORIGIN_FILE } from "./old-conversion.ts";
+import { ORIGIN_FILE } from "./legacy-conversion.ts";
 import { LAYOUT_VERSION } from "./startup-decision.ts";
 
 /**
@@ -21,26 +21,26 @@ import { LAYOUT_VERSION } from "./startup-decision.ts";
  */
 const STAGED_IDENTITY = `${IDENTITY_FILE}.migrating`;
 /** The directory in `member/` for files that are no longer used. */
-export const SUPERSEDED = "superseded";
+export const SUPERSEDED_DIRECTORY = "superseded";
 
 /**
  * The tombstone has a valid checksum, or earlier versions would treat it as damage and repair it.
  */
 const TOMBSTONE = JSON.stringify({
   layout: LAYOUT_VERSION,
-  checksum: crc32c(bytesOf(JSON.stringify({ layout: LAYOUT_VERSION }))),
+  checksum: crc32c(byteStringToBytes(JSON.stringify({ layout: LAYOUT_VERSION }))),
 });
 
 /** The state of an interrupted migration, or null if there is none. */
-export function migrationIn(paths: MemberPaths): "migrating" | "abandoned" | null {
+export function readMigrationState(paths: MemberPaths): "migrating" | "abandoned" | null {
   if (!hasTombstone(paths)) return null;
   return existsSync(join(paths.quorate, STAGED_IDENTITY)) ? "migrating" : "abandoned";
 }
 
 /** Requires the locks of both directories. It is idempotent. */
-export function migrate(paths: MemberPaths, files: DurableFiles): void {
+export function migrateLayout(paths: MemberPaths, files: DurableFiles): void {
   // Remove any leftovers of an unfinished conversion.
-  if (!existsSync(paths.layoutFile) && !hasGuard(paths)) {
+  if (!existsSync(paths.layoutFile) && !hasEtcdGuardFile(paths)) {
     for (const name of new ReadOnlyNodeDisk(paths.quorate).list())
       files.remove(join(paths.quorate, name));
   }
@@ -52,8 +52,8 @@ export function migrate(paths: MemberPaths, files: DurableFiles): void {
 }
 
 /** Requires the lock of the data directory. It is idempotent. Returns whether it moved a file. */
-export function setAside(paths: MemberPaths, files: DurableFiles): boolean {
-  const directory = join(paths.member, SUPERSEDED);
+export function moveSupersededFiles(paths: MemberPaths, files: DurableFiles): boolean {
+  const directory = join(paths.member, SUPERSEDED_DIRECTORY);
   const hasFiles = !hasTombstone(paths) || movableFiles(paths).length > 0;
   if (hasFiles) {
     files.mkdir(paths.member);
@@ -72,7 +72,7 @@ function moveNodeFiles(
   const identity = join(paths.dataDir, IDENTITY_FILE);
   if (existsSync(identity) && !hasTombstone(paths)) {
     files.copy(identity, to.identity);
-    replace(files, identity, TOMBSTONE);
+    replaceAtomically(files, identity, TOMBSTONE);
   }
   for (const name of movableFiles(paths)) {
     move(join(paths.dataDir, name), join(to.directory, name), files);

@@ -2,13 +2,13 @@
 import { printable } from "../../lib/text.ts";
 import type { MemberPaths } from "./member-directory.ts";
 import { JOIN_FILE } from "./file-names.ts";
-import type { DirectoryContents, Refusal } from "./startup-decision.ts";
+import type { DirectoryContents, StartupRefusal } from "./startup-decision.ts";
 
 /** Limits the name of a foreign file in a message. */
 const PATH_CHARS_MAX = 200;
 
 export function refusalMessage(
-  refusal: Refusal,
+  refusal: StartupRefusal,
   paths: MemberPaths,
   { member: inMember = null, foreignFile }: Partial<DirectoryContents> = {},
 ): string {
@@ -19,7 +19,7 @@ export function refusalMessage(
     `, and each may have writes that the other lacks. To keep Quorate's data, move ${etcdFiles} ` +
     `away. To convert etcd's data, move ${quorateFiles} away. Do the same on all members`;
   const chooseAtTop = choose(member, "the files beside that folder");
-  const messages: Record<Refusal, string> = {
+  const messages: Record<StartupRefusal, string> = {
     "newer-layout": `${member} was written by a newer version of Quorate`,
     "two-nodes":
       `${dataDir} has the files of one node, and ${quorate} has those of another: move either ` +

@@ -33,12 +33,12 @@ export interface DirectoryContents {
   /** `member/quorate` has the record of a swap from etcd that has not finished. */
   readonly isSwapping: boolean;
   /** How etcd's data relates to a conversion by version 0.2.0, or null if there was none. */
-  readonly oldConversion: OldConversion | null;
+  readonly oldConversion: LegacyConversion | null;
   /** The relative path of a file that belongs to another program, if any. */
   readonly foreignFile: string | null;
 }
 
-export type OldConversion =
+export type LegacyConversion =
   /** The node has not served a client, so etcd's data is still the current data. */
   | "unfinished"
   /** etcd's data is unchanged since the conversion, or has been deleted. */
@@ -54,10 +54,10 @@ export interface StartupSettings {
 }
 
 /** Which directory holds the node's files: the data directory itself, or `member/quorate`. */
-export type Location = "top" | "member";
+export type NodeFilesLocation = "top" | "member";
 
 /** A step that changes the directory. The decision is then made again. */
-export type Repair =
+export type DirectoryRepair =
   /** Finishes the retirement of etcd, or writes a guard that is missing. */
   | "retire-etcd"
   /** Removes what an interrupted retirement left in `--wal-dir` before `member/` was replaced. */
@@ -67,7 +67,7 @@ export type Repair =
   /** Moves the top-level files aside, because `member/` supersedes them. */
   | "set-aside";
 
-export type Refusal =
+export type StartupRefusal =
   | "newer-layout"
   | "two-nodes"
   | "etcd-beside-top"
@@ -79,19 +79,22 @@ export type Refusal =
   | "was-joining"
   | "foreign-file";
 
-export type Decision =
-  | { readonly action: "create" | "open" | "join"; readonly location: Location }
+export type StartupDecision =
+  | { readonly action: "create" | "open" | "join"; readonly location: NodeFilesLocation }
   | { readonly action: "convert" }
-  | { readonly action: "repair"; readonly repair: Repair }
-  | { readonly action: "refuse"; readonly refusal: Refusal };
+  | { readonly action: "repair"; readonly repair: DirectoryRepair }
+  | { readonly action: "refuse"; readonly refusal: StartupRefusal };
 
 /** The layout of `member/` that this version writes. */
 export const LAYOUT_VERSION = 2;
 
-const repair = (step: Repair): Decision => ({ action: "repair", repair: step });
-const refuse = (refusal: Refusal): Decision => ({ action: "refuse", refusal });
+const repair = (step: DirectoryRepair): StartupDecision => ({ action: "repair", repair: step });
+const refuse = (refusal: StartupRefusal): StartupDecision => ({ action: "refuse", refusal });
 
-export function decideStartup(contents: DirectoryContents, settings: StartupSettings): Decision {
+export function decideStartup(
+  contents: DirectoryContents,
+  settings: StartupSettings,
+): StartupDecision {
   const { top, member, layout, etcd, oldConversion } = contents;
   // `quorate serve` keeps the layout of a directory that `quorate etcd` has used.
   const usesMember =
@@ -113,7 +116,7 @@ function decideAtTop(
   files: NodeFiles,
   { foreignFile }: DirectoryContents,
   settings: StartupSettings,
-): Decision {
+): StartupDecision {
   // Refuse to start empty next to another program's data: the node would look ready but have no
   // keys.
   if (files !== "complete" && foreignFile !== null) return refuse("foreign-file");
@@ -121,7 +124,7 @@ function decideAtTop(
 }
 
 /** The files at the top come from version 0.2.0, `quorate serve` or `quorate restore`. */
-function decideMigration(contents: DirectoryContents): Decision {
+function decideMigration(contents: DirectoryContents): StartupDecision {
   const { top, member, layout, etcd, oldConversion } = contents;
   // Ignore files in `member/` from an unfinished conversion, or from the partial move of a node
   // without an identity.
@@ -135,7 +138,7 @@ function decideMigration(contents: DirectoryContents): Decision {
   return refuse("etcd-beside-top");
 }
 
-function decideInMember(contents: DirectoryContents, settings: StartupSettings): Decision {
+function decideInMember(contents: DirectoryContents, settings: StartupSettings): StartupDecision {
   const { layout, etcd } = contents;
   const files = contents.member ?? "none";
   if (etcd === "data")
@@ -149,7 +152,11 @@ function decideInMember(contents: DirectoryContents, settings: StartupSettings):
   return repair("retire-etcd");
 }
 
-function decideStart(files: NodeFiles, location: Location, { joins }: StartupSettings): Decision {
+function decideStart(
+  files: NodeFiles,
+  location: NodeFilesLocation,
+  { joins }: StartupSettings,
+): StartupDecision {
   if (files === "complete") return { action: "open", location };
   if (files === "no-identity") return refuse("no-identity");
   if (joins) return { action: "join", location };

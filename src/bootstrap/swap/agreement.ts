@@ -3,19 +3,19 @@
  * that respond. docs/DESIGN-NOTES.md#converting-etcds-data has the safety argument.
  */
 import { majority } from "../../raft/quorum.ts";
-import type { LogPosition, Plan, Report, SwapMember, SwapStatus } from "./status.ts";
+import type { LogPosition, SwapPlan, MemberReport, SwapMember, SwapStatus } from "./status.ts";
 
-export type Step =
+export type SwapStep =
   /** This member has the most up-to-date log, and builds the initial state. */
   | { readonly type: "build"; readonly term: number }
   /** Send the state that this member has built to the members that lack it. */
-  | { readonly type: "send"; readonly plan: Plan; readonly members: readonly string[] }
-  | { readonly type: "receive"; readonly plan: Plan }
+  | { readonly type: "send"; readonly plan: SwapPlan; readonly members: readonly string[] }
+  | { readonly type: "receive"; readonly plan: SwapPlan }
   /** Retire etcd's files. This is the point of no return. */
   | { readonly type: "retire" }
   | { readonly type: "start" }
   /** The cluster has started without this member, which will receive the data through Raft. */
-  | { readonly type: "follow"; readonly plan: Plan }
+  | { readonly type: "follow"; readonly plan: SwapPlan }
   /** Wait for the listed members. */
   | { readonly type: "wait"; readonly why: WaitReason; readonly members: readonly string[] }
   | { readonly type: "refuse"; readonly why: RefusalReason; readonly member: string };
@@ -43,7 +43,7 @@ function participantsOf(members: readonly SwapMember[]): string[] {
 }
 
 /** `peers`: the current statuses of other members of the same etcd cluster. */
-export function nextStep(own: SwapStatus, peers: readonly SwapStatus[]): Step {
+export function nextSwapStep(own: SwapStatus, peers: readonly SwapStatus[]): SwapStep {
   const running = peers.filter(({ stage }) => stage === "running");
   const established = running[0]?.plan ?? null;
   if (established !== null) return stepInRunningCluster(own, established, running.map(idOf));
@@ -70,7 +70,11 @@ export function nextStep(own: SwapStatus, peers: readonly SwapStatus[]): Step {
   return { type: "build", term: Math.max(...candidates.map(({ term }) => term)) };
 }
 
-function stepInRunningCluster(own: SwapStatus, plan: Plan, running: readonly string[]): Step {
+function stepInRunningCluster(
+  own: SwapStatus,
+  plan: SwapPlan,
+  running: readonly string[],
+): SwapStep {
   const id = idOf(own);
   if (hasPlan(own, plan)) return { type: own.stage === "prepared" ? "retire" : "start" };
   if (participantsOf(plan.members).includes(id)) {
@@ -80,10 +84,10 @@ function stepInRunningCluster(own: SwapStatus, plan: Plan, running: readonly str
   return isMember ? { type: "follow", plan } : { type: "refuse", why: "removed", member: id };
 }
 
-function stepInPlan(own: SwapStatus, plan: Plan, all: readonly SwapStatus[]): Step {
+function stepInPlan(own: SwapStatus, plan: SwapPlan, all: readonly SwapStatus[]): SwapStep {
   const participants = participantsOf(plan.members);
   const absent = absentOf(participants, all);
-  const waitFor = (busy: readonly string[]): Step =>
+  const waitFor = (busy: readonly string[]): SwapStep =>
     absent.length > 0
       ? { type: "wait", why: "absent", members: absent }
       : { type: "wait", why: "busy", members: busy };
@@ -104,7 +108,7 @@ function stepInPlan(own: SwapStatus, plan: Plan, all: readonly SwapStatus[]): St
   return waitFor(to.length > 0 ? to : absentOf(participants, retired));
 }
 
-function refusalIn(own: SwapStatus, involved: readonly SwapStatus[]): Step | null {
+function refusalIn(own: SwapStatus, involved: readonly SwapStatus[]): SwapStep | null {
   for (const each of involved) {
     const member = idOf(each);
     if (contradicts(own.report, each.report) || contradicts(each.report, own.report)) {
@@ -118,22 +122,22 @@ function refusalIn(own: SwapStatus, involved: readonly SwapStatus[]): Step | nul
 }
 
 /** Whether the two databases differ in a way that the same Raft log cannot explain. */
-function contradicts(a: Report, b: Report): boolean {
+function contradicts(a: MemberReport, b: MemberReport): boolean {
   if (a.revision === b.revision) return a.keysHash !== b.keysHash;
   return a.revision > b.revision && a.applied <= b.applied;
 }
 
 /** Whether the plan's source member has abandoned it, so that nobody would send its state. */
-function isWithdrawn(plan: Plan, all: readonly SwapStatus[]): boolean {
+function isWithdrawn(plan: SwapPlan, all: readonly SwapStatus[]): boolean {
   return all.some((each) => idOf(each) === plan.source && !hasPlan(each, plan));
 }
 
-function isCandidate({ members, memberId }: Report): boolean {
+function isCandidate({ members, memberId }: MemberReport): boolean {
   return participantsOf(members).includes(memberId);
 }
 
 /** Orders members as sources: by log position, then by the least log left to replay. */
-function byPreference(a: Report, b: Report): number {
+function byPreference(a: MemberReport, b: MemberReport): number {
   return (
     comparePositions(b.last, a.last) ||
     Number(b.isComplete) - Number(a.isComplete) ||
@@ -142,7 +146,7 @@ function byPreference(a: Report, b: Report): number {
   );
 }
 
-function hasPlan(status: SwapStatus, { cluster }: Plan): boolean {
+function hasPlan(status: SwapStatus, { cluster }: SwapPlan): boolean {
   return status.plan?.cluster === cluster;
 }
 

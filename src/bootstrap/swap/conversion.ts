@@ -5,19 +5,19 @@
 import type { Config } from "../../config/config.ts";
 import { collectGarbage } from "../../process/v8-flags.ts";
 import type { Disk } from "../../storage/disk.ts";
-import { earlierConversionIn } from "./earlier-conversion.ts";
+import { findUnservedConversion } from "./unserved-conversion.ts";
 import { comparePositions } from "./agreement.ts";
 import { explainEtcdError, openEtcdSource } from "./etcd-source.ts";
 import { Swap, type SwapOptions } from "./swap.ts";
 import {
   checkEtcdIsStopped,
-  hasGuard,
+  hasEtcdGuardFile,
   type MemberPaths,
   memberPathsOf,
   retireEtcdData,
 } from "../directory/member-directory.ts";
-import { withDisk } from "../offline-disk.ts";
-import { readStatus, type Report, type SwapStatus } from "./status.ts";
+import { withLockedDisk } from "../offline-disk.ts";
+import { readStatus, type MemberReport, type SwapStatus } from "./status.ts";
 
 export interface ConversionOptions extends SwapOptions {
   readonly config: SwapOptions["config"] & Pick<Config, "dataDir" | "walDir" | "forcesNewCluster">;
@@ -31,7 +31,7 @@ export async function convertEtcdData(options: ConversionOptions): Promise<void>
   const paths = memberPathsOf(options.config.dataDir, options.config.walDir);
   try {
     checkEtcdIsStopped(paths);
-    await withDisk(paths.quorate, (disk) => convert(disk, paths, options));
+    await withLockedDisk(paths.quorate, (disk) => convert(disk, paths, options));
   } catch (error) {
     throw explainEtcdError(error, paths);
   }
@@ -40,7 +40,7 @@ export async function convertEtcdData(options: ConversionOptions): Promise<void>
 }
 
 async function convert(disk: Disk, paths: MemberPaths, options: ConversionOptions): Promise<void> {
-  const isRetired = hasGuard(paths);
+  const isRetired = hasEtcdGuardFile(paths);
   const saved = readStatus(disk);
   // Another process may have finished the conversion before this one got the lock.
   if (isRetired && (saved === null || saved.stage === "running")) return;
@@ -53,7 +53,7 @@ async function convert(disk: Disk, paths: MemberPaths, options: ConversionOption
       member: paths.member,
       source,
       status: resumedStatus(saved, source.report, isRetired),
-      earlier: saved === null ? await earlierConversionIn(paths, source) : null,
+      earlier: saved === null ? await findUnservedConversion(paths, source) : null,
       retire: () => retireEtcdData(paths, { verify: () => source.checkUnchanged() }),
     };
     await new Swap(data, options).run();
@@ -63,7 +63,11 @@ async function convert(disk: Disk, paths: MemberPaths, options: ConversionOption
 }
 
 /** The status to resume from. A saved plan is discarded if etcd has since changed its log. */
-function resumedStatus(saved: SwapStatus | null, report: Report, isRetired: boolean): SwapStatus {
+function resumedStatus(
+  saved: SwapStatus | null,
+  report: MemberReport,
+  isRetired: boolean,
+): SwapStatus {
   const fresh = { report, stage: "waiting", plan: null } as const;
   if (saved === null || saved.plan === null) return fresh;
   // The operator has restored etcd's files.

@@ -4,7 +4,7 @@ import {
   type EtcdCluster,
   type EtcdPaths,
   readCluster,
-  stampOf,
+  databaseFingerprint,
 } from "../../etcd-data/data-dir.ts";
 import { EtcdDatabase } from "../../etcd-data/database.ts";
 import { inSlices, type OpenFile, openFile } from "../../etcd-data/files.ts";
@@ -15,8 +15,8 @@ import type { Log } from "../../process/log.ts";
 import { describeFsError } from "../../storage/node-files.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import { checkMemory } from "./etcd-check.ts";
-import { foundingConfiguration } from "./etcd-founder.ts";
-import { type Report, swapMembersOf } from "./status.ts";
+import { configurationFromEtcd } from "./converted-membership.ts";
+import { type MemberReport, swapMembersOf } from "./status.ts";
 
 export interface SourceOptions {
   readonly config: { readonly forcesNewCluster: boolean };
@@ -27,7 +27,7 @@ export interface SourceOptions {
 export interface EtcdSource {
   readonly database: EtcdDatabase;
   readonly cluster: EtcdCluster;
-  readonly report: Report;
+  readonly report: MemberReport;
   /** Returns a function that logs the progress of long work, and throws once the signal fires. */
   progressOf(what: string): (bytes: number) => void;
   /** Throws StorageError if etcd has run on the files since they were read. */
@@ -42,7 +42,7 @@ export async function openEtcdSource(
   paths: EtcdPaths,
   options: SourceOptions,
 ): Promise<EtcdSource> {
-  const stamp = stampOf(paths);
+  const stamp = databaseFingerprint(paths);
   const file = openFile(paths.database);
   const progressOf = (what: string) => progressLogger(what, file, options);
   const run = <Result>(what: string, steps: Steps<Result>) => inSlices(steps, progressOf(what));
@@ -68,7 +68,7 @@ export async function openEtcdSource(
       keysHash,
     };
     const checkUnchanged = () => {
-      if (stampOf(paths) === stamp) return;
+      if (databaseFingerprint(paths) === stamp) return;
       throw new StorageError(`etcd was started on ${paths.member} during the conversion: stop it`);
     };
     return { database, cluster, report, progressOf, checkUnchanged, close: () => file.close() };
@@ -85,7 +85,7 @@ function membersOf({ memberId, members, removed }: EtcdCluster, isAlone: boolean
   }
   const wanted = isAlone ? own.map((member) => ({ ...member, isLearner: false })) : members;
   // Report unsupported members now, before the operator stops the other etcd members.
-  foundingConfiguration(wanted);
+  configurationFromEtcd(wanted);
   return wanted;
 }
 

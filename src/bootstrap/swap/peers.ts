@@ -11,13 +11,19 @@ import type { HttpTransport } from "../../transport/http-transport.ts";
 import type { PeerHandlers } from "../../transport/peer-calls.ts";
 import { PeerCallError } from "../../transport/peer-link.ts";
 import { createJoiningServer, type PeerServer } from "../../transport/peer-server.ts";
-import { earlyTransport } from "../early-transport.ts";
+import { createBootstrapTransport } from "../bootstrap-transport.ts";
 import { comparePositions } from "./agreement.ts";
-import { foundingConfiguration } from "./etcd-founder.ts";
-import { listen, withTls } from "../listen.ts";
+import { configurationFromEtcd } from "./converted-membership.ts";
+import { listen, attachTlsOptions } from "../listen.ts";
 import { newIncarnation } from "../local-identity.ts";
 import { STATE_FILE } from "./state.ts";
-import { decodeStatus, etcdMembersOf, type Plan, type Report, type SwapStatus } from "./status.ts";
+import {
+  decodeStatus,
+  etcdMembersOf,
+  type SwapPlan,
+  type MemberReport,
+  type SwapStatus,
+} from "./status.ts";
 
 export interface SwapNetwork {
   readonly config: Pick<
@@ -33,8 +39,8 @@ export interface SwapNetwork {
 
 interface Local {
   readonly disk: Disk;
-  readonly report: Report;
-  /** The identity from a conversion by version 0.2.0, if any: see earlier-conversion.ts. */
+  readonly report: MemberReport;
+  /** The identity from a conversion by version 0.2.0, if any: see unserved-conversion.ts. */
   readonly earlier: NodeIdentity | null;
   readonly handlers: Pick<PeerHandlers, "swap" | "snapshot">;
 }
@@ -52,7 +58,7 @@ export class SwapPeers {
   readonly #server: PeerServer;
   readonly #transport: HttpTransport;
   /** The most recent membership that this member has seen. */
-  #view: Pick<Report, "last" | "members">;
+  #view: Pick<MemberReport, "last" | "members">;
   /** By member id. */
   #nodes = new Map<string, { readonly id: NodeId; readonly peerUrl: string }>();
   #urls = new Map<NodeId, string>();
@@ -72,7 +78,7 @@ export class SwapPeers {
       { electionMs: network.config.electionMs, requests: network.requests },
       handlers,
     );
-    this.#transport = earlyTransport(self, network, {
+    this.#transport = createBootstrapTransport(self, network, {
       readAt: (_name, range, done) => disk.readAt(STATE_FILE, range, done),
       onRefused: (_peer, code, text) => {
         if (code === "CERTIFICATE_REFUSED" || code === "TLS_REQUIRED") network.log.warn(text);
@@ -87,7 +93,7 @@ export class SwapPeers {
   async listen(): Promise<void> {
     const { config, security, releasePeerPort } = this.#network;
     await releasePeerPort();
-    const addresses = withTls(config.peerListen, security.peerPort);
+    const addresses = attachTlsOptions(config.peerListen, security.peerPort);
     await listen(this.#server.listener, addresses, "--peer-listen");
   }
 
@@ -124,7 +130,7 @@ export class SwapPeers {
   }
 
   /** Starts to send the state, unless that is in progress. A failed transfer resumes. */
-  send(memberId: string, { cluster, file }: Plan): void {
+  send(memberId: string, { cluster, file }: SwapPlan): void {
     const peer = this.#nodes.get(memberId)?.id;
     if (peer === undefined || this.#sending.has(memberId)) return;
     this.#sending.add(memberId);
@@ -151,7 +157,7 @@ export class SwapPeers {
   #route(): void {
     const { name, initialCluster } = this.#network.config;
     const { memberId } = this.#local.report;
-    const { members } = foundingConfiguration(etcdMembersOf(this.#view.members));
+    const { members } = configurationFromEtcd(etcdMembersOf(this.#view.members));
     this.#nodes = new Map(members.map((member) => [member.profile?.memberId ?? "", member]));
     const listed = [...(initialCluster ?? [])].filter(
       ([id, url]) => id !== name && members.every(({ peerUrl }) => peerUrl !== url),

@@ -4,7 +4,7 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import { ETCD_POSITION } from "../../backup/backup-content.ts";
-import { clusterIdEmbedding } from "../../cluster/node-member-ids.ts";
+import { clusterIdFromEtcdId } from "../../cluster/node-member-ids.ts";
 import { SEGMENT_BYTES_MAX } from "../../config/sizing.ts";
 import { replay } from "../../etcd/replay/replay.ts";
 import { asTerm, type ClusterTime, type SnapshotMeta } from "../../raft/types.ts";
@@ -13,12 +13,12 @@ import { type OpenStorage, openStorage } from "../../storage/open.ts";
 import { SLICE_BYTES, snapshotName } from "../../storage/snapshot-files.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import type { ChunkReply } from "../../transport/call-schemas.ts";
-import { foundingConfiguration } from "./etcd-founder.ts";
+import { configurationFromEtcd } from "./converted-membership.ts";
 import type { EtcdSource } from "./etcd-source.ts";
-import { saveFirstSnapshot } from "../first-state.ts";
+import { saveInitialSnapshot } from "../initial-state.ts";
 import { isNodeFile } from "../directory/file-names.ts";
-import { durable } from "../offline-disk.ts";
-import { etcdMembersOf, type Plan } from "./status.ts";
+import { waitUntilDurable } from "../offline-disk.ts";
+import { etcdMembersOf, type SwapPlan } from "./status.ts";
 
 export const STATE_FILE = snapshotName(ETCD_POSITION);
 /** The storage layer deletes leftover files with these names when it opens. */
@@ -34,7 +34,7 @@ export interface StateDirectory {
 export async function clearState(disk: Disk): Promise<void> {
   for (const name of disk.list().filter(isNodeFile)) {
     // Rename first, because unlike `remove`, `rename` reports when the change is durable.
-    await durable((done) => disk.rename(name, DISCARDED_FILE, done));
+    await waitUntilDurable((done) => disk.rename(name, DISCARDED_FILE, done));
   }
   disk.remove(DISCARDED_FILE);
 }
@@ -44,7 +44,7 @@ export async function buildState(
   { disk, path }: StateDirectory,
   source: EtcdSource,
   term: number,
-): Promise<Plan> {
+): Promise<SwapPlan> {
   const { database, cluster, report } = source;
   const digest = Buffer.from(report.keysHash, "hex");
   const onProgress = source.progressOf("loading");
@@ -53,7 +53,7 @@ export async function buildState(
   const draft = { last, members, term, time: database.time };
   const storage = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
   const meta = metaOf(draft);
-  await saveFirstSnapshot(storage, path, {
+  await saveInitialSnapshot(storage, path, {
     meta,
     chunks,
     onProgress: source.progressOf("writing"),
@@ -61,13 +61,13 @@ export async function buildState(
   await beginLog(storage, meta, term);
   return {
     ...draft,
-    cluster: clusterIdEmbedding(cluster.clusterId, randomBytes(16).toString("hex")),
+    cluster: clusterIdFromEtcdId(cluster.clusterId, randomBytes(16).toString("hex")),
     source: report.memberId,
     file: await describe(disk),
   };
 }
 
-async function describe(disk: Disk): Promise<Plan["file"]> {
+async function describe(disk: Disk): Promise<SwapPlan["file"]> {
   const hash = createHash("sha256");
   const bytes = disk.size(STATE_FILE);
   for (let offset = 0; offset < bytes; offset += SLICE_BYTES) {
@@ -79,7 +79,7 @@ async function describe(disk: Disk): Promise<Plan["file"]> {
 
 /** Receives the file of one plan into a directory without a state. */
 export class StateReceiver {
-  readonly plan: Plan;
+  readonly plan: SwapPlan;
   readonly #directory: StateDirectory;
   readonly #storage: OpenStorage;
   readonly #hash = createHash("sha256");
@@ -87,7 +87,7 @@ export class StateReceiver {
   /** Resolves once the accepted chunks are written, to false if the disk is full. */
   #written = Promise.resolve(true);
 
-  constructor(directory: StateDirectory, plan: Plan) {
+  constructor(directory: StateDirectory, plan: SwapPlan) {
     this.plan = plan;
     this.#directory = directory;
     this.#storage = openStorage(directory.disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
@@ -123,19 +123,21 @@ export class StateReceiver {
     if (this.#hash.digest("hex") !== file.sha256) return "damaged";
     const meta = metaOf(this.plan);
     const { snapshots } = this.#storage;
-    await durable((done) => snapshots.adopt(INCOMING_FILE, { meta, ...file }, () => done()));
+    await waitUntilDurable((done) =>
+      snapshots.adopt(INCOMING_FILE, { meta, ...file }, () => done()),
+    );
     await beginLog(this.#storage, meta, term);
     return "installed";
   }
 }
 
-function metaOf({ members, time }: Pick<Plan, "members" | "time">): SnapshotMeta {
-  const configuration = foundingConfiguration(etcdMembersOf(members));
+function metaOf({ members, time }: Pick<SwapPlan, "members" | "time">): SnapshotMeta {
+  const configuration = configurationFromEtcd(etcdMembersOf(members));
   return { ...ETCD_POSITION, time: time as ClusterTime, configuration };
 }
 
 /** Continues from etcd's term, because some clients treat a lower term as a stale member. */
 function beginLog({ wal }: OpenStorage, reset: SnapshotMeta, term: number): Promise<void> {
   const hardState = { term: asTerm(Math.max(term, reset.term)), vote: null };
-  return durable((done) => wal.write({ number: 0, reset, hardState, entries: [] }, done));
+  return waitUntilDurable((done) => wal.write({ number: 0, reset, hardState, entries: [] }, done));
 }

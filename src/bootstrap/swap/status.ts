@@ -72,8 +72,8 @@ const status = z.union([
 
 export type LogPosition = z.output<typeof position>;
 export type SwapMember = z.output<typeof members>[number];
-export type Report = z.output<typeof report>;
-export type Plan = z.output<typeof plan>;
+export type MemberReport = z.output<typeof report>;
+export type SwapPlan = z.output<typeof plan>;
 export type SwapStatus = z.output<typeof status>;
 
 export function swapMembersOf(etcdMembers: readonly EtcdMember[]): SwapMember[] {

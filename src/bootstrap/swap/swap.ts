@@ -5,17 +5,17 @@ import { writeIdentity } from "../../node/identity.ts";
 import { replaceFile } from "../../storage/disk.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import type { PeerHandlers } from "../../transport/peer-calls.ts";
-import type { EarlierConversion } from "./earlier-conversion.ts";
-import { nextStep, type RefusalReason, type Step, type WaitReason } from "./agreement.ts";
-import { etcdFounder } from "./etcd-founder.ts";
+import type { UnservedConversion } from "./unserved-conversion.ts";
+import { nextSwapStep, type RefusalReason, type SwapStep, type WaitReason } from "./agreement.ts";
+import { convertedMemberIdentity } from "./converted-membership.ts";
 import { type EtcdSource, explainEtcdError } from "./etcd-source.ts";
-import { durable } from "../offline-disk.ts";
+import { waitUntilDurable } from "../offline-disk.ts";
 import { type SwapNetwork, SwapPeers } from "./peers.ts";
 import { buildState, clearState, type StateDirectory, StateReceiver } from "./state.ts";
 import {
   encodeStatus,
   etcdMembersOf,
-  type Plan,
+  type SwapPlan,
   statusHandler,
   SWAP_FILE,
   type SwapStatus,
@@ -29,7 +29,7 @@ export interface SwapOptions extends SwapNetwork {
 
 export interface SwapMemberData extends StateDirectory {
   readonly status: SwapStatus;
-  readonly earlier: EarlierConversion | null;
+  readonly earlier: UnservedConversion | null;
   /** etcd's directory `member`, for messages. */
   readonly member: string;
   readonly source: EtcdSource;
@@ -71,7 +71,7 @@ export class Swap {
   #status: SwapStatus;
   #receiver: StateReceiver | null = null;
   /** A conversion by version 0.2.0, if any. Cleared once this member takes part in a plan. */
-  #earlier: EarlierConversion | null;
+  #earlier: UnservedConversion | null;
   #waiting = { what: "", loggedAt: 0 };
 
   constructor(data: SwapMemberData, options: SwapOptions) {
@@ -99,7 +99,7 @@ export class Swap {
         }
         const peers = isAlone ? [] : await this.#peers.poll();
         const before = this.#status;
-        if (await this.#runStep(nextStep(before, peers), peers)) return;
+        if (await this.#runStep(nextSwapStep(before, peers), peers)) return;
         if (this.#status === before) await sleep(POLL_INTERVAL_MS, undefined, { signal });
       }
     } catch (cause) {
@@ -113,7 +113,7 @@ export class Swap {
   }
 
   /** Resolves to whether the swap is complete. */
-  async #runStep(step: Step, peers: readonly SwapStatus[]): Promise<boolean> {
+  async #runStep(step: SwapStep, peers: readonly SwapStatus[]): Promise<boolean> {
     const own = this.#status;
     switch (step.type) {
       case "build":
@@ -156,7 +156,7 @@ export class Swap {
     await this.#save({ report: this.#status.report, stage: "prepared", plan });
   }
 
-  async #receive(plan: Plan): Promise<void> {
+  async #receive(plan: SwapPlan): Promise<void> {
     if (this.#receiver?.plan.cluster !== plan.cluster) {
       await this.#reset();
       this.#receiver = new StateReceiver(this.#data, plan);
@@ -189,12 +189,15 @@ export class Swap {
   /**
    * A member that did not receive the initial state starts like a node with a new data directory.
    */
-  async #finish(plan: Plan, { hasState }: { readonly hasState: boolean }): Promise<void> {
+  async #finish(plan: SwapPlan, { hasState }: { readonly hasState: boolean }): Promise<void> {
     const { disk } = this.#data;
     const { report } = this.#status;
     const [memberId, members] = [BigInt(`0x${report.memberId}`), etcdMembersOf(plan.members)];
-    const identity = { ...etcdFounder({ ...plan, memberId, members }), joined: hasState };
-    await durable((done) => writeIdentity(disk, identity, done));
+    const identity = {
+      ...convertedMemberIdentity({ ...plan, memberId, members }),
+      joined: hasState,
+    };
+    await waitUntilDurable((done) => writeIdentity(disk, identity, done));
     await this.#save({ report, stage: "running", plan });
     const source = plan.source === report.memberId ? "this member" : this.#list([plan.source]);
     this.#options.log.info(
@@ -205,7 +208,7 @@ export class Swap {
   /** Other members see a status only once it is durable. */
   async #save(status: SwapStatus): Promise<void> {
     const file = { name: SWAP_FILE, bytes: encodeStatus(status) };
-    await durable((done) => replaceFile(this.#data.disk, file, done));
+    await waitUntilDurable((done) => replaceFile(this.#data.disk, file, done));
     this.#status = status;
   }
 
@@ -219,7 +222,10 @@ export class Swap {
     await sleep(this.#peers.timeoutMs, undefined, { signal: this.#options.signal });
   }
 
-  #refusalText({ why, member }: Step & { type: "refuse" }, peers: readonly SwapStatus[]): string {
+  #refusalText(
+    { why, member }: SwapStep & { type: "refuse" },
+    peers: readonly SwapStatus[],
+  ): string {
     const who = this.#list([member]);
     if (why !== "failed") return `cannot replace etcd: ${who} ${REFUSAL_TEXTS[why]}`;
     const failed = peers.find(({ report }) => report.memberId === member);

@@ -3,8 +3,8 @@ import type { KeyRecord } from "../../etcd-data/records.ts";
 import { IMPORT_PARTS_MAX } from "../../kv/commands/import.ts";
 import { keyAfter } from "../../kv/mvcc/key.ts";
 import { bufferOf } from "../../lib/node-text.ts";
-import { type HeldLeases, leaseJson } from "./leases.ts";
-import type { Target } from "./target.ts";
+import { type ImportedLeases, leaseIdToJson } from "./leases.ts";
+import type { ImportTarget } from "./target.ts";
 
 const MIB = 1024 * 1024;
 /** The largest value that fits into a request of 8 MiB after base64 encoding. */
@@ -17,8 +17,8 @@ const REQUEST = { changes: IMPORT_PARTS_MAX, bytes: 5.5 * MIB } as const;
 const CHANGE_BYTES = 160;
 
 export class Batches {
-  readonly #target: Target;
-  readonly #leases: HeldLeases;
+  readonly #target: ImportTarget;
+  readonly #leases: ImportedLeases;
   /** The changes of the revision that is not complete yet. */
   #currentRevision: KeyRecord[] = [];
   /** Complete revisions that are queued for the next request. */
@@ -26,12 +26,12 @@ export class Batches {
   #size = { changes: 0, bytes: 0 };
   #sending: Promise<void> = Promise.resolve();
 
-  constructor(target: Target, leases: HeldLeases) {
+  constructor(target: ImportTarget, leases: ImportedLeases) {
     this.#target = target;
     this.#leases = leases;
   }
 
-  /** Queues a change. The caller must already hold its lease (see `HeldLeases`). */
+  /** Queues a change. The caller must already hold its lease (see `ImportedLeases`). */
   async add(change: KeyRecord): Promise<void> {
     if (this.#currentRevision[0]?.modRevision !== change.modRevision) await this.endRevision();
     this.#currentRevision.push(change);
@@ -111,6 +111,6 @@ function jsonOf({ key, value, version, createRevision, lease }: KeyRecord): obje
     value: bufferOf(value).toString("base64"),
     version,
     create_revision: createRevision,
-    ...(lease !== 0 && { lease: leaseJson(lease) }),
+    ...(lease !== 0 && { lease: leaseIdToJson(lease) }),
   };
 }

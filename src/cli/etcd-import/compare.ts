@@ -3,9 +3,9 @@ import { Buffer } from "node:buffer";
 import { createClient } from "@connectrpc/connect";
 import { type KeyValue, KV } from "../../etcd/proto/etcd_pb.ts";
 import { byteString } from "../../lib/bytes.ts";
-import { rangeOf } from "../etcd-gateway.ts";
-import type { Source } from "./source.ts";
-import type { Target } from "./target.ts";
+import { gatewayPrefixRange } from "../etcd-gateway.ts";
+import type { ImportSource } from "./source.ts";
+import type { ImportTarget } from "./target.ts";
 
 export interface Comparison {
   /** The number of keys in etcd. */
@@ -26,7 +26,7 @@ const PAGE_TIMEOUT_MS = 60_000;
 
 /** Rejects with CompactedError if etcd compacts the revision during the comparison. */
 export function compare(
-  { source, target }: { readonly source: Source; readonly target: Target },
+  { source, target }: { readonly source: ImportSource; readonly target: ImportTarget },
   prefix: string,
   revision: number,
 ): Promise<Comparison> {
@@ -75,11 +75,11 @@ export async function compareKeys<Theirs extends Keyed, Own extends Keyed>(
 }
 
 async function* keysOf(
-  source: Source,
+  source: ImportSource,
   prefix: string,
   revision: number,
 ): AsyncGenerator<Keyed & { readonly kv: KeyValue }> {
-  const range = rangeOf(prefix);
+  const range = gatewayPrefixRange(prefix);
   const rangeEnd = Buffer.from(range.range_end, "base64");
   let key = Buffer.from(range.key, "base64");
   for (let limit: number = PAGE_KEYS.first; ; ) {

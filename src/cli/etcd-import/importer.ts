@@ -11,28 +11,28 @@ import { isBolt, Meta } from "../../etcd-data/bolt-format.ts";
 import type { EtcdDatabase } from "../../etcd-data/database.ts";
 import { inSlices, readSnapshot } from "../../etcd-data/files.ts";
 import { checkSize } from "../../etcd-data/key-scan.ts";
-import { LimitViolations, quoted, UnsupportedError } from "../../etcd-data/limit-violations.ts";
+import { LimitViolations, quoteName, UnsupportedError } from "../../etcd-data/limit-violations.ts";
 import type { KeyRecord } from "../../etcd-data/records.ts";
 import { Auth, type Event, Event_EventType, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
-import { type Key, keyOf } from "../../kv/mvcc/key.ts";
+import { type Key, keyFromBytes } from "../../kv/mvcc/key.ts";
 import { MalformedError, uint64Of } from "../../lib/bytes.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
-import { pluralize, size } from "../units.ts";
+import { pluralize, formatSize } from "../units.ts";
 import { AccessError } from "./access-error.ts";
 import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
 import { type Comparison, compare } from "./compare.ts";
-import { HeldLeases, RENEW_MS } from "./leases.ts";
-import { canRunPlainCopy, runPlainCopy } from "./plain-copy.ts";
-import { planOf } from "./plan.ts";
-import { CompactedError, Source, type SourceOptions } from "./source.ts";
-import { Target } from "./target.ts";
+import { ImportedLeases, RENEW_MS } from "./leases.ts";
+import { canCopyViaGateway, copyViaGateway } from "./gateway-copy.ts";
+import { planImport } from "./plan.ts";
+import { CompactedError, ImportSource, type ImportSourceOptions } from "./source.ts";
+import { ImportTarget } from "./target.ts";
 import { copyUsers } from "./users.ts";
 import { WriteLock } from "./write-lock.ts";
 
-export interface EtcdImportOptions extends Omit<SourceOptions, "warn"> {
+export interface EtcdImportOptions extends Omit<ImportSourceOptions, "warn"> {
   readonly prefix: string;
   readonly follows: boolean;
   /** Whether keys that did not come from etcd may be deleted. */
@@ -55,9 +55,9 @@ export async function importEtcd(session: Session, options: EtcdImportOptions): 
     await importer.finish();
   } catch (error) {
     if (error instanceof AccessError && options.allowsPlainCopy && !importer.hasWritten) {
-      if (!(await canRunPlainCopy(session, options))) throw error;
+      if (!(await canCopyViaGateway(session, options))) throw error;
       session.warn(`copying keys and leases only, without revisions and users: ${error.message}`);
-      return await interruptible((signal) => runPlainCopy(session, options, signal));
+      return await interruptible((signal) => copyViaGateway(session, options, signal));
     }
     if (!(error instanceof UnsupportedError || error instanceof MalformedError)) throw error;
     const what = error instanceof MalformedError ? "its snapshot is damaged: " : "";
@@ -70,14 +70,14 @@ export async function importEtcd(session: Session, options: EtcdImportOptions): 
 class EtcdImporter {
   readonly #output: Output;
   readonly #options: EtcdImportOptions;
-  readonly #source: Source;
-  readonly #target: Target;
-  readonly #leases: HeldLeases;
+  readonly #source: ImportSource;
+  readonly #target: ImportTarget;
+  readonly #leases: ImportedLeases;
   readonly #lock: WriteLock;
   readonly #batches: Batches;
   readonly #progress = new Progress(new Output(process.stderr));
   readonly #warn: (text: string) => void;
-  readonly #isWanted: (key: Key) => boolean;
+  readonly #isKeySelected: (key: Key) => boolean;
   /** The last etcd revision that was queued for the target, or 0 before the first copy. */
   #revision = 0;
   /** The users that were copied. */
@@ -96,10 +96,10 @@ class EtcdImporter {
       warn(text);
     };
     const prefix = Buffer.from(options.prefix).toString("latin1");
-    this.#isWanted = (key) => key.startsWith(prefix);
-    this.#source = new Source({ ...options, warn: this.#warn });
-    this.#target = new Target(access);
-    this.#leases = new HeldLeases(this.#source, this.#target);
+    this.#isKeySelected = (key) => key.startsWith(prefix);
+    this.#source = new ImportSource({ ...options, warn: this.#warn });
+    this.#target = new ImportTarget(access);
+    this.#leases = new ImportedLeases(this.#source, this.#target);
     this.#lock = new WriteLock(this.#target, this.#warn);
     this.#batches = new Batches(this.#target, this.#leases);
   }
@@ -146,7 +146,7 @@ class EtcdImporter {
     await this.#lock.release();
     if (isFullImport && this.#auth?.isEnabled) await this.#target.users.enable();
     if (differing > 0) {
-      const names = examples.map(quoted).join(", ");
+      const names = examples.map(quoteName).join(", ");
       const text = `${differing} of ${compared} keys differ, such as ${names}`;
       throw new CommandError(
         `${text}: stop what writes to them here, and import again`,
@@ -198,7 +198,7 @@ class EtcdImporter {
       await this.#batches.endRevision();
       await this.#batches.flush();
       if (!this.hasWritten) await this.#lock.acquire(prefix);
-      const plan = await planOf(database, this.#target, prefix);
+      const plan = await planImport(database, this.#target, prefix);
       if (this.#auth === null && !deletesExtra) refuseForeign(plan.foreign);
       for (const warning of database.warnings) this.#warn(warning);
       await this.#copyUsers(database.auth);
@@ -231,7 +231,7 @@ class EtcdImporter {
   ): Promise<Result> {
     const show = (done: string) => (bytes: number) => {
       signal.throwIfAborted();
-      this.#progress.show(`${size(bytes)} of etcd's snapshot ${done}`);
+      this.#progress.show(`${formatSize(bytes)} of etcd's snapshot ${done}`);
     };
     const minRevision = await this.#source.revision(signal);
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
@@ -244,7 +244,7 @@ class EtcdImporter {
             "the source sends no etcd snapshot; to move all of Quorate 0.1, use quorate backup",
           );
         }
-        const options = { isWanted: this.#isWanted, valueBytesMax: VALUE_BYTES_MAX };
+        const options = { isWanted: this.#isKeySelected, valueBytesMax: VALUE_BYTES_MAX };
         const database = await inSlices(readSnapshot(file, options), show("checked"));
         if (database.keys.revision >= minRevision) return await use(database);
       } finally {
@@ -317,7 +317,7 @@ class EtcdImporter {
 
   /** Queues changes for the target. They must consist of complete revisions. */
   async #enqueue(changes: readonly KeyRecord[]): Promise<void> {
-    const wanted = changes.filter(({ key }) => this.#isWanted(key));
+    const wanted = changes.filter(({ key }) => this.#isKeySelected(key));
     const obstacles = new LimitViolations();
     for (const change of wanted) checkSize(change, VALUE_BYTES_MAX, obstacles);
     obstacles.check();
@@ -374,7 +374,7 @@ class EtcdImporter {
 function changeOf({ type, kv }: Event): KeyRecord {
   if (kv === undefined) throw new MalformedError("an event has no key");
   return {
-    key: keyOf(kv.key),
+    key: keyFromBytes(kv.key),
     value: type === Event_EventType.DELETE ? null : kv.value,
     version: Number(kv.version),
     createRevision: Number(kv.createRevision),
@@ -387,7 +387,7 @@ function refuseForeign(keys: readonly Key[]): void {
   if (keys.length === 0) return;
   throw new CommandError(
     `this cluster has ${pluralize(keys.length, "key")} that etcd does not have, such as ` +
-      `${keys.slice(0, 3).map(quoted).join(", ")}, so nothing was imported: choose a --prefix ` +
+      `${keys.slice(0, 3).map(quoteName).join(", ")}, so nothing was imported: choose a --prefix ` +
       "without them, or let --delete-extra delete them",
     EXIT.failed,
   );

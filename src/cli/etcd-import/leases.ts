@@ -7,8 +7,8 @@ import type { LeaseRecord } from "../../etcd-data/records.ts";
 import { Lease } from "../../etcd/proto/etcd_pb.ts";
 import type { LeaseId } from "../../kv/mvcc/version.ts";
 import { uint64Of } from "../../lib/bytes.ts";
-import type { Source } from "./source.ts";
-import type { Target } from "./target.ts";
+import type { ImportSource } from "./source.ts";
+import type { ImportTarget } from "./target.ts";
 
 /** How long imported leases stay alive if the import process is killed. */
 const HOLD_MS = 60_000;
@@ -18,19 +18,19 @@ const EXPIRED_TTL_MS = 2_000;
 const LEASES_PER_REQUEST = 1_000;
 
 /** Encodes a lease ID for JSON. IDs that are too large for a number become strings. */
-export function leaseJson(id: LeaseId): number | string {
+export function leaseIdToJson(id: LeaseId): number | string {
   return typeof id === "number" ? id : String(id);
 }
 
-export class HeldLeases {
-  readonly #source: Source;
-  readonly #target: Target;
+export class ImportedLeases {
+  readonly #source: ImportSource;
+  readonly #target: ImportTarget;
   /** The TTL of each held lease, in milliseconds. */
   readonly #held = new Map<LeaseId, number>();
   /** For each lease that ended in etcd, a revision at which its keys were already deleted. */
-  readonly #goneAt = new Map<LeaseId, number>();
+  readonly #endedAtRevision = new Map<LeaseId, number>();
 
-  constructor(source: Source, target: Target) {
+  constructor(source: ImportSource, target: ImportTarget) {
     this.#source = source;
     this.#target = target;
   }
@@ -45,7 +45,7 @@ export class HeldLeases {
   /** Returns the lease in the format of an import request. */
   describe(id: LeaseId, holdMs = HOLD_MS): object {
     const ttlMs = this.#held.get(id) ?? EXPIRED_TTL_MS;
-    return { id: leaseJson(id), ttl_ms: ttlMs, left_ms: Math.max(ttlMs, holdMs) };
+    return { id: leaseIdToJson(id), ttl_ms: ttlMs, left_ms: Math.max(ttlMs, holdMs) };
   }
 
   renew(): Promise<void> {
@@ -71,11 +71,11 @@ export class HeldLeases {
     if (revision < imported) return;
     const present = new Set(leases.map(({ ID }) => uint64Of(BigInt.asUintN(64, ID))));
     for (const id of held) {
-      const goneAt = this.#goneAt.get(id) ?? revision;
-      this.#goneAt.delete(id);
+      const goneAt = this.#endedAtRevision.get(id) ?? revision;
+      this.#endedAtRevision.delete(id);
       if (present.has(id)) continue;
       if (goneAt <= imported) this.#held.delete(id);
-      else this.#goneAt.set(id, goneAt);
+      else this.#endedAtRevision.set(id, goneAt);
     }
     if (takesAll) for (const id of present) await this.hold(id);
   }

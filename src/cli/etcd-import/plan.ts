@@ -3,15 +3,15 @@ import { hash } from "node:crypto";
 import type { EtcdDatabase } from "../../etcd-data/database.ts";
 import type { KeyRecord } from "../../etcd-data/records.ts";
 import type { Key } from "../../kv/mvcc/key.ts";
-import type { Origin } from "../../kv/mvcc/version.ts";
-import type { Target } from "./target.ts";
+import type { CreationMetadata } from "../../kv/mvcc/version.ts";
+import type { ImportTarget } from "./target.ts";
 
 interface ExistingKey {
   readonly createRevision: number;
   readonly fingerprint: string;
 }
 
-export interface Plan {
+export interface ImportPlan {
   /** The revision of the cluster before the changes. */
   readonly revision: number;
   /** Keys of the target that etcd does not have, and that do not come from an earlier import. */
@@ -24,11 +24,11 @@ export interface Plan {
  * The plan replays all etcd history after the target's revision, with the same revision numbers.
  * From earlier history, it includes only current key versions that the target lacks.
  */
-export async function planOf(
+export async function planImport(
   database: EtcdDatabase,
-  target: Target,
+  target: ImportTarget,
   prefix: string,
-): Promise<Plan> {
+): Promise<ImportPlan> {
   const { keys } = database;
   const revision = await target.revision();
   const present = new Map<Key, ExistingKey>();
@@ -81,6 +81,6 @@ export async function planOf(
 }
 
 /** Excludes the modification revision, because an earlier import may have had to raise it. */
-function fingerprintOf(each: Origin & { readonly value: Uint8Array | null }): string {
+function fingerprintOf(each: CreationMetadata & { readonly value: Uint8Array | null }): string {
   return `${each.version} ${each.createRevision} ${hash("sha256", each.value ?? "", "base64")}`;
 }

@@ -14,12 +14,12 @@ import {
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import type { Endpoint } from "../../client/endpoint.ts";
 import type { TlsOptions } from "../../client/tls-options.ts";
-import { type OpenFile, spool } from "../../etcd-data/files.ts";
+import { type OpenFile, spoolToTempFile } from "../../etcd-data/files.ts";
 import { Auth, KV, Maintenance, Watch, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { AccessError } from "./access-error.ts";
 
-export interface SourceOptions {
+export interface ImportSourceOptions {
   readonly endpoints: readonly Endpoint[];
   readonly tls: TlsOptions;
   readonly account: { readonly user: string; readonly password: string } | null;
@@ -58,10 +58,10 @@ const NON_RETRYABLE_CODES = new Set([
 ]);
 const NEEDS_TOKEN = /invalid auth token|revision of auth store is old|user name is empty/;
 
-export class Source {
+export class ImportSource {
   /** How long a request is retried after every endpoint has failed once. */
   retryTimeoutMs: number;
-  readonly #options: SourceOptions;
+  readonly #options: ImportSourceOptions;
   readonly #connections: readonly Connection[];
   /** Incremented on failover. Modulo the number of connections, it selects the current one. */
   #failovers = 0;
@@ -70,7 +70,7 @@ export class Source {
   #clusterId: bigint | null = null;
   #isClosed = false;
 
-  constructor(options: SourceOptions) {
+  constructor(options: ImportSourceOptions) {
     this.#options = options;
     this.retryTimeoutMs = options.timeoutMs;
     const { ca, cert, key } = options.tls;
@@ -102,7 +102,7 @@ export class Source {
           yield blob;
         }
       }
-      return spool(blobs());
+      return spoolToTempFile(blobs());
     }, signal);
   }
 

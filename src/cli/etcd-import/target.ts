@@ -9,14 +9,14 @@ import { listAll, listPage } from "../../client/lists.ts";
 import { Users } from "../../client/users.ts";
 import type { Key } from "../../kv/mvcc/key.ts";
 import type { KeyValue } from "../../kv/mvcc/version.ts";
-import { gatewayOf } from "../etcd-gateway.ts";
+import { createGatewayClient } from "../etcd-gateway.ts";
 import { AccessError } from "./access-error.ts";
 
 /** A large batch on a busy cluster takes longer than a usual write. */
 const WRITE_TIMEOUT_MIN_MS = 30_000;
 const RETRY_DELAY_MS = 500;
 
-export class Target {
+export class ImportTarget {
   /** How long a write is retried after transient errors. */
   retryTimeoutMs = 0;
   #access: CallerOptions;
@@ -72,7 +72,7 @@ export class Target {
   /** Counts the keys from `key` up to, but not including, `end`. */
   async count(key: Key, end: Key): Promise<number> {
     const range = { key: btoa(key), range_end: btoa(end), count_only: true };
-    const gateway = gatewayOf(this.#access);
+    const gateway = createGatewayClient(this.#access);
     return Number((await gateway.call<{ count?: string }>("kv/range", range)).count ?? 0);
   }
 

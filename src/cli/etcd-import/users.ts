@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { AuthData } from "../../etcd-data/auth-records.ts";
 import { ROOT } from "../../kv/auth/users.ts";
-import type { Target } from "./target.ts";
+import type { ImportTarget } from "./target.ts";
 
 export interface UsersOptions {
   /** Whether etcd's users and roles overwrite existing ones with the same name. */
@@ -15,7 +15,7 @@ export interface UsersOptions {
 /** Returns the number of users and roles that were added or changed. Never deletes any. */
 export async function copyUsers(
   { users, roles }: AuthData,
-  target: Target,
+  target: ImportTarget,
   { replaces, importingUser, warn }: UsersOptions,
 ): Promise<number> {
   if (users.length + roles.length === 0) return 0;

@@ -4,21 +4,21 @@
  */
 import { QuorateError } from "../../client/error.ts";
 import type { Key } from "../../kv/mvcc/key.ts";
-import { FIXED } from "../../kv/rules.ts";
-import { rangeOf } from "../etcd-gateway.ts";
-import type { Target } from "./target.ts";
+import { FIXED_RULES } from "../../kv/rules.ts";
+import { gatewayPrefixRange } from "../etcd-gateway.ts";
+import type { ImportTarget } from "./target.ts";
 
-const RENEW_MS = FIXED.importLockMs / 4;
+const RENEW_MS = FIXED_RULES.importLockMs / 4;
 const ZERO = "\0" as Key;
 
 export class WriteLock {
-  readonly #target: Target;
+  readonly #target: ImportTarget;
   readonly #warn: (text: string) => void;
   /** The renewal timer. Undefined while the lock is not held. */
   #timer: NodeJS.Timeout | undefined;
   #renewing: Promise<unknown> | null = null;
 
-  constructor(target: Target, warn: (text: string) => void) {
+  constructor(target: ImportTarget, warn: (text: string) => void) {
     this.#target = target;
     this.#warn = warn;
   }
@@ -44,7 +44,7 @@ export class WriteLock {
       await this.#target.setLock(false);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      const seconds = FIXED.importLockMs / 1_000;
+      const seconds = FIXED_RULES.importLockMs / 1_000;
       this.#warn(`the cluster refuses writes for up to ${seconds} s more: ${error.message}`);
     }
   }
@@ -60,7 +60,7 @@ export class WriteLock {
   }
 
   async #hasKeysOutside(prefix: string): Promise<boolean> {
-    const { key, range_end: end } = rangeOf(prefix);
+    const { key, range_end: end } = gatewayPrefixRange(prefix);
     const inside = await this.#target.count(atob(key) as Key, atob(end) as Key);
     return (await this.#target.count(ZERO, ZERO)) > inside;
   }

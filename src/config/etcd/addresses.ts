@@ -1,6 +1,6 @@
 /** Translates etcd's URLs: where a member listens, what it advertises, and who its peers are. */
 import { networkInterfaces } from "node:os";
-import { nodeIdAt, nodeIdFor } from "../../cluster/member-names.ts";
+import { nodeIdFromPeerUrl, nodeIdFromName } from "../../cluster/member-names.ts";
 import { normalizeOrigin } from "../../lib/node-url.ts";
 import { parseList } from "../../lib/parse.ts";
 import { ConfigError, type RawSetting, invalidValue } from "../config.ts";
@@ -93,7 +93,7 @@ function advertisedToClients(to: Translation, listen: readonly string[]): readon
 }
 
 function translateMembers(to: Translation, listen: readonly string[]): void {
-  const id = nodeIdFor(to.get("name")?.text ?? "default");
+  const id = nodeIdFromName(to.get("name")?.text ?? "default");
   const given = urlsOf(to.get("initial-advertise-peer-urls"));
   const members = membersOf(to.get("initial-cluster"));
   const isJoining = to.choice("initial-cluster-state", ["new", "existing"]) === "existing";
@@ -141,7 +141,7 @@ function membersOf(given: RawSetting | null): Map<string, readonly string[]> | n
   const pairs = parseList(given.text, (item) => {
     const [, name, url = ""] = /^([^=]*)=(.*)$/.exec(item) ?? [];
     if (name === undefined || normalizeOrigin(url) === null) return null;
-    return [name === "" ? nodeIdAt(url) : nodeIdFor(name), url] as const;
+    return [name === "" ? nodeIdFromPeerUrl(url) : nodeIdFromName(name), url] as const;
   });
   if (pairs === null) {
     throw invalidValue(given, "use name=url,name=url, such as a=http://10.0.0.1:2380");

@@ -1,5 +1,5 @@
 /** Every flag of etcd 3.4 to 3.7, and what `quorate etcd` does with it. */
-import type { Key } from "../settings.ts";
+import type { SettingKey } from "../settings.ts";
 
 /** A `number` is a Go integer, and a `duration` a Go duration. */
 export type FlagType = "text" | "bool" | "number" | "duration";
@@ -8,7 +8,7 @@ export type EtcdFlag = { readonly type: FlagType; readonly note: string } & (
   | {
       readonly use: "mapped";
       /** The corresponding setting of `quorate serve`. If null, `note` describes the effect. */
-      readonly setting: Key | null;
+      readonly setting: SettingKey | null;
     }
   | { readonly use: "accepted" }
   | {
@@ -22,12 +22,12 @@ export type EtcdFlag = { readonly type: FlagType; readonly note: string } & (
     }
 );
 
-function mapped(type: FlagType, setting: Key | null, note = "") {
+function mapped(type: FlagType, setting: SettingKey | null, note = "") {
   return { use: "mapped", type, setting, note } as const;
 }
 
 /** The flag's value is copied to the setting unchanged. */
-function copied(type: FlagType, setting: Key, note = "") {
+function copied(type: FlagType, setting: SettingKey, note = "") {
   return { use: "mapped", type, setting, note, isCopied: true } as const;
 }
 
@@ -224,7 +224,7 @@ const table = {
 
 export type FlagName = keyof typeof table;
 
-export const COPIED_FLAGS = Object.entries(table).flatMap(([name, flag]) =>
+export const DIRECTLY_MAPPED_FLAGS = Object.entries(table).flatMap(([name, flag]) =>
   "isCopied" in flag ? [[name as FlagName, flag.setting] as const] : [],
 );
 

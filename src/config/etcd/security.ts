@@ -43,12 +43,15 @@ export function translateSecurity(to: Translation): void {
 
 /** Ignores TLS flags if no listen URL uses https, as etcd does. Templates often set them anyway. */
 function dropUnusedTls(to: Translation): void {
-  if (!to.listens("https", "clientListen") && !to.listens("https", "metricsListen")) {
+  if (
+    !to.hasListenScheme("https", "clientListen") &&
+    !to.hasListenScheme("https", "metricsListen")
+  ) {
     to.ignore(CLIENT_TLS_FLAGS, "no client URL uses TLS");
   }
   // During a migration to TLS, a plaintext member still needs its certificate to reach the others.
   const hasFiles = PEER_FILE_FLAGS.every((flag) => existsSync(to.get(flag)?.text ?? ""));
-  if (!to.listens("https", "peerListen") && !hasFiles) {
+  if (!to.hasListenScheme("https", "peerListen") && !hasFiles) {
     to.ignore(PEER_TLS_FLAGS, "--listen-peer-urls does not use TLS");
   }
 }
@@ -79,7 +82,7 @@ function translateTls(to: Translation): void {
 /** Translates `--host-whitelist`. Entries that can never match are dropped with a warning. */
 function translateHosts(to: Translation): void {
   // etcd checks the Host header only on connections without TLS.
-  const given = to.listens("http", "clientListen") ? to.get("host-whitelist") : null;
+  const given = to.hasListenScheme("http", "clientListen") ? to.get("host-whitelist") : null;
   const hosts = (parseList(given?.text ?? "*", (entry) => entry) ?? []).flatMap((entry) => {
     // The Host header is compared without its port.
     const name = isIPv6(entry) ? `[${entry}]` : entry.replace(/:\d+$/, "");

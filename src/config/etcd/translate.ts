@@ -1,16 +1,16 @@
 /** Translates etcd's flags, variables and YAML file into a Quorate configuration. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { nodeIdFor } from "../../cluster/member-names.ts";
+import { nodeIdFromName } from "../../cluster/member-names.ts";
 import { VALUE_BYTES_MAX } from "../../kv/mvcc/key.ts";
 import { LONG_TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
 import { readTextFile, trimEnvValue } from "../../lib/node-text.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { ETCD_BEHAVIOR } from "../compatibility.ts";
 import { type Config, ConfigError, configFrom, type RawSetting, invalidValue } from "../config.ts";
-import { flagOf, type Key, keys, variableOf } from "../settings.ts";
+import { flagOf, type SettingKey, settingKeys, variableOf } from "../settings.ts";
 import { translateAddresses } from "./addresses.ts";
-import { COPIED_FLAGS, etcdFlags } from "./flags.ts";
+import { DIRECTLY_MAPPED_FLAGS, etcdFlags } from "./flags.ts";
 import { translateLog } from "./logging.ts";
 import { translateSecurity } from "./security.ts";
 import {
@@ -31,7 +31,7 @@ const MEMBER_DATA = [
   "member/etcd/snap/db",
 ];
 
-export interface Translated {
+export interface TranslationResult {
   readonly config: Config;
   readonly warnings: readonly string[];
 }
@@ -43,10 +43,13 @@ const PROGRESS_MS = 10 * UNIT_MS.m;
  * `flags` is the result of `parseArguments`. Settings that etcd's configuration leaves open, such
  * as backups, are taken from the `QUORATE_*` variables. Throws InputError.
  */
-export function translate(flags: ReadonlyMap<string, RawSetting>, env: Environment): Translated {
+export function translate(
+  flags: ReadonlyMap<string, RawSetting>,
+  env: Environment,
+): TranslationResult {
   const input = inputOf(flags, env);
   const to = new Translation(input);
-  const own = (key: Key): RawSetting | null => {
+  const own = (key: SettingKey): RawSetting | null => {
     const where = variableOf(flagOf(key));
     const text = trimEnvValue(env[where] ?? "");
     return text === "" ? null : { text, where };
@@ -54,12 +57,12 @@ export function translate(flags: ReadonlyMap<string, RawSetting>, env: Environme
   const name = to.get("name")?.text ?? "default";
   const dataDir = (to.get("data-dir") ?? own("dataDir"))?.text ?? `${name}.etcd`;
   to.isFirstStart = !MEMBER_DATA.some((each) => existsSync(join(dataDir, each)));
-  to.set("name", nodeIdFor(name), "name");
+  to.set("name", nodeIdFromName(name), "name");
   to.set("dataDir", dataDir, "data-dir");
   refuseUnsupported(input, to);
   translateAddresses(to);
   translateSecurity(to);
-  for (const [flag, setting] of COPIED_FLAGS) to.copy(setting, flag);
+  for (const [flag, setting] of DIRECTLY_MAPPED_FLAGS) to.copy(setting, flag);
   translateTimes(to);
   translateLimits(to);
   translateCompaction(to);
@@ -74,7 +77,7 @@ export function translate(flags: ReadonlyMap<string, RawSetting>, env: Environme
     forcesNewCluster: to.isOn("force-new-cluster") && !to.isFirstStart,
   };
   // The Docker image sets these two variables for `quorate serve`, so they get no warning.
-  const shadowed = keys.filter((key) => key !== "dataDir" && key !== "clientListen");
+  const shadowed = settingKeys.filter((key) => key !== "dataDir" && key !== "clientListen");
   for (const key of shadowed.filter((each) => to.settings.has(each) && own(each) !== null)) {
     to.warn(`${own(key)?.where} is ignored, as etcd's configuration decides this setting`);
   }

@@ -1,7 +1,7 @@
 /** The state of a translation from etcd's flags to the settings of `quorate serve`. */
 import { parseChoice } from "../../lib/parse.ts";
 import { type RawSetting, invalidValue } from "../config.ts";
-import type { Key } from "../settings.ts";
+import type { SettingKey } from "../settings.ts";
 import type { FlagName } from "./flags.ts";
 import type { EtcdInput } from "./sources.ts";
 import type { CLIENT_ALLOWED_CN } from "./yaml-file.ts";
@@ -10,7 +10,7 @@ import type { CLIENT_ALLOWED_CN } from "./yaml-file.ts";
 type Name = FlagName | typeof CLIENT_ALLOWED_CN;
 
 export class Translation {
-  readonly settings = new Map<Key, RawSetting>();
+  readonly settings = new Map<SettingKey, RawSetting>();
   readonly warnings: string[];
   readonly isFromFile: boolean;
   /** Whether the data directory holds no member yet. */
@@ -47,7 +47,7 @@ export class Translation {
   }
 
   /** Sets a Quorate setting. If the value is invalid, the error message names `flag`. */
-  set(setting: Key, value: string | number | boolean, flag: FlagName): void {
+  set(setting: SettingKey, value: string | number | boolean, flag: FlagName): void {
     this.settings.set(setting, {
       text: String(value),
       where: this.get(flag)?.where ?? `--${flag}`,
@@ -55,13 +55,13 @@ export class Translation {
   }
 
   /** Copies the flag's value to the setting unchanged, if the flag is set. */
-  copy(setting: Key, flag: Name): void {
+  copy(setting: SettingKey, flag: Name): void {
     const given = this.get(flag);
     if (given !== null) this.settings.set(setting, given);
   }
 
   /** Whether any address of the setting has this scheme. The setting must be translated first. */
-  listens(scheme: "http" | "https", setting: Key): boolean {
+  hasListenScheme(scheme: "http" | "https", setting: SettingKey): boolean {
     return new RegExp(`(^|,)${scheme}[:+]`).test(this.settings.get(setting)?.text ?? "");
   }
 

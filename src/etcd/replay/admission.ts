@@ -6,14 +6,14 @@
  */
 import { UnsupportedError } from "../../etcd-data/limit-violations.ts";
 import { authorizeCommand } from "../../kv/auth/authorize.ts";
-import type { Author } from "../../kv/auth/users.ts";
-import { NO_LEASE, type Operation, type Txn, txnsIn } from "../../kv/commands/operation.ts";
-import type { State } from "../../kv/quota.ts";
+import type { AuthInfo } from "../../kv/auth/users.ts";
+import { NO_LEASE, type Operation, type Txn, flattenTxns } from "../../kv/commands/operation.ts";
+import type { ReplicatedState } from "../../kv/quota.ts";
 import type { LoggedRequest } from "./requests.ts";
 
 export interface AdmissionContext {
-  readonly state: State;
-  readonly author: Author | null;
+  readonly state: ReplicatedState;
+  readonly author: AuthInfo | null;
   readonly hasNoSpace: boolean;
   /** The database is from etcd 3.6 or later. */
   readonly hasStorageVersion: boolean;
@@ -66,7 +66,7 @@ function isEmpty({ compares, success, failure }: Txn): boolean {
 }
 
 function hasPut(txn: Txn): boolean {
-  const operations = txnsIn(txn).flatMap(({ success, failure }) => [...success, ...failure]);
+  const operations = flattenTxns(txn).flatMap(({ success, failure }) => [...success, ...failure]);
   return operations.some(({ type }) => type === "put");
 }
 

@@ -7,25 +7,25 @@ import type { EtcdDatabase } from "../../etcd-data/database.ts";
 import { inSlices } from "../../etcd-data/files.ts";
 import type { Steps } from "../../etcd-data/key-scan.ts";
 import type { PendingRequest } from "../../etcd-data/log-summary.ts";
-import { quoted, UnsupportedError } from "../../etcd-data/limit-violations.ts";
-import { Fields } from "../../etcd-data/protobuf.ts";
+import { quoteName, UnsupportedError } from "../../etcd-data/limit-violations.ts";
+import { DecodedMessage } from "../../etcd-data/protobuf.ts";
 import { type AuthChange, changeUsers } from "../../kv/auth/change.ts";
-import { recordsOf } from "../../kv/auth/codec.ts";
+import { authSnapshotRecords } from "../../kv/auth/codec.ts";
 import { endLease } from "../../kv/commands/changes.ts";
 import type { Operation, Txn } from "../../kv/commands/operation.ts";
-import { validateTxn, WRITTEN_TWICE } from "../../kv/commands/txn-shape.ts";
+import { validateTxn, DUPLICATE_KEY_MESSAGE } from "../../kv/commands/validate-txn.ts";
 import { runTxn } from "../../kv/commands/txn.ts";
 import { IdempotencyTable } from "../../kv/idempotency.ts";
-import { type Query, queryOver } from "../../kv/mvcc/query.ts";
-import { rulesOf, type State } from "../../kv/quota.ts";
-import { FIXED } from "../../kv/rules.ts";
+import { type Query, queryForRange } from "../../kv/mvcc/query.ts";
+import { rulesOf, type ReplicatedState } from "../../kv/quota.ts";
+import { FIXED_RULES } from "../../kv/rules.ts";
 import { SnapshotReader } from "../../kv/snapshot/reader.ts";
 import { encodeSnapshot, type StateFields } from "../../kv/snapshot/writer.ts";
 import { must } from "../../lib/assert.ts";
 import { TTL_MAX, TTL_MIN } from "../lease.ts";
 import { AlarmType } from "../proto/etcd_pb.ts";
 import { isAdmitted } from "./admission.ts";
-import { authorOf, decodeRequest, type LoggedRequest } from "./requests.ts";
+import { decodeAuthInfo, decodeRequest, type LoggedRequest } from "./requests.ts";
 
 export interface ReplayOptions {
   /** The initial state digest. */
@@ -60,7 +60,7 @@ export async function replay(
 }
 
 interface Loaded {
-  readonly state: State;
+  readonly state: ReplicatedState;
   readonly fields: StateFields;
 }
 
@@ -76,7 +76,7 @@ function* load(chunks: Iterable<Uint8Array>): Steps<Loaded> {
 }
 
 class Replayer {
-  readonly #state: State;
+  readonly #state: ReplicatedState;
   readonly #fields: StateFields;
   readonly #hasStorageVersion: boolean;
   /** The members that have raised NOSPACE. */
@@ -87,7 +87,7 @@ class Replayer {
     this.#fields = fields;
     this.#hasStorageVersion = bolt.get("meta", "storageVersion") !== null;
     for (const { key } of bolt.records("alarm")) {
-      const alarm = new Fields(key);
+      const alarm = new DecodedMessage(key);
       if (alarm.number(2) === +AlarmType.NOSPACE) this.#noSpaceMembers.add(`${alarm.uint64(1)}`);
     }
   }
@@ -96,7 +96,8 @@ class Replayer {
     const request = await decodeRequest(entry);
     const [state, hasNoSpace] = [this.#state, this.#noSpaceMembers.size > 0];
     const given = { state, hasNoSpace, hasStorageVersion: this.#hasStorageVersion };
-    if (request === null || !isAdmitted(request, { ...given, author: authorOf(entry) })) return;
+    if (request === null || !isAdmitted(request, { ...given, author: decodeAuthInfo(entry) }))
+      return;
     this.#run(request);
     state.leases.detachPending();
   }
@@ -108,7 +109,7 @@ class Replayer {
       nextLease: leases.nextId,
       leases: leases.freeze(),
       responses: new IdempotencyTable().freeze(),
-      users: recordsOf(users),
+      users: authSnapshotRecords(users),
       quota,
       format,
       clusterIds,
@@ -153,7 +154,8 @@ class Replayer {
   #runTxn(logged: Txn): void {
     const state = this.#state;
     const txn = withoutResults(logged);
-    if (validateTxn(txn) === WRITTEN_TWICE) throw new UnsupportedError("it writes a key twice");
+    if (validateTxn(txn) === DUPLICATE_KEY_MESSAGE)
+      throw new UnsupportedError("it writes a key twice");
     const rules = { ...rulesOf(state), txnReadBytesMax: Infinity, txnKeysMax: Infinity };
     runTxn(state, txn, { rules, revision: state.keyspace.revision + 1, time: this.#fields.time });
   }
@@ -169,7 +171,7 @@ class Replayer {
     if (name === "") return;
     const { revision } = users;
     const refusal =
-      (name?.length ?? 0) > FIXED.userBytesMax
+      (name?.length ?? 0) > FIXED_RULES.userBytesMax
         ? "TOO_MANY_USERS"
         : changeUsers(users, change, { time: this.#fields.time, sessionsMax: null });
     if (refusal === "TOO_MANY_USERS") throw new UnsupportedError("it exceeds a limit on users");
@@ -192,13 +194,16 @@ function withoutResult(operation: Operation): Operation {
       return { type: "txn", ...withoutResults(operation) };
     case "get": {
       const { key, revision } = operation;
-      const query: Query = { ...queryOver({ key }), ...(revision !== undefined && { revision }) };
+      const query: Query = {
+        ...queryForRange({ key }),
+        ...(revision !== undefined && { revision }),
+      };
       return { type: "get", ...query };
     }
     case "put": {
       const { key, value } = operation;
-      if (key.length > FIXED.keyBytesMax || value.length > FIXED.valueBytesMax) {
-        throw new UnsupportedError(`the key ${quoted(key)} or its value is too large`);
+      if (key.length > FIXED_RULES.keyBytesMax || value.length > FIXED_RULES.valueBytesMax) {
+        throw new UnsupportedError(`the key ${quoteName(key)} or its value is too large`);
       }
       return { ...operation, returnPrevious: false };
     }

@@ -1,16 +1,16 @@
 /** Decodes the requests in etcd's log (etcdserverpb.InternalRaftRequest) that can change data. */
 import { fromBinary } from "@bufbuild/protobuf";
 import { UnsupportedError } from "../../etcd-data/limit-violations.ts";
-import { Fields } from "../../etcd-data/protobuf.ts";
+import { DecodedMessage } from "../../etcd-data/protobuf.ts";
 import type { AuthChange } from "../../kv/auth/change.ts";
-import { BCRYPT_COST_MAX, bcryptCostOf, LOCKED } from "../../kv/auth/password-hash.ts";
-import type { Author } from "../../kv/auth/users.ts";
+import { BCRYPT_COST_MAX, bcryptCostOf, NO_LOGIN_HASH } from "../../kv/auth/password-hash.ts";
+import type { AuthInfo } from "../../kv/auth/users.ts";
 import type { Operation, Txn } from "../../kv/commands/operation.ts";
 import type { LeaseId } from "../../kv/mvcc/version.ts";
 import { RpcError } from "../../grpc/status.ts";
 import { bcrypt } from "../../service/auth/node-bcrypt.ts";
 import { permissionOf } from "../auth.ts";
-import { clampToSafeInteger, deleteOf, keyRangeOf, putOf } from "../messages.ts";
+import { clampToSafeInteger, deleteFromRequest, keyRangeOf, putFromRequest } from "../messages.ts";
 import {
   CompactionRequestSchema,
   DeleteRangeRequestSchema,
@@ -19,7 +19,7 @@ import {
   PutRequestSchema,
   TxnRequestSchema,
 } from "../proto/etcd_pb.ts";
-import { uncheckedTxnOf } from "../txn.ts";
+import { uncheckedTxnFromRequest } from "../txn.ts";
 
 export type LoggedRequest =
   /** `isSingle`: a put or a delete outside a transaction. */
@@ -44,20 +44,20 @@ const AlarmAction = { get: 0, activate: 1 } as const;
 const BCRYPT_COST = 10;
 
 /** Null: the request has no user. */
-export function authorOf(entry: Uint8Array): Author | null {
-  const header = new Fields(entry).message(HEADER);
+export function decodeAuthInfo(entry: Uint8Array): AuthInfo | null {
+  const header = new DecodedMessage(entry).message(HEADER);
   const [user, authRevision] = [header.string(2), header.number(3)];
   return user === "" ? null : { user, authRevision };
 }
 
 /** Null: the request changes nothing. Rejects with UnsupportedError or MalformedError. */
 export async function decodeRequest(entry: Uint8Array): Promise<LoggedRequest | null> {
-  const fields = new Fields(entry);
+  const fields = new DecodedMessage(entry);
   const field = fields.present.find((each) => each !== ID && each !== HEADER) ?? 0;
   const body = fields.bytes(field);
   try {
     if (field < HEADER) return decodeDataRequest(field, body);
-    return { type: "auth", change: await decodeAuthChange(field, new Fields(body)) };
+    return { type: "auth", change: await decodeAuthChange(field, new DecodedMessage(body)) };
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
     throw new UnsupportedError(`only some versions of etcd reject it (${error.message})`);
@@ -65,17 +65,17 @@ export async function decodeRequest(entry: Uint8Array): Promise<LoggedRequest | 
 }
 
 function decodeDataRequest(field: number, body: Uint8Array): LoggedRequest | null {
-  const fields = new Fields(body);
+  const fields = new DecodedMessage(body);
   switch (field) {
     case 4:
-      return single(putOf(fromBinary(PutRequestSchema, body)));
+      return single(putFromRequest(fromBinary(PutRequestSchema, body)));
     case 5:
-      return single(deleteOf(fromBinary(DeleteRangeRequestSchema, body)));
+      return single(deleteFromRequest(fromBinary(DeleteRangeRequestSchema, body)));
     case 6:
       return {
         type: "txn",
         isSingle: false,
-        ...uncheckedTxnOf(fromBinary(TxnRequestSchema, body)),
+        ...uncheckedTxnFromRequest(fromBinary(TxnRequestSchema, body)),
       };
     case 7: {
       const { revision } = fromBinary(CompactionRequestSchema, body);
@@ -95,7 +95,7 @@ function decodeDataRequest(field: number, body: Uint8Array): LoggedRequest | nul
     case 11:
       return {
         type: "checkpoint",
-        ids: fields.allBytes(1).map((one) => new Fields(one).uint64(1)),
+        ids: fields.allBytes(1).map((one) => new DecodedMessage(one).uint64(1)),
       };
     default:
       throw unknownRequest(field);
@@ -106,7 +106,7 @@ function single(operation: Operation): LoggedRequest {
   return { type: "txn", isSingle: true, compares: [], success: [operation], failure: [] };
 }
 
-async function decodeAuthChange(field: number, body: Fields): Promise<AuthChange> {
+async function decodeAuthChange(field: number, body: DecodedMessage): Promise<AuthChange> {
   const name = body.string(1);
   switch (field) {
     case 1000:
@@ -154,7 +154,7 @@ async function hashOf(password: Uint8Array, encodedHash: string): Promise<string
   }
   const hash = Buffer.from(encodedHash, "base64").toString("latin1");
   const cost = bcryptCostOf(hash);
-  if (cost === null) return LOCKED;
+  if (cost === null) return NO_LOGIN_HASH;
   if (cost <= BCRYPT_COST_MAX) return hash;
   throw new UnsupportedError(`its password has a bcrypt cost over ${BCRYPT_COST_MAX}`);
 }

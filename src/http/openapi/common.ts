@@ -70,31 +70,52 @@ export const WRITE_ERRORS: readonly Code[] = [
 ];
 
 const ANY: readonly RequestHeader[] = ["Request-Id"];
-export const REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Forward", "Quorate-Timeout-Ms"];
+export const COMMON_REQUEST_HEADERS: readonly RequestHeader[] = [
+  ...ANY,
+  "Quorate-Forward",
+  "Quorate-Timeout-Ms",
+];
 /** The request headers of membership changes, which are always forwarded to the leader. */
-export const CHANGE_REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Timeout-Ms"];
-export const IDEMPOTENT_WRITE_REQUEST: readonly RequestHeader[] = [...REQUEST, "Idempotency-Key"];
-export const NODE_REQUEST = ANY;
+export const MEMBERSHIP_REQUEST_HEADERS: readonly RequestHeader[] = [...ANY, "Quorate-Timeout-Ms"];
+export const IDEMPOTENT_WRITE_HEADERS: readonly RequestHeader[] = [
+  ...COMMON_REQUEST_HEADERS,
+  "Idempotency-Key",
+];
+export const NODE_REQUEST_HEADERS = ANY;
 
 const STORE: readonly ResponseHeader[] = ["Quorate-Store-Revision", "Quorate-Consistency"];
-export const READ_RESPONSE: readonly ResponseHeader[] = [...STORE, "Quorate-Last-Contact-Ms"];
+export const READ_RESPONSE_HEADERS: readonly ResponseHeader[] = [
+  ...STORE,
+  "Quorate-Last-Contact-Ms",
+];
 const KEY: readonly ResponseHeader[] = ["ETag", "Quorate-Version", "Quorate-Revision"];
-export const KEY_RESPONSE: readonly ResponseHeader[] = [...READ_RESPONSE, ...KEY, "Quorate-Ttl-Ms"];
-export const PUT_RESPONSE: readonly ResponseHeader[] = [...STORE, ...KEY, "Quorate-Ttl-Ms"];
-export const DELETE_RESPONSE: readonly ResponseHeader[] = [
+export const KEY_RESPONSE_HEADERS: readonly ResponseHeader[] = [
+  ...READ_RESPONSE_HEADERS,
+  ...KEY,
+  "Quorate-Ttl-Ms",
+];
+export const PUT_RESPONSE_HEADERS: readonly ResponseHeader[] = [...STORE, ...KEY, "Quorate-Ttl-Ms"];
+export const DELETE_RESPONSE_HEADERS: readonly ResponseHeader[] = [
   ...STORE,
   "Quorate-Version",
   "Quorate-Revision",
   "Quorate-Deleted",
 ];
-export const TXN_RESPONSE: readonly ResponseHeader[] = [...STORE, "Quorate-Revision"];
+export const TXN_RESPONSE_HEADERS: readonly ResponseHeader[] = [...STORE, "Quorate-Revision"];
 
 /** The declaration shared by single-key reads at `/keys` and `/v1/kv`. */
 export const KEY_READ = {
   paramDescriptions: {
     since: "wait for a change after this revision, or start an event stream after it",
   },
-  headers: [...REQUEST, "Accept", "If-Match", "If-None-Match", "Last-Event-ID", "Prefer"],
+  headers: [
+    ...COMMON_REQUEST_HEADERS,
+    "Accept",
+    "If-Match",
+    "If-None-Match",
+    "Last-Event-ID",
+    "Prefer",
+  ],
   errors: [
     ...READ_ERRORS,
     "TOO_MANY_WATCHERS",
@@ -104,14 +125,14 @@ export const KEY_READ = {
   ],
   // These errors include the headers of the read that caused them.
   errorHeaders: {
-    KEY_NOT_FOUND: [...READ_RESPONSE, "Quorate-Version"],
-    PRECONDITION_FAILED: KEY_RESPONSE,
+    KEY_NOT_FOUND: [...READ_RESPONSE_HEADERS, "Quorate-Version"],
+    PRECONDITION_FAILED: KEY_RESPONSE_HEADERS,
   },
 } as const;
 
 export const KEY_DELETE = {
   methods: ["delete"],
-  headers: [...IDEMPOTENT_WRITE_REQUEST, "If-Match", "If-None-Match"],
+  headers: [...IDEMPOTENT_WRITE_HEADERS, "If-Match", "If-None-Match"],
   errors: [...WRITE_ERRORS, "KEY_NOT_FOUND", "VERSION_MISMATCH", "PRECONDITION_FAILED"],
 } as const;
 
@@ -146,7 +167,7 @@ export function json(
 }
 
 /** A stream of events. */
-export function events(text: z.ZodType): Success {
+export function eventStream(text: z.ZodType): Success {
   return {
     description: "a stream of events, until the client disconnects",
     headers: STREAM,

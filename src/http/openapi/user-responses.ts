@@ -1,6 +1,6 @@
 /** OpenAPI schemas for the requests and responses of the user, role and token routes. */
 import { z } from "zod";
-import { RIGHTS } from "../../kv/auth/users.ts";
+import { PERMISSION_TYPES } from "../../kv/auth/users.ts";
 import { component } from "./common.ts";
 
 const name = z.string().min(1).max(256);
@@ -10,7 +10,7 @@ export const permission = component(
   "Permission",
   "A permission for one key, a prefix, or a range.",
   {
-    right: z.enum(RIGHTS),
+    right: z.enum(PERMISSION_TYPES),
     key: z.string().optional().describe("a single key"),
     prefix: z.string().optional().describe("all keys with this prefix; empty: all keys"),
     start: z.string().optional().describe("the start of a range (inclusive)"),

@@ -6,14 +6,14 @@ import {
   component,
   json,
   NOT_SERVING_ERRORS,
-  READ_RESPONSE,
+  READ_RESPONSE_HEADERS,
   READ_ERRORS,
   WRITE_ERRORS,
 } from "../openapi/common.ts";
 import { jsonResponse, readHeaders, replayHeaders } from "../responses.ts";
-import { route, SENT } from "../route.ts";
+import { route, RESPONSE_SENT } from "../route.ts";
 import { compacted, contentHash, savedSnapshot } from "../openapi/responses.ts";
-import { readCall } from "./long-poll.ts";
+import { createReadCall } from "./long-poll.ts";
 import { TIMEOUT_MAX_MS } from "../../lib/timeouts.ts";
 
 export const adminRoutes = [
@@ -46,7 +46,7 @@ export const adminRoutes = [
     successes: {
       200: {
         description: "a snapshot, as a stream",
-        headers: [...READ_RESPONSE, "Quorate-Revision", "Content-Disposition"],
+        headers: [...READ_RESPONSE_HEADERS, "Quorate-Revision", "Content-Disposition"],
         content: {
           "application/octet-stream": z.string().describe("the bytes of a snapshot"),
         },
@@ -56,7 +56,7 @@ export const adminRoutes = [
     isStream: true,
     async handle(context) {
       const { service, scope, request, reply, responder } = context;
-      const backup = await service.backups.begin(readCall(context));
+      const backup = await service.backups.begin(createReadCall(context));
       const { revision } = backup;
       const response = responder.begin(request, reply, {
         status: 200,
@@ -72,7 +72,7 @@ export const adminRoutes = [
       }
       backup.release();
       response.end();
-      return SENT;
+      return RESPONSE_SENT;
     },
   }),
   route({
@@ -83,11 +83,11 @@ export const adminRoutes = [
       "To compare nodes, request the hash from one, then from the others at the revision that " +
       "it returned. Hashing takes about a second per 200 MB; raise the timeout for more data.",
     query: { ...readParams, revision: wholeNumber().optional() },
-    successes: { 200: json(contentHash, READ_RESPONSE) },
+    successes: { 200: json(contentHash, READ_RESPONSE_HEADERS) },
     errors: [...READ_ERRORS, "NOT_ACCEPTABLE"],
     async handle(context) {
       const { service, query } = context;
-      const reading = await service.reads.hash(query.revision ?? null, readCall(context));
+      const reading = await service.reads.hash(query.revision ?? null, createReadCall(context));
       const { revision, found: hash } = reading;
       const { compactRevision } = service.storeStatus();
       const body = { revision, hash, compact_revision: compactRevision };

@@ -4,24 +4,24 @@ import type { MemberView } from "../../cluster/cluster-view.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import {
-  addChange,
+  addMemberChange,
   MEMBER_RULE,
   memberName,
-  moveChange,
-  namedChange,
+  peerUrlChange,
+  memberChangeByName,
   MEMBER_PATTERNS,
 } from "../../cluster/member-changes.ts";
 import type { MemberChanges } from "../../cluster/members.ts";
 import { type Code, noRoute } from "../errors.ts";
 import {
   COMMON_ERRORS,
-  CHANGE_REQUEST,
+  MEMBERSHIP_REQUEST_HEADERS,
   component,
   json,
-  NODE_REQUEST,
+  NODE_REQUEST_HEADERS,
   NOT_SERVING_ERRORS,
 } from "../openapi/common.ts";
-import { invalid } from "../request.ts";
+import { invalidParam } from "../request.ts";
 import { type HttpResponse, jsonResponse } from "../responses.ts";
 import { type RouteContext, route } from "../route.ts";
 import { cluster, leader, member, members } from "../openapi/cluster-responses.ts";
@@ -78,8 +78,8 @@ const CHANGE_ERRORS: readonly Code[] = [
 ];
 const AT_LEADER =
   "Only the leader reports replication progress; on other nodes these fields are null.";
-const readDefaults = { query: {}, headers: NODE_REQUEST };
-const changeDefaults = { headers: CHANGE_REQUEST };
+const readDefaults = { query: {}, headers: NODE_REQUEST_HEADERS };
+const changeDefaults = { headers: MEMBERSHIP_REQUEST_HEADERS };
 const NAMED_ERRORS: readonly Code[] = [...CHANGE_ERRORS, "MEMBER_NOT_FOUND", "ROUTE_NOT_FOUND"];
 
 export const clusterRoutes = [
@@ -175,7 +175,7 @@ export const clusterRoutes = [
     successes: { 200: json(cluster) },
     errors: NAMED_ERRORS,
     example: { url: `${MEMBERS}/n4` },
-    handle: (context) => change(context, [namedChange("remove", nameIn(context.path))]),
+    handle: (context) => change(context, [memberChangeByName("remove", nameIn(context.path))]),
   }),
   ...(["promote", "demote"] as const).map((type) =>
     route({
@@ -190,7 +190,8 @@ export const clusterRoutes = [
       successes: { 200: json(cluster) },
       errors: NAMED_ERRORS,
       example: { url: `${MEMBERS}/${type === "promote" ? "n1" : "n4"}/${type}` },
-      handle: (context) => change(context, [namedChange(type, nameIn(context.path, `/${type}`))]),
+      handle: (context) =>
+        change(context, [memberChangeByName(type, nameIn(context.path, `/${type}`))]),
     }),
   ),
   route({
@@ -257,24 +258,26 @@ function makeChanges(context: RouteContext, changes: MemberChanges): Promise<boo
 /** Rejects an idempotency key, because membership changes are not deduplicated. */
 function rejectIdempotencyKey({ headers }: RouteContext["request"]): void {
   if (headers["idempotency-key"] === undefined) return;
-  throw invalid("Idempotency-Key is not supported here: check the member list before you retry");
+  throw invalidParam(
+    "Idempotency-Key is not supported here: check the member list before you retry",
+  );
 }
 
 function addOf({ name: id, peer_url: url, ...more }: z.output<typeof memberBody>) {
   const { role = "voter", incarnation = null } = more;
-  return addChange({ name: id, peerUrl: url, role, incarnation });
+  return addMemberChange({ name: id, peerUrl: url, role, incarnation });
 }
 
 function changesOf(body: z.output<typeof changesBody>): MemberChanges {
   const changes = [
     ...body.add.map(addOf),
     ...(["promote", "demote", "remove"] as const).flatMap((type) => {
-      return body[type].map((one) => namedChange(type, one));
+      return body[type].map((one) => memberChangeByName(type, one));
     }),
-    ...body.move.map((one) => moveChange(one.name, one.peer_url)),
+    ...body.move.map((one) => peerUrlChange(one.name, one.peer_url)),
   ];
   if (changes.length > 0 && changes.length <= CHANGES_MAX) return changes;
-  throw invalid(`the body must have 1 to ${CHANGES_MAX} changes, and has ${changes.length}`);
+  throw invalidParam(`the body must have 1 to ${CHANGES_MAX} changes, and has ${changes.length}`);
 }
 
 /** Returns the member name in a path, without the suffix `end`. */

@@ -10,12 +10,12 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import { isKeySize, type Key, keyOf } from "../../kv/mvcc/key.ts";
+import { isKeySize, type Key, keyFromBytes } from "../../kv/mvcc/key.ts";
 import { type PageQuery, spanOf } from "../../kv/mvcc/query.ts";
-import { scanOf } from "../../kv/mvcc/range.ts";
+import { scanForQuery } from "../../kv/mvcc/range.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import type { ServiceError } from "../../request/errors.ts";
-import { invalid } from "../request.ts";
+import { invalidParam } from "../request.ts";
 
 /** A position in a paginated list. */
 export interface CursorPosition {
@@ -44,7 +44,9 @@ export function decodeCursor(cursor: string, query: PageQuery): CursorPosition {
   const { start, end } = spanOf(query);
   const isInside = place.position >= start && (end === null || place.position <= end);
   if (checksum === checksumOf(query) && isInside) return place;
-  throw invalid("the cursor belongs to another list: repeat all parameters of the first request");
+  throw invalidParam(
+    "the cursor belongs to another list: repeat all parameters of the first request",
+  );
 }
 
 /** A cursor that holds only a key. */
@@ -55,7 +57,7 @@ export function encodeKeyCursor(key: Key): string {
 /** Decodes a cursor that holds only a key. Throws ServiceError. */
 export function decodeKeyCursor(cursor: string): Key {
   const bytes = cursorBytes(cursor);
-  if (isKeySize(bytes.length)) return keyOf(bytes);
+  if (isKeySize(bytes.length)) return keyFromBytes(bytes);
   throw invalidCursor();
 }
 
@@ -68,7 +70,7 @@ function cursorBytes(cursor: string): Buffer {
 
 /** The error for a corrupt cursor. */
 export function invalidCursor(): ServiceError {
-  return invalid("the cursor is invalid: pass the one from the previous page unchanged");
+  return invalidParam("the cursor is invalid: pass the one from the previous page unchanged");
 }
 
 function read(cursor: string): CursorPosition & { readonly checksum: number } {
@@ -81,7 +83,7 @@ function read(cursor: string): CursorPosition & { readonly checksum: number } {
     if (source.u8() !== FORMAT) throw invalidCursor();
     const revision = source.varint();
     const checksum = source.u32();
-    const position = keyOf(source.sized());
+    const position = keyFromBytes(source.sized());
     source.end();
     return { revision, checksum, position };
   } catch (error) {
@@ -91,7 +93,7 @@ function read(cursor: string): CursorPosition & { readonly checksum: number } {
 
 /** The checksum of everything that selects and sorts the entries. */
 function checksumOf(query: PageQuery): number {
-  const { start, end, isReverse, since } = scanOf(query);
+  const { start, end, isReverse, since } = scanForQuery(query);
   const out = new ByteWriter();
   out.sizedString(start);
   out.u8(end === null ? 0 : 1);

@@ -2,7 +2,13 @@
  * Serves the OpenAPI document, and a page that shows it. The page loads nothing from other servers.
  */
 import { z } from "zod";
-import { assetHandler, documentHandler, FILE_HEADERS, PAGE_HEADERS, page } from "../documents.ts";
+import {
+  assetHandler,
+  documentHandler,
+  FILE_HEADERS,
+  PAGE_HEADERS,
+  pageDocument,
+} from "../static-responses.ts";
 import { COMMON_ERRORS, json, text } from "../openapi/common.ts";
 import { TEXT } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
@@ -70,11 +76,11 @@ const routes: readonly NodeRoute[] = [
   }),
   nodeRoute("/docs", "Browse the API reference", {
     successes: { 200: text("text/html", PAGE_HEADERS, "a page") },
-    handle: documentHandler(async () => page("text/html", Buffer.from(PAGE))),
+    handle: documentHandler(async () => pageDocument("text/html", Buffer.from(PAGE))),
   }),
   nodeRoute("/docs/start.js", "Get the start script of the API reference", {
     successes: { 200: text("text/javascript", PAGE_HEADERS, "a program") },
-    handle: documentHandler(async () => page("text/javascript", Buffer.from(START))),
+    handle: documentHandler(async () => pageDocument("text/javascript", Buffer.from(START))),
   }),
   nodeRoute("/docs/swagger-ui-bundle.js", "Get the script of Swagger UI", {
     successes: { 200: text("text/javascript", FILE_HEADERS, "a program") },

@@ -1,17 +1,23 @@
 /** Routes for `quorate import etcd`, which copies another cluster's data. For root only. */
 import { z } from "zod";
-import { BCRYPT_COST_MAX, bcryptCostOf, LOCKED } from "../../kv/auth/password-hash.ts";
-import { RIGHTS } from "../../kv/auth/users.ts";
+import { BCRYPT_COST_MAX, bcryptCostOf, NO_LOGIN_HASH } from "../../kv/auth/password-hash.ts";
+import { PERMISSION_TYPES } from "../../kv/auth/users.ts";
 import { IMPORT_PARTS_MAX, type ImportedChange } from "../../kv/commands/import.ts";
-import { type Key, keyOf } from "../../kv/mvcc/key.ts";
+import { type Key, keyFromBytes } from "../../kv/mvcc/key.ts";
 import type { KeyRange } from "../../kv/mvcc/query.ts";
-import { FIXED } from "../../kv/rules.ts";
+import { FIXED_RULES } from "../../kv/rules.ts";
 import { importUsers } from "../../service/auth/import-users.ts";
-import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/common.ts";
+import {
+  component,
+  json,
+  READ_ERRORS,
+  COMMON_REQUEST_HEADERS,
+  WRITE_ERRORS,
+} from "../openapi/common.ts";
 import { leaseId } from "../params.ts";
 import { jsonResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
-import { valueFrom } from "../body.ts";
+import { parseValue } from "../body.ts";
 
 const base64 = z.string().describe("bytes in base64");
 const number = z.int().nonnegative();
@@ -44,17 +50,22 @@ const changesBody = component("ImportRequest", "Leases and changes of another cl
 
 const passwordHash = z
   .string()
-  .refine((hash) => hash === LOCKED || (bcryptCostOf(hash) ?? Number.NaN) <= BCRYPT_COST_MAX, {
-    error: `a bcrypt hash with a cost of at most ${BCRYPT_COST_MAX}`,
-  })
+  .refine(
+    (hash) => hash === NO_LOGIN_HASH || (bcryptCostOf(hash) ?? Number.NaN) <= BCRYPT_COST_MAX,
+    {
+      error: `a bcrypt hash with a cost of at most ${BCRYPT_COST_MAX}`,
+    },
+  )
   .nullable()
-  .describe(`a bcrypt hash; "${LOCKED}": no password matches; null: the user has no password`);
+  .describe(
+    `a bcrypt hash; "${NO_LOGIN_HASH}": no password matches; null: the user has no password`,
+  );
 
 const usersBody = component("ImportUsersRequest", "A role or a user of etcd.", {
   role: z
     .strictObject({
       name: base64,
-      permissions: parts(z.strictObject({ right: z.enum(RIGHTS), ...range })),
+      permissions: parts(z.strictObject({ right: z.enum(PERMISSION_TYPES), ...range })),
     })
     .optional(),
   user: z
@@ -97,9 +108,9 @@ export const importRoutes = [
     path: "/v1/admin/import/lock",
     summary: "Refuse other writes during an import",
     description:
-      `The lock ends ${FIXED.importLockMs / 1_000} seconds after its last renewal. It cannot be ` +
-      "taken until all members run 0.3.0 or later. For root only.",
-    headers: REQUEST,
+      `The lock ends ${FIXED_RULES.importLockMs / 1_000} seconds after its last renewal. ` +
+      "It cannot be taken until all members run 0.3.0 or later. For root only.",
+    headers: COMMON_REQUEST_HEADERS,
     body: component("ImportLockRequest", "The wanted state of the lock.", {
       locked: z.boolean().describe("true takes or renews the lock, and false releases it"),
     }),
@@ -118,7 +129,7 @@ export const importRoutes = [
     path: "/v1/admin/import/users",
     summary: "Import an etcd role, or a user with its password hash",
     description: "For root only.",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: usersBody,
     successes: {
       200: json(
@@ -152,7 +163,7 @@ export const importRoutes = [
 ];
 
 function bytesIn(text: string): Key {
-  return keyOf(valueFrom(text, "base64"));
+  return keyFromBytes(parseValue(text, "base64"));
 }
 
 function rangeFrom({ key, end }: { key: string; end?: string | null | undefined }): KeyRange {
@@ -168,7 +179,7 @@ function changeFrom(given: z.output<typeof change>): ImportedChange {
   return {
     type: "put",
     key: bytesIn(key),
-    value: valueFrom(value, "base64"),
+    value: parseValue(value, "base64"),
     version,
     createRevision,
     lease,

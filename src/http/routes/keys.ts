@@ -9,7 +9,7 @@ import { bufferOf } from "../../lib/node-text.ts";
 import { ServiceError } from "../../request/errors.ts";
 import { textValue } from "../body.ts";
 import { HttpError, withHeaders } from "../errors.ts";
-import { jsonOf } from "../json-pieces.ts";
+import { serializeJson } from "../incremental-json.ts";
 import {
   deleteParams,
   flag,
@@ -21,23 +21,24 @@ import {
 } from "../params.ts";
 import {
   component,
-  DELETE_RESPONSE,
+  DELETE_RESPONSE_HEADERS,
   json,
-  KEY_RESPONSE,
+  KEY_RESPONSE_HEADERS,
   KEY_DELETE,
   KEY_PUT,
   KEY_READ,
   notModified,
-  PUT_RESPONSE,
+  PUT_RESPONSE_HEADERS,
 } from "../openapi/common.ts";
-import { invalid, keyFromPath, writeConditions } from "../request.ts";
+import { invalidParam, keyFromPath, writeConditions } from "../request.ts";
 import { type HttpResponse, writeHeaders } from "../responses.ts";
 import { route, type RouteContext } from "../route.ts";
 import { simpleValue } from "../openapi/responses.ts";
 import { type KeyReadResult, readOrWait } from "./long-poll.ts";
-import { keyWatch } from "./watch.ts";
+import { keyWatchHandler } from "./watch.ts";
 
-export const SLASHES = "Slashes, escaped or not, are part of the key, except for a trailing one.";
+export const KEY_SLASHES_NOTE =
+  "Slashes, escaped or not, are part of the key, except for a trailing one.";
 
 /** The fields of a put, besides the encoding of its value. */
 export const putFields = {
@@ -67,19 +68,19 @@ export const keyRoutes = [
     id: "getValue",
     path: PATH,
     summary: "Read a value",
-    description: `A key that does not exist has the value "" and version 0. ${SLASHES}`,
+    description: `A key that does not exist has the value "" and version 0. ${KEY_SLASHES_NOTE}`,
     query: { ...readParams, ...waitParams, strict: flag() },
-    watch: keyWatch(PREFIX),
+    watch: keyWatchHandler(PREFIX),
     successes: {
       200: {
         description: "the value, or a watch of it",
-        headers: [...KEY_RESPONSE, "X-Accel-Buffering", "Quorate-Cluster-Id"],
+        headers: [...KEY_RESPONSE_HEADERS, "X-Accel-Buffering", "Quorate-Cluster-Id"],
         content: {
           "application/json": simpleValue,
           "text/event-stream": z.string().describe("the same events as GET /v1/watch"),
         },
       },
-      304: notModified(KEY_RESPONSE),
+      304: notModified(KEY_RESPONSE_HEADERS),
     },
     example: { url: "/keys/greeting/" },
     async handle(context) {
@@ -96,19 +97,23 @@ export const keyRoutes = [
     id: "putValue",
     path: PATH,
     summary: "Write a value",
-    description: `Responds once a majority has the write on disk. ${SLASHES}`,
+    description: `Responds once a majority has the write on disk. ${KEY_SLASHES_NOTE}`,
     query: writeParams,
     body: valueBody,
     errorHint: "PUT /v1/kv/<key> stores files as they are (curl -T)",
-    successes: { 200: json(simpleValue, PUT_RESPONSE) },
+    successes: { 200: json(simpleValue, PUT_RESPONSE_HEADERS) },
     example: { url: "/keys/greeting/", body: { value: "hello" } },
     async handle(context) {
       const { service, call, path, body } = context;
       const key = keyFromPath(path, PREFIX);
       const value = textValue(body.value);
-      const done = await service.write(putOf(key, value, context), call);
+      const done = await service.write(buildPutCommand(key, value, context), call);
       const result = () => ({ value: body.value });
-      return { status: 200, headers: writeHeaders(done), body: jsonOf(value.length, result) };
+      return {
+        status: 200,
+        headers: writeHeaders(done),
+        body: serializeJson(value.length, result),
+      };
     },
   }),
   route({
@@ -118,11 +123,14 @@ export const keyRoutes = [
     summary: "Delete a key",
     description: "Also succeeds if the key does not exist, with Quorate-Deleted: 0.",
     query: deleteParams,
-    successes: { 200: json(simpleValue, DELETE_RESPONSE) },
+    successes: { 200: json(simpleValue, DELETE_RESPONSE_HEADERS) },
     example: { url: "/keys/greeting/" },
     async handle(context) {
       const { service, call, path } = context;
-      const done = await service.write(deleteOf(keyFromPath(path, PREFIX), context), call);
+      const done = await service.write(
+        buildDeleteCommand(keyFromPath(path, PREFIX), context),
+        call,
+      );
       const headers = { ...writeHeaders(done), "quorate-deleted": String(done.deleted) };
       return { status: 200, headers, body: EMPTY };
     },
@@ -131,7 +139,8 @@ export const keyRoutes = [
 
 /** Builds the response body for a value. Throws HttpError if the value is not valid UTF-8. */
 function textBody(value: Uint8Array): HttpResponse["body"] {
-  if (isUtf8(value)) return jsonOf(value.length, () => ({ value: bufferOf(value).toString() }));
+  if (isUtf8(value))
+    return serializeJson(value.length, () => ({ value: bufferOf(value).toString() }));
   throw new HttpError("NOT_ACCEPTABLE", "the value is not text: read it at /v1/kv/<key>");
 }
 
@@ -144,12 +153,12 @@ interface WriteOptions {
 }
 
 /** Builds a put command. Throws ServiceError if an option is in both the query and the body. */
-export function putOf(
+export function buildPutCommand(
   key: Key,
   value: Uint8Array,
   { request, query, body }: RouteContext<WriteOptions, WriteOptions>,
 ): PlainCommand {
-  const lease = leaseOf({
+  const lease = leaseFromOptions({
     ttl: queryOrBody("ttl", query.ttl, body.ttl),
     lease: queryOrBody("lease", query.lease, body.lease),
   });
@@ -158,15 +167,18 @@ export function putOf(
   return { type: "put", key, value, lease, conditions, returnPrevious: query.prev === true };
 }
 
-export function deleteOf(key: Key, { request, query }: RouteContext<WriteOptions>): PlainCommand {
+export function buildDeleteCommand(
+  key: Key,
+  { request, query }: RouteContext<WriteOptions>,
+): PlainCommand {
   const conditions = writeConditions(request.headers, query.version);
   return { type: "delete", key, conditions, returnPrevious: query.prev === true };
 }
 
 /** Converts the `ttl` and `lease` options of a put. Throws ServiceError if both are set. */
-export function leaseOf({ ttl, lease }: Omit<WriteOptions, "version">): LeaseChoice {
+export function leaseFromOptions({ ttl, lease }: Omit<WriteOptions, "version">): LeaseChoice {
   if (ttl !== undefined && lease !== undefined) {
-    throw invalid("a key can have a ttl or a lease, not both");
+    throw invalidParam("a key can have a ttl or a lease, not both");
   }
   if (lease !== undefined) return { kind: "lease", id: lease };
   if (ttl === undefined) return NO_LEASE;
@@ -187,5 +199,5 @@ function queryOrBody<Value>(
 ): Value | undefined {
   if (inQuery === undefined) return inBody;
   if (inBody === undefined) return inQuery;
-  throw invalid(`"${name}" is given twice, as parameter and in the body`);
+  throw invalidParam(`"${name}" is given twice, as parameter and in the body`);
 }

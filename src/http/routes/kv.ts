@@ -1,20 +1,20 @@
 /** Single keys at `/v1/kv/{key}`, with their metadata in the body. */
 import { z } from "zod";
-import type { Done } from "../../kv/commands/result.ts";
-import { valueFrom } from "../body.ts";
+import type { SuccessResult } from "../../kv/commands/result.ts";
+import { parseValue } from "../body.ts";
 import type { Headers } from "../errors.ts";
-import { jsonOf } from "../json-pieces.ts";
+import { serializeJson } from "../incremental-json.ts";
 import { deleteParams, flag, readParams, waitParams, wholeNumber, writeParams } from "../params.ts";
 import {
   component,
-  DELETE_RESPONSE,
+  DELETE_RESPONSE_HEADERS,
   json,
-  KEY_RESPONSE,
+  KEY_RESPONSE_HEADERS,
   KEY_DELETE,
   KEY_PUT,
   KEY_READ,
   notModified,
-  PUT_RESPONSE,
+  PUT_RESPONSE_HEADERS,
   WRITE_ERRORS,
 } from "../openapi/common.ts";
 import { acceptsOnlyBytes, keyFromPath } from "../request.ts";
@@ -27,12 +27,18 @@ import {
 } from "../responses.ts";
 import { route } from "../route.ts";
 import { counter, deleteResult, keyValue, putResult } from "../openapi/responses.ts";
-import { serializeItem, serializeExpiry, serializeMetadata, textOf } from "./serializers.ts";
+import { serializeItem, serializeExpiry, serializeMetadata, keyToText } from "./serializers.ts";
 import { readOrWait } from "./long-poll.ts";
-import { deleteOf, noSuchKey, putFields, putOf, SLASHES } from "./keys.ts";
+import {
+  buildDeleteCommand,
+  noSuchKey,
+  putFields,
+  buildPutCommand,
+  KEY_SLASHES_NOTE,
+} from "./keys.ts";
 import { runOperation, txnHeaders } from "./txn.ts";
 import { encoding, incrementFields } from "./txn-body.ts";
-import { keyWatch } from "./watch.ts";
+import { keyWatchHandler } from "./watch.ts";
 
 const PREFIX = "/v1/kv/";
 const PATH = "/v1/kv/{key}";
@@ -51,14 +57,14 @@ export const kvRoutes = [
     id: "getKey",
     path: PATH,
     summary: "Read a key with its metadata",
-    description: SLASHES,
+    description: KEY_SLASHES_NOTE,
     query: { ...readParams, ...waitParams, raw: flag(), revision: wholeNumber().optional() },
-    watch: keyWatch(PREFIX),
+    watch: keyWatchHandler(PREFIX),
     successes: {
       200: {
         description: "the key, its bytes, or a watch of it",
         headers: [
-          ...KEY_RESPONSE,
+          ...KEY_RESPONSE_HEADERS,
           "X-Accel-Buffering",
           "Quorate-Cluster-Id",
           "X-Content-Type-Options",
@@ -70,7 +76,7 @@ export const kvRoutes = [
           "text/event-stream": z.string().describe("the same events as GET /v1/watch"),
         },
       },
-      304: notModified(KEY_RESPONSE),
+      304: notModified(KEY_RESPONSE_HEADERS),
     },
     example: { url: "/v1/kv/app/color" },
     async handle(context) {
@@ -82,7 +88,7 @@ export const kvRoutes = [
       if (query.raw || acceptsOnlyBytes(request.headers))
         return bytesResponse(found.value, headers);
       const whole = () => ({ ...serializeItem(found), ...serializeExpiry(found) });
-      return { status: 200, headers, body: jsonOf(found.value.length, whole) };
+      return { status: 200, headers, body: serializeJson(found.value.length, whole) };
     },
   }),
   route({
@@ -90,30 +96,30 @@ export const kvRoutes = [
     id: "putKey",
     path: PATH,
     summary: "Write a key",
-    description: `A body that is not of type JSON is stored unchanged. ${SLASHES}`,
+    description: `A body that is not of type JSON is stored unchanged. ${KEY_SLASHES_NOTE}`,
     query: { ...writeParams, prev: flag() },
     body: kvBody,
     bytes: { [BYTES_TYPE]: bytes, "text/plain": bytes },
     successes: {
-      200: json(putResult, PUT_RESPONSE, "the key was updated"),
-      201: json(putResult, PUT_RESPONSE, "the key was created"),
+      200: json(putResult, PUT_RESPONSE_HEADERS, "the key was updated"),
+      201: json(putResult, PUT_RESPONSE_HEADERS, "the key was created"),
     },
     example: { url: "/v1/kv/app/color", body: { value: "blue" } },
     async handle(context) {
       const { service, call, path, query, body, raw } = context;
       const key = keyFromPath(path, PREFIX);
-      const value = raw ?? valueFrom(body.value, body.encoding);
-      const done = await service.write(putOf(key, value, context), call);
+      const value = raw ?? parseValue(body.value, body.encoding);
+      const done = await service.write(buildPutCommand(key, value, context), call);
       const { current, previous } = done;
       const result = () => ({
-        key: textOf(key),
+        key: keyToText(key),
         ...(current !== null && { ...serializeMetadata(current), ...serializeExpiry(done) }),
         ...(query.prev && serializePrevious(done)),
       });
       return {
         status: current?.version === 1 ? 201 : 200,
         headers: writeHeaders(done),
-        body: jsonOf(previous?.value.length ?? 0, result),
+        body: serializeJson(previous?.value.length ?? 0, result),
       };
     },
   }),
@@ -123,15 +129,18 @@ export const kvRoutes = [
     path: PATH,
     summary: "Delete a key",
     query: { ...deleteParams, prev: flag() },
-    successes: { 200: json(deleteResult, DELETE_RESPONSE) },
+    successes: { 200: json(deleteResult, DELETE_RESPONSE_HEADERS) },
     example: { url: "/v1/kv/app/color" },
     async handle(context) {
       const { service, call, path, query } = context;
-      const done = await service.write(deleteOf(keyFromPath(path, PREFIX), context), call);
+      const done = await service.write(
+        buildDeleteCommand(keyFromPath(path, PREFIX), context),
+        call,
+      );
       const { deleted, revision, previous } = done;
       const headers = { ...writeHeaders(done), "quorate-deleted": String(deleted) };
       const result = () => ({ deleted, revision, ...(query.prev && serializePrevious(done)) });
-      return { status: 200, headers, body: jsonOf(previous?.value.length ?? 0, result) };
+      return { status: 200, headers, body: serializeJson(previous?.value.length ?? 0, result) };
     },
   }),
   route({
@@ -143,7 +152,7 @@ export const kvRoutes = [
       "Adds to the integer stored in the key, or to `initial` if the key does not exist.",
     body: z.strictObject(incrementFields),
     isBodyOptional: true,
-    successes: { 200: json(counter, PUT_RESPONSE) },
+    successes: { 200: json(counter, PUT_RESPONSE_HEADERS) },
     errors: [...WRITE_ERRORS, "NOT_A_NUMBER", "NO_SPACE"],
     example: { url: "/v1/kv/app/visits/increment", body: { by: 5 } },
     async handle({ service, call, path, body }) {
@@ -162,7 +171,7 @@ export const kvRoutes = [
 ];
 
 /** Serializes the previous value. Replayed results omit it, because values are not cached. */
-function serializePrevious({ previous, isReplay }: Done) {
+function serializePrevious({ previous, isReplay }: SuccessResult) {
   if (isReplay === true) return {};
   return { prev: previous === null ? null : serializeItem(previous) };
 }

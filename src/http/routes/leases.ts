@@ -6,7 +6,7 @@ import { must } from "../../lib/assert.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { LeaseWithKeys } from "../../service/reads.ts";
 import { noSuchLease } from "../../service/refusals.ts";
-import { jsonOf } from "../json-pieces.ts";
+import { serializeJson } from "../incremental-json.ts";
 import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX, LIST_ENTRIES_DEFAULT } from "../limits.ts";
 import {
   commonParams,
@@ -17,8 +17,14 @@ import {
   ttl,
   wholeNumber,
 } from "../params.ts";
-import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/common.ts";
-import { invalid } from "../request.ts";
+import {
+  component,
+  json,
+  READ_ERRORS,
+  COMMON_REQUEST_HEADERS,
+  WRITE_ERRORS,
+} from "../openapi/common.ts";
+import { invalidParam } from "../request.ts";
 import { jsonResponse, listResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, lease, leaseList, leaseWithKeys } from "../openapi/responses.ts";
@@ -89,7 +95,7 @@ export const leaseRoutes = [
     example: { url: "/v1/leases/7?keys=true" },
     async handle({ service, call, path, query: { keys, limit, cursor } }) {
       if (!keys && (limit ?? cursor) !== undefined) {
-        throw invalid('"limit" and "cursor" need "keys"');
+        throw invalidParam('"limit" and "cursor" need "keys"');
       }
       const page = keys && {
         after: cursor === undefined ? null : decodeKeyCursor(cursor),
@@ -100,7 +106,7 @@ export const leaseRoutes = [
       if (found === null) throw noSuchLease();
       const body = { ...serializeLease(service, found.lease), ...(keys && serializeKeys(found)) };
       const bytes = found.keys.reduce((sum, key) => sum + key.length, 0);
-      return { status: 200, headers: {}, body: jsonOf(bytes, () => body) };
+      return { status: 200, headers: {}, body: serializeJson(bytes, () => body) };
     },
   }),
   route({
@@ -108,7 +114,7 @@ export const leaseRoutes = [
     methods: ["put"],
     path: LEASE,
     summary: "Renew a lease",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     successes: { 200: json(lease) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LEASE_NOT_FOUND", "INVALID_KEY"],
     example: { url: "/v1/leases/7" },

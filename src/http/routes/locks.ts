@@ -7,18 +7,18 @@ import { commonParams, duration, pageParams, ttl, wholeNumber } from "../params.
 import {
   component,
   json,
-  IDEMPOTENT_WRITE_REQUEST,
+  IDEMPOTENT_WRITE_HEADERS,
   READ_ERRORS,
-  REQUEST,
+  COMMON_REQUEST_HEADERS,
   WRITE_ERRORS,
 } from "../openapi/common.ts";
-import { invalid, keyFromPath } from "../request.ts";
+import { invalidParam, keyFromPath } from "../request.ts";
 import { jsonResponse, listResponse, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { lock, lockList, lockState, released } from "../openapi/responses.ts";
 import { encodeKeyCursor, decodeKeyCursor } from "./cursor.ts";
-import { textOf } from "./serializers.ts";
-import { LazyArray } from "../json-pieces.ts";
+import { keyToText } from "./serializers.ts";
+import { LazyArray } from "../incremental-json.ts";
 
 const LOCKS = "/v1/locks";
 const LOCK = `${LOCKS}/{name}`;
@@ -83,7 +83,7 @@ export const lockRoutes = [
       "compares the create_revision of the lock's key with the token. A retry with the same " +
       "owner, or without an owner but with the same Idempotency-Key, resumes the earlier " +
       "request.",
-    headers: [...IDEMPOTENT_WRITE_REQUEST, "Quorate-Keep-Place"],
+    headers: [...IDEMPOTENT_WRITE_HEADERS, "Quorate-Keep-Place"],
     body: component("LockRequest", "A lock request.", {
       owner: z
         .string()
@@ -114,7 +114,7 @@ export const lockRoutes = [
     methods: ["put"],
     path: LOCK,
     summary: "Renew a lock",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: component("LockRenewal", "A lock to renew.", { token: z.int().min(1), ttl }),
     successes: { 200: json(lock) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LOCK_HELD"],
@@ -136,7 +136,7 @@ export const lockRoutes = [
     async handle({ service, call, path, query: { token } }) {
       const name = nameIn(path);
       if (token === undefined) {
-        throw invalid(
+        throw invalidParam(
           'the parameter "token" is required: pass the token that was returned with the lock',
         );
       }
@@ -151,7 +151,7 @@ function serializeState({ name, holder, waiting }: LockState & { readonly name: 
 }
 
 function serializeLock({ key, token, owner }: HeldLock) {
-  return { token, owner, key: textOf(key) };
+  return { token, owner, key: keyToText(key) };
 }
 
 /**
@@ -159,11 +159,11 @@ function serializeLock({ key, token, owner }: HeldLock) {
  */
 function isPlaceKept(header: string | string[] | undefined): boolean {
   if (header === undefined || header === "true") return header !== undefined;
-  throw invalid('Quorate-Keep-Place can only be "true"');
+  throw invalidParam('Quorate-Keep-Place can only be "true"');
 }
 
 function nameIn(path: string): string {
-  return textOf(keyFromPath(path, `${LOCKS}/`));
+  return keyToText(keyFromPath(path, `${LOCKS}/`));
 }
 
 /**

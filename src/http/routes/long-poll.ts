@@ -3,7 +3,7 @@ import type { FastifyRequest } from "fastify";
 import type { Key } from "../../kv/mvcc/key.ts";
 import type { KeyRange } from "../../kv/mvcc/query.ts";
 import type { KeyValue, Metadata } from "../../kv/mvcc/version.ts";
-import { type Call, callWithin, type ReadCall, readCallWith } from "../../request/call.ts";
+import { type Call, callWithTimeout, type ReadCall, toReadCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { WithExpiry } from "../../service/reads.ts";
@@ -13,12 +13,17 @@ import { EVENT_KINDS } from "../../watch/selection.ts";
 import type { WatchFailure } from "../../watch/watcher.ts";
 import { type Headers, withHeaders } from "../errors.ts";
 import type { readParams, waitParams } from "../params.ts";
-import { invalid, preferredWaitMs, type Tag, tagsOf } from "../request.ts";
+import {
+  invalidParam,
+  preferredWaitMs,
+  type ETagCondition,
+  parseETagConditions,
+} from "../request.ts";
 import { expiryHeaders, keyHeaders, readHeaders } from "../responses.ts";
-import type { RouteContext, Values } from "../route.ts";
+import type { RouteContext, QueryValues } from "../route.ts";
 
-type ReadQuery = Values<typeof readParams>;
-type WaitQuery = Values<typeof waitParams>;
+type ReadQuery = QueryValues<typeof readParams>;
+type WaitQuery = QueryValues<typeof waitParams>;
 
 /** The result of reading a key. */
 export interface KeyReadResult {
@@ -32,15 +37,15 @@ export interface KeyReadResult {
 }
 
 /** Makes the context of a read from its parameters. */
-export function readCall({
+export function createReadCall({
   call,
   query,
 }: Pick<RouteContext<ReadQuery>, "call" | "query">): ReadCall {
   const { consistency = "linearizable", max_stale = null, min_revision = null } = query;
   if (max_stale !== null && consistency !== "stale") {
-    throw invalid('the parameter "max_stale" is for reads with consistency=stale');
+    throw invalidParam('the parameter "max_stale" is for reads with consistency=stale');
   }
-  return readCallWith(call, { consistency, maxStaleMs: max_stale, minRevision: min_revision });
+  return toReadCall(call, { consistency, maxStaleMs: max_stale, minRevision: min_revision });
 }
 
 /**
@@ -57,9 +62,9 @@ export async function readOrWait(
   const { since } = query;
   const waitMs = query.wait ?? (revision === null ? preferredWaitMs(request.headers) : 0);
   if (revision !== null && (query.wait ?? since) !== undefined) {
-    throw invalid("a past revision cannot change: omit revision, or omit since and wait");
+    throw invalidParam("a past revision cannot change: omit revision, or omit since and wait");
   }
-  const call = readCall(context);
+  const call = createReadCall(context);
   const wanted = { key, revision, call };
   if (since === undefined && waitMs === 0) return readKey(service, request, wanted);
   // `since` may come from another node that is ahead of this one.
@@ -92,7 +97,7 @@ export async function readOrWait(
 
 /** Returns the call with a new deadline, for the read that follows a wait. */
 export function withNewDeadline(call: ReadCall, timeoutMs: number): ReadCall {
-  const { deadline } = callWithin(timeoutMs);
+  const { deadline } = callWithTimeout(timeoutMs);
   if (call.scope !== undefined) call.scope.deadline = deadline;
   return { ...call, deadline };
 }
@@ -102,7 +107,7 @@ async function readKey(
   request: FastifyRequest,
   wanted: { readonly key: Key; readonly revision: number | null; readonly call: ReadCall },
 ): Promise<KeyReadResult> {
-  const { match, noneMatch } = tagsOf(request.headers);
+  const { match, noneMatch } = parseETagConditions(request.headers);
   const reading = await service.reads.get(wanted.key, wanted.revision, wanted.call);
   const { found, storeRevision } = reading;
   const headers = { ...keyHeaders(found), ...readHeaders(reading), ...expiryHeaders(found ?? {}) };
@@ -113,7 +118,7 @@ async function readKey(
   return { found, storeRevision, headers, isNotModified: matchesTag(noneMatch, found) };
 }
 
-function matchesTag(tag: Tag, found: Metadata | null): boolean {
+function matchesTag(tag: ETagCondition, found: Metadata | null): boolean {
   return found !== null && (tag === "*" || tag === found.modRevision);
 }
 

@@ -5,8 +5,8 @@ import { type PageQuery, prefixRange } from "../../kv/mvcc/query.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { ReadResult } from "../../service/reads.ts";
 import type { ReadCall } from "../../request/call.ts";
-import { keyFrom, prefixFrom } from "../body.ts";
-import { jsonOf, LazyArray } from "../json-pieces.ts";
+import { parseKey, parsePrefix } from "../body.ts";
+import { serializeJson, LazyArray } from "../incremental-json.ts";
 import {
   BATCH_BYTES_MAX,
   BATCH_KEYS_MAX,
@@ -18,17 +18,17 @@ import {
   component,
   json,
   notModified,
-  READ_RESPONSE,
+  READ_RESPONSE_HEADERS,
   READ_ERRORS,
-  REQUEST,
+  COMMON_REQUEST_HEADERS,
 } from "../openapi/common.ts";
-import { invalid, preferredWaitMs } from "../request.ts";
+import { invalidParam, preferredWaitMs } from "../request.ts";
 import { type HttpResponse, jsonResponse, readHeaders } from "../responses.ts";
-import { type RouteContext, route, type Values } from "../route.ts";
+import { type RouteContext, route, type QueryValues } from "../route.ts";
 import { batch, list } from "../openapi/responses.ts";
 import { encodeCursor, decodeCursor } from "./cursor.ts";
 import { serializeItem, estimateJsonBytes, serializeExpiry, serializeKey } from "./serializers.ts";
-import { waitForChange, readCall, withNewDeadline } from "./long-poll.ts";
+import { waitForChange, createReadCall, withNewDeadline } from "./long-poll.ts";
 import { encoding } from "./txn-body.ts";
 
 const listParams = {
@@ -46,7 +46,7 @@ const listParams = {
   keys_only: flag(),
   count_only: flag(),
 };
-type ListQuery = Values<typeof listParams>;
+type ListQuery = QueryValues<typeof listParams>;
 
 const keyName = z.string().min(1, "a key is empty");
 const keyBody = z.strictObject({ key: keyName, encoding: encoding.optional() });
@@ -68,14 +68,14 @@ export const multiKeyRoutes = [
       "Pass a page's cursor to get the next page at the same revision. With since and wait, " +
       "the request waits for a change under the prefix, and returns 304 if there is none.",
     query: listParams,
-    headers: [...REQUEST, "Prefer"],
-    successes: { 200: json(list, READ_RESPONSE), 304: notModified(READ_RESPONSE) },
+    headers: [...COMMON_REQUEST_HEADERS, "Prefer"],
+    successes: { 200: json(list, READ_RESPONSE_HEADERS), 304: notModified(READ_RESPONSE_HEADERS) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG", "NOT_ACCEPTABLE", "TOO_MANY_WATCHERS"],
     example: { url: "/v1/kv?prefix=app/&limit=10" },
     async handle(context) {
       const { service } = context;
       const query = decoded(context.query);
-      const first = parseListRequest(query, readCall(context));
+      const first = parseListRequest(query, createReadCall(context));
       const timeoutMs = first.call.deadline - performance.now();
       const unchanged = await waitForListChange({ ...context, query }, first);
       if (unchanged !== null) return notModifiedResponse(service, unchanged);
@@ -91,7 +91,7 @@ export const multiKeyRoutes = [
     path: "/v1/batch/get",
     summary: "Read several keys at one revision",
     query: { ...readParams, revision: wholeNumber().optional() },
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: component("BatchRequest", "The keys to read.", {
       keys: z
         .array(
@@ -100,16 +100,16 @@ export const multiKeyRoutes = [
         .max(BATCH_KEYS_MAX)
         .describe("1 to 4096 bytes each; use base64 for keys that are not valid text"),
     }),
-    successes: { 200: json(batch, READ_RESPONSE) },
+    successes: { 200: json(batch, READ_RESPONSE_HEADERS) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG"],
     example: { url: "/v1/batch/get", body: { keys: ["app/color", "app/visits"] } },
     async handle(context) {
       const { service, query, body } = context;
       const keys = body.keys.map((named) => {
-        return typeof named === "string" ? keyFrom(named) : keyFrom(named.key, named.encoding);
+        return typeof named === "string" ? parseKey(named) : parseKey(named.key, named.encoding);
       });
       const wanted = { keys, revision: query.revision ?? null, bytesMax: BATCH_BYTES_MAX };
-      const reading = await service.reads.getMany(wanted, readCall(context));
+      const reading = await service.reads.getMany(wanted, createReadCall(context));
       const { found, revision } = reading;
       const result = () => ({
         items: new LazyArray(
@@ -119,7 +119,7 @@ export const multiKeyRoutes = [
         revision,
       });
       const headers = readHeaders(reading);
-      return { status: 200, headers, body: jsonOf(estimateJsonBytes(found), result) };
+      return { status: 200, headers, body: serializeJson(estimateJsonBytes(found), result) };
     },
   }),
 ];
@@ -140,8 +140,8 @@ async function waitForListChange(
   const canWait = since !== undefined && (from ?? start ?? end ?? revision ?? cursor) === undefined;
   const waitMs = query.wait ?? (canWait ? preferredWaitMs(request.headers) : 0);
   if (query.wait === undefined && waitMs === 0) return null;
-  if (since === undefined) throw invalid('"wait" needs "since"');
-  if (start !== undefined || end !== undefined) throw invalid('"wait" needs "prefix"');
+  if (since === undefined) throw invalidParam('"wait" needs "since"');
+  if (start !== undefined || end !== undefined) throw invalidParam('"wait" needs "prefix"');
   const { consistency } = await service.reads.waitAndAuthorize({ ...call, mayBeAhead: true });
   const selection = prefixRange(prefix ?? FIRST_KEY);
   const storeRevision = await waitForChange(service, { selection, since, waitMs, call });
@@ -190,7 +190,7 @@ async function pageResponse(
     count: isWhole ? items.length + prefixes.length : null,
   });
   const bytes = prefixes.reduce((sum, prefix) => sum + prefix.length, estimateJsonBytes(items));
-  return { status: 200, headers: readHeaders(reading), body: jsonOf(bytes, result) };
+  return { status: 200, headers: readHeaders(reading), body: serializeJson(bytes, result) };
 }
 
 /** Serializes a prefix as a string, or as an object with base64 if it is not valid UTF-8. */
@@ -203,7 +203,7 @@ function serializePrefix(prefix: Key) {
 function decoded(query: ListQuery): ListQuery {
   if (query.key_encoding !== "base64") return query;
   const names = ["prefix", "from", "start", "end", "delimiter"] as const;
-  const keys = names.map((name) => [name, query[name] && prefixFrom(query[name], "base64")]);
+  const keys = names.map((name) => [name, query[name] && parsePrefix(query[name], "base64")]);
   return { ...query, ...Object.fromEntries(keys) };
 }
 
@@ -215,7 +215,7 @@ function parseListRequest(query: ListQuery, asked: ReadCall): ListRequest {
   if (query.cursor === undefined) return { whole, rest: whole, call: { ...asked, since } };
   const place = decodeCursor(query.cursor, whole);
   if (revision !== undefined && revision !== place.revision) {
-    throw invalid(`the cursor belongs to revision ${place.revision}, not to ${revision}`);
+    throw invalidParam(`the cursor belongs to revision ${place.revision}, not to ${revision}`);
   }
   const ahead = query.reverse ? { end: place.position } : { key: place.position };
   const rest = { ...whole, ...ahead, revision: place.revision };
@@ -245,13 +245,13 @@ function checkConflicts(query: ListQuery): void {
     if (!given(one)) continue;
     const other = others.find(given);
     if (other === undefined) continue;
-    throw invalid(`the parameters "${one}" and "${other}" cannot be used together`);
+    throw invalidParam(`the parameters "${one}" and "${other}" cannot be used together`);
   }
   const { prefix, from, since = 0, revision = since } = query;
   if (from !== undefined && (prefix === undefined || !from.startsWith(prefix))) {
-    throw invalid('"from" needs "prefix", and must begin with it');
+    throw invalidParam('"from" needs "prefix", and must begin with it');
   }
-  if (since > revision) throw invalid('"since" must not be greater than "revision"');
+  if (since > revision) throw invalidParam('"since" must not be greater than "revision"');
 }
 
 const MUTUALLY_EXCLUSIVE: readonly (readonly [keyof ListQuery, readonly (keyof ListQuery)[]])[] = [

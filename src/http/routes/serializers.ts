@@ -4,16 +4,16 @@ import type { Key } from "../../kv/mvcc/key.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import type { Expiry } from "../../service/reads.ts";
 import {
-  bytesOfStored,
+  storedValueBytes,
   type KeyValue,
   type LeaseId,
   type Metadata,
-  type Stored,
+  type StoredValue,
 } from "../../kv/mvcc/version.ts";
 
 /** A key with its metadata, and with its value unless the request wanted only keys. */
 export function serializeItem(
-  item: Metadata & { readonly key: Key; readonly value: Stored | null },
+  item: Metadata & { readonly key: Key; readonly value: StoredValue | null },
 ) {
   return {
     ...serializeKey(item.key),
@@ -67,11 +67,11 @@ export function serializeKeys(keys: readonly string[]) {
 }
 
 /** Decodes a key that came from a path, and so is valid UTF-8. */
-export function textOf(key: Key): string {
+export function keyToText(key: Key): string {
   return Buffer.from(key, "latin1").toString("utf8");
 }
 
-function serializeValue(stored: Stored) {
+function serializeValue(stored: StoredValue) {
   const { text, encoding } = readable(stored);
   return { value: text, encoding };
 }
@@ -80,10 +80,10 @@ function serializeValue(stored: Stored) {
 const PLAIN = /^[ -~]*$/;
 
 /** Bytes as text if they are UTF-8, otherwise as base64. */
-function readable(stored: Stored): { text: string; encoding: "utf8" | "base64" } {
+function readable(stored: StoredValue): { text: string; encoding: "utf8" | "base64" } {
   if (typeof stored === "string" && PLAIN.test(stored)) return { text: stored, encoding: "utf8" };
   const bytes =
-    typeof stored === "string" ? Buffer.from(stored, "latin1") : bufferOf(bytesOfStored(stored));
+    typeof stored === "string" ? Buffer.from(stored, "latin1") : bufferOf(storedValueBytes(stored));
   const encoding = isUtf8(bytes) ? "utf8" : "base64";
   return { text: bytes.toString(encoding), encoding };
 }

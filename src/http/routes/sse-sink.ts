@@ -7,7 +7,7 @@ import type { WatchSink, WatchFailure } from "../../watch/watcher.ts";
 import { abortResponse } from "../../net/client.ts";
 import type { RequestScope } from "../../request/scope.ts";
 import {
-  COMMENT,
+  KEEP_ALIVE_COMMENT,
   encodeBookmark,
   encodeEvents,
   encodeFailure,
@@ -77,7 +77,7 @@ export class SseSink implements WatchSink {
   }
 
   keepAlive(): boolean {
-    return this.#write(COMMENT);
+    return this.#write(KEEP_ALIVE_COMMENT);
   }
 
   fail(failure: WatchFailure): void {

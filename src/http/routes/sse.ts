@@ -8,7 +8,7 @@ import { serializeItem, serializeKey } from "./serializers.ts";
 /** The start of a stream. It tells clients to reconnect one second after a disconnect. */
 export const STREAM_START = Buffer.from("retry: 1000\n\n");
 /** An SSE comment, sent to keep proxies from closing an idle connection. */
-export const COMMENT = Buffer.from(":\n\n");
+export const KEEP_ALIVE_COMMENT = Buffer.from(":\n\n");
 
 /**
  * Only the last event of a revision has an id, so that no client resumes within a revision. Takes

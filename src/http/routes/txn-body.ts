@@ -3,11 +3,11 @@ import { z } from "zod";
 import type { Compare } from "../../kv/commands/compare.ts";
 import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
 import { type KeyRange, prefixRange } from "../../kv/mvcc/query.ts";
-import { validateTxn } from "../../kv/commands/txn-shape.ts";
-import { keyFrom, prefixFrom, valueFrom } from "../body.ts";
+import { validateTxn } from "../../kv/commands/validate-txn.ts";
+import { parseKey, parsePrefix, parseValue } from "../body.ts";
 import { leaseId, ttlOrKeep } from "../params.ts";
-import { invalid } from "../request.ts";
-import { leaseOf } from "./keys.ts";
+import { invalidParam } from "../request.ts";
+import { leaseFromOptions } from "./keys.ts";
 
 const number = z.int().nonnegative();
 export const encoding = z
@@ -82,14 +82,14 @@ export const txnBody = z
   .meta({ id: "TxnRequest" });
 
 /** Reads a transaction from the body. Throws ServiceError. */
-export function txnFrom(body: z.output<typeof txnBody>): Txn {
+export function txnFromBody(body: z.output<typeof txnBody>): Txn {
   const txn = {
     compares: body.compare.map(compareFrom),
     success: body.success.map(operationFrom),
     failure: body.failure.map(operationFrom),
   };
   const problem = validateTxn(txn);
-  if (problem !== null) throw invalid(problem);
+  if (problem !== null) throw invalidParam(problem);
   return txn;
 }
 
@@ -99,16 +99,16 @@ function compareFrom(given: z.output<typeof compareSchema>): Compare {
   const { version, mod_revision, create_revision, lease, value, exists } = given;
   const targets = [version, mod_revision, create_revision, lease, value, exists];
   if (targets.filter((target) => target !== undefined).length !== 1) {
-    throw invalid(
+    throw invalidParam(
       "a compare names exactly one of version, mod_revision, create_revision, lease, value, exists",
     );
   }
   if (exists !== undefined) {
-    if (relation !== "=") throw invalid('"exists" is compared with "=" only');
+    if (relation !== "=") throw invalidParam('"exists" is compared with "=" only');
     return { ...range, target: "createRevision", relation: exists ? ">" : "=", number: 0 };
   }
   if (value !== undefined) {
-    return { ...range, target: "value", relation, value: valueFrom(value, given.encoding) };
+    return { ...range, target: "value", relation, value: parseValue(value, given.encoding) };
   }
   if (version !== undefined) return { ...range, target: "version", relation, number: version };
   if (lease !== undefined) return { ...range, target: "lease", relation, number: lease };
@@ -122,7 +122,7 @@ function operationFrom(given: z.output<typeof operationSchema>): Operation {
   if ("put" in given) {
     const { value, encoding: of, prev } = given.put;
     const { key } = single(given.put);
-    const written = { key, value: valueFrom(value, of), lease: leaseOf(given.put) };
+    const written = { key, value: parseValue(value, of), lease: leaseFromOptions(given.put) };
     return { type: "put", ...written, returnPrevious: prev };
   }
   if ("get" in given) {
@@ -134,7 +134,7 @@ function operationFrom(given: z.output<typeof operationSchema>): Operation {
   }
   if ("delete_prefix" in given) {
     const { prefix, prev } = given.delete_prefix;
-    return { type: "delete", ...prefixed(prefix), returnPrevious: prev };
+    return { type: "delete", ...parsePrefixRange(prefix), returnPrevious: prev };
   }
   const { by, initial } = given.increment;
   return { type: "increment", key: single(given.increment).key, by, initial };
@@ -142,17 +142,17 @@ function operationFrom(given: z.output<typeof operationSchema>): Operation {
 
 function rangeFrom({ key, key_encoding, prefix }: z.output<typeof getSchema>): KeyRange {
   if (key !== undefined && prefix === undefined) return single({ key, key_encoding });
-  if (prefix !== undefined && key === undefined) return prefixed(prefix);
-  throw invalid('a get names either a "key" or a "prefix"');
+  if (prefix !== undefined && key === undefined) return parsePrefixRange(prefix);
+  throw invalidParam('a get names either a "key" or a "prefix"');
 }
 
 /** The range of all keys with this prefix. */
-export function prefixed(prefix: string, of?: z.output<typeof encoding>): KeyRange {
-  return prefixRange(prefixFrom(prefix, of));
+export function parsePrefixRange(prefix: string, of?: z.output<typeof encoding>): KeyRange {
+  return prefixRange(parsePrefix(prefix, of));
 }
 
 type Named = z.output<z.ZodObject<typeof named>>;
 
 function single({ key, key_encoding }: Named): KeyRange {
-  return { key: keyFrom(key, key_encoding) };
+  return { key: parseKey(key, key_encoding) };
 }

@@ -2,7 +2,7 @@
 import type { OperationResult } from "../../kv/commands/result.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { serializeItem, serializeMetadata } from "./serializers.ts";
-import { LazyArray } from "../json-pieces.ts";
+import { LazyArray } from "../incremental-json.ts";
 
 /** Lists of keys are serialized lazily, because results can be large. */
 export function serializeResults(results: readonly OperationResult[]): unknown[] {

@@ -1,19 +1,19 @@
 /** Routes for transactions, and for deletes by prefix, which run as transactions. */
 import { z } from "zod";
 import type { Operation } from "../../kv/commands/operation.ts";
-import { type Done, resultBytes, type OperationResult } from "../../kv/commands/result.ts";
+import { type SuccessResult, resultBytes, type OperationResult } from "../../kv/commands/result.ts";
 import { must } from "../../lib/assert.ts";
 import type { Call } from "../../request/call.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import { type Headers, HttpError } from "../errors.ts";
-import { jsonOf } from "../json-pieces.ts";
+import { serializeJson } from "../incremental-json.ts";
 import { commonParams, flag } from "../params.ts";
-import { json, TXN_RESPONSE, WRITE_ERRORS } from "../openapi/common.ts";
-import { invalid } from "../request.ts";
+import { json, TXN_RESPONSE_HEADERS, WRITE_ERRORS } from "../openapi/common.ts";
+import { invalidParam } from "../request.ts";
 import { jsonResponse, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, txnResult } from "../openapi/responses.ts";
-import { encoding, prefixed, txnBody, txnFrom } from "./txn-body.ts";
+import { encoding, parsePrefixRange, txnBody, txnFromBody } from "./txn-body.ts";
 import { serializeResults } from "./txn-results.ts";
 
 export const txnRoutes = [
@@ -29,16 +29,16 @@ export const txnRoutes = [
       key_encoding: encoding.optional(),
       all: flag(),
     },
-    successes: { 200: json(deleteResult, [...TXN_RESPONSE, "Quorate-Deleted"]) },
+    successes: { 200: json(deleteResult, [...TXN_RESPONSE_HEADERS, "Quorate-Deleted"]) },
     errors: [...WRITE_ERRORS, "INVALID_KEY", "KEY_TOO_LONG"],
     example: { url: "/v1/kv?prefix=old/" },
     async handle({ service, call, query: { prefix, key_encoding: of, all } }) {
       if ((prefix === undefined) === !all) {
-        throw invalid("specify a non-empty prefix, or all=true");
+        throw invalidParam("specify a non-empty prefix, or all=true");
       }
       const operation = {
         type: "delete",
-        ...prefixed(prefix ?? "", of),
+        ...parsePrefixRange(prefix ?? "", of),
         returnPrevious: false,
       } as const;
       const { done, result } = await runOperation(service, call, operation);
@@ -61,7 +61,7 @@ export const txnRoutes = [
       "an Idempotency-Key omits the values that were read, and sets more where there were any.",
     query: { ...commonParams, fail: z.enum(["409"], "use 409, or leave it out").optional() },
     body: txnBody,
-    successes: { 200: json(txnResult, TXN_RESPONSE) },
+    successes: { 200: json(txnResult, TXN_RESPONSE_HEADERS) },
     errors: [
       ...WRITE_ERRORS,
       "INVALID_KEY",
@@ -82,9 +82,9 @@ export const txnRoutes = [
       },
     },
     async handle({ service, call, query: { fail }, body }) {
-      const txn = txnFrom(body);
+      const txn = txnFromBody(body);
       if (fail !== undefined && txn.failure.length > 0) {
-        throw invalid('fail=409 cannot be used with operations in "failure"');
+        throw invalidParam('fail=409 cannot be used with operations in "failure"');
       }
       const done = await service.txn(txn, call);
       const { revision } = done;
@@ -94,7 +94,11 @@ export const txnRoutes = [
         throw new HttpError("TXN_FAILED", "a compare failed, so nothing was written", about);
       }
       const result = () => ({ succeeded, revision, results: serializeResults(results) });
-      return { status: 200, headers: txnHeaders(done), body: jsonOf(resultBytes(done), result) };
+      return {
+        status: 200,
+        headers: txnHeaders(done),
+        body: serializeJson(resultBytes(done), result),
+      };
     },
   }),
 ];
@@ -105,7 +109,7 @@ export async function runOperation<One extends Operation>(
   call: Call,
   operation: One,
 ): Promise<{
-  readonly done: Done;
+  readonly done: SuccessResult;
   readonly result: Extract<OperationResult, { readonly type: One["type"] }>;
 }> {
   const done = await service.txn({ compares: [], success: [operation], failure: [] }, call);
@@ -115,7 +119,7 @@ export async function runOperation<One extends Operation>(
 }
 
 /** Returns the write headers without those that describe a single key. */
-export function txnHeaders(done: Done): Headers {
+export function txnHeaders(done: SuccessResult): Headers {
   const { "quorate-version": _, ...headers } = writeHeaders({ ...done, current: null });
   return headers;
 }

@@ -1,7 +1,7 @@
 /** Serves the console. Its files are in `src/ui`. */
 import type { Gate } from "../../service/gate.ts";
 import { memberOrigins } from "../access.ts";
-import { assetHandler, FILE_HEADERS, withConnectSources } from "../documents.ts";
+import { assetHandler, FILE_HEADERS, withConnectSources } from "../static-responses.ts";
 import { COMMON_ERRORS, text } from "../openapi/common.ts";
 import { pathOf, urlOf } from "../request.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";

@@ -5,11 +5,11 @@ import type { Permission, Role, User } from "../../kv/auth/users.ts";
 import { prefixEnd } from "../../kv/mvcc/key.ts";
 import { type KeyRange, prefixRange } from "../../kv/mvcc/query.ts";
 import { parseCredentials } from "../../service/auth/credentials.ts";
-import { byteName, textOfName } from "../../service/auth/names.ts";
+import { nameToByteString, nameFromByteString } from "../../service/auth/names.ts";
 import type { TokenView } from "../../service/auth/users.ts";
 import { type Call, userOf } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
-import { keyFrom, prefixFrom } from "../body.ts";
+import { parseKey, parsePrefix } from "../body.ts";
 import { ttl } from "../params.ts";
 import {
   COMMON_ERRORS,
@@ -17,15 +17,15 @@ import {
   json,
   NOT_SERVING_ERRORS,
   READ_ERRORS,
-  REQUEST,
+  COMMON_REQUEST_HEADERS,
   WRITE_ERRORS,
 } from "../openapi/common.ts";
-import { invalid, keyFromPath } from "../request.ts";
+import { invalidParam, keyFromPath } from "../request.ts";
 import { jsonResponse, listResponse } from "../responses.ts";
 import { route } from "../route.ts";
 import { serializeKeys } from "./serializers.ts";
 import * as shapes from "../openapi/user-responses.ts";
-import { LazyArray } from "../json-pieces.ts";
+import { LazyArray } from "../incremental-json.ts";
 
 const USERS = "/v1/users";
 const ROLES = "/v1/roles";
@@ -52,7 +52,7 @@ export const userRoutes = [
     path: AUTH,
     summary: "Enable or disable authentication",
     description: "With a password, the user root is created in the same step.",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: component("AuthPut", "Whether authentication is required.", {
       enabled: z.boolean(),
       password: z
@@ -97,7 +97,7 @@ export const userRoutes = [
     methods: ["put"],
     path: `${USERS}/{name}`,
     summary: "Create a user, or change its password or roles",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: shapes.userPut,
     successes: { 200: json(shapes.user) },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED", "TOO_MANY_USERS"],
@@ -112,7 +112,7 @@ export const userRoutes = [
     methods: ["patch"],
     path: `${USERS}/{name}`,
     summary: "Grant or revoke one role",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: shapes.userPatch,
     successes: { 200: json(shapes.user) },
     errors: [
@@ -126,7 +126,10 @@ export const userRoutes = [
     example: { url: `${USERS}/ann`, body: { grant: "root" } },
     async handle({ service, call, path, body }) {
       const type = body.grant === undefined ? "revokeRole" : "grantRole";
-      const names = { user: byteName(nameIn(path, USERS)), role: byteName(subjectOf(body)) };
+      const names = {
+        user: nameToByteString(nameIn(path, USERS)),
+        role: nameToByteString(subjectOf(body)),
+      };
       return listResponse(serializeUser(await service.users.changeUser({ type, ...names }, call)));
     },
   }),
@@ -135,12 +138,12 @@ export const userRoutes = [
     methods: ["delete"],
     path: `${USERS}/{name}`,
     summary: "Delete a user and its tokens",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     successes: { 200: deletedResponse },
     errors: [...WRITE_ERRORS, "USER_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${USERS}/ann` },
     async handle({ service, call, path }) {
-      const user = byteName(nameIn(path, USERS));
+      const user = nameToByteString(nameIn(path, USERS));
       await service.users.change({ type: "deleteUser", user }, call);
       return jsonResponse({});
     },
@@ -172,7 +175,7 @@ export const userRoutes = [
     methods: ["put"],
     path: `${ROLES}/{name}`,
     summary: "Create a role, or replace its permissions",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: shapes.rolePut,
     successes: { 200: json(shapes.role) },
     errors: [...WRITE_ERRORS, "KEY_TOO_LONG", "TOO_MANY_USERS"],
@@ -182,7 +185,11 @@ export const userRoutes = [
     },
     async handle({ service, call, path, body }) {
       const permissions = body.permissions.map(permissionOf);
-      const role = { name: byteName(nameIn(path, ROLES)), permissions, isOperator: body.operator };
+      const role = {
+        name: nameToByteString(nameIn(path, ROLES)),
+        permissions,
+        isOperator: body.operator,
+      };
       return listResponse(serializeRole(await service.users.putRole(role, call)));
     },
   }),
@@ -192,13 +199,13 @@ export const userRoutes = [
     path: `${ROLES}/{name}`,
     summary: "Grant or revoke one permission",
     description: "A granted permission replaces an existing one for the same keys.",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: shapes.rolePatch,
     successes: { 200: json(shapes.role) },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "PERMISSION_NOT_GRANTED", "TOO_MANY_USERS"],
     example: { url: `${ROLES}/app`, body: { grant: { prefix: "shared/", right: "read" } } },
     async handle({ service, call, path, body }) {
-      const [role, range] = [byteName(nameIn(path, ROLES)), rangeOf(subjectOf(body))];
+      const [role, range] = [nameToByteString(nameIn(path, ROLES)), rangeOf(subjectOf(body))];
       const change =
         body.grant === undefined
           ? ({ type: "revokePermission", role, range } as const)
@@ -211,12 +218,12 @@ export const userRoutes = [
     methods: ["delete"],
     path: `${ROLES}/{name}`,
     summary: "Delete a role and revoke it from its users",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     successes: { 200: deletedResponse },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${ROLES}/app` },
     async handle({ service, call, path }) {
-      const role = byteName(nameIn(path, ROLES));
+      const role = nameToByteString(nameIn(path, ROLES));
       await service.users.change({ type: "deleteRole", role }, call);
       return jsonResponse({});
     },
@@ -238,7 +245,7 @@ export const userRoutes = [
     methods: ["post"],
     path: TOKENS,
     summary: "Create an API token",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     body: component("TokenRequest", "The token's user and lifetime.", {
       user: z.string().min(1).optional().describe("the current user by default"),
       purpose: z.string().max(256).default("").describe("a label shown in the list of tokens"),
@@ -250,7 +257,7 @@ export const userRoutes = [
     async handle({ service, call, body, request }) {
       refuseTokens(call, request);
       const { user = callerName(call), purpose, ttl: ttlMs = TOKEN_DAYS * 86_400_000 } = body;
-      if (user === null) throw invalid('specify the token\'s user with "user" or --for');
+      if (user === null) throw invalidParam('specify the token\'s user with "user" or --for');
       const made = await service.users.createToken({ user, purpose, ttlMs }, call);
       return { ...jsonResponse({ ...serializeToken(made), token: made.token }), status: 201 };
     },
@@ -260,7 +267,7 @@ export const userRoutes = [
     methods: ["delete"],
     path: `${TOKENS}/{id}`,
     summary: "Revoke a token",
-    headers: REQUEST,
+    headers: COMMON_REQUEST_HEADERS,
     successes: { 200: deletedResponse },
     errors: [...WRITE_ERRORS, "TOKEN_NOT_FOUND"],
     example: { url: `${TOKENS}/unknown` },
@@ -274,7 +281,7 @@ export const userRoutes = [
 /** Returns the caller's user name, or null for an anonymous client. */
 function callerName(call: Call): string | null {
   const author = userOf(call);
-  return author && textOfName(author.user);
+  return author && nameFromByteString(author.user);
 }
 
 /**
@@ -290,7 +297,7 @@ function refuseTokens(call: Call, { headers }: FastifyRequest): void {
 
 /** Returns the name that follows `parent` in the path. */
 function nameIn(path: string, parent: string): string {
-  return textOfName(keyFromPath(path, `${parent}/`));
+  return nameFromByteString(keyFromPath(path, `${parent}/`));
 }
 
 /** What a PATCH grants or revokes. Throws ServiceError unless it does exactly one of them. */
@@ -300,7 +307,7 @@ function subjectOf<T>(body: {
 }): T {
   const [subject, other] = [body.grant, body.revoke].filter((each) => each !== undefined);
   if (subject !== undefined && other === undefined) return subject;
-  throw invalid('specify exactly one of "grant" and "revoke"');
+  throw invalidParam('specify exactly one of "grant" and "revoke"');
 }
 
 function permissionOf(given: z.output<typeof shapes.permission>): Permission {
@@ -311,12 +318,12 @@ function rangeOf(given: Omit<z.output<typeof shapes.permission>, "right">): KeyR
   const { key, prefix, start, end, key_encoding: encoding } = given;
   const count = [key, prefix, start].filter((each) => each !== undefined).length;
   if (count !== 1 || (end !== undefined && start === undefined)) {
-    throw invalid("a permission needs a key, a prefix, or a range from start to end");
+    throw invalidParam("a permission needs a key, a prefix, or a range from start to end");
   }
-  if (key !== undefined) return { key: keyFrom(key, encoding) };
-  if (prefix !== undefined) return prefixRange(prefixFrom(prefix, encoding));
-  const from = prefixFrom(start ?? "", encoding);
-  return { key: from, end: end === undefined ? null : prefixFrom(end, encoding) };
+  if (key !== undefined) return { key: parseKey(key, encoding) };
+  if (prefix !== undefined) return prefixRange(parsePrefix(prefix, encoding));
+  const from = parsePrefix(start ?? "", encoding);
+  return { key: from, end: end === undefined ? null : parsePrefix(end, encoding) };
 }
 
 function serializePermission({ right, key, end }: Permission) {
@@ -330,14 +337,18 @@ function serializePermission({ right, key, end }: Permission) {
 
 function serializeRole({ name, permissions, isOperator: operator }: Role) {
   return {
-    name: textOfName(name),
+    name: nameFromByteString(name),
     permissions: new LazyArray(permissions, serializePermission),
     operator,
   };
 }
 
 function serializeUser({ name, roles, passwordHash }: User) {
-  return { name: textOfName(name), roles: roles.map(textOfName), password: passwordHash !== null };
+  return {
+    name: nameFromByteString(name),
+    roles: roles.map(nameFromByteString),
+    password: passwordHash !== null,
+  };
 }
 
 function serializeToken({ id, user, purpose, leftMs }: TokenView) {

@@ -5,18 +5,18 @@ import { type KeyRange, type PageQuery, prefixRange } from "../../kv/mvcc/query.
 import type { KeyValue } from "../../kv/mvcc/version.ts";
 import { parseList } from "../../lib/parse.ts";
 import { TIMEOUT_MAX_MS } from "../../lib/timeouts.ts";
-import { callWithin, type ReadCall } from "../../request/call.ts";
+import { callWithTimeout, type ReadCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import { EVENT_KINDS, type EventKind } from "../../watch/selection.ts";
-import { keyFrom, prefixFrom } from "../body.ts";
+import { parseKey, parsePrefix } from "../body.ts";
 import { PIECE_BYTES } from "../../request/limits.ts";
 import { LIST_ENTRIES_MAX } from "../limits.ts";
 import { flag, readParams, wholeNumber } from "../params.ts";
-import { events, READ_ERRORS } from "../openapi/common.ts";
-import { invalid, keyFromPath } from "../request.ts";
-import { type Route, type RouteContext, route, SENT, type Values } from "../route.ts";
-import { readCall } from "./long-poll.ts";
+import { eventStream, READ_ERRORS } from "../openapi/common.ts";
+import { invalidParam, keyFromPath } from "../request.ts";
+import { type Route, type RouteContext, route, RESPONSE_SENT, type QueryValues } from "../route.ts";
+import { createReadCall } from "./long-poll.ts";
 import { SseSink } from "./sse-sink.ts";
 
 const eventKinds = z
@@ -33,7 +33,7 @@ const watchParams = {
   events: eventKinds,
   prev: flag(),
 };
-type WatchQuery = Values<typeof watchParams>;
+type WatchQuery = QueryValues<typeof watchParams>;
 
 const stream = z.string().meta({
   description:
@@ -54,7 +54,7 @@ export const watchRoutes = [
       since: "start after this revision of the store; the current one by default",
     },
     headers: ["Request-Id", "Quorate-Timeout-Ms", "Last-Event-ID"],
-    successes: { 200: events(stream) },
+    successes: { 200: eventStream(stream) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG", "TOO_MANY_WATCHERS"],
     example: { url: "/v1/watch?prefix=app/&since=0" },
     isStream: true,
@@ -63,7 +63,7 @@ export const watchRoutes = [
 ];
 
 /** Returns the watch handler for a route whose path is `prefix` followed by a key. */
-export function keyWatch(prefix: string): NonNullable<Route["watch"]> {
+export function keyWatchHandler(prefix: string): NonNullable<Route["watch"]> {
   return {
     query: z.strictObject(watchParams),
     handle: (context) => {
@@ -74,15 +74,18 @@ export function keyWatch(prefix: string): NonNullable<Route["watch"]> {
 }
 
 /** Starts the event stream. Throws ServiceError if the watch cannot be opened. */
-async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promise<typeof SENT> {
+async function watch(
+  context: RouteContext<WatchQuery>,
+  target: KeyRange,
+): Promise<typeof RESPONSE_SENT> {
   const { service, scope, request, reply, responder, query } = context;
   const { selection, since: from, isResumed } = parseWatchRequest(context, target);
-  const call = { ...readCall({ call: context.call, query }), mayForward: true };
+  const call = { ...createReadCall({ call: context.call, query }), mayForward: true };
   const { storeRevision } = await service.reads.waitAndAuthorize(
     from === null ? call : { ...resuming(call, from), mayBeAhead: !isResumed },
   );
   const { raw } = reply;
-  if (scope.isClosed) return SENT;
+  if (scope.isClosed) return RESPONSE_SENT;
   const sink = new SseSink(raw, scope);
   const opened = service.watch({ selection, since: from ?? storeRevision, sink }, call);
   // Disable the idle timeout, as a watch may be quiet. The watch hub closes stalled connections.
@@ -101,7 +104,7 @@ async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promi
     },
   });
   sink.begin(opened);
-  if (!query.initial || isResumed) return SENT;
+  if (!query.initial || isResumed) return RESPONSE_SENT;
   const pages = pagesOf(service, target, { ...call, since: storeRevision });
   await sink.list(pages, storeRevision).catch((error: unknown) => {
     if (!(error instanceof ServiceError)) throw error;
@@ -112,7 +115,7 @@ async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promi
     const { compactRevision: oldest, revision: current } = service.storeStatus();
     sink.fail({ code: error.code, oldest, current });
   });
-  return SENT;
+  return RESPONSE_SENT;
 }
 
 /** Reads the watched keys as they are at the revision `since`, from this node's own state. */
@@ -124,7 +127,7 @@ async function* pagesOf(
   const page = { limit: LIST_ENTRIES_MAX, keysOnly: false, countOnly: false, revision: call.since };
   for (let start: Key | null = key; start !== null; ) {
     const query: PageQuery = { key: start, end, ...page };
-    const { deadline } = callWithin(TIMEOUT_MAX_MS);
+    const { deadline } = callWithTimeout(TIMEOUT_MAX_MS);
     const pageCall = { ...resuming(call, call.since), deadline };
     const { found } = await service.reads.list(query, PIECE_BYTES, pageCall);
     yield found.items;
@@ -139,8 +142,8 @@ function resuming(call: ReadCall, since: number): ReadCall {
 
 function parseWatchRequest({ request, query }: RouteContext<WatchQuery>, target: KeyRange) {
   const { events: kinds = new Set(EVENT_KINDS), prev, since, initial } = query;
-  if (initial && since !== undefined) throw invalid('"initial" cannot be used with "since"');
-  if (initial && !kinds.has("put")) throw invalid('"initial" needs put in "events"');
+  if (initial && since !== undefined) throw invalidParam('"initial" cannot be used with "since"');
+  if (initial && !kinds.has("put")) throw invalidParam('"initial" needs put in "events"');
   const lastId = lastEventId(request.headers["last-event-id"]);
   return {
     selection: { ...target, kinds, withPrevious: prev },
@@ -155,7 +158,7 @@ function lastEventId(given: string | string[] | undefined): number | null {
   if (given === undefined || given === "") return null;
   const revision = typeof given === "string" && /^\d{1,16}$/.test(given) ? Number(given) : -1;
   if (revision >= 0 && Number.isSafeInteger(revision)) return revision;
-  throw invalid("Last-Event-ID must be the id of an event of this API");
+  throw invalidParam("Last-Event-ID must be the id of an event of this API");
 }
 
 function targetOf({
@@ -165,8 +168,9 @@ function targetOf({
   key?: string | undefined;
   prefix?: string | undefined;
 }): KeyRange {
-  if (key !== undefined && prefix !== undefined) throw invalid("give a key or a prefix, not both");
-  if (key !== undefined) return { key: keyFrom(key) };
-  if (prefix !== undefined) return prefixRange(prefixFrom(prefix));
-  throw invalid("specify what to watch: key=… or prefix=…; an empty prefix matches all keys");
+  if (key !== undefined && prefix !== undefined)
+    throw invalidParam("give a key or a prefix, not both");
+  if (key !== undefined) return { key: parseKey(key) };
+  if (prefix !== undefined) return prefixRange(parsePrefix(prefix));
+  throw invalidParam("specify what to watch: key=… or prefix=…; an empty prefix matches all keys");
 }

@@ -2,14 +2,14 @@
 import { unreachable } from "../../lib/assert.ts";
 import type { IdempotentCommand, PlainCommand } from "../commands/command.ts";
 import { type Key, keyAfter } from "../mvcc/key.ts";
-import { type Operation, type Txn, txnsIn } from "../commands/operation.ts";
-import type { State } from "../quota.ts";
+import { type Operation, type Txn, flattenTxns } from "../commands/operation.ts";
+import type { ReplicatedState } from "../quota.ts";
 import type { LeaseId } from "../mvcc/version.ts";
 import type { KeyRange } from "../mvcc/query.ts";
 import type { AuthChange } from "./change.ts";
 import {
   type AccessRefusal,
-  type Author,
+  type AuthInfo,
   type AccessRequirement,
   ROOT,
   type Users,
@@ -25,9 +25,9 @@ export function rangeRequirement(
 
 /** Returns an error code if the author may not run the command, otherwise null. */
 export function authorizeCommand(
-  state: State,
+  state: ReplicatedState,
   command: PlainCommand | IdempotentCommand,
-  author: Author | null,
+  author: AuthInfo | null,
 ): AccessRefusal | null {
   const { users } = state;
   const isOfNode = author === null && !isClientCommand(command.type);
@@ -58,7 +58,7 @@ function isClientCommand(type: (PlainCommand | IdempotentCommand)["type"]): bool
 }
 
 function* requirementsOf(
-  state: State,
+  state: ReplicatedState,
   command: PlainCommand | IdempotentCommand,
 ): Generator<AccessRequirement> {
   yield "user";
@@ -106,14 +106,17 @@ function authChangeRequirement({ tokens }: Users, change: AuthChange): AccessReq
   if (change.type === "addBcrypt") return { user: change.user };
   if (!("hash" in change)) return "root";
   return {
-    user: change.type === "addToken" ? change.user : (tokens.any(change.hash)?.user ?? ROOT),
+    user:
+      change.type === "addToken"
+        ? change.user
+        : (tokens.findIncludingExpired(change.hash)?.user ?? ROOT),
   };
 }
 
 /** Checks both branches, because otherwise an error would reveal the result of the compares. */
-function* txnRequirements(state: State, txn: Txn): Generator<AccessRequirement> {
+function* txnRequirements(state: ReplicatedState, txn: Txn): Generator<AccessRequirement> {
   const leases = new Set<LeaseId>();
-  for (const { compares, success, failure } of txnsIn(txn)) {
+  for (const { compares, success, failure } of flattenTxns(txn)) {
     for (const compare of compares) yield rangeRequirement(compare, "read");
     for (const operation of [...success, ...failure])
       yield* operationRequirements(operation, leases);
@@ -139,7 +142,7 @@ function* operationRequirements(
  * to attach a key, because they then control the lifetime of those keys.
  */
 export function* leaseKeyRequirements(
-  { leases }: { readonly leases: Pick<State["leases"], "keyFrom" | "spanOf"> },
+  { leases }: { readonly leases: Pick<ReplicatedState["leases"], "keyFrom" | "spanOf"> },
   id: LeaseId,
   right: "read" | "write" = "write",
 ): Generator<AccessRequirement> {

@@ -1,6 +1,6 @@
 /** Applies changes to users, roles and tokens. authorize.ts has already checked permissions. */
 import type { KeyRange } from "../mvcc/query.ts";
-import { FIXED } from "../rules.ts";
+import { FIXED_RULES } from "../rules.ts";
 import { lacksBcrypt, withBcrypt } from "./password-hash.ts";
 import { bytesOfToken, type NewToken } from "./tokens.ts";
 import {
@@ -83,7 +83,7 @@ export interface ChangeOptions {
  * An upper bound on the bytes that the change adds, for the quota. Logins and enabling
  * authentication count as zero, because they must work in a full cluster.
  */
-export function addedByChange({ users, roles }: Users, change: AuthChange): number {
+export function bytesAddedByAuthChange({ users, roles }: Users, change: AuthChange): number {
   const user = "user" in change ? users.get(change.user) : undefined;
   const role = "role" in change ? roles.get(change.role) : undefined;
   const { type } = change;
@@ -176,7 +176,7 @@ function replaceUser(
   passwordHash: string | null,
 ): void {
   users.setUser({ name, roles, passwordHash, authRevision: users.revision + 1 });
-  users.tokens.deleteOf(name);
+  users.tokens.deleteByUser(name);
 }
 
 function changeUser(users: Users, change: UserChange): Outcome {
@@ -201,7 +201,7 @@ function changeUser(users: Users, change: UserChange): Outcome {
     case "grantRole": {
       if (change.role !== ROOT && !users.roles.has(change.role)) return "ROLE_NOT_FOUND";
       if (user.roles.includes(change.role)) return "NO_CHANGE";
-      if (user.roles.length >= FIXED.grantsMax) return "TOO_MANY_USERS";
+      if (user.roles.length >= FIXED_RULES.grantsMax) return "TOO_MANY_USERS";
       users.setUser({ ...user, roles: [...user.roles, change.role].toSorted() });
       return null;
     }
@@ -217,8 +217,8 @@ function putUser(users: Users, { user: name, passwordHash, newRoles }: UserPut):
   const roles = [...new Set(newRoles ?? known?.roles)].toSorted();
   if (users.isEnabled && name === ROOT && !roles.includes(ROOT)) return "ROOT_PROTECTED";
   if (roles.some((role) => role !== ROOT && !users.roles.has(role))) return "ROLE_NOT_FOUND";
-  const isTooMany = known === undefined && users.users.size >= FIXED.usersMax;
-  if (isTooMany || roles.length > FIXED.grantsMax) return "TOO_MANY_USERS";
+  const isTooMany = known === undefined && users.users.size >= FIXED_RULES.usersMax;
+  if (isTooMany || roles.length > FIXED_RULES.grantsMax) return "TOO_MANY_USERS";
   if (known === undefined || passwordHash !== null)
     replaceUser(users, { name, roles }, passwordHash);
   else users.setUser({ ...known, roles });
@@ -253,8 +253,8 @@ function changeRole(users: Users, change: RoleChange): Outcome {
 
 /** Creates or replaces a role. */
 function putRole(users: Users, { name, permissions, isOperator }: Role): Outcome {
-  const isTooMany = !users.roles.has(name) && users.roles.size >= FIXED.usersMax;
-  if (isTooMany || permissions.length > FIXED.grantsMax) return "TOO_MANY_USERS";
+  const isTooMany = !users.roles.has(name) && users.roles.size >= FIXED_RULES.usersMax;
+  if (isTooMany || permissions.length > FIXED_RULES.grantsMax) return "TOO_MANY_USERS";
   users.setRole({ name, permissions: permissions.toSorted(byKey), isOperator });
   return null;
 }

@@ -8,7 +8,7 @@ import type { CommandWriter } from "../format.ts";
 import { decodeRange, encodeRange, type KeyRange } from "../mvcc/query.ts";
 import type { AuthChange } from "./change.ts";
 import type { Token } from "./tokens.ts";
-import { RIGHTS, type Role, type User, type Users } from "./users.ts";
+import { PERMISSION_TYPES, type Role, type User, type Users } from "./users.ts";
 
 /** One auth record in a snapshot. */
 export type UsersRecord =
@@ -21,7 +21,7 @@ type Bytes<Value> = Codec<Value, CommandWriter, ByteReader>;
 
 const { fields, flag, list, maybe, number, oneOf, text, variants } = byteCodecs<CommandWriter>();
 const range: Bytes<KeyRange> = { encode: encodeRange, decode: decodeRange };
-const permission = merged(fields({ right: oneOf(RIGHTS) }), range);
+const permission = merged(fields({ right: oneOf(PERMISSION_TYPES) }), range);
 const passwordHash = maybe(text);
 const token = { hash: text, user: text, purpose: maybe(text), ttlMs: number };
 const rights = { permissions: list(permission), isOperator: flag };
@@ -54,7 +54,13 @@ export const recordCodec: Bytes<UsersRecord> = variants({
 });
 
 /** Copies the auth state into snapshot records, which later changes do not affect. */
-export function recordsOf({ isEnabled, revision, users, roles, tokens }: Users): UsersRecord[] {
+export function authSnapshotRecords({
+  isEnabled,
+  revision,
+  users,
+  roles,
+  tokens,
+}: Users): UsersRecord[] {
   return [
     { type: "users", isEnabled, revision },
     ...[...users.values()].map((user) => ({ type: "user", ...user }) as const),

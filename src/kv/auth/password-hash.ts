@@ -11,20 +11,20 @@
  */
 
 /** A placeholder hash that matches no password. */
-export const LOCKED = "locked";
+export const NO_LOGIN_HASH = "locked";
 /** At this cost, one check takes seconds and delays other logins. */
 export const BCRYPT_COST_MAX = 16;
 const BCRYPT_COST_MIN = 4;
 const BCRYPT = /\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$/;
 
 /** Extracts the bcrypt hash from a stored password, or returns null if there is none. */
-export function bcryptIn(stored: string): string | null {
+export function extractBcryptHash(stored: string): string | null {
   return BCRYPT.exec(stored)?.[0] ?? null;
 }
 
 /** The cost factor of a bcrypt hash, or null if `hash` is not one. */
 export function bcryptCostOf(hash: string): number | null {
-  const cost = bcryptIn(hash) === hash ? Number(hash.slice(4, 6)) : 0;
+  const cost = extractBcryptHash(hash) === hash ? Number(hash.slice(4, 6)) : 0;
   return cost >= BCRYPT_COST_MIN ? cost : null;
 }
 
@@ -34,10 +34,10 @@ export function withBcrypt(scrypt: string, bcrypt: string): string {
 
 /** Whether the password has only an scrypt hash, so that it cannot be exported to etcd. */
 export function lacksBcrypt(stored: string | null): stored is string {
-  return stored?.startsWith("scrypt$") === true && bcryptIn(stored) === null;
+  return stored?.startsWith("scrypt$") === true && extractBcryptHash(stored) === null;
 }
 
 /** Whether the password was set in etcd, so that releases before format 3 cannot check it. */
 export function isOnlyBcrypt(stored: string | null): boolean {
-  return stored !== null && bcryptIn(stored) === stored;
+  return stored !== null && extractBcryptHash(stored) === stored;
 }

@@ -1,5 +1,5 @@
 /** The table of authentication tokens. It stores only their hashes. */
-import { FIXED } from "../rules.ts";
+import { FIXED_RULES } from "../rules.ts";
 import { BTree } from "../mvcc/tree.ts";
 
 export interface Token {
@@ -16,7 +16,7 @@ export interface Token {
 export type NewToken = Omit<Token, "endsAt">;
 
 export function bytesOfToken({ hash, user, purpose }: NewToken): number {
-  return FIXED.tokenBytes + hash.length + user.length + (purpose?.length ?? 0);
+  return FIXED_RULES.tokenBytes + hash.length + user.length + (purpose?.length ?? 0);
 }
 
 type End = Pick<Token, "endsAt" | "hash">;
@@ -35,7 +35,7 @@ export class Tokens {
   private readonly byEnd = new BTree<End, true>(undefined, compareEnds);
 
   /** Looks up a token, even if it has expired. */
-  any(hash: string): Token | null {
+  findIncludingExpired(hash: string): Token | null {
     return this.all.get(hash) ?? null;
   }
 
@@ -66,8 +66,9 @@ export class Tokens {
     const programs = this.apiTokenSet.size;
     const hasRoom =
       token.purpose === null
-        ? this.all.size - programs < sessionsMax || sessions < FIXED.userSessionsMin
-        : programs < FIXED.tokensMax && (own?.all.size ?? 0) - sessions < FIXED.userTokensMax;
+        ? this.all.size - programs < sessionsMax || sessions < FIXED_RULES.userSessionsMin
+        : programs < FIXED_RULES.tokensMax &&
+          (own?.all.size ?? 0) - sessions < FIXED_RULES.userTokensMax;
     if (hasRoom) this.begin(token, time);
     return hasRoom;
   }
@@ -78,10 +79,12 @@ export class Tokens {
    */
   addOrReplace(token: NewToken, time: number): boolean {
     const own = () => this.byUser.get(token.user)?.all ?? new Set<Token>();
-    const hasRoom = () => this.all.size < FIXED.tokensMax && own().size < FIXED.userTokensMax;
+    const hasRoom = () =>
+      this.all.size < FIXED_RULES.tokensMax && own().size < FIXED_RULES.userTokensMax;
     if (!hasRoom()) this.dropExpired(time, Number.POSITIVE_INFINITY);
     if (!hasRoom()) {
-      const candidates = own().size < FIXED.userTokensMax ? this.all.values() : own().values();
+      const candidates =
+        own().size < FIXED_RULES.userTokensMax ? this.all.values() : own().values();
       for (const { hash, purpose } of candidates) if (purpose === null && this.delete(hash)) break;
     }
     if (!hasRoom()) return false;
@@ -122,7 +125,7 @@ export class Tokens {
     return true;
   }
 
-  deleteOf(user: string): void {
+  deleteByUser(user: string): void {
     for (const { hash } of this.byUser.get(user)?.all ?? []) this.delete(hash);
   }
 

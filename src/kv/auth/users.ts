@@ -8,14 +8,14 @@ import { must } from "../../lib/assert.ts";
 import type { Key } from "../mvcc/key.ts";
 import type { KeyRange } from "../mvcc/query.ts";
 import { KeyRanges, type Spans, spansOf } from "./key-ranges.ts";
-import { FIXED } from "../rules.ts";
+import { FIXED_RULES } from "../rules.ts";
 import { Tokens } from "./tokens.ts";
 
 /** The maximum length of a user name. */
-export const USER_BYTES_MAX = FIXED.userBytesMax;
+export const USER_BYTES_MAX = FIXED_RULES.userBytesMax;
 
 /** The authenticated user who sent a command. */
-export interface Author {
+export interface AuthInfo {
   /** A byte string of 1 to USER_BYTES_MAX bytes. */
   readonly user: string;
   /** The auth revision at the time of authentication. */
@@ -34,11 +34,11 @@ export interface User {
   readonly authRevision: number;
 }
 
-export const RIGHTS = ["read", "write", "readwrite"] as const;
+export const PERMISSION_TYPES = ["read", "write", "readwrite"] as const;
 
 /** Read or write permission for a key or a key range. */
 export interface Permission extends KeyRange {
-  readonly right: (typeof RIGHTS)[number];
+  readonly right: (typeof PERMISSION_TYPES)[number];
 }
 
 export interface Role {
@@ -82,22 +82,22 @@ interface Rights {
 }
 
 export function bytesOfUser({ name, passwordHash, roles }: Omit<User, "authRevision">): number {
-  const own = FIXED.userBytes + name.length + (passwordHash?.length ?? 0);
+  const own = FIXED_RULES.userBytes + name.length + (passwordHash?.length ?? 0);
   return roles.reduce((sum, role) => sum + bytesOfGrant(role), own);
 }
 
 export function bytesOfGrant(role: string): number {
-  return FIXED.grantBytes + role.length;
+  return FIXED_RULES.grantBytes + role.length;
 }
 
 export function bytesOfRole({ name, permissions }: Omit<Role, "isOperator">): number {
-  const own = FIXED.roleBytes + name.length;
+  const own = FIXED_RULES.roleBytes + name.length;
   return permissions.reduce((sum, each) => sum + bytesOfPermission(each), own);
 }
 
 /** A single key counts twice, because its span also stores an end key. */
 export function bytesOfPermission({ key, end = key }: KeyRange): number {
-  return FIXED.permissionBytes + key.length + (end?.length ?? 0);
+  return FIXED_RULES.permissionBytes + key.length + (end?.length ?? 0);
 }
 
 export class Users {
@@ -108,7 +108,7 @@ export class Users {
   private readonly userMap = new Map<string, User>();
   private readonly roleMap = new Map<string, Role>();
   /** For each role, the names of its users. */
-  private readonly holders = new Map<string, Set<string>>();
+  private readonly usersByRole = new Map<string, Set<string>>();
   private ownBytes = 0;
   /** Built on a role's first use. The quota includes this memory in the role's size. */
   private readonly spans = new WeakMap<Role, Readonly<Record<"read" | "write", Spans>>>();
@@ -134,14 +134,14 @@ export class Users {
     this.userMap.set(user.name, user);
     this.ownBytes += bytesOfUser(user);
     for (const role of user.roles) {
-      this.holders.set(role, (this.holders.get(role) ?? new Set<string>()).add(user.name));
+      this.usersByRole.set(role, (this.usersByRole.get(role) ?? new Set<string>()).add(user.name));
     }
   }
 
   deleteUser(name: string): void {
     this.uncount(name);
     this.userMap.delete(name);
-    this.tokens.deleteOf(name);
+    this.tokens.deleteByUser(name);
   }
 
   /** Creates or replaces a role. */
@@ -153,23 +153,24 @@ export class Users {
 
   /** Deletes the role, and revokes it from its users. */
   deleteRole(role: Role): void {
-    for (const name of this.holders.get(role.name) ?? []) {
+    for (const name of this.usersByRole.get(role.name) ?? []) {
       const user = must(this.userMap.get(name), "the holder of a role exists");
       this.userMap.set(name, { ...user, roles: user.roles.filter((each) => each !== role.name) });
       this.ownBytes -= bytesOfGrant(role.name);
     }
-    this.holders.delete(role.name);
+    this.usersByRole.delete(role.name);
     this.roleMap.delete(role.name);
     this.ownBytes -= bytesOfRole(role);
   }
 
   /** Returns an error code if the author lacks the required access, otherwise null. */
-  refusalOf(author: Author | null, need: AccessRequirement): AccessRefusal | null {
+  refusalOf(author: AuthInfo | null, need: AccessRequirement): AccessRefusal | null {
     if (!this.isEnabled) return null;
     if (author === null) return "AUTH_REQUIRED";
     const user = this.users.get(author.user);
     if (user === undefined) return "PERMISSION_DENIED";
-    const isRevoked = author.token !== undefined && this.tokens.any(author.token) === null;
+    const isRevoked =
+      author.token !== undefined && this.tokens.findIncludingExpired(author.token) === null;
     if (isRevoked || user.authRevision > author.authRevision) return "AUTH_OUTDATED";
     const isAboutOwn = typeof need === "object" && "user" in need && need.user === user.name;
     if (need === "user" || isAboutOwn) return null;
@@ -186,7 +187,7 @@ export class Users {
     const user = this.userMap.get(name);
     if (user === undefined) return;
     this.ownBytes -= bytesOfUser(user);
-    for (const role of user.roles) this.holders.get(role)?.delete(name);
+    for (const role of user.roles) this.usersByRole.get(role)?.delete(name);
   }
 
   private rightsOf(user: User): Rights {

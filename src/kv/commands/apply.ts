@@ -7,16 +7,22 @@ import { applyAlarmChange, hasAlarm } from "../alarms.ts";
 import { changeUsers } from "../auth/change.ts";
 import { authorizeCommand } from "../auth/authorize.ts";
 import { endLease, checkPut, putKey, removeKey } from "./changes.ts";
-import { type Command, encodeValid, type PlainCommand } from "./command.ts";
+import { type Command, encodeValidatedCommand, type PlainCommand } from "./command.ts";
 import { failedConditionCode } from "./compare.ts";
 import { FORMAT_4 } from "../format.ts";
-import { labelOf } from "../idempotency.ts";
+import { scopedIdempotencyKey } from "../idempotency.ts";
 import { applyImport } from "./import.ts";
-import { withOldTtl } from "./old-ttl.ts";
+import { withLegacyTtlEncoding } from "./legacy-ttl.ts";
 import { NO_LEASE, type Txn } from "./operation.ts";
-import { hasRoom, responsesMax, rulesOf, sessionsMax, type State } from "../quota.ts";
-import type { Done, KvRefusal, KvResult } from "./result.ts";
-import { FIXED } from "../rules.ts";
+import {
+  hasRoom,
+  responseCacheLimit,
+  rulesOf,
+  sessionLimit,
+  type ReplicatedState,
+} from "../quota.ts";
+import type { SuccessResult, KvRefusal, KvResult } from "./result.ts";
+import { FIXED_RULES } from "../rules.ts";
 import { isReadOnly, runTxn } from "./txn.ts";
 import { keyValueOf, type LeaseId, type LiveVersion, metadataOf } from "../mvcc/version.ts";
 
@@ -24,14 +30,14 @@ import { keyValueOf, type LeaseId, type LiveVersion, metadataOf } from "../mvcc/
 type Of<Type extends PlainCommand["type"]> = Extract<PlainCommand, { readonly type: Type }>;
 
 /** Applies a command at the given cluster time. */
-export function applyCommand(state: State, command: Command, time: number): KvResult {
+export function applyCommand(state: ReplicatedState, command: Command, time: number): KvResult {
   const isAuthored = command.type === "as";
   const whole = isAuthored ? command.command : command;
   const author = isAuthored ? command.author : null;
   const refused = authorizeCommand(state, whole, author);
   if (refused !== null) return refusal(state, refused, null);
   if (whole.type === "once") {
-    const label = labelOf(whole.key, author?.user ?? null);
+    const label = scopedIdempotencyKey(whole.key, author?.user ?? null);
     return once(state, whole.command, { label, time });
   }
   const obstacle = temporaryRefusal(state, whole);
@@ -39,7 +45,7 @@ export function applyCommand(state: State, command: Command, time: number): KvRe
 }
 
 /** Checks for a temporary refusal. These are not cached, so that a retry can succeed. */
-function temporaryRefusal(state: State, command: PlainCommand): KvRefusal | null {
+function temporaryRefusal(state: ReplicatedState, command: PlainCommand): KvRefusal | null {
   if (hasAlarm(state.alarms, "import") && conflictsWithImport(command)) return "IMPORT_IN_PROGRESS";
   return hasRoom(state, command) ? null : "NO_SPACE";
 }
@@ -56,29 +62,33 @@ function conflictsWithImport(command: PlainCommand): boolean {
  * command is refused if the response cache is full.
  */
 function once(
-  state: State,
+  state: ReplicatedState,
   command: PlainCommand,
   { label, time }: { readonly label: string; readonly time: number },
 ): KvResult {
   const { responses } = state;
-  const fingerprint = crc32c(encodeValid(command));
+  const fingerprint = crc32c(encodeValidatedCommand(command));
   const rules = rulesOf(state);
   let known = responses.find(label, fingerprint, time);
   if (known === "conflict" && rules.matchesOldTtl) {
-    known = responses.find(label, crc32c(encodeValid(withOldTtl(command))), time);
+    known = responses.find(
+      label,
+      crc32c(encodeValidatedCommand(withLegacyTtlEncoding(command))),
+      time,
+    );
   }
   if (known === "conflict") return refusal(state, "IDEMPOTENCY_CONFLICT", null);
   if (known !== null) return known;
   const obstacle = temporaryRefusal(state, command);
   if (obstacle !== null) return refusal(state, obstacle, null);
-  const hasPlace = responses.makeRoom(time, rules, responsesMax(state));
+  const hasPlace = responses.makeRoom(time, rules, responseCacheLimit(state));
   if (!hasPlace) return refusal(state, "TOO_MANY_REPLIES", null);
   const result = plain(state, command, time);
   responses.add(label, { fingerprint, time }, result);
   return result;
 }
 
-function plain(state: State, command: PlainCommand, time: number): KvResult {
+function plain(state: ReplicatedState, command: PlainCommand, time: number): KvResult {
   switch (command.type) {
     case "put":
       return put(state, command, time);
@@ -115,7 +125,7 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
       state.alarms = applyAlarmChange(state.alarms, command, time);
       return done(state, {});
     case "auth": {
-      const options = { time, sessionsMax: sessionsMax(state) };
+      const options = { time, sessionsMax: sessionLimit(state) };
       const refused = changeUsers(state.users, command.change, options);
       return refused === null ? done(state, {}) : refusal(state, refused, null);
     }
@@ -128,7 +138,7 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
   }
 }
 
-function put(state: State, command: Of<"put">, time: number): KvResult {
+function put(state: ReplicatedState, command: Of<"put">, time: number): KvResult {
   const { key, value, conditions, returnPrevious, lease = NO_LEASE } = command;
   const live = state.keyspace.get(key);
   const write = { key, value, lease };
@@ -140,7 +150,7 @@ function put(state: State, command: Of<"put">, time: number): KvResult {
   return { ok: true, revision, current, previous, deleted: 0 };
 }
 
-function del(state: State, { key, conditions, returnPrevious }: Of<"delete">): KvResult {
+function del(state: ReplicatedState, { key, conditions, returnPrevious }: Of<"delete">): KvResult {
   const live = state.keyspace.get(key);
   const code = failedConditionCode(conditions, live);
   if (code !== null) return refusal(state, code, live);
@@ -149,7 +159,7 @@ function del(state: State, { key, conditions, returnPrevious }: Of<"delete">): K
   return done(state, { previous: returnPrevious ? keyValueOf(live) : null, deleted: 1 });
 }
 
-function compact(state: State, { revision }: Of<"compact">): KvResult {
+function compact(state: ReplicatedState, { revision }: Of<"compact">): KvResult {
   const { keyspace } = state;
   if (revision <= keyspace.compactRevision) return refusal(state, "REVISION_COMPACTED", null);
   if (revision > keyspace.revision) return refusal(state, "REVISION_IN_FUTURE", null);
@@ -157,7 +167,7 @@ function compact(state: State, { revision }: Of<"compact">): KvResult {
   return done(state, {});
 }
 
-function setClock(state: State, { unixMs }: Of<"time">, clusterTime: number): KvResult {
+function setClock(state: ReplicatedState, { unixMs }: Of<"time">, clusterTime: number): KvResult {
   const { revision } = state.keyspace;
   // A snapshot of an older format has no place for times.
   if (state.format >= FORMAT_4) state.times.setClock(unixMs, { clusterTime, revision });
@@ -165,16 +175,16 @@ function setClock(state: State, { unixMs }: Of<"time">, clusterTime: number): Kv
 }
 
 /** Also raises the next lease id, because clients may still hold ids from before the restore. */
-function bump(state: State, { revision }: Of<"bump">): KvResult {
+function bump(state: ReplicatedState, { revision }: Of<"bump">): KvResult {
   const { keyspace, leases } = state;
-  keyspace.bump(Math.max(revision, keyspace.revision + FIXED.bumpMin));
+  keyspace.bump(Math.max(revision, keyspace.revision + FIXED_RULES.bumpMin));
   leases.nextId = Math.max(leases.nextId, keyspace.revision);
   // The alarms refer to members of the old cluster.
   state.alarms = [];
   return done(state, {});
 }
 
-function txn(state: State, command: Txn, time: number): KvResult {
+function txn(state: ReplicatedState, command: Txn, time: number): KvResult {
   const revision = state.keyspace.revision + 1;
   const result = runTxn(state, command, { revision, time, rules: rulesOf(state) });
   if (typeof result === "string") return refusal(state, result, null);
@@ -182,13 +192,13 @@ function txn(state: State, command: Txn, time: number): KvResult {
   return { ok: true, revision: now, current: null, previous: null, deleted: 0, txn: result };
 }
 
-function grant(state: State, { id, ttlMs }: Of<"grant">, time: number): KvResult {
+function grant(state: ReplicatedState, { id, ttlMs }: Of<"grant">, time: number): KvResult {
   if (state.leases.has(id)) return refusal(state, "LEASE_EXISTS", null);
   return done(state, { leases: [state.leases.grant({ id, ttlMs, isTtlLease: false }, time)] });
 }
 
 function renew(
-  state: State,
+  state: ReplicatedState,
   { ids }: { readonly ids: readonly LeaseId[] },
   time: number,
 ): KvResult {
@@ -200,7 +210,7 @@ function renew(
   return done(state, { leases: renewed });
 }
 
-function revoke(state: State, { id }: Of<"revoke">): KvResult {
+function revoke(state: ReplicatedState, { id }: Of<"revoke">): KvResult {
   const lease = state.leases.get(id);
   if (lease === null) return refusal(state, "LEASE_NOT_FOUND", null);
   const revision = state.keyspace.revision + 1;
@@ -210,7 +220,7 @@ function revoke(state: State, { id }: Of<"revoke">): KvResult {
 
 /** Skips leases that were renewed after this command was proposed. */
 function expire(
-  state: State,
+  state: ReplicatedState,
   { ids }: { readonly ids: readonly LeaseId[] },
   time: number,
 ): KvResult {
@@ -224,12 +234,19 @@ function expire(
   return done(state, { deleted });
 }
 
-function done({ keyspace }: State, more: Partial<Omit<Done, "ok" | "revision">>): KvResult {
+function done(
+  { keyspace }: ReplicatedState,
+  more: Partial<Omit<SuccessResult, "ok" | "revision">>,
+): KvResult {
   const { revision } = keyspace;
   return { ok: true, revision, current: null, previous: null, deleted: 0, ...more };
 }
 
-function refusal({ keyspace }: State, code: KvRefusal, live: LiveVersion | null): KvResult {
+function refusal(
+  { keyspace }: ReplicatedState,
+  code: KvRefusal,
+  live: LiveVersion | null,
+): KvResult {
   const current = live === null ? null : metadataOf(live);
   return { ok: false, code, revision: keyspace.revision, current };
 }

@@ -7,14 +7,14 @@ import type { LeaseChoice, ValueChoice } from "./operation.ts";
 import type { KeyRange } from "../mvcc/query.ts";
 import type { LeaseId, LiveVersion, Version } from "../mvcc/version.ts";
 
-export interface Write {
+export interface KeyWrite {
   readonly key: Key;
   readonly value: ValueChoice;
   readonly lease: LeaseChoice;
 }
 
 /** The part of the state that holds keys. */
-export interface Keys {
+export interface KeysAndLeases {
   readonly keyspace: Keyspace;
   readonly leases: Leases;
 }
@@ -24,8 +24,8 @@ export interface Keys {
  * existing key. A named lease must exist, and must not be another key's TTL lease.
  */
 export function checkPut(
-  { keyspace, leases }: Keys,
-  { key, value, lease }: Write,
+  { keyspace, leases }: KeysAndLeases,
+  { key, value, lease }: KeyWrite,
 ): "KEY_NOT_FOUND" | "LEASE_NOT_FOUND" | null {
   const mustExist = value === "keep" || lease.kind === "mustKeep";
   if (mustExist && keyspace.get(key) === null) return "KEY_NOT_FOUND";
@@ -35,8 +35,8 @@ export function checkPut(
 
 /** Writes a key at `revision`, which is the current or the next one. `time` is cluster time. */
 export function putKey(
-  keys: Keys,
-  { key, value, lease }: Write,
+  keys: KeysAndLeases,
+  { key, value, lease }: KeyWrite,
   { revision, time, origin }: Omit<PutOptions, "lease"> & { readonly time: number },
 ): Version {
   const { keyspace, leases } = keys;
@@ -62,7 +62,7 @@ function newLease(leases: Leases, lease: LeaseChoice, time: number): LeaseId | u
 
 /** Deletes an existing key. `expired` marks a deletion by lease expiry. */
 export function removeKey(
-  { keyspace, leases }: Keys,
+  { keyspace, leases }: KeysAndLeases,
   live: LiveVersion,
   { revision, expired = false }: { readonly revision: number; readonly expired?: boolean },
 ): void {
@@ -72,7 +72,7 @@ export function removeKey(
 
 /** Deletes all keys in a range, and returns their number. `isBulk` records them as one change. */
 export function removeRange(
-  keys: Keys,
+  keys: KeysAndLeases,
   range: KeyRange,
   { revision, isBulk }: { readonly revision: number; readonly isBulk: boolean },
 ): number {
@@ -95,7 +95,7 @@ export function removeRange(
 
 /** Removes a lease and deletes its keys, in key order. Returns the number of keys. */
 export function endLease(
-  keys: Keys,
+  keys: KeysAndLeases,
   id: LeaseId,
   about: { readonly revision: number; readonly expired: boolean },
 ): number {

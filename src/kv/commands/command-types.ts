@@ -1,6 +1,6 @@
 /** The types of the commands in the log. command.ts encodes them. */
 import type { AuthChange } from "../auth/change.ts";
-import type { Author } from "../auth/users.ts";
+import type { AuthInfo } from "../auth/users.ts";
 import type { Condition } from "./compare.ts";
 import type { ClusterIds } from "../format.ts";
 import type { Import } from "./import.ts";
@@ -94,11 +94,11 @@ export type IdempotentCommand = {
 };
 
 /** A command with its author. */
-export type AuthoredCommand = {
+export type AuthenticatedCommand = {
   readonly type: "as";
-  readonly author: Author;
+  readonly author: AuthInfo;
   /** An `auth` or `once` command, or any command that `once` may wrap. */
   readonly command: PlainCommand | IdempotentCommand;
 };
 
-export type Command = PlainCommand | IdempotentCommand | AuthoredCommand;
+export type Command = PlainCommand | IdempotentCommand | AuthenticatedCommand;

@@ -43,7 +43,7 @@ import { alarmChangeCodec } from "../alarms.ts";
 import { changeCodec } from "../auth/codec.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
 import type {
-  AuthoredCommand,
+  AuthenticatedCommand,
   Change,
   Command,
   IdempotentCommand,
@@ -72,23 +72,23 @@ import {
   NO_LEASE,
   type Operation,
   RETURN_PREVIOUS,
-  VALUE_STAYS,
+  KEEP_VALUE,
 } from "./operation.ts";
 import { decodeFlags, decodeKey } from "../mvcc/query.ts";
-import { FIXED } from "../rules.ts";
-import { isLargeTxn } from "./txn-shape.ts";
+import { FIXED_RULES } from "../rules.ts";
+import { isLargeTxn } from "./validate-txn.ts";
 import {
   type CommandProblem,
   allowsIdempotencyKey,
-  mayHaveAuthor,
-  validateAuthor,
+  allowsAuthInfo,
+  validateAuthInfo,
   validateIdempotent,
   validateCommand,
 } from "./validate.ts";
 import type { LeaseId } from "../mvcc/version.ts";
 
 export type {
-  AuthoredCommand,
+  AuthenticatedCommand,
   Command,
   Delete,
   IdempotentCommand,
@@ -97,9 +97,9 @@ export type {
   Quota,
 } from "./command-types.ts";
 
-export const IDEMPOTENCY_KEY_MAX = FIXED.idempotencyKeyMax;
+export const IDEMPOTENCY_KEY_MAX = FIXED_RULES.idempotencyKeyMax;
 /** The maximum number of lease ids in one command. */
-export const LEASES_MAX = FIXED.commandLeasesMax;
+export const LEASES_MAX = FIXED_RULES.commandLeasesMax;
 
 const HAS_LEASE = 2;
 const OPS = [
@@ -150,11 +150,11 @@ function lengthOf(part: Put | Operation | Compare): number {
 export function encodeCommand(command: Command): Uint8Array {
   const problem = validateCommand(command);
   if (problem !== null) throw new AssertionError(`an invalid command: ${problem.message}`);
-  return encodeValid(command);
+  return encodeValidatedCommand(command);
 }
 
 /** Encodes a command that has already passed `validateCommand`. */
-export function encodeValid(command: Command): Uint8Array {
+export function encodeValidatedCommand(command: Command): Uint8Array {
   const out = new CommandWriter(pool.take(estimateLength(command)));
   out.u8(0); // A placeholder for the format byte, which is known only after encoding.
   out.u8(OPS.indexOf(command.type) + 1);
@@ -230,7 +230,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
 
 /** Encodes a wrapped command, and raises the outer command's format to match. */
 function encodeInner(out: CommandWriter, command: PlainCommand | IdempotentCommand): void {
-  const bytes = encodeValid(command);
+  const bytes = encodeValidatedCommand(command);
   out.requireFormat(formatOf(bytes));
   out.bytes(bytes);
 }
@@ -250,7 +250,7 @@ function encodeChange(
   out.u8(
     (returnPrevious ? RETURN_PREVIOUS : 0) |
       (hasLease ? HAS_LEASE : 0) |
-      (valueStays ? VALUE_STAYS : 0),
+      (valueStays ? KEEP_VALUE : 0),
   );
   if (hasLease) encodeLease(out, lease);
   encodeConditions(out, conditions);
@@ -270,7 +270,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
 }
 
 /** Validates a command forwarded by a peer before it enters the log. Throws MalformedError. */
-export function checkForwarded(bytes: Uint8Array): void {
+export function validateForwardedCommand(bytes: Uint8Array): void {
   mustPass(validateCommand(decodeCommand(bytes)));
 }
 
@@ -390,16 +390,16 @@ function decodeOnce(source: ByteReader): Omit<IdempotentCommand, "type"> {
   return once;
 }
 
-function decodeAuthor(source: ByteReader): AuthoredCommand["author"] {
+function decodeAuthor(source: ByteReader): AuthenticatedCommand["author"] {
   const [user, authRevision, token] = [source.sizedString(), source.varint(), source.sizedString()];
-  mustPass(validateAuthor({ user, authRevision }));
+  mustPass(validateAuthInfo({ user, authRevision }));
   return { user, authRevision, ...(token !== "" && { token }) };
 }
 
-function decodeAs(source: ByteReader): Omit<AuthoredCommand, "type"> {
+function decodeAs(source: ByteReader): Omit<AuthenticatedCommand, "type"> {
   const author = decodeAuthor(source);
   const type = decodeOp(source);
-  if (!mayHaveAuthor(type)) throw new MalformedError(`${type} with an author`);
+  if (!allowsAuthInfo(type)) throw new MalformedError(`${type} with an author`);
   return { author, command: decodePlainOrOnce(type, source) };
 }
 
@@ -408,7 +408,7 @@ function mustPass(problem: CommandProblem | null): void {
 }
 
 function decodePut(source: ByteReader): Put {
-  const flags = decodeFlags(source, RETURN_PREVIOUS | HAS_LEASE | VALUE_STAYS);
+  const flags = decodeFlags(source, RETURN_PREVIOUS | HAS_LEASE | KEEP_VALUE);
   const lease = (flags & HAS_LEASE) === 0 ? null : decodeLease(source);
   if (lease?.kind === "none") throw new MalformedError("a lease that is none");
   const { key, conditions, returnPrevious } = decodeChange(source, flags);

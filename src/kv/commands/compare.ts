@@ -12,9 +12,9 @@
  */
 import { type ByteReader, byteString, MalformedError, type Uint64 } from "../../lib/bytes.ts";
 import type { CommandWriter } from "../format.ts";
-import { decodeRange, encodeRange, type KeyRange, oneOf } from "../mvcc/query.ts";
-import { FIXED } from "../rules.ts";
-import { bytesOfStored, type LiveVersion, type Stored } from "../mvcc/version.ts";
+import { decodeRange, encodeRange, type KeyRange, itemAtIndex } from "../mvcc/query.ts";
+import { FIXED_RULES } from "../rules.ts";
+import { storedValueBytes, type LiveVersion, type StoredValue } from "../mvcc/version.ts";
 
 /** The index is the encoded value. A missing key compares as zero, and fails any value compare. */
 const TARGETS = ["version", "createRevision", "modRevision", "lease", "value"] as const;
@@ -51,10 +51,10 @@ const KINDS: readonly (Omit<Condition, "number"> & { readonly number?: number })
 ];
 
 /** The maximum number of conditions on one put or delete. */
-export const CONDITIONS_MAX = FIXED.conditionsMax;
+export const CONDITIONS_MAX = FIXED_RULES.conditionsMax;
 
 /** The condition's index in KINDS, or -1 if it cannot be encoded. */
-export function kindOf({ target, relation, number }: Condition): number {
+export function conditionKindIndex({ target, relation, number }: Condition): number {
   return KINDS.findIndex(
     (kind) =>
       kind.target === target && kind.relation === relation && (kind.number ?? number) === number,
@@ -64,7 +64,7 @@ export function kindOf({ target, relation, number }: Condition): number {
 export function encodeConditions(out: CommandWriter, conditions: readonly Condition[]): void {
   out.u8(conditions.length);
   for (const condition of conditions) {
-    const kind = kindOf(condition);
+    const kind = conditionKindIndex(condition);
     out.u8(kind + 1);
     if (KINDS[kind]?.number === undefined) out.varint(condition.number);
   }
@@ -75,7 +75,7 @@ export function decodeConditions(source: ByteReader): Condition[] {
   if (count > CONDITIONS_MAX) throw new MalformedError("too many conditions");
   const conditions: Condition[] = [];
   while (conditions.length < count) {
-    const kind = oneOf(KINDS, source.u8() - 1);
+    const kind = itemAtIndex(KINDS, source.u8() - 1);
     conditions.push({ ...kind, number: kind.number ?? source.varint() });
   }
   return conditions;
@@ -90,8 +90,8 @@ export function encodeCompare(out: CommandWriter, compare: Compare): void {
 }
 
 export function decodeCompare(source: ByteReader): Compare {
-  const target = oneOf(TARGETS, source.u8());
-  const relation = oneOf(RELATIONS, source.u8());
+  const target = itemAtIndex(TARGETS, source.u8());
+  const relation = itemAtIndex(RELATIONS, source.u8());
   const range = decodeRange(source);
   if (target === "value") return { ...range, relation, target, value: source.sized() };
   return numberCompare(range, { relation, target, number: source.varint64() });
@@ -111,14 +111,14 @@ export function failedConditionCode(
   conditions: readonly Condition[],
   live: LiveVersion | null,
 ): "VERSION_MISMATCH" | "KEY_NOT_FOUND" | "PRECONDITION_FAILED" | null {
-  const failed = conditions.find((condition) => !holds(condition, live));
+  const failed = conditions.find((condition) => !evaluateComparison(condition, live));
   if (failed === undefined) return null;
   if (failed.target !== "version") return "PRECONDITION_FAILED";
   return live === null ? "KEY_NOT_FOUND" : "VERSION_MISMATCH";
 }
 
 /** Evaluates a comparison against the key's current version, which is null for a missing key. */
-export function holds(comparison: Comparison, live: LiveVersion | null): boolean {
+export function evaluateComparison(comparison: Comparison, live: LiveVersion | null): boolean {
   const { relation } = comparison;
   if (comparison.target !== "value") {
     return relates(live?.[comparison.target] ?? 0, relation, comparison.number);
@@ -126,14 +126,18 @@ export function holds(comparison: Comparison, live: LiveVersion | null): boolean
   if (live === null) return false;
   const { value } = comparison;
   const { stored } = live;
-  return relates(startOf(stored, value.length + 1), relation, startOf(value, stored.length + 1));
+  return relates(
+    valuePrefix(stored, value.length + 1),
+    relation,
+    valuePrefix(value, stored.length + 1),
+  );
 }
 
 /** A byte string of at least the first `length` bytes of a value, for bytewise comparison. */
-export function startOf(stored: Stored, length: number): string {
+export function valuePrefix(stored: StoredValue, length: number): string {
   return typeof stored === "string"
     ? stored
-    : byteString(bytesOfStored(stored).subarray(0, length));
+    : byteString(storedValueBytes(stored).subarray(0, length));
 }
 
 function relates<Of extends string | Uint64>(a: Of, relation: Relation, b: Of): boolean {

@@ -6,19 +6,19 @@
  */
 import type { ByteReader } from "../../lib/bytes.ts";
 import { byteCodecs, type Codec } from "../../lib/codec.ts";
-import { type Keys, putKey, removeRange } from "./changes.ts";
+import { type KeysAndLeases, putKey, removeRange } from "./changes.ts";
 import type { CommandWriter } from "../format.ts";
 import { isKeySize, type Key, VALUE_BYTES_MAX } from "../mvcc/key.ts";
 import { decodeKey, decodeRange, encodeRange, type KeyRange } from "../mvcc/query.ts";
-import { FIXED } from "../rules.ts";
-import type { LeaseId, Origin } from "../mvcc/version.ts";
+import { FIXED_RULES } from "../rules.ts";
+import type { LeaseId, CreationMetadata } from "../mvcc/version.ts";
 
-export const IMPORTED_NUMBER_MAX = FIXED.importedNumberMax;
-export const IMPORT_PARTS_MAX = FIXED.importPartsMax;
+export const IMPORTED_NUMBER_MAX = FIXED_RULES.importedNumberMax;
+export const IMPORT_PARTS_MAX = FIXED_RULES.importPartsMax;
 
 export type ImportedChange =
   /** A `lease` of 0 means no lease. */
-  | (Origin & {
+  | (CreationMetadata & {
       readonly type: "put";
       readonly key: Key;
       readonly value: Uint8Array;
@@ -111,29 +111,34 @@ function isId(id: LeaseId): boolean {
 }
 
 /** An upper bound on the bytes that the import adds, for the quota. */
-export function addedByImport(keys: Keys, { leases, revisions }: Import): number {
-  let bytes = leases.filter(({ id }) => !keys.leases.has(id)).length * FIXED.leaseBytes;
+export function bytesAddedByImport(keys: KeysAndLeases, { leases, revisions }: Import): number {
+  let bytes = leases.filter(({ id }) => !keys.leases.has(id)).length * FIXED_RULES.leaseBytes;
   for (const each of revisions.flatMap(({ changes }) => changes)) {
-    if (each.type === "put") bytes += FIXED.versionBytes + each.key.length + each.value.length;
+    if (each.type === "put")
+      bytes += FIXED_RULES.versionBytes + each.key.length + each.value.length;
   }
   return bytes;
 }
 
 /** Applies a valid import atomically. Returns an error code, or null on success. */
 export function applyImport(
-  keys: Keys,
+  keys: KeysAndLeases,
   command: Import,
   time: number,
 ): "LEASE_EXISTS" | "LEASE_NOT_FOUND" | null {
   const { keyspace, leases } = keys;
-  if (command.leases.some(({ id }) => leases.any(id)?.isTtlLease)) return "LEASE_EXISTS";
+  if (command.leases.some(({ id }) => leases.findIncludingHidden(id)?.isTtlLease))
+    return "LEASE_EXISTS";
   const granted = new Set<LeaseId>([0, ...command.leases.map(({ id }) => id)]);
   const lacksLease = (each: ImportedChange) =>
-    each.type === "put" && !granted.has(each.lease) && leases.any(each.lease)?.isTtlLease !== false;
+    each.type === "put" &&
+    !granted.has(each.lease) &&
+    leases.findIncludingHidden(each.lease)?.isTtlLease !== false;
   if (command.revisions.some(({ changes }) => changes.some(lacksLease))) return "LEASE_NOT_FOUND";
 
   for (const { id, ttlMs, leftMs } of command.leases) {
-    const known = leases.any(id) ?? leases.grant({ id, ttlMs, isTtlLease: false }, time);
+    const known =
+      leases.findIncludingHidden(id) ?? leases.grant({ id, ttlMs, isTtlLease: false }, time);
     leases.setDeadline(known, Math.min(time + leftMs, Number.MAX_SAFE_INTEGER));
   }
   for (const { revision: wanted, changes } of command.revisions) {
@@ -146,7 +151,7 @@ export function applyImport(
 }
 
 function applyChange(
-  keys: Keys,
+  keys: KeysAndLeases,
   each: ImportedChange,
   { revision, time }: { readonly revision: number; readonly time: number },
 ): void {

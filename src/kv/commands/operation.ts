@@ -13,7 +13,7 @@
  * compare    = see compare.ts
  * end, query = see query.ts
  * lease      = 0 (u8): none; 1: keep; 2, id (varint); 4, ttlMs (varint): a TTL lease;
- *              3, ttlMs (varint), see old-ttl.ts: the same, with an id among those of clients;
+ *              3, ttlMs (varint), see legacy-ttl.ts: the same, with an id among those of clients;
  *              5: keep, and the key must exist
  * flags      = 1: return the previous version; 4: keep the value, so none follows (put)
  * ```
@@ -31,10 +31,10 @@ import {
   encodeQuery,
   encodeRange,
   type KeyRange,
-  oneOf,
+  itemAtIndex,
   type Query,
 } from "../mvcc/query.ts";
-import { FIXED } from "../rules.ts";
+import { FIXED_RULES } from "../rules.ts";
 import type { LeaseId } from "../mvcc/version.ts";
 
 /** The value of a put. `keep` retains the current value, and requires an existing key. */
@@ -79,7 +79,7 @@ export interface Txn {
 }
 
 /** Lists the transaction and all nested ones in both branches, parents first. */
-export function txnsIn(txn: Txn): readonly Txn[] {
+export function flattenTxns(txn: Txn): readonly Txn[] {
   const all = [txn];
   for (const { success, failure } of all) {
     for (const each of success) if (each.type === "txn") all.push(each);
@@ -89,32 +89,32 @@ export function txnsIn(txn: Txn): readonly Txn[] {
 }
 
 /** Turns a query into a get operation. It mutates `query`, because copying is slow. */
-export function getOf(query: Query): Operation {
+export function toGetOperation(query: Query): Operation {
   const get = query as Query & { type: "get" };
   get.type = "get";
   return get;
 }
 
 /** The length limit for each list of a transaction. `--max-txn-ops` raises it for the etcd API. */
-export const TXN_LENGTH_MAX = FIXED.txnLengthMax;
+export const TXN_LENGTH_MAX = FIXED_RULES.txnLengthMax;
 /** The maximum value of `--max-txn-ops`. */
-export const LONG_TXN_LENGTH_MAX = FIXED.longTxnLengthMax;
+export const LONG_TXN_LENGTH_MAX = FIXED_RULES.longTxnLengthMax;
 /** The maximum nesting depth of transactions. */
-export const DEPTH_MAX = FIXED.largeTxnDepthMax;
+export const DEPTH_MAX = FIXED_RULES.largeTxnDepthMax;
 
 const OPERATIONS = ["put", "delete", "get", "increment", "txn"] as const;
 export const RETURN_PREVIOUS = 1;
-export const VALUE_STAYS = 4;
+export const KEEP_VALUE = 4;
 const LEASES = ["none", "keep", "lease", "oldTtl", "ttl", "mustKeep"] as const;
 
 /** The length of the transaction's longest list, not counting nested lists. */
-export function longestListOf({ compares, success, failure }: Txn): number {
+export function longestListLength({ compares, success, failure }: Txn): number {
   return Math.max(compares.length, success.length, failure.length);
 }
 
 export function encodeTxn(out: CommandWriter, txn: Txn): void {
   const { compares, success, failure } = txn;
-  if (longestListOf(txn) > TXN_LENGTH_MAX) out.requireFormat(FORMAT_4);
+  if (longestListLength(txn) > TXN_LENGTH_MAX) out.requireFormat(FORMAT_4);
   out.varint(compares.length);
   for (const compare of compares) encodeCompare(out, compare);
   for (const list of [success, failure]) {
@@ -129,7 +129,7 @@ function encodeOperation(out: CommandWriter, operation: Operation): void {
     case "put":
       out.u8(
         (operation.returnPrevious ? RETURN_PREVIOUS : 0) |
-          (operation.value === "keep" ? VALUE_STAYS : 0),
+          (operation.value === "keep" ? KEEP_VALUE : 0),
       );
       encodeLease(out, operation.lease);
       out.sizedString(operation.key);
@@ -160,7 +160,7 @@ export function encodeLease(out: CommandWriter, lease: LeaseChoice): void {
 /** Writes nothing for `keep`, which the flags already encode. */
 export function encodeValue(out: CommandWriter, value: ValueChoice): void {
   if (value === "keep") return out.requireFormat();
-  if (value.length > FIXED.format1ValueBytesMax) out.requireFormat();
+  if (value.length > FIXED_RULES.format1ValueBytesMax) out.requireFormat();
   out.sized(value);
 }
 
@@ -187,10 +187,10 @@ function decodeList<Item>(source: ByteReader, decode: () => Item): Item[] {
 }
 
 function decodeOperation(source: ByteReader, depth: number): Operation {
-  const type = oneOf(OPERATIONS, source.u8() - 1);
+  const type = itemAtIndex(OPERATIONS, source.u8() - 1);
   switch (type) {
     case "put": {
-      const flags = decodeFlags(source, RETURN_PREVIOUS | VALUE_STAYS);
+      const flags = decodeFlags(source, RETURN_PREVIOUS | KEEP_VALUE);
       const returnPrevious = (flags & RETURN_PREVIOUS) !== 0;
       const lease = decodeLease(source);
       const key = decodeKey(source);
@@ -201,7 +201,7 @@ function decodeOperation(source: ByteReader, depth: number): Operation {
       return { type, ...decodeRange(source), returnPrevious };
     }
     case "get":
-      return getOf(decodeQuery(source));
+      return toGetOperation(decodeQuery(source));
     case "increment": {
       const key = decodeKey(source);
       return { type, key, by: decodeSigned(source), initial: decodeSigned(source) };
@@ -214,7 +214,7 @@ function decodeOperation(source: ByteReader, depth: number): Operation {
 }
 
 export function decodeLease(source: ByteReader): LeaseChoice {
-  const kind = oneOf(LEASES, source.u8());
+  const kind = itemAtIndex(LEASES, source.u8());
   if (kind === "lease") return { kind, id: source.varint64() };
   if (kind === "ttl" || kind === "oldTtl") return { kind, ttlMs: source.varint() };
   return { kind };
@@ -229,7 +229,7 @@ export function decodeSigned(source: ByteReader): number {
 }
 
 export function decodeValue(source: ByteReader, flags: number): ValueChoice {
-  if ((flags & VALUE_STAYS) !== 0) return "keep";
+  if ((flags & KEEP_VALUE) !== 0) return "keep";
   const value = source.sized();
   if (value.length > VALUE_BYTES_MAX) throw new MalformedError("the value is too large");
   return value;

@@ -11,16 +11,16 @@ import type { Compare } from "./compare.ts";
 import type { Key } from "../mvcc/key.ts";
 import type { Keyspace } from "../mvcc/keyspace.ts";
 import type { Operation } from "./operation.ts";
-import { isIn, type KeyRange, spanOf } from "../mvcc/query.ts";
-import { FIXED, type Rules } from "../rules.ts";
+import { isKeyInRange, type KeyRange, spanOf } from "../mvcc/query.ts";
+import { FIXED_RULES, type Rules } from "../rules.ts";
 import { compareKeys } from "../mvcc/tree.ts";
 import { lowerBound } from "../mvcc/tree-node.ts";
 import type { LiveVersion } from "../mvcc/version.ts";
 
 /** Any operation except a nested transaction. */
-export type Leaf = Exclude<Operation, { readonly type: "txn" }>;
-type Get = Extract<Leaf, { readonly type: "get" }>;
-type Write = Extract<Leaf, { readonly type: "put" | "increment" }>;
+export type LeafOperation = Exclude<Operation, { readonly type: "txn" }>;
+type Get = Extract<LeafOperation, { readonly type: "get" }>;
+type Write = Extract<LeafOperation, { readonly type: "put" | "increment" }>;
 
 /** The read budget of one transaction. Once it is spent, lookups return no keys. */
 export class ReadBudget {
@@ -28,7 +28,7 @@ export class ReadBudget {
   private readonly rules: Rules;
   private keys: number;
   private bytes: number;
-  private revisions: number = FIXED.txnRevisionsMax;
+  private revisions: number = FIXED_RULES.txnRevisionsMax;
   /** The transaction's writes and their keys, sorted by key. */
   private writes: readonly Write[] = [];
   private written: readonly Key[] = [];
@@ -61,7 +61,7 @@ export class ReadBudget {
    * Charges for the reads of these operations, in execution order. The transaction's own writes
    * count in addition to the existing keys, so the estimate may be high but is never low.
    */
-  take(leaves: readonly Leaf[]): void {
+  take(leaves: readonly LeafOperation[]): void {
     const { deletes } = this;
     const { countsWholeRanges } = this.rules;
     const hasDeletes = leaves.some(({ type }) => type === "delete");
@@ -123,21 +123,22 @@ export class ReadBudget {
     const sizes = found.map((version) => sizeOfItem(version, get));
     const isCut = limit > 0 && limit < sizes.length;
     for (const size of isCut ? sizes.toSorted((a, b) => b - a).slice(0, limit) : sizes) {
-      this.bytes -= FIXED.readKeyBytes + size;
+      this.bytes -= FIXED_RULES.readKeyBytes + size;
     }
   }
 
   private takeWritten(get: Get): void {
     for (let at = lowerBound(this.written, get.key); ; at++) {
       const write = this.writes[at];
-      if (write === undefined || !isIn(write.key, get)) return;
+      if (write === undefined || !isKeyInRange(write.key, get)) return;
       this.keys--;
-      if (!get.countOnly) this.bytes -= FIXED.readKeyBytes + write.key.length + this.sizeOf(write);
+      if (!get.countOnly)
+        this.bytes -= FIXED_RULES.readKeyBytes + write.key.length + this.sizeOf(write);
     }
   }
 
   private sizeOf(write: Write): number {
-    if (write.type === "increment") return FIXED.counterBytes;
+    if (write.type === "increment") return FIXED_RULES.counterBytes;
     const { key, value } = write;
     return value === "keep" ? (this.keyspace.get(key)?.stored.length ?? 0) : value.length;
   }
@@ -153,14 +154,14 @@ export class ReadBudget {
    */
   private deletedBefore(range: KeyRange): number {
     if (range.end === undefined) return 0;
-    this.keys -= this.deletes.length / FIXED.overlapsPerKey;
+    this.keys -= this.deletes.length / FIXED_RULES.overlapsPerKey;
     const overlapping = this.deletes.filter((each) => overlap(each, range));
     return overlapping.reduce((sum, each) => sum + this.countIn(each), 0);
   }
 
   private takeAll(found: readonly LiveVersion[]): void {
     for (const { key, stored } of found)
-      this.bytes -= FIXED.readKeyBytes + key.length + stored.length;
+      this.bytes -= FIXED_RULES.readKeyBytes + key.length + stored.length;
   }
 
   /**
@@ -204,5 +205,5 @@ export class ReadBudget {
 }
 
 function overlap(a: KeyRange, b: KeyRange): boolean {
-  return isIn(a.key, b) || isIn(b.key, a);
+  return isKeyInRange(a.key, b) || isKeyInRange(b.key, a);
 }

@@ -70,7 +70,7 @@ export interface TxnResult {
   readonly results: readonly OperationResult[];
 }
 
-export interface Done {
+export interface SuccessResult {
   readonly ok: true;
   /** The store's revision after the command. */
   readonly revision: number;
@@ -88,7 +88,7 @@ export interface Done {
   readonly isReplay?: true;
 }
 
-export interface Refused {
+export interface RefusedResult {
   readonly ok: false;
   readonly code: KvRefusal;
   readonly revision: number;
@@ -97,7 +97,7 @@ export interface Refused {
   readonly isReplay?: true;
 }
 
-export type KvResult = Done | Refused;
+export type KvResult = SuccessResult | RefusedResult;
 
 type Bytes<Value> = Codec<Value, ByteWriter, ByteReader>;
 
@@ -172,7 +172,7 @@ export function decodeResult(source: ByteReader): KvResult {
     if (refusal === undefined) throw new MalformedError(`unknown refusal ${code}`);
     return { ok: false, code: refusal, ...about };
   }
-  const done: Done = {
+  const done: SuccessResult = {
     ok: true,
     ...about,
     previous: previous.decode(source),

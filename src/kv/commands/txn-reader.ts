@@ -3,14 +3,20 @@
  * slices at one revision, like any other read.
  */
 import { AssertionError } from "../../lib/assert.ts";
-import { itemOf, type RangeResult } from "../mvcc/selection.ts";
-import { type Compare, holds } from "./compare.ts";
+import { toResultItem, type RangeResult } from "../mvcc/selection.ts";
+import { type Compare, evaluateComparison } from "./compare.ts";
 import type { Keyspace } from "../mvcc/keyspace.ts";
 import type { Txn } from "./operation.ts";
-import { type KeyRange, type Query, queryOver } from "../mvcc/query.ts";
-import { type IncrementalRead, readQuery, scan, SliceBudget, stepsFor } from "../mvcc/range.ts";
+import { type KeyRange, type Query, queryForRange } from "../mvcc/query.ts";
+import {
+  type IncrementalRead,
+  readQuery,
+  scan,
+  SliceBudget,
+  stepsForBytes,
+} from "../mvcc/range.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
-import { FIXED } from "../rules.ts";
+import { FIXED_RULES } from "../rules.ts";
 import type { TxnProblem } from "./txn.ts";
 import type { KeyValue } from "../mvcc/version.ts";
 
@@ -48,13 +54,13 @@ export class TxnReader {
 
   private *holds(compare: Compare): IncrementalRead<boolean> {
     if (this.isSliceDone(compare)) yield;
-    const read = { query: queryOver(compare), revision: this.revision };
+    const read = { query: queryForRange(compare), revision: this.revision };
     const lengthMax = compare.target === "value" ? compare.value.length : 0;
-    let isTrue = holds(compare, null);
+    let isTrue = evaluateComparison(compare, null);
     let steps = 0;
     yield* scan(this.keyspace.index, read, (version) => {
-      isTrue = holds(compare, version);
-      const taken = stepsFor(Math.min(lengthMax, version.stored.length));
+      isTrue = evaluateComparison(compare, version);
+      const taken = stepsForBytes(Math.min(lengthMax, version.stored.length));
       steps += taken;
       return isTrue ? taken : null;
     });
@@ -74,12 +80,12 @@ export class TxnReader {
     if (problem !== null) return problem;
     const found = yield* revision === this.revision ? slices : keyspace.pinned(revision, slices);
     if (found === null) return "TXN_TOO_LARGE";
-    this.bytesLeft -= found.bytes + found.versions.length * FIXED.readKeyBytes;
+    this.bytesLeft -= found.bytes + found.versions.length * FIXED_RULES.readKeyBytes;
     if (this.bytesLeft < 0) return "TXN_TOO_LARGE";
     const items: KeyValue[] = [];
     for (const version of found.versions) {
-      items.push(itemOf(version, query));
-      if (this.budget.spend(stepsFor(version.key.length + version.stored.length))) yield;
+      items.push(toResultItem(version, query));
+      if (this.budget.spend(stepsForBytes(version.key.length + version.stored.length))) yield;
     }
     return { items, count: found.count, more: found.more };
   }

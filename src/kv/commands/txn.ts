@@ -3,15 +3,15 @@
  * errors and limits; then write. So a transaction is applied atomically, at one revision.
  */
 import { must, unreachable } from "../../lib/assert.ts";
-import { bytesOf, byteString } from "../../lib/bytes.ts";
-import { rangeResultOf, itemOf, type RangeResult } from "../mvcc/selection.ts";
-import { type Keys, checkPut, putKey, removeRange } from "./changes.ts";
-import { holds } from "./compare.ts";
+import { byteStringToBytes, byteString } from "../../lib/bytes.ts";
+import { rangeResultOf, toResultItem, type RangeResult } from "../mvcc/selection.ts";
+import { type KeysAndLeases, checkPut, putKey, removeRange } from "./changes.ts";
+import { evaluateComparison } from "./compare.ts";
 import type { RevisionProblem } from "../mvcc/keyspace.ts";
 import type { Operation, Txn } from "./operation.ts";
 import type { Query } from "../mvcc/query.ts";
 import { runToCompletion, readQuery } from "../mvcc/range.ts";
-import { type Leaf, ReadBudget } from "./read-budget.ts";
+import { type LeafOperation, ReadBudget } from "./read-budget.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
 import type { Rules } from "../rules.ts";
 import { keyValueOf, metadataOf, valueOf } from "../mvcc/version.ts";
@@ -30,7 +30,7 @@ interface Plan {
   readonly steps: readonly Step[];
 }
 
-type Step = Leaf | { readonly type: "txn"; readonly plan: Plan };
+type Step = LeafOperation | { readonly type: "txn"; readonly plan: Plan };
 
 export interface WritePoint {
   /** The revision that any writes get. */
@@ -46,7 +46,7 @@ interface WriteContext extends WritePoint {
 
 /** Applies a transaction, or returns an error code. */
 export function runTxn(
-  keys: Keys,
+  keys: KeysAndLeases,
   txn: Txn,
   { rules, revision, time }: WritePoint & { readonly rules: Rules },
 ): TxnResult | TxnProblem {
@@ -60,7 +60,7 @@ export function runTxn(
 }
 
 /** The number of keys in all deleted ranges. Overlapping ranges count a key more than once. */
-function deletesIn({ keyspace }: Keys, leaves: readonly Leaf[]): number {
+function deletesIn({ keyspace }: KeysAndLeases, leaves: readonly LeafOperation[]): number {
   let count = 0;
   for (const leaf of leaves) {
     if (leaf.type !== "delete" || leaf.end === undefined) continue;
@@ -72,7 +72,9 @@ function deletesIn({ keyspace }: Keys, leaves: readonly Leaf[]): number {
 function planTxn({ compares, success, failure }: Txn, budget: ReadBudget): Plan {
   const succeeded = compares.every((compare) => {
     const found = budget.compared(compare);
-    return found.length === 0 ? holds(compare, null) : found.every((live) => holds(compare, live));
+    return found.length === 0
+      ? evaluateComparison(compare, null)
+      : found.every((live) => evaluateComparison(compare, live));
   });
   const steps = (succeeded ? success : failure).map((operation): Step => {
     return operation.type === "txn" ? { type: "txn", plan: planTxn(operation, budget) } : operation;
@@ -81,7 +83,7 @@ function planTxn({ compares, success, failure }: Txn, budget: ReadBudget): Plan 
 }
 
 /** Flattens a plan into its operations, in execution order. */
-function leavesOf({ steps }: Plan, leaves: Leaf[] = []): readonly Leaf[] {
+function leavesOf({ steps }: Plan, leaves: LeafOperation[] = []): readonly LeafOperation[] {
   for (const step of steps) {
     if (step.type === "txn") leavesOf(step.plan, leaves);
     else leaves.push(step);
@@ -89,7 +91,7 @@ function leavesOf({ steps }: Plan, leaves: Leaf[] = []): readonly Leaf[] {
   return leaves;
 }
 
-function problemIn(keys: Keys, { steps }: Plan): TxnProblem | null {
+function problemIn(keys: KeysAndLeases, { steps }: Plan): TxnProblem | null {
   for (const step of steps) {
     const problem = problemOf(keys, step);
     if (problem !== null) return problem;
@@ -97,7 +99,7 @@ function problemIn(keys: Keys, { steps }: Plan): TxnProblem | null {
   return null;
 }
 
-function problemOf(keys: Keys, step: Step): TxnProblem | null {
+function problemOf(keys: KeysAndLeases, step: Step): TxnProblem | null {
   switch (step.type) {
     case "put":
       return checkPut(keys, step);
@@ -114,11 +116,15 @@ function problemOf(keys: Keys, step: Step): TxnProblem | null {
   }
 }
 
-function executePlan(keys: Keys, { succeeded, steps }: Plan, context: WriteContext): TxnResult {
+function executePlan(
+  keys: KeysAndLeases,
+  { succeeded, steps }: Plan,
+  context: WriteContext,
+): TxnResult {
   return { succeeded, results: steps.map((step) => executeStep(keys, step, context)) };
 }
 
-function executeStep(keys: Keys, step: Step, context: WriteContext): OperationResult {
+function executeStep(keys: KeysAndLeases, step: Step, context: WriteContext): OperationResult {
   switch (step.type) {
     case "put": {
       const before = step.returnPrevious ? keys.keyspace.get(step.key) : null;
@@ -134,7 +140,7 @@ function executeStep(keys: Keys, step: Step, context: WriteContext): OperationRe
     case "increment": {
       const value = incremented(keys, step) ?? 0;
       const lease = { kind: "keep" } as const;
-      const write = { key: step.key, value: bytesOf(String(value)), lease };
+      const write = { key: step.key, value: byteStringToBytes(String(value)), lease };
       return { type: "increment", value, current: metadataOf(putKey(keys, write, context)) };
     }
     case "txn":
@@ -145,18 +151,18 @@ function executeStep(keys: Keys, step: Step, context: WriteContext): OperationRe
 }
 
 /** The read budget has bounded the work. */
-function read({ keyspace }: Keys, query: Query): RangeResult {
+function read({ keyspace }: KeysAndLeases, query: Query): RangeResult {
   const isPlain = query.end === undefined && query.revision === undefined;
   if (isPlain) return rangeResultOf(keyspace.liveIn(query), query);
   const { revision = keyspace.revision } = query;
   const slices = readQuery(keyspace.index, { query, revision, bytesMax: Number.POSITIVE_INFINITY });
   const { versions, count, more } = must(runToCompletion(slices), "no result is too large");
-  return { items: versions.map((version) => itemOf(version, query)), count, more };
+  return { items: versions.map((version) => toResultItem(version, query)), count, more };
 }
 
 /** The counter's new value, or null if the old or the new value is not a safe integer. */
 function incremented(
-  { keyspace }: Keys,
+  { keyspace }: KeysAndLeases,
   { key, by, initial }: Extract<Operation, { readonly type: "increment" }>,
 ): number | null {
   const live = keyspace.get(key);

@@ -6,9 +6,9 @@ import { unreachable } from "../../lib/assert.ts";
 import type { Uint64 } from "../../lib/bytes.ts";
 import { validateAlarm } from "../alarms.ts";
 import type { AuthChange } from "../auth/change.ts";
-import { type Author, USER_BYTES_MAX } from "../auth/users.ts";
+import { type AuthInfo, USER_BYTES_MAX } from "../auth/users.ts";
 import type { Command, IdempotentCommand, PlainCommand } from "./command-types.ts";
-import { type Condition, CONDITIONS_MAX, kindOf } from "./compare.ts";
+import { type Condition, CONDITIONS_MAX, conditionKindIndex } from "./compare.ts";
 import { FORMAT } from "../format.ts";
 import { type Import, validateImport } from "./import.ts";
 import { isKeySize, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../mvcc/key.ts";
@@ -16,12 +16,12 @@ import {
   type LeaseChoice,
   type Operation,
   type Txn,
-  txnsIn,
+  flattenTxns,
   type ValueChoice,
 } from "./operation.ts";
-import { BOUNDS, type KeyRange } from "../mvcc/query.ts";
-import { FIXED } from "../rules.ts";
-import { isLargeTxn, validateTxn } from "./txn-shape.ts";
+import { REVISION_BOUNDS, type KeyRange } from "../mvcc/query.ts";
+import { FIXED_RULES } from "../rules.ts";
+import { isLargeTxn, validateTxn } from "./validate-txn.ts";
 
 /** Why a command must not enter the log. The codes are those of the API. */
 export interface CommandProblem {
@@ -55,14 +55,14 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
       return checkId(command.id) ?? checkNumber(command.ttlMs, TTL);
     case "renew":
     case "expire":
-      if (command.ids.length <= FIXED.commandLeasesMax) return first(command.ids, checkId);
-      return invalid(`a command has at most ${FIXED.commandLeasesMax} leases`);
+      if (command.ids.length <= FIXED_RULES.commandLeasesMax) return first(command.ids, checkId);
+      return invalid(`a command has at most ${FIXED_RULES.commandLeasesMax} leases`);
     case "revoke":
       return checkId(command.id);
     case "clock":
       return null;
     case "time":
-      if (command.unixMs < 1 || command.unixMs > FIXED.unixMsMax)
+      if (command.unixMs < 1 || command.unixMs > FIXED_RULES.unixMsMax)
         return invalid("an impossible time");
       return checkNumber(command.unixMs, "a time");
     case "quota":
@@ -81,9 +81,9 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
     case "once":
       return validateIdempotent(command) ?? validateCommand(command.command, valueBytesMax);
     case "as":
-      if (!mayHaveAuthor(command.command.type))
+      if (!allowsAuthInfo(command.command.type))
         return invalid("this command cannot have an author");
-      return validateAuthor(command.author) ?? validateCommand(command.command, valueBytesMax);
+      return validateAuthInfo(command.author) ?? validateCommand(command.command, valueBytesMax);
     default:
       return unreachable(command);
   }
@@ -105,7 +105,7 @@ export function allowsIdempotencyKey(type: Command["type"]): type is PlainComman
   ].includes(type);
 }
 
-export function mayHaveAuthor(
+export function allowsAuthInfo(
   type: Command["type"],
 ): type is (PlainCommand | IdempotentCommand)["type"] {
   return type === "once" || type === "auth" || allowsIdempotencyKey(type);
@@ -113,19 +113,21 @@ export function mayHaveAuthor(
 
 /** An idempotency key has 1 to 128 visible ASCII characters. */
 export function isIdempotencyKey(text: string): boolean {
-  return text.length <= FIXED.idempotencyKeyMax && /^[!-~]+$/.test(text);
+  return text.length <= FIXED_RULES.idempotencyKeyMax && /^[!-~]+$/.test(text);
 }
 
 export function validateIdempotent({ key, command }: Omit<IdempotentCommand, "type">): Problem {
   if (!isIdempotencyKey(key)) {
-    return invalid(`an idempotency key has 1 to ${FIXED.idempotencyKeyMax} visible characters`);
+    return invalid(
+      `an idempotency key has 1 to ${FIXED_RULES.idempotencyKeyMax} visible characters`,
+    );
   }
   const isAllowed =
     command.type === "txn" ? !isLargeTxn(command) : allowsIdempotencyKey(command.type);
   return isAllowed ? null : invalid("this command cannot have an idempotency key");
 }
 
-export function validateAuthor({ user, authRevision }: Author): Problem {
+export function validateAuthInfo({ user, authRevision }: AuthInfo): Problem {
   if (user === "") return invalid("the name of a user is empty");
   return checkName(user) ?? checkNumber(authRevision, "a revision");
 }
@@ -135,7 +137,7 @@ function checkTxn(txn: Txn, valueBytesMax: number): Problem {
   if (shape !== null) return invalid(shape);
   const ofEach = (operation: Operation) => checkOperation(operation, valueBytesMax);
   return first(
-    txnsIn(txn),
+    flattenTxns(txn),
     ({ compares, success, failure }) =>
       first(
         compares,
@@ -154,7 +156,7 @@ function checkOperation(operation: Operation, valueBytesMax: number): Problem {
       return checkKey(operation);
     case "get": {
       const { limit, revision = 0, bounds } = operation;
-      const revisions = [revision, ...BOUNDS.map((name) => bounds?.[name] ?? 0)];
+      const revisions = [revision, ...REVISION_BOUNDS.map((name) => bounds?.[name] ?? 0)];
       const ofRevision = (each: number) => checkNumber(each, "a revision");
       return checkKey(operation) ?? checkNumber(limit, "a limit") ?? first(revisions, ofRevision);
     }
@@ -204,7 +206,7 @@ function checkConditions(conditions: readonly Condition[]): Problem {
     return invalid(`a write has at most ${CONDITIONS_MAX} conditions`);
   }
   return first(conditions, (each) =>
-    kindOf(each) < 0
+    conditionKindIndex(each) < 0
       ? invalid("there is no such condition")
       : checkNumber(each.number, "a condition"),
   );
@@ -240,8 +242,9 @@ function checkPermission({ key, end }: KeyRange): Problem {
 }
 
 function checkGrants({ length }: readonly unknown[]): Problem {
-  if (length <= FIXED.grantsMax) return null;
-  const message = `a user has at most ${FIXED.grantsMax} roles, and a role as many permissions`;
+  const { grantsMax } = FIXED_RULES;
+  if (length <= grantsMax) return null;
+  const message = `a user has at most ${grantsMax} roles, and a role as many permissions`;
   return { code: "TOO_MANY_USERS", message };
 }
 

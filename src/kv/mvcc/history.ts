@@ -1,7 +1,7 @@
 /** Every change since the compaction revision, in order: for watches, compaction and snapshots. */
 import { must } from "../../lib/assert.ts";
 import { type Change, DeletedRange } from "./deleted-range.ts";
-import { isLive, sizeOf } from "./version.ts";
+import { isLive, versionBytes } from "./version.ts";
 
 /** Changes per block. Blocks keep appending and dropping cheap at any length. */
 const BLOCK = 1024;
@@ -89,7 +89,7 @@ export class History {
   /**
    * The oldest compaction revision that leaves at most `bytesMax` bytes, or null if there is none.
    */
-  revisionLeaving(bytesMax: number): number | null {
+  compactionRevisionFor(bytesMax: number): number | null {
     const enough = this.bytes - bytesMax;
     const position = this.search((block, at) => (block.bytes[at] ?? 0) >= enough);
     if (position === this.count) return null;
@@ -132,8 +132,8 @@ export class History {
 function bytesOf(change: Change): number {
   if (change instanceof DeletedRange) return change.bytes;
   const { prev } = change;
-  const bytes = prev !== null && isLive(prev) ? sizeOf(prev) : 0;
-  return isLive(change) ? bytes : bytes + sizeOf(change);
+  const bytes = prev !== null && isLive(prev) ? versionBytes(prev) : 0;
+  return isLive(change) ? bytes : bytes + versionBytes(change);
 }
 
 /** The number of versions that `bytesOf` counts. */

@@ -6,9 +6,9 @@ import { type Change, DeletedRange, type DeleteOptions } from "./deleted-range.t
 import { FIRST_KEY, type Key } from "./key.ts";
 import type { Span } from "./query.ts";
 import { BTree, compareKeys } from "./tree.ts";
-import type { Sums } from "./tree-node.ts";
+import type { Aggregates } from "./tree-node.ts";
 import { isLive, type LiveVersion, type Version } from "./version.ts";
-import { type Cut, VersionTree } from "./version-tree.ts";
+import { type RangeRemoval, VersionTree } from "./version-tree.ts";
 
 type Versions = Generator<Version, void>;
 type IsBefore = (a: Key, b: Key) => boolean;
@@ -54,12 +54,12 @@ export class KeyIndex {
   private lastLive: LiveVersion | null = null;
 
   /** The totals of all live keys. */
-  get liveSums(): Readonly<Sums> {
+  get liveSums(): Readonly<Aggregates> {
     return this.live.sums;
   }
 
   /** The totals of the live keys in `[start, end)`. A null `end` is unbounded. */
-  liveSumsOf(start: Key, end: Key | null): Readonly<Sums> {
+  liveSumsOf(start: Key, end: Key | null): Readonly<Aggregates> {
     return this.live.sumsOf(start, end);
   }
 
@@ -140,7 +140,7 @@ export class KeyIndex {
   }
 
   /** The number of trees that a read at `revision` searches for a key. */
-  placesAt(revision: number): number {
+  treeCountAt(revision: number): number {
     return 2 + this.rangesAfter(revision).length;
   }
 
@@ -162,7 +162,7 @@ export class KeyIndex {
     }
   }
 
-  deleteRange(keys: Cut, options: DeleteOptions): DeletedRange {
+  deleteRange(keys: RangeRemoval, options: DeleteOptions): DeletedRange {
     this.lastKey = null;
     const range = new DeletedRange(options, this.live.cut(keys));
     this.ranges.unshift(range);

@@ -1,7 +1,7 @@
 /** Keys, and how large keys and values may be. */
 import type { Brand } from "../../lib/brand.ts";
 import { byteString, endOfPrefix } from "../../lib/bytes.ts";
-import { FIXED } from "../rules.ts";
+import { FIXED_RULES } from "../rules.ts";
 
 /**
  * A byte string with one character per byte, so that `<` compares bytewise and short keys are
@@ -10,19 +10,19 @@ import { FIXED } from "../rules.ts";
 export type Key = Brand<string, "Key">;
 
 /** Keys are limited in size, because every comparison reads them. */
-export const KEY_BYTES_MAX: number = FIXED.keyBytesMax;
+export const KEY_BYTES_MAX: number = FIXED_RULES.keyBytesMax;
 /** A longer range bound can be truncated to this length without changing which keys it selects. */
 export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 /**
  * The largest value in commands and snapshots, which copy, hash and send values whole. The client
  * APIs have lower limits.
  */
-export const VALUE_BYTES_MAX = FIXED.valueBytesMax;
+export const VALUE_BYTES_MAX = FIXED_RULES.valueBytesMax;
 
 /** The lowest possible start of a range. It cannot be stored as a key. */
 export const FIRST_KEY = "" as Key;
 
-export function keyOf(bytes: Uint8Array): Key {
+export function keyFromBytes(bytes: Uint8Array): Key {
   return byteString(bytes) as Key;
 }
 

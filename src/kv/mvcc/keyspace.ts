@@ -6,20 +6,20 @@ import { FIRST_KEY, type Key } from "./key.ts";
 import { KeyIndex } from "./key-index.ts";
 import type { KeyRange } from "./query.ts";
 import type { IncrementalRead } from "./range.ts";
-import type { Sums } from "./tree-node.ts";
+import type { Aggregates } from "./tree-node.ts";
 import { ValueStore } from "./value-store.ts";
 import {
   isLive,
   type LeaseId,
   type LiveVersion,
-  type Origin,
-  sizeOf,
-  type Stored,
+  type CreationMetadata,
+  versionBytes,
+  type StoredValue,
   storedKey,
   tombstoneOf,
   type Version,
 } from "./version.ts";
-import type { Cut } from "./version-tree.ts";
+import type { RangeRemoval } from "./version-tree.ts";
 
 export interface PutOptions {
   readonly revision: number;
@@ -28,7 +28,7 @@ export interface PutOptions {
   /**
    * Overrides the version and create revision, which otherwise follow from the previous version.
    */
-  readonly origin?: Origin | undefined;
+  readonly origin?: CreationMetadata | undefined;
 }
 
 export type RevisionProblem = "REVISION_COMPACTED" | "REVISION_IN_FUTURE";
@@ -63,7 +63,7 @@ export class Keyspace {
   private readonly history = new History();
   /** The part of the history's total bytes that is compacted. */
   private compactedBytes = 0;
-  private readonly views: View[] = [];
+  private readonly views: KeyspaceView[] = [];
   private readonly pins = new Set<{ readonly revision: number }>();
 
   /** Above this many keys, a delete is recorded as one range. Clients see no difference. */
@@ -78,7 +78,7 @@ export class Keyspace {
     return this.index.liveSums.count;
   }
 
-  /** The sum of `sizeOf` over all live keys. */
+  /** The sum of `versionBytes` over all live keys. */
   get liveBytes(): number {
     return this.index.liveSums.bytes;
   }
@@ -146,7 +146,7 @@ export class Keyspace {
   }
 
   /** Writes a key at `revision`: the current one to extend its transaction, or the next one. */
-  put(key: Key, stored: Stored, { revision, lease, origin }: PutOptions): Version {
+  put(key: Key, stored: StoredValue, { revision, lease, origin }: PutOptions): Version {
     const newest = this.index.newestOf(key);
     const live = newest !== null && isLive(newest) ? newest : null;
     const plain: Version = {
@@ -169,17 +169,17 @@ export class Keyspace {
   }
 
   /** The count and estimated memory of the live keys in a range, without visiting each key. */
-  sumsOf({ key, end }: KeyRange): Readonly<Pick<Sums, "count" | "bytes">> {
+  sumsOf({ key, end }: KeyRange): Readonly<Pick<Aggregates, "count" | "bytes">> {
     if (end !== undefined) return this.index.liveSumsOf(key, end);
     const live = this.get(key);
-    return live === null ? { count: 0, bytes: 0 } : { count: 1, bytes: sizeOf(live) };
+    return live === null ? { count: 0, bytes: 0 } : { count: 1, bytes: versionBytes(live) };
   }
 
   /**
    * Deletes a non-empty set of keys as one history change. The time does not depend on their
    * number, unless they are filtered by lease. For a few keys, `delete` uses less memory.
    */
-  deleteRange(keys: Cut, options: DeleteOptions): DeletedRange {
+  deleteRange(keys: RangeRemoval, options: DeleteOptions): DeletedRange {
     this.advance(options.revision);
     const range = this.index.deleteRange(keys, options);
     this.history.append(range);
@@ -216,8 +216,8 @@ export class Keyspace {
    * The oldest compaction revision that leaves at most `bytesMax` bytes of history. It is capped at
    * the current revision, whose deleted versions cannot be freed until the next one.
    */
-  revisionLeaving(bytesMax: number): number | null {
-    const revision = this.history.revisionLeaving(bytesMax);
+  compactionRevisionFor(bytesMax: number): number | null {
+    const revision = this.history.compactionRevisionFor(bytesMax);
     return revision === null ? null : Math.min(revision, this.revision);
   }
 
@@ -244,13 +244,13 @@ export class Keyspace {
   }
 
   /** Returns a point-in-time view, which stays valid until `release`. */
-  freeze(): View {
-    const view = new View(this, this.history.from(this.compactRevision));
+  freeze(): KeyspaceView {
+    const view = new KeyspaceView(this, this.history.from(this.compactRevision));
     this.views.push(view);
     return view;
   }
 
-  release(view: View): void {
+  release(view: KeyspaceView): void {
     const at = this.views.indexOf(view);
     assert(at >= 0, "the view is not open");
     this.views.splice(at, 1);
@@ -283,13 +283,13 @@ export class Keyspace {
  * and occurs equally often on every node. `pause` marks work on unpurged tombstones, and its
  * frequency differs between nodes.
  */
-export type Step<Found extends Version> = Found | "passed" | "pause";
+export type ViewStep<Found extends Version> = Found | "passed" | "pause";
 
 /** The number of unpurged tombstones to skip between pauses. */
 const PAUSE_KEYS = 2048;
 
 /** A frozen keyspace: its state before the compaction revision, and every change since. */
-export class View {
+export class KeyspaceView {
   readonly revision: number;
   readonly compactRevision: number;
   readonly bumpRevision: number;
@@ -306,7 +306,7 @@ export class View {
   }
 
   /** The keys that existed just before the compaction revision, in order, as they were then. */
-  *baseVersions(): Generator<Step<LiveVersion>> {
+  *baseVersions(): Generator<ViewStep<LiveVersion>> {
     let gone = 0;
     for (const newest of this.index.allAt(this.compactRevision - 1)) {
       let version: Version | null = newest;

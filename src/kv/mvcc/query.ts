@@ -11,7 +11,7 @@
  */
 import { type ByteReader, MalformedError, NewerFormatError } from "../../lib/bytes.ts";
 import type { CommandWriter } from "../format.ts";
-import { isKeySize, type Key, keyAfter, keyOf, prefixEnd } from "./key.ts";
+import { isKeySize, type Key, keyAfter, keyFromBytes, prefixEnd } from "./key.ts";
 
 /** A single key, or the range `[key, end)`. */
 export interface KeyRange {
@@ -26,7 +26,7 @@ export function prefixRange(prefix: Key): KeyRange & { readonly end: Key | null 
 }
 
 /** Whether the range contains this key. */
-export function isIn(name: Key, { key, end }: KeyRange): boolean {
+export function isKeyInRange(name: Key, { key, end }: KeyRange): boolean {
   if (end === undefined) return name === key;
   return name >= key && (end === null || name < end);
 }
@@ -90,7 +90,7 @@ export interface PageQuery extends Query {
 }
 
 /** A mutable query for a whole range. Callers assign its fields, which is faster than spread. */
-export function queryOver({ key, end }: KeyRange): {
+export function queryForRange({ key, end }: KeyRange): {
   -readonly [Name in keyof Query]: Query[Name];
 } {
   if (end === undefined) return { key, limit: 0, keysOnly: false, countOnly: false };
@@ -103,7 +103,7 @@ const ORDERED = 8;
 const BOUNDED = 16;
 const AT_REVISION = 32;
 const REVERSE = 8;
-export const BOUNDS = [
+export const REVISION_BOUNDS = [
   "minModRevision",
   "maxModRevision",
   "minCreateRevision",
@@ -126,7 +126,7 @@ export function encodeQuery(out: CommandWriter, query: Query): void {
   encodeRange(out, query);
   out.varint(limit);
   if (order !== undefined) out.u8(ORDERS.indexOf(order.by) | (order.isReverse ? REVERSE : 0));
-  if (bounds !== undefined) for (const name of BOUNDS) out.varint(bounds[name]);
+  if (bounds !== undefined) for (const name of REVISION_BOUNDS) out.varint(bounds[name]);
   if (revision !== undefined) out.varint(revision);
 }
 
@@ -144,7 +144,7 @@ export function decodeQuery(source: ByteReader): Query {
   const known = KEYS_ONLY | COUNT_ONLY | ORDERED | BOUNDED | AT_REVISION;
   const flags = decodeFlags(source, known);
   const has = (flag: number) => (flags & flag) !== 0;
-  const query = queryOver(decodeRange(source));
+  const query = queryForRange(decodeRange(source));
   query.limit = source.varint();
   query.keysOnly = has(KEYS_ONLY);
   query.countOnly = has(COUNT_ONLY);
@@ -156,7 +156,7 @@ export function decodeQuery(source: ByteReader): Query {
 
 function decodeOrder(source: ByteReader): Order {
   const order = source.u8();
-  return { by: oneOf(ORDERS, order & ~REVERSE), isReverse: (order & REVERSE) !== 0 };
+  return { by: itemAtIndex(ORDERS, order & ~REVERSE), isReverse: (order & REVERSE) !== 0 };
 }
 
 function decodeBounds(source: ByteReader): Bounds {
@@ -175,7 +175,7 @@ export function decodeFlags(source: ByteReader, known: number): number {
 }
 
 export function decodeRange(source: ByteReader): KeyRange {
-  const key = keyOf(source.sized());
+  const key = keyFromBytes(source.sized());
   const kind = source.u8();
   if (kind === SINGLE) {
     if (!isKeySize(key.length)) throw new MalformedError(`a key of ${key.length} bytes`);
@@ -183,17 +183,17 @@ export function decodeRange(source: ByteReader): KeyRange {
   }
   if (kind === FROM) return { key, end: null };
   if (kind !== UP_TO) throw new NewerFormatError(`a range of kind ${kind}`);
-  return { key, end: keyOf(source.sized()) };
+  return { key, end: keyFromBytes(source.sized()) };
 }
 
 export function decodeKey(source: ByteReader): Key {
   const key = source.sized();
   if (!isKeySize(key.length)) throw new MalformedError(`a key of ${key.length} bytes`);
-  return keyOf(key);
+  return keyFromBytes(key);
 }
 
 /** Returns the item at a decoded index. Throws NewerFormatError for an unknown index. */
-export function oneOf<Item>(items: readonly Item[], at: number): Item {
+export function itemAtIndex<Item>(items: readonly Item[], at: number): Item {
   const item = items[at];
   if (item === undefined) throw new NewerFormatError(`a part of a command of kind ${at}`);
   return item;

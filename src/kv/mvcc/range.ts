@@ -1,5 +1,5 @@
 /** Incremental reads of many keys at one revision. */
-import { isWithin, itemOf, Selector, sizeOfItem, type Selection } from "./selection.ts";
+import { isWithinBounds, toResultItem, Selector, sizeOfItem, type Selection } from "./selection.ts";
 import { FIRST_KEY, type Key, keyAfter, prefixEnd } from "./key.ts";
 import type { KeyIndex, Scan } from "./key-index.ts";
 import { type Grouping, type PageQuery, type Query, type Span, spanOf } from "./query.ts";
@@ -41,7 +41,7 @@ const BYTES_PER_STEP = 256;
 const CHANGED_KEY_STEPS = 4;
 
 /** The cost in steps of copying or comparing `bytes` bytes. */
-export function stepsFor(bytes: number): number {
+export function stepsForBytes(bytes: number): number {
   return Math.ceil(bytes / BYTES_PER_STEP);
 }
 
@@ -79,8 +79,8 @@ export function* readPage(
     if (count > 0 && (count === query.limit || bytes + size > bytesMax)) return null;
     bytes += size;
     if (prefix !== null) prefixes.push(prefix);
-    else items.push(itemOf(version, query));
-    return stepsFor(size);
+    else items.push(toResultItem(version, query));
+    return stepsForBytes(size);
   });
   return { items, prefixes, next };
 }
@@ -173,7 +173,7 @@ export function* readKeys(
     bytes += size;
     if (bytes > bytesMax) return null;
     found.push(version === null ? null : keyValueOf(version));
-    if (budget.spend(index.placesAt(revision) + stepsFor(size))) yield;
+    if (budget.spend(index.treeCountAt(revision) + stepsForBytes(size))) yield;
   }
   return found;
 }
@@ -189,7 +189,7 @@ export function* readQuery(
   const comparesValues = query.order?.by === "value";
   yield* scan(index, { query, revision }, (version) => {
     if (!selected.take(version) || selected.bytes > bytesMax) return null;
-    return comparesValues ? stepsFor(version.stored.length) : 0;
+    return comparesValues ? stepsForBytes(version.stored.length) : 0;
   });
   if (selected.bytes > bytesMax) return null;
   return { versions: selected.versions(), bytes: selected.bytes, count, more: selected.more };
@@ -202,7 +202,7 @@ export function* readQuery(
 type Visit = (version: LiveVersion, prefix: Key | null) => number | null;
 
 /** Which keys of the index a query has to visit, and in which direction. */
-export function scanOf(query: Query): Scan {
+export function scanForQuery(query: Query): Scan {
   const { start, end } = spanOf(query);
   const isReverse = query.order?.by === "key" && query.order.isReverse;
   const { minModRevision = 0, minCreateRevision = 0 } = query.bounds ?? {};
@@ -216,7 +216,7 @@ export function* scan(
   visit: Visit,
 ): IncrementalRead<Key | null> {
   const { bounds, grouping = null } = query;
-  const range = scanOf(query);
+  const range = scanForQuery(query);
   const { isReverse, since } = range;
   const budget = new SliceBudget();
   let { start, end } = range;
@@ -224,12 +224,12 @@ export function* scan(
   for (let next = versions.next(); next.done !== true; next = versions.next()) {
     const { key, modRevision } = next.value;
     const version = index.asOf(next.value, revision);
-    const isListed = version !== null && isWithin(version, bounds);
+    const isListed = version !== null && isWithinBounds(version, bounds);
     const prefix = isListed && grouping !== null ? commonPrefix(key, grouping) : null;
     let steps = isListed ? visit(version, prefix) : 0;
     if (steps === null) return isReverse ? end : start;
     steps += modRevision > revision ? CHANGED_KEY_STEPS : 1;
-    if (prefix !== null) steps += index.placesAt(revision);
+    if (prefix !== null) steps += index.treeCountAt(revision);
     if (isReverse) end = prefix ?? key;
     else {
       const rest = prefix === null ? keyAfter(key) : prefixEnd(prefix);

@@ -4,7 +4,7 @@
  * apart (src/cluster/wall-clock.ts), and every node derives the same times from the log.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from "../../lib/bytes.ts";
-import { FIXED } from "../rules.ts";
+import { FIXED_RULES } from "../rules.ts";
 
 /** The first revision of a second. Later revisions share its time, up to the next mark. */
 export interface Mark {
@@ -79,7 +79,7 @@ export class RevisionTimes {
     const now = clusterTime + (this.offset ?? 0);
     const isOnly = this.first === this.seconds.length - 1;
     // Otherwise one leader with a clock years ahead would stop the times for years.
-    if (isOnly && (this.oldest ?? 0) > now + FIXED.wrongClockMs) this.start(now, revision);
+    if (isOnly && (this.oldest ?? 0) > now + FIXED_RULES.wrongClockMs) this.start(now, revision);
   }
 
   /** Returns null if no times are recorded. */

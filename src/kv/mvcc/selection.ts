@@ -1,15 +1,15 @@
 /** Selects the keys of a range that a query returns, in its order. */
 import { unreachable } from "../../lib/assert.ts";
-import { startOf } from "../commands/compare.ts";
+import { valuePrefix } from "../commands/compare.ts";
 import type { Bounds, Order, Query } from "./query.ts";
 import { BTree, compareKeys } from "./tree.ts";
 import {
-  bytesOfStored,
+  storedValueBytes,
   type KeyValue,
   keyValueOf,
   type LiveVersion,
   metadataOf,
-  type Stored,
+  type StoredValue,
 } from "./version.ts";
 
 export interface RangeResult {
@@ -86,7 +86,7 @@ export function select(found: readonly LiveVersion[], query: Query): Selection {
   const { by, isReverse } = query.order ?? BY_KEY;
   const ordered = by === "key" && isReverse ? found.toReversed() : found;
   for (const version of query.countOnly ? [] : ordered) {
-    if (isWithin(version, query.bounds) && !selected.take(version)) break;
+    if (isWithinBounds(version, query.bounds) && !selected.take(version)) break;
   }
   const { bytes, more } = selected;
   return { versions: selected.versions(), bytes, count: found.length, more };
@@ -95,21 +95,27 @@ export function select(found: readonly LiveVersion[], query: Query): Selection {
 /** Like `select`, but returns items instead of stored versions. */
 export function rangeResultOf(found: readonly LiveVersion[], query: Query): RangeResult {
   const { versions, count, more } = select(found, query);
-  return { items: versions.map((version) => itemOf(version, query)), count, more };
+  return { items: versions.map((version) => toResultItem(version, query)), count, more };
 }
 
 /** Converts a stored version to the item that the query returns. */
-export function itemOf(version: LiveVersion, { keysOnly }: Pick<Query, "keysOnly">): KeyValue {
+export function toResultItem(
+  version: LiveVersion,
+  { keysOnly }: Pick<Query, "keysOnly">,
+): KeyValue {
   if (!keysOnly) return keyValueOf(version);
   return { key: version.key, value: NO_VALUE, ...metadataOf(version) };
 }
 
-/** The size of the key and value in `itemOf`. */
+/** The size of the key and value in `toResultItem`. */
 export function sizeOfItem({ key, stored }: LiveVersion, { keysOnly }: Query): number {
   return key.length + (keysOnly ? 0 : stored.length);
 }
 
-export function isWithin({ modRevision, createRevision }: LiveVersion, bounds?: Bounds): boolean {
+export function isWithinBounds(
+  { modRevision, createRevision }: LiveVersion,
+  bounds?: Bounds,
+): boolean {
   if (bounds === undefined) return true;
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = bounds;
   return (
@@ -143,14 +149,14 @@ function compareBy(a: LiveVersion, b: LiveVersion, by: Order["by"]): number {
 }
 
 /** Compares bytewise. Two large values are compared in place, which is faster than copying. */
-function compareValues(a: Stored, b: Stored): number {
+function compareValues(a: StoredValue, b: StoredValue): number {
   if (typeof a === "string" || typeof b === "string") {
-    const [one, other] = [startOf(a, b.length + 1), startOf(b, a.length + 1)];
+    const [one, other] = [valuePrefix(a, b.length + 1), valuePrefix(b, a.length + 1)];
     if (one === other) return 0;
     return one < other ? -1 : 1;
   }
   const length = Math.min(a.length, b.length);
-  const [one, other] = [bytesOfStored(a), bytesOfStored(b)];
+  const [one, other] = [storedValueBytes(a), storedValueBytes(b)];
   let at = 0;
   while (at < length && one[at] === other[at]) at++;
   return (one[at] ?? -1) - (other[at] ?? -1);

@@ -1,12 +1,12 @@
 /** The nodes of a VersionTree. Each node stores the totals of its subtree. */
 import { must } from "../../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
-import { sizeOf, type Version } from "./version.ts";
+import { versionBytes, type Version } from "./version.ts";
 
 /** Aggregate statistics of a set of versions. */
-export class Sums {
+export class Aggregates {
   count = 0;
-  /** The sum of `sizeOf`. */
+  /** The sum of `versionBytes`. */
   bytes = 0;
   /** The number of versions that have a lease. */
   leased = 0;
@@ -16,12 +16,12 @@ export class Sums {
   /** Adds a version to the totals (`by` is 1), or removes it (-1). */
   change(version: Version, by: 1 | -1): void {
     this.count += by;
-    this.bytes += by * sizeOf(version);
+    this.bytes += by * versionBytes(version);
     if (version.lease !== undefined) this.leased += by;
     if (by === 1 && version.modRevision > this.newest) this.newest = version.modRevision;
   }
 
-  changeAll(sums: Sums, by: 1 | -1): void {
+  changeAll(sums: Aggregates, by: 1 | -1): void {
     this.count += by * sums.count;
     this.bytes += by * sums.bytes;
     this.leased += by * sums.leased;
@@ -34,7 +34,7 @@ export class Sums {
  * is the separator between child `i - 1` and child `i`, which may contain it. In an inner node,
  * `keys[0]` is unused.
  */
-export class Node<V extends Version> extends Sums {
+export class Node<V extends Version> extends Aggregates {
   /** The tree that may modify this node in place. Other trees copy it first. */
   readonly owner: object;
   readonly keys: Key[];

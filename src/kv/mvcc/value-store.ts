@@ -8,7 +8,7 @@
  */
 import { byteString } from "../../lib/bytes.ts";
 import { Slab, SlabValue } from "./slab.ts";
-import type { Stored, Version } from "./version.ts";
+import type { StoredValue, Version } from "./version.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -23,15 +23,15 @@ const SLAB_BYTES_MAX = MIB;
 /** A larger value is copied to its own slab, to limit the waste at the end of shared slabs. */
 const SHARED_BYTES_MAX = 32 * KIB;
 
-/** Defragmentation starts when the unused space exceeds both this size and UNUSED_SHARE. */
+/** Defragmentation starts when the unused space exceeds both this size and UNUSED_RATIO_MAX. */
 export const UNUSED_BYTES_MIN = 8 * MIB;
 /** The tolerated ratio of unused to used space. A lower ratio would need many more copies. */
-export const UNUSED_SHARE = 1 / 8;
+export const UNUSED_RATIO_MAX = 1 / 8;
 /** One search selects the slabs whose fill ratio is within this distance of the lowest. */
 const FILL_SPREAD = 1 / 16;
 /**
- * Slabs above this fill ratio are never evacuated. Whenever UNUSED_SHARE is exceeded, at least one
- * slab is below it.
+ * Slabs above this fill ratio are never evacuated. Whenever UNUSED_RATIO_MAX is exceeded, at least
+ * one slab is below it.
  */
 const FILL_MAX = 0.9;
 /** Copying this many bytes counts as one step of `tidy`. */
@@ -65,10 +65,10 @@ export class ValueStore {
   }
 
   /** Stores a value. It may not be copied, so the caller must never modify its bytes. */
-  keep(value: Uint8Array): Stored {
+  keep(value: Uint8Array): StoredValue {
     const { length } = value;
     if (length <= STRING_BYTES_MAX) return byteString(value);
-    const slab = length < IN_PLACE_BYTES_MIN ? null : this.slabAround(value);
+    const slab = length < IN_PLACE_BYTES_MIN ? null : this.slabContaining(value);
     const stored = new SlabValue(slab ?? this.open, slab === null ? 0 : value.byteOffset, length);
     if (slab === null) this.copy(value, stored);
     this.add(stored);
@@ -112,7 +112,7 @@ export class ValueStore {
   }
 
   private moveNext(): number {
-    if (this.sparse.length === 0 && this.isWasteful) this.sparse = this.emptiest();
+    if (this.sparse.length === 0 && this.isWasteful) this.sparse = this.emptiestSlabs();
     const slab = this.sparse.at(-1);
     if (slab === undefined) return 0;
     const value = slab.values.pop();
@@ -126,7 +126,7 @@ export class ValueStore {
   }
 
   private get isWasteful(): boolean {
-    return this.reclaimableBytes > Math.max(UNUSED_BYTES_MIN, this.usedBytes * UNUSED_SHARE);
+    return this.reclaimableBytes > Math.max(UNUSED_BYTES_MIN, this.usedBytes * UNUSED_RATIO_MAX);
   }
 
   private get reclaimableBytes(): number {
@@ -138,7 +138,7 @@ export class ValueStore {
   }
 
   /** Selects a small batch of the emptiest slabs to evacuate. */
-  private emptiest(): Slab[] {
+  private emptiestSlabs(): Slab[] {
     const fillOf = (slab: Slab) =>
       slab === this.open || this.isInLog(slab) ? 1 : slab.usedBytes / slab.buffer.byteLength;
     let least = 1;
@@ -156,7 +156,7 @@ export class ValueStore {
   }
 
   /** The slab for the buffer that contains `value`, or null if the buffer is too small. */
-  private slabAround({ buffer, length }: Uint8Array): Slab | null {
+  private slabContaining({ buffer, length }: Uint8Array): Slab | null {
     const known = this.slabs.get(buffer);
     if (known !== undefined) return known;
     return buffer.byteLength >= SLAB_BYTES_MIN || length > SHARED_BYTES_MAX

@@ -6,7 +6,7 @@
 import { must } from "../../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import type { Span } from "./query.ts";
-import { countBefore, emptyNode, type Node, lowerBound, Sums } from "./tree-node.ts";
+import { countBefore, emptyNode, type Node, lowerBound, Aggregates } from "./tree-node.ts";
 import type { LeaseId, Version } from "./version.ts";
 
 /** A node with more entries is split. */
@@ -15,7 +15,7 @@ const ENTRIES_MAX = 32;
 const ENTRIES_FEW = 8;
 
 /** The keys to remove from a tree. */
-export interface Cut extends Span {
+export interface RangeRemoval extends Span {
   /** If set, removes only the keys of this lease, which requires visiting all leased keys. */
   readonly lease: LeaseId | null;
 }
@@ -37,7 +37,7 @@ export class VersionTree<V extends Version> {
   }
 
   /** The totals of the whole tree. */
-  get sums(): Readonly<Sums> {
+  get sums(): Readonly<Aggregates> {
     return this.root;
   }
 
@@ -105,14 +105,14 @@ export class VersionTree<V extends Version> {
   }
 
   /** The totals of the keys in `[start, end)`. A null `end` is unbounded. */
-  sumsOf(start: Key, end: Key | null): Readonly<Sums> {
-    const sums = new Sums();
+  sumsOf(start: Key, end: Key | null): Readonly<Aggregates> {
+    const sums = new Aggregates();
     if (end === null || start < end) addUp(this.root, { start, end, sums });
     return sums;
   }
 
   /** Removes the keys, and returns them as a new tree. */
-  cut(cut: Cut): VersionTree<V> {
+  cut(cut: RangeRemoval): VersionTree<V> {
     if (this.sumsOf(cut.start, cut.end).count === 0) return new VersionTree<V>();
     const root = this.ownedRoot();
     const taken = this.cutIn(root, cut);
@@ -294,7 +294,7 @@ export class VersionTree<V extends Version> {
   }
 
   /** Returns the removed keys as a node of equal height. Without a lease, visits only the edges. */
-  private cutIn(node: Node<V>, cut: Cut): Node<V> {
+  private cutIn(node: Node<V>, cut: RangeRemoval): Node<V> {
     const { start, end, lease } = cut;
     if (node.isLeaf) {
       const [from, to] = [lowerBound(node.keys, start), countBefore(node, end)];
@@ -348,7 +348,10 @@ function collapseRoot<V extends Version>(root: Node<V>): Node<V> {
   return node;
 }
 
-function addUp<V extends Version>(node: Node<V>, about: Span & { readonly sums: Sums }): void {
+function addUp<V extends Version>(
+  node: Node<V>,
+  about: Span & { readonly sums: Aggregates },
+): void {
   const { start, end, sums } = about;
   if (node.isLeaf) {
     const to = countBefore(node, end);

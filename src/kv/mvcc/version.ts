@@ -1,7 +1,7 @@
 /** The stored versions of keys, and the form in which reads return them. */
-import { bytesOf, copyOfString, type Uint64 } from "../../lib/bytes.ts";
+import { byteStringToBytes, copyOfString, type Uint64 } from "../../lib/bytes.ts";
 import type { Key } from "./key.ts";
-import { FIXED } from "../rules.ts";
+import { FIXED_RULES } from "../rules.ts";
 import type { SlabValue } from "./slab.ts";
 
 /** A lease id, from 1 up. Clients may choose their own. */
@@ -32,7 +32,7 @@ export interface KeyValue extends Metadata {
  * A value in memory. A keyspace stores short values as byte strings, and others in slabs (see
  * value-store.ts). Plain arrays occur only in versions outside a keyspace.
  */
-export type Stored = string | SlabValue | Uint8Array;
+export type StoredValue = string | SlabValue | Uint8Array;
 
 /**
  * The state of a key at `modRevision`. It is immutable, except that a purge sets `prev` to null.
@@ -41,7 +41,7 @@ export type Stored = string | SlabValue | Uint8Array;
 export interface Version extends Metadata {
   readonly key: Key;
   /** Null for a tombstone, whose version and createRevision are 0. */
-  readonly stored: Stored | null;
+  readonly stored: StoredValue | null;
   /** Set on a tombstone if the key was deleted because its lease expired. */
   readonly expired?: true;
   /** The version before this one. */
@@ -49,14 +49,14 @@ export interface Version extends Metadata {
 }
 
 /** A version that holds a value. */
-export type LiveVersion = Version & { readonly stored: Stored };
+export type LiveVersion = Version & { readonly stored: StoredValue };
 
 /**
  * The approximate overhead of a version besides key and value: objects, tree and history. A million
  * 23-byte keys with 32-byte values count as 183 bytes each. Their measured heap use is 207 to 215
  * bytes while in the history, and 186 to 194 after a purge.
  */
-export const VERSION_BYTES = FIXED.versionBytes;
+export const VERSION_BYTES = FIXED_RULES.versionBytes;
 
 /**
  * Copies a new key for storage. A string that was used in a Set or Map, as transactions do with
@@ -72,10 +72,15 @@ export function isLive(version: Version): version is LiveVersion {
 }
 
 /** Metadata that is normally derived from the previous version. An import can override it. */
-export type Origin = Pick<Metadata, "version" | "createRevision">;
+export type CreationMetadata = Pick<Metadata, "version" | "createRevision">;
 
 /** Whether an import set the version or create revision. `prev` must not be purged yet. */
-export function hasOwnOrigin({ version, createRevision, modRevision, prev }: LiveVersion): boolean {
+export function hasImportedMetadata({
+  version,
+  createRevision,
+  modRevision,
+  prev,
+}: LiveVersion): boolean {
   if (prev === null || !isLive(prev)) return version !== 1 || createRevision !== modRevision;
   return version !== prev.version + 1 || createRevision !== prev.createRevision;
 }
@@ -94,7 +99,7 @@ export function tombstoneOf(
  * The estimated memory of a version, identical on every node. A tombstone shares its key with the
  * deleted version.
  */
-export function sizeOf({ key, stored }: Version): number {
+export function versionBytes({ key, stored }: Version): number {
   return VERSION_BYTES + (stored === null ? 0 : key.length + stored.length);
 }
 
@@ -105,12 +110,12 @@ export function metadataOf(version: Version): Metadata {
 }
 
 export function valueOf({ stored }: LiveVersion): Uint8Array {
-  return bytesOfStored(stored);
+  return storedValueBytes(stored);
 }
 
 /** May be a view of a slab, which must not be changed. */
-export function bytesOfStored(stored: Stored): Uint8Array {
-  if (typeof stored === "string") return bytesOf(stored);
+export function storedValueBytes(stored: StoredValue): Uint8Array {
+  if (typeof stored === "string") return byteStringToBytes(stored);
   return stored instanceof Uint8Array ? stored : stored.bytes;
 }
 

@@ -1,5 +1,10 @@
 /** Builds a new state from the chunks of a snapshot, without touching the current state. */
-import { ByteReader, bytesOf, MalformedError, NewerFormatError } from "../../lib/bytes.ts";
+import {
+  ByteReader,
+  byteStringToBytes,
+  MalformedError,
+  NewerFormatError,
+} from "../../lib/bytes.ts";
 import { type RaisedAlarm, raisedAlarmCodec } from "../alarms.ts";
 import { loadRecord, recordCodec } from "../auth/codec.ts";
 import { Users } from "../auth/users.ts";
@@ -17,8 +22,8 @@ import { Keyspace } from "../mvcc/keyspace.ts";
 import { RevisionTimes } from "../mvcc/revision-times.ts";
 import { LeasedKeys, Leases } from "../leases.ts";
 import { decodeKey as readKey } from "../mvcc/query.ts";
-import { IdempotencyTable, keyIn, RESPONSE_BYTES_MAX } from "../idempotency.ts";
-import { NO_QUOTA, type State } from "../quota.ts";
+import { IdempotencyTable, unscopedIdempotencyKey, RESPONSE_BYTES_MAX } from "../idempotency.ts";
+import { NO_QUOTA, type ReplicatedState } from "../quota.ts";
 import { decodeResult, leaseCodec } from "../commands/result.ts";
 import {
   AFTER_GAP,
@@ -47,7 +52,7 @@ import {
   USERS,
 } from "./writer.ts";
 import { isIdempotencyKey } from "../commands/validate.ts";
-import type { LeaseId, Origin, Stored } from "../mvcc/version.ts";
+import type { LeaseId, CreationMetadata, StoredValue } from "../mvcc/version.ts";
 
 interface Header extends StateFields {
   readonly revision: number;
@@ -56,7 +61,7 @@ interface Header extends StateFields {
 
 /** Decodes a snapshot chunk by chunk. Any invalid chunk throws MalformedError. */
 export class SnapshotReader {
-  private readonly done: (state: State, fields: StateFields) => void;
+  private readonly done: (state: ReplicatedState, fields: StateFields) => void;
   private readonly bulkDeleteThreshold: number | undefined;
   private keyspace = new Keyspace();
   private deletions = new DeletionRun(this.keyspace);
@@ -85,7 +90,10 @@ export class SnapshotReader {
   private lastKey = "" as Key;
 
   /** `commit` calls `done` with the complete state. See Keyspace for the threshold. */
-  constructor(done: (state: State, fields: StateFields) => void, bulkDeleteThreshold?: number) {
+  constructor(
+    done: (state: ReplicatedState, fields: StateFields) => void,
+    bulkDeleteThreshold?: number,
+  ) {
     this.bulkDeleteThreshold = bulkDeleteThreshold;
     this.done = done;
   }
@@ -257,13 +265,13 @@ export class SnapshotReader {
 
   private readResponse(source: ByteReader): void {
     const label = source.sizedString();
-    const key = keyIn(label);
+    const key = unscopedIdempotencyKey(label);
     if (!isIdempotencyKey(key)) throw new MalformedError("an impossible idempotency key");
     const [fingerprint, time] = [source.u32(), source.varint()];
     const result = source.sizedString();
     if (result.length > RESPONSE_BYTES_MAX)
       throw new MalformedError("a response that is too large");
-    const content = new ByteReader(bytesOf(result));
+    const content = new ByteReader(byteStringToBytes(result));
     decodeResult(content);
     content.end();
     if (this.responses.has(key)) throw new MalformedError("two responses of one key");
@@ -289,7 +297,7 @@ export class SnapshotReader {
     this.parts.push(part);
   }
 
-  private readValue(source: ByteReader): Stored {
+  private readValue(source: ByteReader): StoredValue {
     const length = source.varint();
     if (length > VALUE_BYTES_MAX) throw new MalformedError("the value is too large");
     const { values } = this.keyspace;
@@ -334,7 +342,7 @@ function mayFollow(kind: number, stage: number): boolean {
   }
 }
 
-function readOrigin(source: ByteReader, revision: number): Origin {
+function readOrigin(source: ByteReader, revision: number): CreationMetadata {
   const [version, createRevision] = [source.varint(), source.varint()];
   if (version >= 1 && createRevision >= 2 && createRevision <= revision) {
     return { version, createRevision };

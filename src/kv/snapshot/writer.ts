@@ -47,17 +47,17 @@ import { encodeQuota, type Quota } from "../commands/command.ts";
 import { encodeDigest } from "../digest.ts";
 import { type ClusterIds, CommandWriter, encodeClusterIds, FORMAT_4 } from "../format.ts";
 import { encodeClock, encodeMark, type FrozenTimes } from "../mvcc/revision-times.ts";
-import type { Step, View } from "../mvcc/keyspace.ts";
+import type { ViewStep, KeyspaceView } from "../mvcc/keyspace.ts";
 import type { LeaseTree } from "../leases.ts";
 import { NO_QUOTA } from "../quota.ts";
 import type { CachedResponse, ResponseTree } from "../idempotency.ts";
 import { leaseCodec } from "../commands/result.ts";
 import {
-  bytesOfStored,
-  hasOwnOrigin,
+  storedValueBytes,
+  hasImportedMetadata,
   isLive,
   type LiveVersion,
-  type Stored,
+  type StoredValue,
   type Version,
 } from "../mvcc/version.ts";
 
@@ -82,9 +82,10 @@ export interface FrozenFields extends StateFields {
   readonly times: FrozenTimes | null;
 }
 
-/** The keys and history of a snapshot: a `View`, or an equivalent from another source. */
-export interface KeysView extends Pick<View, "revision" | "compactRevision" | "bumpRevision"> {
-  baseVersions(): Iterable<Step<LiveVersion>>;
+/** The keys and history of a snapshot: a `KeyspaceView`, or an equivalent from another source. */
+export interface KeysView
+  extends Pick<KeyspaceView, "revision" | "compactRevision" | "bumpRevision"> {
+  baseVersions(): Iterable<ViewStep<LiveVersion>>;
   changes(): Iterable<Version>;
 }
 
@@ -212,7 +213,9 @@ function encodeResponse(
 }
 
 /** The revision that precedes the first change in the history. */
-export function revisionBefore(view: Pick<View, "compactRevision" | "bumpRevision">): number {
+export function revisionBefore(
+  view: Pick<KeyspaceView, "compactRevision" | "bumpRevision">,
+): number {
   const { compactRevision, bumpRevision } = view;
   const isAtBump = bumpRevision > 0 && bumpRevision === compactRevision;
   return isAtBump ? bumpRevision : Math.max(compactRevision - 1, 1);
@@ -221,7 +224,7 @@ export function revisionBefore(view: Pick<View, "compactRevision" | "bumpRevisio
 /** Encodes versions as chunks of one kind, and returns the number of records. */
 function* encodeAll<V extends Version>(
   kind: number,
-  steps: Iterable<Step<V>>,
+  steps: Iterable<ViewStep<V>>,
   encode: (out: ByteWriter, version: V) => void,
 ): Generator<Uint8Array, number> {
   let records = 0;
@@ -257,7 +260,7 @@ function chunkOf(kind: number): CommandWriter {
 
 /** Returns the value if it must be split into parts, otherwise null. */
 function largeValue({ stored }: Version): Uint8Array | null {
-  return stored !== null && stored.length > INLINE_BYTES_MAX ? bytesOfStored(stored) : null;
+  return stored !== null && stored.length > INLINE_BYTES_MAX ? storedValueBytes(stored) : null;
 }
 
 function* encodeParts(value: Uint8Array): Generator<Uint8Array> {
@@ -281,7 +284,7 @@ function encodeBase(out: ByteWriter, base: LiveVersion): void {
 /** `step` is the difference between this change's revision and the previous one's. */
 function encodeChange(out: ByteWriter, change: Version, step: number): void {
   const marked = isLive(change) ? change.lease !== undefined : change.expired === true;
-  const isOwn = isLive(change) && hasOwnOrigin(change);
+  const isOwn = isLive(change) && hasImportedMetadata(change);
   const op = (step > 0 ? NEXT_REVISION : 0) + (marked ? LEASED_OR_EXPIRED : 0);
   out.u8(
     op + (isLive(change) ? 0 : DELETE) + (step > 1 ? AFTER_GAP : 0) + (isOwn ? OWN_ORIGIN : 0),
@@ -294,8 +297,8 @@ function encodeChange(out: ByteWriter, change: Version, step: number): void {
   encodeValue(out, change.stored);
 }
 
-function encodeValue(out: ByteWriter, stored: Stored): void {
+function encodeValue(out: ByteWriter, stored: StoredValue): void {
   if (stored.length > INLINE_BYTES_MAX) out.varint(stored.length);
   else if (typeof stored === "string") out.sizedString(stored);
-  else out.sized(bytesOfStored(stored));
+  else out.sized(storedValueBytes(stored));
 }

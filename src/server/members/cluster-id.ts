@@ -5,13 +5,16 @@
  * for clients, and writes it to the log.
  */
 import { newClusterIds } from "../../bootstrap/first-start.ts";
-import type { Parts } from "../parts.ts";
+import type { NodeComponents } from "../components.ts";
 
 /**
  * Returns the random id, or the founding id if the state has none or was restored from another
  * cluster. Returns null until the first command, which may set the id, is applied.
  */
-export function publicClusterId({ self, store }: Pick<Parts, "self" | "store">): string | null {
+export function publicClusterId({
+  self,
+  store,
+}: Pick<NodeComponents, "self" | "store">): string | null {
   if (store.commands === 0 && newClusterIds(self).drawn !== self.cluster) return null;
   const ids = store.clusterIds;
   return ids?.founding === self.cluster ? ids.drawn : self.cluster;

@@ -7,10 +7,14 @@ import { memberOf } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { PeerCallError } from "../../transport/peer-link.ts";
 import type { NodeReport } from "../../transport/report-codec.ts";
-import type { Parts } from "../parts.ts";
+import type { NodeComponents } from "../components.ts";
 import type { Log } from "../../process/log.ts";
-import { isFoundedBy, wrongClusterError, withToken } from "../../bootstrap/first-start.ts";
-import { fetchCluster, foundingIdOf, shouldJoin } from "../../bootstrap/join.ts";
+import {
+  matchesInitialMembers,
+  wrongClusterError,
+  saltWithClusterToken,
+} from "../../bootstrap/first-start.ts";
+import { fetchCluster, internalClusterIdOf, shouldJoin } from "../../bootstrap/join.ts";
 
 /** The interval between discovery attempts. */
 const DISCOVERY_INTERVAL_MS = 1_000;
@@ -19,14 +23,19 @@ const DISCOVERY_INTERVAL_MS = 1_000;
  * Takes new addresses of members from --initial-cluster. Throws StorageError if that lists the
  * members of another cluster.
  */
-export function applyInitialCluster({ self, peers }: Parts, config: Config, log: Log): void {
+export function applyInitialCluster(
+  { self, peers }: NodeComponents,
+  config: Config,
+  log: Log,
+): void {
   const { initialCluster, dataDir } = config;
   if (initialCluster === null) return;
   const others = [...initialCluster].filter(([id]) => id !== self.id);
   const members = new Set(peers.members.map(({ id }) => id));
   const isMember = ([id]: (typeof others)[number]) => members.has(id);
   const isOfMembers = others.some(isMember);
-  const isKnown = isOfMembers || isFoundedBy(self, initialCluster, withToken(config));
+  const isKnown =
+    isOfMembers || matchesInitialMembers(self, initialCluster, saltWithClusterToken(config));
   // etcd ignores the list once the member has data, so it may have outdated names.
   if (!isKnown && !config.ignoresStaleInitialCluster && !shouldJoin(config))
     throw wrongClusterError(self, dataDir);
@@ -53,7 +62,7 @@ interface DiscoveryOptions {
  * swapped addresses update both in one change.
  */
 export function startMemberDiscovery(
-  parts: Parts,
+  parts: NodeComponents,
   { config, jobs, dispatcher }: DiscoveryOptions,
 ): void {
   const { join, joinToken: token, electionMs, keepsRecordedPeerUrl } = config;
@@ -79,7 +88,7 @@ export function startMemberDiscovery(
       urls.map((url) => fetchCluster(url, { signal, dispatcher, token, electionMs })),
     );
     for (const response of responses) {
-      if (response === null || foundingIdOf(response) !== self.cluster) continue;
+      if (response === null || internalClusterIdOf(response) !== self.cluster) continue;
       for (const { name, peer_url: peerUrl } of response.members) peers.suggest(name, peerUrl);
     }
   };
@@ -87,7 +96,10 @@ export function startMemberDiscovery(
 }
 
 /** Asks a peer for the member addresses that it knows. Returns none if the call fails. */
-async function membersKnownTo({ transport }: Parts, id: NodeId): Promise<NodeReport["members"]> {
+async function membersKnownTo(
+  { transport }: NodeComponents,
+  id: NodeId,
+): Promise<NodeReport["members"]> {
   const report = await transport.calls.report(id, null, transport.callTimeoutMs).catch(asCallError);
   return report instanceof PeerCallError ? [] : report.members;
 }

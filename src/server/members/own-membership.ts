@@ -4,7 +4,7 @@ import { memberOf } from "../../raft/membership.ts";
 import { internalCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
-import type { Parts } from "../parts.ts";
+import type { NodeComponents } from "../components.ts";
 import type { PeerEvents } from "../peer-transport.ts";
 import type { Config } from "../../config/config.ts";
 import type { Log } from "../../process/log.ts";
@@ -19,7 +19,7 @@ const TRANSFER_ATTEMPTS = 2;
 
 /** Changes the address of this node in the configuration, if --peer-url has changed. */
 export function publishPeerUrl(
-  { self, service, opened, peers }: Parts,
+  { self, service, opened, peers }: NodeComponents,
   { log, jobs }: { readonly log: Log; readonly jobs: Jobs },
 ): void {
   let failures = 0;
@@ -47,7 +47,10 @@ export function publishPeerUrl(
 }
 
 /** Transfers leadership before shutdown, so that the cluster need not wait for an election. */
-export async function resignLeadership({ opened, service }: Parts, log: Log): Promise<void> {
+export async function resignLeadership(
+  { opened, service }: NodeComponents,
+  log: Log,
+): Promise<void> {
   for (let attempt = 1; attempt <= TRANSFER_ATTEMPTS; attempt++) {
     const { role, configuration } = opened.node.status();
     if (role !== "leader" || configuration.voters.length === 1) return;
@@ -62,7 +65,7 @@ export async function resignLeadership({ opened, service }: Parts, log: Log): Pr
 }
 
 interface Removable {
-  readonly parts: Parts;
+  readonly parts: NodeComponents;
   readonly gate: Gate;
   readonly peerEvents: PeerEvents;
 }

@@ -3,7 +3,7 @@ import { profileOf } from "../../bootstrap/local-identity.ts";
 import { FORMAT_3 } from "../../kv/format.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { Jobs } from "../../process/jobs.ts";
-import { isDone } from "../../raft/change.ts";
+import { isChangeApplied } from "../../raft/change.ts";
 import { isJoint, memberOf } from "../../raft/membership.ts";
 import { internalCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
@@ -33,7 +33,7 @@ export function publishProfile(
     // Publish the profile after the peer URL, so that a new client URL implies a completed move.
     const isInPlace = config.keepsRecordedPeerUrl || member?.peerUrl === config.peerUrl;
     if (member?.epoch !== self.epoch || !isInPlace) return false;
-    return !isJoint(configuration) && !isDone(configuration, change);
+    return !isJoint(configuration) && !isChangeApplied(configuration, change);
   };
   const job = jobs.every("the profile update", CHECK_INTERVAL_MS, async () => {
     if (!isDue()) return;

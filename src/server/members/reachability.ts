@@ -5,9 +5,9 @@ import type { Jobs } from "../../process/jobs.ts";
 import { urlHostname } from "../../lib/node-tls.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { MemberView } from "../../cluster/cluster-view.ts";
-import type { Parts } from "../parts.ts";
+import type { NodeComponents } from "../components.ts";
 import type { EventLog } from "../monitoring/event-log.ts";
-import { addressText, isLoopback } from "../../config/values.ts";
+import { formatAddress, isLoopback } from "../../config/values.ts";
 import type { Log } from "../../process/log.ts";
 
 /** A member is reported as unreachable after this many election timeouts without contact. */
@@ -53,7 +53,7 @@ export function silentMemberWarning({ name, peerUrl }: MemberContact, silenceMs:
 
 /** Reports unreachable members while this node is the leader. */
 export function watchMembers(
-  { service }: Parts,
+  { service }: NodeComponents,
   { log, config, monitoring, jobs }: WatchMembersOptions,
 ): void {
   const { eventLog } = monitoring;
@@ -79,7 +79,7 @@ export interface WatchMembersOptions {
 
 /** Warns if no leader contacts a node that has just joined. */
 export function warnIfNoLeader(
-  { self, leaders, service }: Parts,
+  { self, leaders, service }: NodeComponents,
   { log, jobs }: WatchMembersOptions,
 ): void {
   const from = nodeClock.now();
@@ -96,7 +96,7 @@ export function loopbackListenerWarning({ peerListen, peerUrl }: Config): string
   const host = urlHostname(peerUrl);
   if (peerListen.some((at) => !isLoopback(at.host)) || isLoopback(host)) return null;
   return (
-    `--peer-listen ${peerListen.map(addressText).join()} is for this machine only, but ` +
+    `--peer-listen ${peerListen.map(formatAddress).join()} is for this machine only, but ` +
     `--peer-url is ${peerUrl}: other nodes cannot reach this node there without a proxy or ` +
     "port forwarding"
   );

@@ -9,9 +9,9 @@ import {
 } from "../../metrics/registry.ts";
 import type { FollowerStatus } from "../../raft/status.ts";
 import type { PeerStats } from "../../transport/http-transport.ts";
-import type { Parts } from "../parts.ts";
+import type { NodeComponents } from "../components.ts";
 
-export const CLUSTER_METRICS: MetricTable<Parts & { readonly hasBackups: boolean }> = {
+export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups: boolean }> = {
   etcd_server_has_leader: gauge("Whether a leader is known.", ({ leaders }) =>
     Number(leaders.leader !== null),
   ),
@@ -151,7 +151,7 @@ export const CLUSTER_METRICS: MetricTable<Parts & { readonly hasBackups: boolean
   ),
 };
 
-type ReadSamples = (parts: Parts) => readonly Sample[];
+type ReadSamples = (parts: NodeComponents) => readonly Sample[];
 
 function perPeer(read: (stats: PeerStats) => number): ReadSamples {
   return ({ transport }) =>

@@ -1,14 +1,14 @@
 /** Collects a node's metrics and events, and builds the cluster overview from them. */
-import { filesMax } from "../../process/descriptors.ts";
+import { openFileLimit } from "../../process/descriptors.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { ETCD_VERSION } from "../../etcd/backend.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import type { WorkProfiler } from "../../lib/work-profiler.ts";
 import type { NodeId } from "../../raft/types.ts";
-import { type Overview, Overviews } from "../../cluster/overview.ts";
+import { type Overview, OverviewCollector } from "../../cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../cluster/self-report.ts";
-import type { Parts } from "../parts.ts";
+import type { NodeComponents } from "../components.ts";
 import { EventLog } from "./event-log.ts";
 import type { Config } from "../../config/config.ts";
 import type { Log } from "../../process/log.ts";
@@ -72,7 +72,7 @@ export class Monitoring {
   readonly certificateExpiries: Security["certificateExpiries"];
   readonly #config: Config;
   readonly loopMonitor: EventLoopMonitor;
-  #overviews: Overviews | null = null;
+  #overviews: OverviewCollector | null = null;
 
   constructor({ config, log, security }: MonitoringOptions, turns: WorkProfiler) {
     this.eventLog = new EventLog(config.name);
@@ -80,7 +80,7 @@ export class Monitoring {
     this.#config = config;
     this.loopMonitor = new EventLoopMonitor(turns, log, config.electionMs);
     this.certificateExpiries = security.certificateExpiries;
-    this.metrics.register(PROCESS_METRICS, { filesMax: filesMax() });
+    this.metrics.register(PROCESS_METRICS, { filesMax: openFileLimit() });
     this.metrics.register(SERVER_METRICS, this);
   }
 
@@ -94,7 +94,7 @@ export class Monitoring {
   }
 
   /** Registers the metrics of the open node. Returns the status report that it serves to peers. */
-  watch(parts: Parts): SelfReport {
+  watch(parts: NodeComponents): SelfReport {
     const { service, leaders, opened, transport } = parts;
     this.metrics.register(CLUSTER_METRICS, {
       ...parts,
@@ -103,7 +103,7 @@ export class Monitoring {
     const processStatus = () => this.#processStatus(opened);
     const self = new SelfReport({ service, leaders, clock: nodeClock, processStatus });
     const { calls } = transport;
-    this.#overviews = new Overviews({
+    this.#overviews = new OverviewCollector({
       service,
       self,
       calls,
@@ -113,7 +113,7 @@ export class Monitoring {
     return self;
   }
 
-  #processStatus({ headroom }: Parts["opened"]): ProcessStatus {
+  #processStatus({ headroom }: NodeComponents["opened"]): ProcessStatus {
     const now = performance.now();
     return {
       version: packageJson.version,

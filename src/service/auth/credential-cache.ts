@@ -1,5 +1,5 @@
 /** Caches verified passwords and signed tokens, because verification is slow. */
-import type { Author } from "../../kv/auth/users.ts";
+import type { AuthInfo } from "../../kv/auth/users.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { hashToken, newToken } from "./node-secrets.ts";
 import type { Password } from "./passwords.ts";
@@ -11,7 +11,7 @@ import type { Password } from "./passwords.ts";
 export type CachedCredential = string | (Password & { readonly client: string });
 
 interface Entry {
-  readonly author: Author;
+  readonly author: AuthInfo;
   readonly until: number;
 }
 
@@ -33,14 +33,14 @@ export class CredentialCache {
     this.#clock = clock;
   }
 
-  add(credential: CachedCredential, author: Author, forMs = Number.POSITIVE_INFINITY): Author {
+  add(credential: CachedCredential, author: AuthInfo, forMs = Number.POSITIVE_INFINITY): AuthInfo {
     if (this.#entries.size >= COUNT_MAX) this.#evictOne(author.user);
     this.#set(this.#hashOf(credential), { author, until: this.#clock.now() + forMs });
     return author;
   }
 
   /** Returns undefined on a cache miss. */
-  find(credential: CachedCredential): Author | undefined {
+  find(credential: CachedCredential): AuthInfo | undefined {
     if (this.#entries.size === 0) return undefined;
     const hash = this.#hashOf(credential);
     const found = this.#entries.get(hash);

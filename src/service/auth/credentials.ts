@@ -1,16 +1,16 @@
 /** Authenticates a request by its token, password or client certificate. */
 import type { AuthChange } from "../../kv/auth/change.ts";
 import { lacksBcrypt } from "../../kv/auth/password-hash.ts";
-import { type Author, USER_BYTES_MAX } from "../../kv/auth/users.ts";
+import { type AuthInfo, USER_BYTES_MAX } from "../../kv/auth/users.ts";
 import { FORMAT_3 } from "../../kv/format.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftNode } from "../../node/node.ts";
-import { callWithin } from "../../request/call.ts";
+import { callWithTimeout } from "../../request/call.ts";
 import { asServiceError, ServiceError } from "../../request/errors.ts";
 import type { ReadBarrier } from "../../cluster/read-barrier.ts";
-import { byteName } from "./names.ts";
+import { nameToByteString } from "./names.ts";
 import { hashForEtcd, hashToken } from "./node-secrets.ts";
 import { type Password, Passwords } from "./passwords.ts";
 import type { Permissions } from "./permissions.ts";
@@ -33,9 +33,9 @@ export interface AuthRequest {
 
 /** Tokens that can be verified with a public key. */
 export interface SignedTokens {
-  sign(author: Author): Promise<string>;
+  sign(author: AuthInfo): Promise<string>;
   /** Null if the signature is invalid or the token has expired. */
-  verify(token: string): Promise<{ readonly author: Author; readonly leftMs: number } | null>;
+  verify(token: string): Promise<{ readonly author: AuthInfo; readonly leftMs: number } | null>;
 }
 
 export interface AuthenticatorDeps {
@@ -74,17 +74,17 @@ export class Authenticator {
   }
 
   /** The fast path. Returns null for an anonymous client, or undefined if `identify` is needed. */
-  known({ credentials, client }: AuthRequest): Author | null | undefined {
+  known({ credentials, client }: AuthRequest): AuthInfo | null | undefined {
     const { token, password, certificate } = credentials;
     if (token !== undefined) return this.#ownerOf(hashToken(token)) ?? this.#lookUpCache(token);
     if (password !== undefined) return this.#lookUpCache(cacheKeyOf(password, client));
     if (certificate === undefined) return null;
     // A certificate proves only the name, so it stays valid across changes to the user.
-    return { user: byteName(certificate), authRevision: Number.MAX_SAFE_INTEGER };
+    return { user: nameToByteString(certificate), authRevision: Number.MAX_SAFE_INTEGER };
   }
 
   /** Rejects with a ServiceError if the credentials are wrong. */
-  async identify(request: AuthRequest): Promise<Author | null> {
+  async identify(request: AuthRequest): Promise<AuthInfo | null> {
     const known = this.known(request);
     if (known !== undefined) return known;
     const { credentials, client } = request;
@@ -94,7 +94,9 @@ export class Authenticator {
     if (isPassword) this.checkLoginRateLimit(password, client);
     // This node may not have applied the new user, password or token yet.
     const { readBarrier, clock } = this.#deps;
-    await readBarrier.waitForReadIndex(callWithin(this.#deps.timeouts.requestMs, clock).deadline);
+    await readBarrier.waitForReadIndex(
+      callWithTimeout(this.#deps.timeouts.requestMs, clock).deadline,
+    );
     if (isPassword) return this.verify(password, client);
     const author = this.known(request);
     if (author !== undefined) return author;
@@ -112,11 +114,11 @@ export class Authenticator {
   }
 
   /** Rejects with WRONG_PASSWORD for both a wrong password and an unknown user. */
-  async verify(given: Password, client: string): Promise<Author> {
+  async verify(given: Password, client: string): Promise<AuthInfo> {
     const { user, hash } = this.#accountOf(given.user);
     const credential = cacheKeyOf(given, client);
     // Capture the auth revision first, because the password may change during the check.
-    const author = this.#authorOf(user);
+    const author = this.#authInfoOf(user);
     const isKnown = this.#lookUpCache(credential) !== undefined;
     const isCorrect =
       isKnown || (await this.#passwords.check({ user, password: given.password }, hash, client));
@@ -127,7 +129,7 @@ export class Authenticator {
   }
 
   /** Adds a bcrypt hash to a password from an earlier release. Snapshots for etcd need it. */
-  async #addBcrypt(author: Author, password: string, passwordHash: string): Promise<void> {
+  async #addBcrypt(author: AuthInfo, password: string, passwordHash: string): Promise<void> {
     const { user } = author;
     if (this.#deps.store.format < FORMAT_3 || this.#rehashing.has(user)) return;
     this.#rehashing.add(user);
@@ -144,20 +146,20 @@ export class Authenticator {
   /** The user name as a byte string, and the stored password hash, or null if there is none. */
   #accountOf(name: string): { readonly user: string; readonly hash: string | null } {
     // No user has a longer name, and unauthenticated clients must not flood the audit log.
-    const user = byteName(name).slice(0, USER_BYTES_MAX + 1);
+    const user = nameToByteString(name).slice(0, USER_BYTES_MAX + 1);
     return { user, hash: this.#deps.store.users.users.get(user)?.passwordHash ?? null };
   }
 
-  #authorOf(user: string): Author {
+  #authInfoOf(user: string): AuthInfo {
     return { user, authRevision: this.#deps.store.users.revision };
   }
 
-  #ownerOf(hash: string): Author | undefined {
+  #ownerOf(hash: string): AuthInfo | undefined {
     const { store, node } = this.#deps;
     const time = node.clusterTime();
     const token = store.users.tokens.find(hash, time);
     if (token === null) return undefined;
-    const author = this.#authorOf(token.user);
+    const author = this.#authInfoOf(token.user);
     const isSession = token.purpose === null;
     if (isSession && token.endsAt - time < token.ttlMs * RENEWAL_SHARE)
       this.#renew(hash, author).catch(store.guard.reporter("the renewal of a session"));
@@ -165,7 +167,7 @@ export class Authenticator {
   }
 
   /** Extends a session token, which stays valid for as long as it is used. */
-  async #renew(hash: string, author: Author): Promise<void> {
+  async #renew(hash: string, author: AuthInfo): Promise<void> {
     if (this.#renewing.has(hash)) return;
     this.#renewing.add(hash);
     try {
@@ -176,14 +178,14 @@ export class Authenticator {
   }
 
   /** Failures are ignored, because the user's next request retries the change. */
-  async #tryChange(change: AuthChange, author: Author, timeoutMs: number): Promise<void> {
+  async #tryChange(change: AuthChange, author: AuthInfo, timeoutMs: number): Promise<void> {
     const { writer, clock } = this.#deps;
-    const { deadline, client } = callWithin(timeoutMs, clock);
+    const { deadline, client } = callWithTimeout(timeoutMs, clock);
     const command = { type: "auth", change } as const;
     await writer.propose(command, { author, client }, deadline).catch(asServiceError);
   }
 
-  #lookUpCache(credential: CachedCredential): Author | undefined {
+  #lookUpCache(credential: CachedCredential): AuthInfo | undefined {
     const author = this.#cache.find(credential);
     const { users } = this.#deps.store;
     // With authentication disabled, `refusalOf` accepts even an outdated password.

@@ -1,5 +1,5 @@
 /** Imports etcd's users and roles. Their passwords are available only as hashes. */
-import { bcryptIn, LOCKED } from "../../kv/auth/password-hash.ts";
+import { extractBcryptHash, NO_LOGIN_HASH } from "../../kv/auth/password-hash.ts";
 import type { Role, User } from "../../kv/auth/users.ts";
 import type { Call } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
@@ -64,6 +64,6 @@ function isSameRole(known: Role, { permissions }: Pick<Role, "permissions">): bo
 /** Null if the password is unchanged. A password that was removed in etcd becomes locked. */
 function newHash(known: User, { passwordHash }: Pick<User, "passwordHash">): string | null {
   if (known.passwordHash === null) return passwordHash;
-  const wanted = passwordHash ?? LOCKED;
-  return (bcryptIn(known.passwordHash) ?? known.passwordHash) === wanted ? null : wanted;
+  const wanted = passwordHash ?? NO_LOGIN_HASH;
+  return (extractBcryptHash(known.passwordHash) ?? known.passwordHash) === wanted ? null : wanted;
 }

@@ -1,11 +1,11 @@
 /** Converts user and role names between text and the byte strings that the store uses. */
 import { byteString } from "../../lib/bytes.ts";
 
-export function byteName(name: string): string {
+export function nameToByteString(name: string): string {
   return byteString(Buffer.from(name, "utf8"));
 }
 
-export function textOfName(name: string): string {
+export function nameFromByteString(name: string): string {
   return Buffer.from(name, "latin1").toString("utf8");
 }
 

@@ -5,7 +5,7 @@
 import type { AccessRequirement } from "../../kv/auth/users.ts";
 import type { PlainCommand } from "../../kv/commands/command.ts";
 import type { KvResult, KvStore } from "../../kv/store.ts";
-import { type AuditLog, type Action, actionsOf } from "../audit.ts";
+import { type AuditLog, type AuditAction, auditActionsOf } from "../audit.ts";
 import { type Call, userOf } from "../../request/call.ts";
 import { type ErrorCode, ServiceError } from "../../request/errors.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
@@ -74,7 +74,7 @@ export class Permissions {
   /** Records a command that was already authorized and has a result. */
   recordResult(actor: Actor, command: PlainCommand, result: KvResult): void {
     const code = result.ok ? "ok" : refusalError(result).code;
-    this.#record(actor, actionsOf(command, result), code);
+    this.#record(actor, auditActionsOf(command, result), code);
   }
 
   /** Records a write in the audit log when its outcome is known. */
@@ -87,7 +87,7 @@ export class Permissions {
     plain: PlainCommand,
     written: Promise<KvResult>,
   ): Promise<KvResult> {
-    const actions = actionsOf(plain, null);
+    const actions = auditActionsOf(plain, null);
     const release = this.#deps.audit?.reserve(actions);
     try {
       const result = await written;
@@ -110,7 +110,11 @@ export class Permissions {
     throw refusal;
   }
 
-  #record({ author, client }: Actor, actions: readonly Action[], result: "ok" | ErrorCode): void {
+  #record(
+    { author, client }: Actor,
+    actions: readonly AuditAction[],
+    result: "ok" | ErrorCode,
+  ): void {
     const { audit, store } = this.#deps;
     if (audit === null || author === "node") return;
     const { revision } = store;
@@ -120,7 +124,7 @@ export class Permissions {
 }
 
 /** The audit action for a permission check; null if the operation is recorded separately. */
-function actionFor(need: AccessRequirement): Action | null {
+function actionFor(need: AccessRequirement): AuditAction | null {
   if (need === "user" || need === "root") return null;
   if (need === "operator") return { action: "operate" };
   if ("user" in need) return { action: "read user", about: need.user };

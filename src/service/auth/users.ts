@@ -8,14 +8,14 @@ import { ServiceError } from "../../request/errors.ts";
 import type { ReadBarrier } from "../../cluster/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
-import { byteName, textOfName, tokenId } from "./names.ts";
+import { nameToByteString, nameFromByteString, tokenId } from "./names.ts";
 import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./node-secrets.ts";
 import type { Password } from "./passwords.ts";
 import type { Propagation } from "./propagation.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
-import { listBytes } from "../../request/limits.ts";
-import { takeTurn } from "../../request/slices.ts";
-import { FIXED } from "../../kv/rules.ts";
+import { listMemoryBytes } from "../../request/limits.ts";
+import { waitForFirstSlice } from "../../request/slices.ts";
+import { FIXED_RULES } from "../../kv/rules.ts";
 import { cancelled } from "../../request/scope.ts";
 
 export interface UserAdminDeps extends AuthenticatorDeps {
@@ -74,7 +74,7 @@ export class UserAdmin {
   /** A user without a password authenticates with a certificate or a token. */
   async add(user: string, password: string | null, call: Call): Promise<void> {
     const passwordHash = await this.#hash(password, call);
-    await this.change({ type: "addUser", user: byteName(user), passwordHash }, call);
+    await this.change({ type: "addUser", user: nameToByteString(user), passwordHash }, call);
   }
 
   /** Creates the user, or updates the fields that are not null. */
@@ -87,8 +87,8 @@ export class UserAdmin {
     call: Call,
   ): Promise<User> {
     const passwordHash = await this.#hash(password, call);
-    const newRoles = roles?.map(byteName) ?? null;
-    const name = byteName(user);
+    const newRoles = roles?.map(nameToByteString) ?? null;
+    const name = nameToByteString(user);
     return this.changeUser({ type: "putUser", user: name, passwordHash, newRoles }, call);
   }
 
@@ -111,7 +111,7 @@ export class UserAdmin {
 
   async setPassword({ user, password }: Password, call: Call): Promise<void> {
     const passwordHash = await this.#hash(password, call);
-    await this.change({ type: "setPassword", user: byteName(user), passwordHash }, call);
+    await this.change({ type: "setPassword", user: nameToByteString(user), passwordHash }, call);
   }
 
   /** Verifies the password, and resolves to a session token. */
@@ -132,7 +132,7 @@ export class UserAdmin {
     { user, purpose, ttlMs }: NewToken,
     call: Call,
   ): Promise<TokenView & { readonly token: string }> {
-    const about = { user: byteName(user), purpose: byteName(purpose), ttlMs };
+    const about = { user: nameToByteString(user), purpose: nameToByteString(purpose), ttlMs };
     const token = await this.#newToken(about, call);
     return { id: tokenId(hashToken(token)), user, purpose, leftMs: ttlMs, token };
   }
@@ -145,7 +145,14 @@ export class UserAdmin {
       const isHidden = purpose === null || permissions.refusalOf(call, { user }) !== null;
       const leftMs = endsAt - node.clusterTime();
       if (isHidden || leftMs <= 0) return [];
-      return [{ id: tokenId(hash), user: textOfName(user), purpose: textOfName(purpose), leftMs }];
+      return [
+        {
+          id: tokenId(hash),
+          user: nameFromByteString(user),
+          purpose: nameFromByteString(purpose),
+          leftMs,
+        },
+      ];
     });
   }
 
@@ -163,12 +170,12 @@ export class UserAdmin {
 
   /** Whether the user exists without a password, according to this node's state. */
   hasNoPassword(name: string): boolean {
-    return this.#deps.store.users.users.get(byteName(name))?.passwordHash === null;
+    return this.#deps.store.users.users.get(nameToByteString(name))?.passwordHash === null;
   }
 
   /** Users may see themselves. */
   async user(name: string, call: Call): Promise<User> {
-    const user = byteName(name);
+    const user = nameToByteString(name);
     const found = await this.#read({ user }, call, ({ users }) => users.get(user));
     if (found === undefined) throw accessRefused("USER_NOT_FOUND");
     return found;
@@ -176,7 +183,7 @@ export class UserAdmin {
 
   /** Users may see their own roles. */
   async role(name: string, call: Call): Promise<Role> {
-    const role = byteName(name);
+    const role = nameToByteString(name);
     const author = userOf(call);
     const found = await this.#read("user", call, ({ users, roles }) => {
       const isOwn = author !== null && users.get(author.user)?.roles.includes(role) === true;
@@ -226,7 +233,7 @@ export class UserAdmin {
   ): Promise<Found> {
     const { store, readBarrier, permissions, scheduler } = this.#deps;
     await readBarrier.waitLinearizable(call);
-    await takeTurn(scheduler, call, listBytes(FIXED.usersMax));
+    await waitForFirstSlice(scheduler, call, listMemoryBytes(FIXED_RULES.usersMax));
     permissions.authorize(call, need);
     return read(store.users);
   }

@@ -14,14 +14,14 @@ import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Call } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import {
-  compareOf,
+  keyCompare,
   enqueueCommand,
-  keyFor,
+  lockKey,
   type LockRequest,
-  ownerIn,
-  prefixOf,
-  putOf,
-  removalOf,
+  lockOwnerOf,
+  lockPrefix,
+  putLockKey,
+  deleteLockKey,
 } from "./layout.ts";
 import type { LockWriter } from "./lock-writer.ts";
 import type { LockQueues } from "./queues.ts";
@@ -50,7 +50,7 @@ export class Acquisition {
   readonly #key: Key;
   readonly #prefix: Key;
   /** Whether this request created or took over the queue key, and so may delete it. */
-  #isOwn = false;
+  #ownsKey = false;
   /** No earlier request has acquired the lock with this key. */
   #isUnused = false;
   /** The mod revision of the key, until another request of the same owner puts it. */
@@ -62,8 +62,8 @@ export class Acquisition {
     this.#deps = deps;
     this.#request = wanted;
     this.#call = call;
-    this.#key = keyFor(wanted.name, wanted.owner);
-    this.#prefix = prefixOf(wanted.name);
+    this.#key = lockKey(wanted.name, wanted.owner);
+    this.#prefix = lockPrefix(wanted.name);
   }
 
   async run(): Promise<Acquired> {
@@ -105,7 +105,7 @@ export class Acquisition {
 
   #onEntered(result: KvResult): void {
     const isNew = result.ok && result.txn?.succeeded === true;
-    this.#isOwn = isNew;
+    this.#ownsKey = isNew;
     this.#isUnused = isNew;
     this.#revision = result.revision;
     // The lease of an existing key may be about to expire.
@@ -127,7 +127,7 @@ export class Acquisition {
       if (own?.modRevision === this.#revision) {
         // The key has never been the oldest, so no request has acquired the lock with it.
         this.#isUnused = true;
-        this.#isOwn ||= keepsPlace;
+        this.#ownsKey ||= keepsPlace;
       }
       // With `keepsPlace`, a client cancels by deleting its key, so the key must not be recreated.
       if (isClosed() || (own === null && keepsPlace)) return this.#giveUp();
@@ -208,16 +208,16 @@ export class Acquisition {
 
   /** Puts the key and returns the revision, or null if it was put since `own` was read. */
   #putIfUnchanged(own: KeyValue, lease: LeaseChoice): Promise<number | null> {
-    const isSame = compareOf(own.key, "modRevision", own.modRevision);
-    return this.#deps.writer.guarded(isSame, putOf(own.key, this.#request.owner, lease));
+    const isSame = keyCompare(own.key, "modRevision", own.modRevision);
+    return this.#deps.writer.guarded(isSame, putLockKey(own.key, this.#request.owner, lease));
   }
 
   /** Deletes the key, unless another request of this owner may hold the lock or wait with it. */
   async #giveUp(): Promise<never> {
     const { writer, isClosed } = this.#deps;
-    if (this.#isOwn) {
-      const isSame = compareOf(this.#key, "modRevision", this.#revision);
-      await writer.guarded(isSame, removalOf(this.#key));
+    if (this.#ownsKey) {
+      const isSame = keyCompare(this.#key, "modRevision", this.#revision);
+      await writer.guarded(isSame, deleteLockKey(this.#key));
     }
     if (isClosed()) throw new ServiceError("SHUTTING_DOWN", "this node is shutting down");
     this.#refuse();
@@ -229,7 +229,8 @@ export class Acquisition {
     // The permission may have been revoked during the wait.
     writer.authorizeRead(name);
     const holder = queues.holderAt(this.#prefix);
-    const details = holder === null ? {} : { owner: ownerIn(holder), token: holder.createRevision };
+    const details =
+      holder === null ? {} : { owner: lockOwnerOf(holder), token: holder.createRevision };
     throw new ServiceError("LOCK_HELD", `the lock "${name}" is held by another owner`, { details });
   }
 }

@@ -1,19 +1,19 @@
 /** The keys of Quorate's own locks, and the commands that change them. */
 import { must } from "../../lib/assert.ts";
-import { isKeySize, type Key, keyOf, prefixEnd } from "../../kv/mvcc/key.ts";
+import { isKeySize, type Key, keyFromBytes, prefixEnd } from "../../kv/mvcc/key.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { PlainCommand } from "../../kv/commands/command.ts";
 import type { Compare } from "../../kv/commands/compare.ts";
 import { prefixRange } from "../../kv/mvcc/query.ts";
 import type { LeaseChoice, Operation } from "../../kv/commands/operation.ts";
-import type { Done } from "../../kv/commands/result.ts";
+import type { SuccessResult } from "../../kv/commands/result.ts";
 import type { KeyValue } from "../../kv/mvcc/version.ts";
 import { ServiceError } from "../../request/errors.ts";
 import { findHolder, type HolderStore } from "./holder.ts";
-import { QUEUE_KEYS_MAX, queueAt } from "./queues.ts";
+import { QUEUE_KEYS_MAX, readQueue } from "./queues.ts";
 
 const PREFIX = "locks/";
-const ALL = keyOf(Buffer.from(PREFIX));
+const ALL = keyFromBytes(Buffer.from(PREFIX));
 export const ALL_LOCKS = prefixRange(ALL);
 /**
  * The limit on holders and waiters per lock. Concurrent requests to several nodes may exceed it.
@@ -26,13 +26,14 @@ export const QUEUE_MAX = 1_000;
 const OWNER_BYTES_MAX = 1_024;
 
 /** The prefix of all keys in the queue of this lock. A slash in the name is escaped. */
-export function prefixOf(name: string): Key {
-  return keyOf(Buffer.from(`${PREFIX}${encodeURIComponent(name)}/`, "utf8"));
+export function lockPrefix(name: string): Key {
+  return keyFromBytes(Buffer.from(`${PREFIX}${encodeURIComponent(name)}/`, "utf8"));
 }
 
 /** The key of this owner in the lock's queue. Throws KEY_TOO_LONG. */
-export function keyFor(name: string, owner: string): Key {
-  const key = `${prefixOf(name)}${keyOf(Buffer.from(encodeURIComponent(owner), "utf8"))}` as Key;
+export function lockKey(name: string, owner: string): Key {
+  const key =
+    `${lockPrefix(name)}${keyFromBytes(Buffer.from(encodeURIComponent(owner), "utf8"))}` as Key;
   if (isKeySize(key.length)) return key;
   throw new ServiceError("KEY_TOO_LONG", "the names of the lock and its owner are too long");
 }
@@ -52,7 +53,7 @@ export interface LockPage {
 }
 
 /** Lists locks, starting at a key. Throws OVERLOADED if a queue is too long. */
-export function locksFrom(
+export function listLocksFrom(
   store: Pick<KvStore, "firstFrom" | "read"> & HolderStore,
   start: Key | null,
   limit: number,
@@ -68,7 +69,7 @@ export function locksFrom(
     const prefix = queueOf(first);
     const name = prefix === null ? null : nameOf(prefix);
     if (prefix !== null && name !== null) {
-      const queue = queueAt(store, prefix);
+      const queue = readQueue(store, prefix);
       if (queue === null) throw tooManyKeys(name);
       const { holder, keysRead: pastKeysRead } = findHolder(store, prefix, queue.oldest);
       queues.push({ name, holder, count: queue.count });
@@ -92,7 +93,7 @@ export function tooManyWaiters(name: string): ServiceError {
 }
 
 /** The owner of a key in a queue: its value, cut to OWNER_BYTES_MAX bytes. */
-export function ownerIn({ value }: KeyValue): string {
+export function lockOwnerOf({ value }: KeyValue): string {
   return Buffer.from(value.subarray(0, OWNER_BYTES_MAX)).toString("utf8");
 }
 
@@ -101,7 +102,7 @@ function nameOf(prefix: Key): string | null {
   const part = Buffer.from(prefix, "latin1").toString("utf8").slice(PREFIX.length, -1);
   try {
     const name = decodeURIComponent(part);
-    return prefixOf(name) === prefix ? name : null;
+    return lockPrefix(name) === prefix ? name : null;
   } catch {
     return null; // Clients can put arbitrary keys here, including invalid escapes.
   }
@@ -132,8 +133,8 @@ export interface LockRequest {
  * its position and lease, and only gets a new mod revision.
  */
 export function enqueueCommand(key: Key, owner: string, ttlMs: number): PlainCommand {
-  const success = [putOf(key, owner, { kind: "ttl", ttlMs })];
-  const failure = [putOf(key, owner, { kind: "keep" })];
+  const success = [putLockKey(key, owner, { kind: "ttl", ttlMs })];
+  const failure = [putLockKey(key, owner, { kind: "keep" })];
   return { type: "txn", compares: [absent(key)], success, failure };
 }
 
@@ -142,7 +143,7 @@ export function enqueueCommand(key: Key, owner: string, ttlMs: number): PlainCom
  * which is unknown when a client retries after the lock was released.
  */
 export function checkHeld(name: string, token: number): PlainCommand {
-  const queue = prefixOf(name);
+  const queue = lockPrefix(name);
   const end = must(prefixEnd(queue), "text never ends so");
   const compare = (relation: "!=" | ">", number: number): Compare => {
     return { key: queue, end, target: "createRevision", relation, number };
@@ -155,25 +156,25 @@ export function checkHeld(name: string, token: number): PlainCommand {
 }
 
 /** The result of `checkHeld`: a key has the token, and no key in the queue is older. */
-export function wasHeld({ txn }: Done): boolean {
+export function wasLockHeld({ txn }: SuccessResult): boolean {
   const [isFirst] = txn?.results ?? [];
   return isFirst?.type === "txn" && isFirst.succeeded;
 }
 
-export function putOf(key: Key, owner: string | Uint8Array, lease: LeaseChoice): Operation {
+export function putLockKey(key: Key, owner: string | Uint8Array, lease: LeaseChoice): Operation {
   return { type: "put", key, value: Buffer.from(owner), lease, returnPrevious: false };
 }
 
-export function removalOf(key: Key) {
+export function deleteLockKey(key: Key) {
   return { type: "delete", key, returnPrevious: false } as const;
 }
 
 /** A comparison that succeeds if the key still exists and was not recreated. */
-export function sameEntry({ key, createRevision }: KeyValue): Compare {
-  return compareOf(key, "createRevision", createRevision);
+export function compareSameCreateRevision({ key, createRevision }: KeyValue): Compare {
+  return keyCompare(key, "createRevision", createRevision);
 }
 
-export function compareOf(
+export function keyCompare(
   key: Key,
   target: "createRevision" | "modRevision",
   number: number,
@@ -182,5 +183,5 @@ export function compareOf(
 }
 
 function absent(key: Key): Compare {
-  return compareOf(key, "createRevision", 0);
+  return keyCompare(key, "createRevision", 0);
 }

@@ -2,7 +2,7 @@
 import type { IdempotentCommand, PlainCommand } from "../../kv/commands/command.ts";
 import type { Compare } from "../../kv/commands/compare.ts";
 import type { Operation } from "../../kv/commands/operation.ts";
-import type { Done, KvResult } from "../../kv/commands/result.ts";
+import type { SuccessResult, KvResult } from "../../kv/commands/result.ts";
 import { prefixRange } from "../../kv/mvcc/query.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Call } from "../../request/call.ts";
@@ -10,7 +10,7 @@ import { ServiceError } from "../../request/errors.ts";
 import type { Actor, Permissions } from "../auth/permissions.ts";
 import { refusalError } from "../refusals.ts";
 import type { Writer } from "../writes.ts";
-import { prefixOf } from "./layout.ts";
+import { lockPrefix } from "./layout.ts";
 
 export interface LockWriterDeps {
   readonly permissions: Permissions;
@@ -47,7 +47,7 @@ export class LockWriter {
   }
 
   /** Applies the command, unless one with this idempotency key was applied before. */
-  async once(key: string, command: PlainCommand): Promise<Done> {
+  async once(key: string, command: PlainCommand): Promise<SuccessResult> {
     const result = await this.write({ type: "once", key, command });
     if (result.ok) return result;
     if (result.code !== "TXN_TOO_LARGE") throw refusalError(result);
@@ -56,7 +56,7 @@ export class LockWriter {
 
   /** Requires read permission, because every lock response reveals the holder. */
   authorizeRead(name: string): void {
-    const need = { ...prefixRange(prefixOf(name)), right: "read" } as const;
+    const need = { ...prefixRange(lockPrefix(name)), right: "read" } as const;
     this.#deps.permissions.authorize(this.#actor, need);
   }
 }

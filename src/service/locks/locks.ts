@@ -11,24 +11,24 @@ import type { KvStore } from "../../kv/store.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import type { Call } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
-import { workBytes } from "../../request/limits.ts";
-import { takeTurn } from "../../request/slices.ts";
+import { workingMemoryBytes } from "../../request/limits.ts";
+import { waitForFirstSlice } from "../../request/slices.ts";
 import { Acquisition } from "./acquisition.ts";
 import {
   ALL_LOCKS,
   checkHeld,
-  keyFor,
+  lockKey,
   type LockRequest,
-  locksFrom,
-  ownerIn,
-  prefixOf,
-  putOf,
+  listLocksFrom,
+  lockOwnerOf,
+  lockPrefix,
+  putLockKey,
   QUEUE_MAX,
-  removalOf,
-  sameEntry,
+  deleteLockKey,
+  compareSameCreateRevision,
   tooManyKeys,
   tooManyWaiters,
-  wasHeld,
+  wasLockHeld,
 } from "./layout.ts";
 import { LockWriter, type LockWriterDeps } from "./lock-writer.ts";
 import { type LockQueue, LockQueues, type LockQueuesDeps } from "./queues.ts";
@@ -130,8 +130,8 @@ export class Locks {
     const writer = new LockWriter(this.#deps, call);
     const held = await this.#find(holding, writer);
     if (held === null) throw notHeld(holding.name);
-    const put = putOf(held.key, held.value, { kind: "ttl", ttlMs });
-    if ((await writer.guarded(sameEntry(held), put)) !== null) return lockOf(held);
+    const put = putLockKey(held.key, held.value, { kind: "ttl", ttlMs });
+    if ((await writer.guarded(compareSameCreateRevision(held), put)) !== null) return lockOf(held);
     throw notHeld(holding.name);
   }
 
@@ -148,7 +148,7 @@ export class Locks {
     }
     const command = checkHeld(holding.name, holding.token);
     const checked = await writer.once(idempotencyKey, command);
-    const released = wasHeld(checked);
+    const released = wasLockHeld(checked);
     if (released) await this.#release(holding, writer);
     return { released, isReplay: checked.isReplay === true };
   }
@@ -156,25 +156,31 @@ export class Locks {
   async #release(holding: LockToken, writer: LockWriter): Promise<boolean> {
     const held = await this.#find(holding, writer);
     if (held === null) return false;
-    return (await writer.guarded(sameEntry(held), removalOf(held.key))) !== null;
+    return (
+      (await writer.guarded(compareSameCreateRevision(held), deleteLockKey(held.key))) !== null
+    );
   }
 
   async state(name: string, call: Call): Promise<LockState> {
     await this.#deps.readBarrier.waitLinearizable(call);
-    await takeTurn(this.#deps.scheduler, call);
+    await waitForFirstSlice(this.#deps.scheduler, call);
     new LockWriter(this.#deps, call).authorizeRead(name);
     const { count } = this.#queue(name);
-    return stateOf(this.queues.holderAt(prefixOf(name)), count);
+    return stateOf(this.queues.holderAt(lockPrefix(name)), count);
   }
 
   /** Lists held locks, starting at the key `from`, or at the first lock if it is null. */
   async list(from: Key | null, limit: number, call: Call): Promise<LockList> {
     await this.#deps.readBarrier.waitLinearizable(call);
-    await takeTurn(this.#deps.scheduler, call, workBytes(limit * LISTED_LOCK_BYTES));
+    await waitForFirstSlice(
+      this.#deps.scheduler,
+      call,
+      workingMemoryBytes(limit * LISTED_LOCK_BYTES),
+    );
     // Authorize from the cursor: a forged cursor before the lock prefix would reveal other keys.
     const key = from ?? ALL_LOCKS.key;
     this.#deps.permissions.authorize(call, { ...ALL_LOCKS, key, right: "read" });
-    const { queues, next } = locksFrom(this.#deps.store, from, limit);
+    const { queues, next } = listLocksFrom(this.#deps.store, from, limit);
     const locks = queues.map(({ name, holder, count }) => ({ name, ...stateOf(holder, count) }));
     return { locks, next };
   }
@@ -188,13 +194,13 @@ export class Locks {
 
   /** Throws OVERLOADED if the queue is full, unless this owner is in it. */
   #checkQueue({ name, owner }: LockRequest): void {
-    const isQueued = this.queues.has(keyFor(name, owner));
+    const isQueued = this.queues.has(lockKey(name, owner));
     if (this.#queue(name).count >= QUEUE_MAX && !isQueued) throw tooManyWaiters(name);
   }
 
   /** Throws OVERLOADED if the queue is too long to be read. */
   #queue(name: string): LockQueue {
-    const queue = this.queues.at(prefixOf(name));
+    const queue = this.queues.at(lockPrefix(name));
     if (queue === null) throw tooManyKeys(name);
     return queue;
   }
@@ -214,7 +220,7 @@ function stateOf(holder: KeyValue | null, count: number): LockState {
 }
 
 function lockOf(entry: KeyValue): HeldLock {
-  return { key: entry.key, token: entry.createRevision, owner: ownerIn(entry) };
+  return { key: entry.key, token: entry.createRevision, owner: lockOwnerOf(entry) };
 }
 
 function notHeld(name: string): ServiceError {

@@ -61,7 +61,7 @@ export class LockQueues {
     });
   }
 
-  /** A cached `queueAt`, so that many clients that wake together share one read. */
+  /** A cached `readQueue`, so that many clients that wake together share one read. */
   at(prefix: Key): LockQueue | null {
     return this.#cached(prefix).queue;
   }
@@ -77,7 +77,7 @@ export class LockQueues {
 
   #cached(prefix: Key): CachedQueue {
     if (this.#last?.prefix !== prefix) {
-      this.#last = { prefix, queue: queueAt(this.#deps.store, prefix) };
+      this.#last = { prefix, queue: readQueue(this.#deps.store, prefix) };
     }
     return this.#last;
   }
@@ -178,13 +178,13 @@ export class LockQueues {
 }
 
 /** The query for the oldest key of a queue. */
-export function oldestQuery(prefix: Key): Query {
+export function oldestKeyQuery(prefix: Key): Query {
   const order = { by: "createRevision", isReverse: false } as const;
   return { ...prefixRange(prefix), order, limit: 1, keysOnly: false, countOnly: false };
 }
 
 /** Returns null if the queue is too long to read in one step. */
-export function queueAt(store: Pick<KvStore, "read">, prefix: Key): LockQueue | null {
-  const found = store.read(oldestQuery(prefix), QUEUE_KEYS_MAX);
+export function readQueue(store: Pick<KvStore, "read">, prefix: Key): LockQueue | null {
+  const found = store.read(oldestKeyQuery(prefix), QUEUE_KEYS_MAX);
   return found && { oldest: found.items[0] ?? null, count: found.count };
 }

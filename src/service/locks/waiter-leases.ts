@@ -42,7 +42,7 @@ export class WaiterLeases {
 
   /** Returns the lease of a key, or null if it has none. */
   of({ lease }: KeyValue): Lease | null {
-    return lease === undefined ? null : this.#deps.store.leases.any(lease);
+    return lease === undefined ? null : this.#deps.store.leases.findIncludingHidden(lease);
   }
 
   /** False for the leases of the first release's format, which only a put can extend. */

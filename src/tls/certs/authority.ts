@@ -32,7 +32,7 @@ export interface ValidityPeriod {
 const DAY_MS = 86_400_000;
 
 /** A validity period that ends in `days` days. It starts a day early, to allow for clock skew. */
-export function periodOf(days: number, now = Date.now()): ValidityPeriod {
+export function validityPeriod(days: number, now = Date.now()): ValidityPeriod {
   return { from: new Date(now - DAY_MS), until: new Date(now + days * DAY_MS) };
 }
 
@@ -66,7 +66,7 @@ export async function makeAuthority(
 }
 
 /** Signs a certificate for a new key. Without hosts, it is for clients only. */
-export async function certify(
+export async function issueCertificate(
   authority: CertificateAndKey,
   subject: Subject,
   period: ValidityPeriod,

@@ -6,10 +6,10 @@ import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
 import { parseJson, readTextFile } from "../../lib/node-text.ts";
 import {
   type CertificateAndKey,
-  certify,
+  issueCertificate,
   makeAuthority,
   type ValidityPeriod,
-  periodOf,
+  validityPeriod,
   revocationList,
   type Subject,
 } from "./authority.ts";
@@ -65,7 +65,7 @@ export class CertsFolder {
     const { name, hosts } = subject;
     if (name === AUTHORITY)
       throw new CertsError(`${name} is reserved for the certificate authority`);
-    const certified = await certify(this.#authority, subject, this.#period());
+    const certified = await issueCertificate(this.#authority, subject, this.#period());
     const { serials = [], revoked = [] } = this.#issued.get(name) ?? {};
     // Record the serial first, so that every certificate on disk can be revoked.
     this.#recordIssued(name, {
@@ -126,7 +126,7 @@ export class CertsFolder {
   }
 
   #period(days = this.#days): ValidityPeriod {
-    return periodOf(days, this.#now);
+    return validityPeriod(days, this.#now);
   }
 
   #write(name: string, { certificate, key }: CertificateAndKey): void {

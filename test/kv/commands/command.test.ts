@@ -5,9 +5,9 @@ import { AssertionError } from "../../../src/lib/assert.ts";
 import { MalformedError } from "../../../src/lib/bytes.ts";
 import {
   type Command,
-  checkForwarded,
+  validateForwardedCommand,
   decodeCommand,
-  encodeValid,
+  encodeValidatedCommand,
   encodeCommand,
   LEASES_MAX,
   type PlainCommand,
@@ -21,9 +21,9 @@ import {
 } from "../../../src/kv/commands/compare.ts";
 import { type Key, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../src/kv/mvcc/key.ts";
 import type { Operation, Txn } from "../../../src/kv/commands/operation.ts";
-import { isIn } from "../../../src/kv/mvcc/query.ts";
+import { isKeyInRange } from "../../../src/kv/mvcc/query.ts";
 import { validateCommand } from "../../../src/kv/commands/validate.ts";
-import { validateTxn } from "../../../src/kv/commands/txn-shape.ts";
+import { validateTxn } from "../../../src/kv/commands/validate-txn.ts";
 import { commandOf, someLeases } from "../commands.ts";
 import { compact, del, isMalformed, key, put } from "../fixtures.ts";
 
@@ -194,7 +194,9 @@ test("a duplicate write is reported exactly if some choice of branches causes on
     return [each.success, each.failure].flatMap((list) => list.reduce(extend, [[]]));
   };
   const writesTwice = (run) =>
-    run.some((a, at) => a.type === "put" && run.some((b, other) => other !== at && isIn(a.key, b)));
+    run.some(
+      (a, at) => a.type === "put" && run.some((b, other) => other !== at && isKeyInRange(a.key, b)),
+    );
   fc.assert(
     fc.property(
       whole,
@@ -205,11 +207,14 @@ test("a duplicate write is reported exactly if some choice of branches causes on
 });
 
 test("forwarded commands are validated like local ones", () => {
-  const bytes = encodeValid({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } });
+  const bytes = encodeValidatedCommand({
+    type: "auth",
+    change: { type: "addRole", role: "r".repeat(257) },
+  });
   expect(() => decodeCommand(bytes)).not.toThrow();
-  expect(() => checkForwarded(bytes)).toThrow("a name has at most 256 bytes");
-  const twice = encodeValid(txn([putOf("k"), putOf("k")]));
-  expect(() => checkForwarded(twice)).toThrow(MalformedError);
+  expect(() => validateForwardedCommand(bytes)).toThrow("a name has at most 256 bytes");
+  const twice = encodeValidatedCommand(txn([putOf("k"), putOf("k")]));
+  expect(() => validateForwardedCommand(twice)).toThrow(MalformedError);
 });
 
 describe("limits", () => {

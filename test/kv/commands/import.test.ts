@@ -2,20 +2,20 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import {
-  checkForwarded,
+  validateForwardedCommand,
   decodeCommand,
   encodeCommand,
-  encodeValid,
+  encodeValidatedCommand,
 } from "../../../src/kv/commands/command.ts";
 import { formatOf } from "../../../src/kv/format.ts";
 import { KvStore } from "../../../src/kv/store.ts";
 import { validateCommand } from "../../../src/kv/commands/validate.ts";
-import { bytesOf } from "../../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import { historyIn, snapshotFrom, storeFrom } from "../../etcd-data/fixtures.ts";
 import { apply, chunksOf, compact, del, put, restored, sums } from "../fixtures.ts";
 
 const putOf = (key: string, version = 1, createRevision = 2, lease = 0) => {
-  return { type: "put", key, value: bytesOf("v"), version, createRevision, lease };
+  return { type: "put", key, value: byteStringToBytes("v"), version, createRevision, lease };
 };
 const deleteOf = (key: string, end?: string) => ({
   type: "delete",
@@ -95,8 +95,8 @@ test.for([
 
 test("a key that is changed twice is refused by validation, not by the decoder", () => {
   const command = importOf(5, [putOf("a"), deleteOf("a")]);
-  const bytes = encodeValid(command);
-  expect(() => checkForwarded(bytes)).toThrow("a key is changed twice in revision 5");
+  const bytes = encodeValidatedCommand(command);
+  expect(() => validateForwardedCommand(bytes)).toThrow("a key is changed twice in revision 5");
   expect(decodeCommand(bytes)).toEqual(command);
 });
 

@@ -1,14 +1,14 @@
 /** The read budget of transactions is deterministic, and is checked before any write. */
 import { describe, expect, test } from "vitest";
-import { bytesOf } from "../../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import { encodeCommand, type PlainCommand } from "../../../src/kv/commands/command.ts";
 import type { Compare } from "../../../src/kv/commands/compare.ts";
 import type { Operation } from "../../../src/kv/commands/operation.ts";
-import { FIXED, rulesOfFormat } from "../../../src/kv/rules.ts";
+import { FIXED_RULES, rulesOfFormat } from "../../../src/kv/rules.ts";
 import { KvStore } from "../../../src/kv/store.ts";
 import { apply, chunksOf, compact, key, restored } from "../fixtures.ts";
 
-const { readKeyBytes: READ_KEY_BYTES, txnRevisionsMax: TXN_REVISIONS_MAX } = FIXED;
+const { readKeyBytes: READ_KEY_BYTES, txnRevisionsMax: TXN_REVISIONS_MAX } = FIXED_RULES;
 /** A new store has the rules of format 1. */
 const { txnReadBytesMax: TXN_READ_BYTES_MAX, txnKeysMax: TXN_KEYS_MAX } = rulesOfFormat(1);
 const ALL = { key: key(""), end: null } as const;
@@ -25,7 +25,7 @@ function get(prefix: string, more: Partial<Extract<Operation, { type: "get" }>> 
 }
 
 function putOf(name: string, value: string | Uint8Array = "v", returnPrevious = false): Operation {
-  const bytes = typeof value === "string" ? bytesOf(value) : value;
+  const bytes = typeof value === "string" ? byteStringToBytes(value) : value;
   return { type: "put", key: key(name), value: bytes, lease: { kind: "none" }, returnPrevious };
 }
 
@@ -47,7 +47,7 @@ function filled(count: number, more?: { readonly prefix?: string; value?: string
 }
 
 function fill(store: KvStore, count: number, { prefix = "k/", value = "v" } = {}): KvStore {
-  const bytes = bytesOf(value);
+  const bytes = byteStringToBytes(value);
   for (let at = 0; at < count; at += 100) {
     const names = Array.from({ length: Math.min(100, count - at) }, (_, i) => `${prefix}${at + i}`);
     apply(store, txn(...names.map((name) => putOf(name, bytes))));

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Operation, Txn } from "../../../src/kv/commands/operation.ts";
 import { KvStore } from "../../../src/kv/store.ts";
-import { bytesOf } from "../../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import { apply, compact, del, key, put, run } from "../fixtures.ts";
 import { DELETE_ALL, filled } from "../large-stores.ts";
 
@@ -15,7 +15,7 @@ const range = fc.record(
 const relation = fc.constantFrom("=", "!=", "<", ">");
 const comparison = fc.oneof(
   fc.record({ target: fc.constant("version"), relation, number: fc.nat(2) }),
-  fc.record({ target: fc.constant("value"), relation, value: name.map(bytesOf) }),
+  fc.record({ target: fc.constant("value"), relation, value: name.map(byteStringToBytes) }),
 );
 const reading = fc.record(
   {

@@ -1,6 +1,6 @@
 /** Bulk deletions take little work, and are indistinguishable from individual deletions. */
 import { expect, test, vi } from "vitest";
-import { bytesOf } from "../../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import type { Command, Put } from "../../../src/kv/commands/command.ts";
 import { DeletedRange, expandChanges } from "../../../src/kv/mvcc/deleted-range.ts";
 import { KvStore } from "../../../src/kv/store.ts";
@@ -34,7 +34,7 @@ function filled(store: KvStore, lease: "none" | "ttl" = "none"): KvStore {
   const choice = lease === "ttl" ? { kind: lease, ttlMs: 1e9 } : { kind: lease };
   const about = { conditions: [], returnPrevious: false, lease: choice };
   for (let at = 0; at < KEYS; at++) {
-    apply(store, { type: "put", key: key(nameOf(at)), value: bytesOf("v"), ...about });
+    apply(store, { type: "put", key: key(nameOf(at)), value: byteStringToBytes("v"), ...about });
   }
   return store;
 }

@@ -1,7 +1,7 @@
 /** Keys may contain any bytes, and sort in bytewise order on every machine. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { bytesOf } from "../../../src/lib/bytes.ts";
+import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import {
   FIRST_KEY,
   isKeySize,
@@ -54,7 +54,8 @@ describe("unusual keys", () => {
   });
 
   test("can be read individually", () => {
-    for (const name of ORDERED) expect(store.get(key(name))?.value).toEqual(bytesOf(`=${name}`));
+    for (const name of ORDERED)
+      expect(store.get(key(name))?.value).toEqual(byteStringToBytes(`=${name}`));
   });
 });
 

@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 import { encodeCommand } from "../../../src/kv/commands/command.ts";
 import { Keyspace } from "../../../src/kv/mvcc/keyspace.ts";
 import { KvStore } from "../../../src/kv/store.ts";
-import { UNUSED_BYTES_MIN, UNUSED_SHARE } from "../../../src/kv/mvcc/value-store.ts";
-import { bytesOfStored, valueOf } from "../../../src/kv/mvcc/version.ts";
+import { UNUSED_BYTES_MIN, UNUSED_RATIO_MAX } from "../../../src/kv/mvcc/value-store.ts";
+import { storedValueBytes, valueOf } from "../../../src/kv/mvcc/version.ts";
 import { BytePool, byteString } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../support/prng.ts";
 import { apply, chunksOf, key, put, restored, sums } from "../fixtures.ts";
@@ -46,7 +46,7 @@ class Filled {
     }
     const held = [...buffers].reduce((sum, buffer) => sum + buffer.byteLength, 0);
     expect(this.keyspace.values).toMatchObject({ usedBytes: used, slabBytes: held });
-    expect(held - used).toBeLessThanOrEqual(Math.max(UNUSED_BYTES_MIN, used * UNUSED_SHARE));
+    expect(held - used).toBeLessThanOrEqual(Math.max(UNUSED_BYTES_MIN, used * UNUSED_RATIO_MAX));
     expect(buffers.size).toBeLessThan(this.expected.size / 8);
   }
 }
@@ -96,7 +96,7 @@ test("a value reused by a later put is released only with its last version", () 
 test("a large value is stored in place if its buffer is large, and copied otherwise", () => {
   const { values } = new Keyspace();
   const [large, small] = [new Uint8Array(MIB), new Uint8Array(5000)];
-  const bufferOf = (value: Uint8Array) => bytesOfStored(values.keep(value)).buffer;
+  const bufferOf = (value: Uint8Array) => storedValueBytes(values.keep(value)).buffer;
   expect(bufferOf(large.subarray(10, 4000))).toBe(large.buffer);
   expect(bufferOf(large.subarray(5000, 5200))).not.toBe(large.buffer);
   expect(bufferOf(small.subarray(10, 4000))).not.toBe(small.buffer);

@@ -5,7 +5,7 @@ import { must } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
 import type { Key } from "../../../src/kv/mvcc/key.ts";
 import type { Node } from "../../../src/kv/mvcc/tree-node.ts";
-import { type LiveVersion, sizeOf } from "../../../src/kv/mvcc/version.ts";
+import { type LiveVersion, versionBytes } from "../../../src/kv/mvcc/version.ts";
 import { VersionTree } from "../../../src/kv/mvcc/version-tree.ts";
 import { sized } from "../../support/sized.ts";
 import { key } from "../fixtures.ts";
@@ -124,7 +124,7 @@ function leavesOf(node: Node<LiveVersion>): number {
 function sumsOf(versions: readonly LiveVersion[]) {
   return {
     count: versions.length,
-    bytes: versions.reduce((sum, version) => sum + sizeOf(version), 0),
+    bytes: versions.reduce((sum, version) => sum + versionBytes(version), 0),
     leased: versions.filter(({ lease }) => lease !== undefined).length,
   };
 }

@@ -45,7 +45,7 @@ export const divergence: readonly Mutation[] = [
       {
         file: page,
         from: "digest.u32(next === null ? 0 : 1);",
-        to: 'digest.bytes(bytesOf(next ?? ""));',
+        to: 'digest.bytes(byteStringToBytes(next ?? ""));',
       },
     ],
     tests: kv,

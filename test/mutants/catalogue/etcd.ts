@@ -82,8 +82,8 @@ export const etcd: readonly Mutation[] = [
     edits: [
       {
         file: "src/etcd/txn.ts",
-        from: "return numberCompare(range, { relation, target, number: leaseIdOf(number) });",
-        to: "return { key: range.key, relation, target, number: leaseIdOf(number) };",
+        from: "return numberCompare(range, { relation, target, number: toStoreLeaseId(number) });",
+        to: "return { key: range.key, relation, target, number: toStoreLeaseId(number) };",
       },
     ],
     tests,

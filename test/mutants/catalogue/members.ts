@@ -107,9 +107,9 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: reconfigure,
-        from: "return appendConfiguration(core, leader, withoutOutgoing(core.configuration));",
+        from: "return appendConfiguration(core, leader, leaveJoint(core.configuration));",
         to: `{
-    appendConfiguration(core, leader, withoutOutgoing(core.configuration));
+    appendConfiguration(core, leader, leaveJoint(core.configuration));
     return isVoter(core.configuration, core.id) ? undefined : stepDown(core, leader);
   }`,
       },
@@ -328,7 +328,7 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: change,
-        from: "const memberCount = firstStep(config, next).members.length;",
+        from: "const memberCount = nextConfiguration(config, next).members.length;",
         to: "const memberCount = next.members.length;",
       },
     ],

@@ -2,7 +2,7 @@
 import type { Mutation } from "../mutation.ts";
 
 const newest = "src/kv/mvcc/key-index.ts";
-const tests = ["test/kv/whole-model.test.ts", "test/kv/mvcc/deleted-range.test.ts"];
+const tests = ["test/kv/full-model.test.ts", "test/kv/mvcc/deleted-range.test.ts"];
 
 export const ranges: readonly Mutation[] = [
   {

@@ -3,7 +3,7 @@ import type { Mutation } from "../mutation.ts";
 
 const apply = "src/kv/commands/apply.ts";
 
-const tests = ["test/http/restored.test.ts", "test/watch/hub.test.ts"];
+const tests = ["test/http/after-restore.test.ts", "test/watch/hub.test.ts"];
 
 export const restores: readonly Mutation[] = [
   {
@@ -76,6 +76,6 @@ export const restores: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/kv/whole-model.test.ts"],
+    tests: ["test/kv/full-model.test.ts"],
   },
 ];

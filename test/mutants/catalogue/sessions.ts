@@ -170,10 +170,10 @@ export const sessions: readonly Mutation[] = [
     edits: [
       {
         file: acquisition,
-        from: 'const isSame = compareOf(this.#key, "modRevision", this.#revision);',
+        from: 'const isSame = keyCompare(this.#key, "modRevision", this.#revision);',
         to:
           "const last = this.#deps.store.get(this.#key)?.modRevision ?? 0;" +
-          'const isSame = compareOf(this.#key, "modRevision", last);',
+          'const isSame = keyCompare(this.#key, "modRevision", last);',
       },
     ],
     tests: ["test/http/locks.test.ts"],
@@ -181,7 +181,7 @@ export const sessions: readonly Mutation[] = [
   {
     id: "X7-late-request-removes-the-lock",
     breaks: "A delayed request of the holder releases the lock when its client disconnects.",
-    edits: [{ file: acquisition, from: "if (this.#isOwn) {", to: "{" }],
+    edits: [{ file: acquisition, from: "if (this.#ownsKey) {", to: "{" }],
     tests: ["test/http/locks.test.ts"],
   },
   {
@@ -302,7 +302,7 @@ export const sessions: readonly Mutation[] = [
     breaks: "A request with another request's idempotency key and checksum crashes the node.",
     edits: [
       {
-        file: "src/service/replays.ts",
+        file: "src/service/idempotent-replay.ts",
         from: " || fits(command, result)) return result;",
         to: " || result.ok) return result;",
       },

@@ -335,9 +335,9 @@ export const snapshots: readonly Mutation[] = [
       {
         file: repair,
         from: `      writeIdentity(disk, recovering, () =>
-        setAside(disk, "log", () => attempt(recovering, opened.message)),
+        setAsideDamagedFiles(disk, "log", () => attempt(recovering, opened.message)),
       );`,
-        to: `      setAside(disk, "log", () =>
+        to: `      setAsideDamagedFiles(disk, "log", () =>
         writeIdentity(disk, recovering, () => attempt(recovering, opened.message)),
       );`,
       },

@@ -172,8 +172,8 @@ export const storage: readonly Mutation[] = [
         from: `  putU64(bytes, 0, location.segment);
   putU64(bytes, 8, location.offset);
   putU32(bytes, 16, location.chain);
-  return asTag`,
-        to: "  putU32(bytes, 0, MAGIC);\n  void location;\n  return asTag",
+  return checksumToTag`,
+        to: "  putU32(bytes, 0, MAGIC);\n  void location;\n  return checksumToTag",
       },
       {
         file: batch,
@@ -193,8 +193,8 @@ export const storage: readonly Mutation[] = [
     edits: [
       {
         file: batch,
-        from: "  putU32(bytes, 16, location.chain);\n  return asTag",
-        to: "  return asTag",
+        from: "  putU32(bytes, 16, location.chain);\n  return checksumToTag",
+        to: "  return checksumToTag",
       },
       {
         file: batch,

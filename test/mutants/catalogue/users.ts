@@ -59,7 +59,9 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X13-revoked-token-still-counts",
     breaks: "A write with a revoked token is applied.",
-    edits: [{ file: users, from: "this.tokens.any(author.token) === null", to: "false" }],
+    edits: [
+      { file: users, from: "this.tokens.findIncludingExpired(author.token) === null", to: "false" },
+    ],
     tests: judged,
   },
   {

@@ -2,9 +2,9 @@
 import { testJobs } from "../../support/jobs.ts";
 import { MockAgent } from "undici";
 import { expect, test } from "vitest";
-import { foundingConfiguration } from "../../../src/raft/membership.ts";
+import { initialConfiguration } from "../../../src/raft/membership.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
-import type { Parts } from "../../../src/server/parts.ts";
+import type { NodeComponents } from "../../../src/server/components.ts";
 import type { Config } from "../../../src/config/config.ts";
 import { startMemberDiscovery } from "../../../src/server/members/moved-members.ts";
 import { Peers } from "../../../src/cluster/peers.ts";
@@ -12,7 +12,7 @@ import { Peers } from "../../../src/cluster/peers.ts";
 const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
 
 function configurationOf(...ids: readonly NodeId[]) {
-  return foundingConfiguration(new Map(ids.map((id) => [id, `http://${id}.test:5001`])));
+  return initialConfiguration(new Map(ids.map((id) => [id, `http://${id}.test:5001`])));
 }
 
 test("the join token is not sent to the address of a removed member", async () => {
@@ -28,7 +28,7 @@ test("the join token is not sent to the address of a removed member", async () =
     leaders: { leader: null },
     opened: { node: { currentMembers: () => ({ configuration }) } },
     transport: { calls: { report: async () => ({ members: [] }) } },
-  } as unknown as Parts;
+  } as unknown as NodeComponents;
   const network = new MockAgent({ enableCallHistory: true });
   network.disableNetConnect();
   const config = { join: [], joinToken: "t", electionMs: 500 } as unknown as Config;

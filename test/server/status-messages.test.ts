@@ -1,0 +1,66 @@
+/** The log messages about a node's state. */
+import { expect, test } from "vitest";
+import type { Log } from "../../src/process/log.ts";
+import {
+  roleChangeMessage,
+  SlowDisk,
+  snapshotMessage,
+  statusMessage,
+} from "../../src/server/status-messages.ts";
+import type { RaftStatus } from "../../src/raft/status.ts";
+import type { Index, NodeId } from "../../src/raft/types.ts";
+
+const before = {
+  id: "n1",
+  term: 3,
+  role: "follower",
+  leader: "n2",
+  lastIndex: 5,
+  lastTerm: 3,
+  committed: 4,
+  applied: 4,
+} as unknown as RaftStatus;
+const now = { ...before, term: 4, role: "leader", leader: "n1", applied: 4 } as RaftStatus;
+
+test("a role change is logged with the old and the new state", () => {
+  expect(roleChangeMessage(now, before)).toBe(
+    "n1@4 leader last=5@3 commit=4, was n1@3 follower(n2)",
+  );
+});
+
+test("the status message shows the Raft state and the size of the store", () => {
+  expect(statusMessage(now, { keys: 7, revision: 12 })).toBe(
+    "state=leader leader=n1 term=4 commit=4 applied=4 keys=7 revision=12",
+  );
+  expect(statusMessage({ ...before, leader: null }, { keys: 0, revision: 1 })).toContain(
+    "leader=- ",
+  );
+});
+
+test("each snapshot event has a log message", () => {
+  const index = 30 as Index;
+  const n2 = "n2" as NodeId;
+  const lines = [
+    snapshotMessage({ type: "saved", index, bytes: 512, ms: 3.4 }),
+    snapshotMessage({ type: "sending", index, to: n2 }),
+    snapshotMessage({ type: "sent", to: n2, ok: false }),
+    snapshotMessage({ type: "received", index, from: n2 }),
+    snapshotMessage({ type: "installed", index }),
+  ];
+  expect(lines).toEqual([
+    "snapshot 30 saved: 512 bytes in 3 ms",
+    "snapshot 30 is being sent to n2",
+    "snapshot sent to n2: failed, will retry",
+    "snapshot 30 received from n2",
+    "snapshot 30 installed",
+  ]);
+});
+
+test("warnings about slow fsyncs are throttled", () => {
+  const lines: string[] = [];
+  const disk = new SlowDisk({ warn: (line: string) => lines.push(line) } as unknown as Log, 500);
+  disk.onSync(250);
+  disk.onSync(251);
+  disk.onSync(900);
+  expect(lines).toEqual([expect.stringMatching(/an fsync took 251 ms.* takes 1000 ms/)]);
+});
