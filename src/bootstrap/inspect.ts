@@ -9,7 +9,12 @@ import { decodeConfiguration } from "../raft/membership.ts";
 import type { Configuration } from "../raft/types.ts";
 import type { ReadableDisk } from "../storage/disk.ts";
 import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
-import { recoverLog } from "../storage/recovery.ts";
+import {
+  type LogProblem,
+  type RecoveredLog,
+  recoverLog,
+  type SegmentFile,
+} from "../storage/recovery.ts";
 import { segmentSequence } from "../storage/segment.ts";
 import { type SnapshotFile, snapshotPosition, verifySnapshot } from "../storage/snapshot-files.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
@@ -79,7 +84,7 @@ export function inspectDisk(disk: ReadableDisk, path: string): DirectoryReport {
     const sequence = segmentSequence(name);
     return sequence === null ? [] : [{ sequence, read: () => disk.read(name) }];
   });
-  const log = recoverLog(files);
+  const log = readChangingLog(files);
   if (log.kind === "problem") {
     if (log.isNewer) throw new StorageError(log.line);
     problems.push(log.line);
@@ -97,6 +102,20 @@ export function inspectDisk(disk: ReadableDisk, path: string): DirectoryReport {
       ? (snapshots.at(-1)?.meta.configuration ?? identity?.bootstrap ?? null)
       : decodeConfiguration(last.data);
   return { identity, configuration, snapshots, entries: log.entries, problems };
+}
+
+/**
+ * A running node overwrites filler during a read, which can look like damage. Real damage stays at
+ * one place, so the log is read until the same problem appears twice.
+ */
+function readChangingLog(files: readonly SegmentFile[]): RecoveredLog | LogProblem {
+  let log = recoverLog(files);
+  for (let read = 1; log.kind === "problem" && read < READS_MAX; read++) {
+    const { line } = log;
+    log = recoverLog(files);
+    if (log.kind === "problem" && log.line === line) break;
+  }
+  return log;
 }
 
 /** Reads the whole file. Throws MalformedError if it is damaged. */

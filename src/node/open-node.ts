@@ -12,19 +12,17 @@ import { type OpenStorage, openStorage } from "../storage/open.ts";
 import { Scrub } from "../storage/scrub.ts";
 import { readSnapshotChunks, type SnapshotFile, snapshotNames } from "../storage/snapshot-files.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
-import { EMPTY_WRITE, type Wal } from "../storage/wal.ts";
+import { EMPTY_WRITE, type Wal, type WalOptions } from "../storage/wal.ts";
 import { newStartNumber } from "./identity.ts";
 import { type CurrentConfiguration, type NodeDeps, RaftNode } from "./node.ts";
 import type { Runtime } from "../lib/clock.ts";
 import type { Restorer, StateMachine, Transport } from "./interfaces.ts";
 import { type SnapshotEvent, type SnapshotLimits, Snapshots } from "./snapshots.ts";
 
-export interface OpenNodeOptions<Result> {
+export interface OpenNodeOptions<Result> extends WalOptions {
   readonly raft: Omit<RaftOptions, "random">;
   readonly random: Random;
   readonly snapshots: SnapshotLimits;
-  /** When a log file is larger than this, the log continues in a new one. */
-  readonly segmentBytesMax: number;
   /** The incarnation under which the node is recovering, or null if it has lost no data. */
   readonly recoveringAs: string | null;
   readonly disk: Disk;

@@ -16,7 +16,7 @@ import {
 } from "../config/sizing.ts";
 import { memoryAllowances } from "../config/memory.ts";
 import type { Quota } from "../kv/commands/command.ts";
-import { FORMAT } from "../kv/format.ts";
+import { FORMAT, FORMAT_4 } from "../kv/format.ts";
 import { DOWNGRADE_FORMAT } from "../kv/snapshot/downgrade.ts";
 import { type KvResult, KvStore } from "../kv/store.ts";
 import type { Runtime } from "../lib/clock.ts";
@@ -78,6 +78,7 @@ export async function openNode(
     random,
     snapshots: snapshotLimits(config),
     segmentBytesMax: segmentBytes(config),
+    allowsFiller: () => store.format >= FORMAT_4,
     disk,
     runtime: runtimeOf(context),
     transport,

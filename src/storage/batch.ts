@@ -14,7 +14,7 @@
  *     32     4  length of the entries, which follow the state
  *     36     4  CRC-32C of the batch as it is on disk, from the byte after the header to the end
  *     40     …  state: those of the following that exist, in this order
- *                 1 byte: bit 0 hard state, bit 1 position, bit 2 reset
+ *                 1 byte: bit 0 hard state, bit 1 position, bit 2 reset, bit 3 log format 2
  *                 hard state: term (8), vote (length as varint, name; empty: none)
  *                 position: index (8), term (8)
  *                 reset: index (8), term (8)
@@ -40,6 +40,7 @@ import { crc32c } from "../lib/crc32c.ts";
 import { decodeEntry, type Entry, entryLength, entryMemory } from "../raft/entry.ts";
 import { asIndex, asTerm, type HardState, isNodeId, type Position } from "../raft/types.ts";
 import { type CommitRecord, putCommitRecord, readCommitRecord } from "./commit-record.ts";
+import { isFiller } from "./filler.ts";
 import {
   checksumToTag,
   paddingOf,
@@ -63,6 +64,11 @@ export interface Batch {
   readonly entries: readonly Entry[];
   /** The commit record. It is written only if it fits into the padding. */
   readonly commit: CommitRecord | null;
+  /**
+   * Marks log format 2, in which filler may follow. Earlier releases refuse a marked batch as too
+   * new, before they reach the filler and mistake it for damage.
+   */
+  readonly allowsFiller: boolean;
 }
 
 /** The position of a batch on disk, with the checksum of the previous batch. */
@@ -93,6 +99,8 @@ export type ReadBatch =
     }
   /** Some sectors were never written, as after an unfinished append. */
   | { readonly kind: "torn" }
+  /** The rest of the file is intact filler. */
+  | { readonly kind: "filler" }
   | { readonly kind: "damaged"; readonly offset: number; readonly what: string }
   /** A newer version has written the batch. */
   | { readonly kind: "newer"; readonly offset: number; readonly what: string };
@@ -114,6 +122,7 @@ const CONTENT_CHECKSUM_AT = 36;
 const WITH_HARD_STATE = 1;
 const WITH_POSITION = 2;
 const WITH_RESET = 4;
+const ALLOWS_FILLER = 8;
 
 /** Pooled, because V8 must move a small standalone array off its heap before creating a view. */
 const pool = new BytePool();
@@ -157,10 +166,13 @@ export function readBatch(file: Uint8Array, location: UnchainedLocation): ReadBa
   const chain = location.chain ?? viewOf(first).getUint32(CHAIN_AT);
   const expected: BatchLocation = { segment, offset, chain };
   const state = sectorState(file, offset, tagAt(expected));
-  if (state === "foreign") return damaged(offset, "another batch belongs here");
+  if (state === "foreign" && !isFillerAt(file, expected, offset)) {
+    return damaged(offset, "another batch belongs here");
+  }
   if (state === "written") return readFrom(file, expected, first);
   if (location.chain === null) return damaged(offset, "the segment's first batch is missing");
-  return must(checkSectors(file, expected, file.length), "a blank sector is a missing one");
+  if (isFiller(file.subarray(offset), segment, offset)) return { kind: "filler" };
+  return must(checkSectors(file, expected, file.length), "the first sector is missing");
 }
 
 /** Parses the first sector of a batch. Returns null if it is damaged or from another batch. */
@@ -225,21 +237,33 @@ function readFrom(file: Uint8Array, location: BatchLocation, headerBytes: Uint8A
 }
 
 /**
- * Returns null if all sectors of the batch have its tag, and `torn` if some were never written and
- * nothing follows. Missing sectors followed by more data are damage, because appends never overlap.
+ * Returns null if all sectors of the batch have its tag, and `torn` if an unfinished append can
+ * explain the missing ones. Appends never overlap, so only intact filler can follow an unfinished
+ * one. It leaves zeros only where it extends the file, and then nothing follows.
  */
 function checkSectors(file: Uint8Array, location: BatchLocation, end: number): ReadBatch | null {
   const tag = tagAt(location);
   let complete = end <= file.length;
+  let hasZeros = false;
   for (let at = location.offset; at < Math.min(end, file.length); at += SECTOR_BYTES) {
     const state = sectorState(file, at, tag);
-    if (state === "foreign") return damaged(at, "this sector belongs to another batch");
-    if (state === "blank") complete = false;
+    if (state === "written") continue;
+    complete = false;
+    if (state === "blank") hasZeros = true;
+    else if (!isFillerAt(file, location, at)) {
+      return damaged(at, "this sector belongs to another batch");
+    }
   }
   if (complete) return null;
-  if (file.length > end)
+  const rest = file.subarray(end);
+  if (hasZeros ? rest.length > 0 : !isFiller(rest, location.segment, end)) {
     return damaged(location.offset, "a part of the batch is missing, yet more follows");
+  }
   return { kind: "torn" };
+}
+
+function isFillerAt(file: Uint8Array, { segment }: BatchLocation, at: number): boolean {
+  return isFiller(file.subarray(at, at + SECTOR_BYTES), segment, at);
 }
 
 function damaged(offset: number, what: string): ReadBatch {
@@ -280,12 +304,13 @@ function headerChecksum(header: Uint8Array): number {
   return crc32c(header.subarray(8));
 }
 
-function encodeState({ hardState, position, reset }: Batch): Uint8Array {
+function encodeState({ hardState, position, reset, allowsFiller }: Batch): Uint8Array {
   const writer = new ByteWriter(pool.take(HEADER_BYTES));
   writer.u8(
     (hardState === null ? 0 : WITH_HARD_STATE) |
       (position === null ? 0 : WITH_POSITION) |
-      (reset === null ? 0 : WITH_RESET),
+      (reset === null ? 0 : WITH_RESET) |
+      (allowsFiller ? ALLOWS_FILLER : 0),
   );
   if (hardState !== null) {
     writer.u64(hardState.term);
@@ -302,14 +327,14 @@ function encodeState({ hardState, position, reset }: Batch): Uint8Array {
 function decodeState(bytes: Uint8Array): Omit<Batch, "entries" | "commit"> {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();
-  if (flags > (WITH_HARD_STATE | WITH_POSITION | WITH_RESET)) {
+  if (flags > (WITH_HARD_STATE | WITH_POSITION | WITH_RESET | ALLOWS_FILLER)) {
     throw new NewerFormatError(`a batch of the log with flags ${flags}`);
   }
   const hardState = flags & WITH_HARD_STATE ? decodeHardState(reader) : null;
   const position = flags & WITH_POSITION ? decodePosition(reader) : null;
   const reset = flags & WITH_RESET ? decodePosition(reader) : null;
   reader.end();
-  return { hardState, position, reset };
+  return { hardState, position, reset, allowsFiller: (flags & ALLOWS_FILLER) !== 0 };
 }
 
 function decodeHardState(reader: ByteReader): HardState {

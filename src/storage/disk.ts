@@ -9,8 +9,8 @@ export interface Range {
   readonly length: number;
 }
 
-/** Bytes that replace the end of a file, from `offset` on. */
-export interface FileEnd {
+/** Bytes, and their offset in a file. */
+export interface FilePart {
   readonly offset: number;
   readonly bytes: Uint8Array;
 }
@@ -59,10 +59,17 @@ export interface Disk extends ReadableDisk {
    */
   tryAppend(name: string, chunks: readonly Uint8Array[], done: (isWritten: boolean) => void): void;
   /**
+   * Like `append`, but writes at least one byte at an offset within the file or at its end. It
+   * makes only these bytes durable, and therefore needs only one system call.
+   */
+  writeAt(name: string, part: FilePart, done: OnDurable): void;
+  /** Like `writeAt`, but reports a full disk as `tryAppend` does. */
+  tryWriteAt(name: string, part: FilePart, done: (isWritten: boolean) => void): void;
+  /**
    * Durably overwrites the file from `offset`, and truncates it after these bytes. Also fsyncs the
    * directory.
    */
-  replaceEnd(name: string, end: FileEnd, done: OnDurable): void;
+  replaceEnd(name: string, end: FilePart, done: OnDurable): void;
   /** Renames the file durably, and replaces any file of that name. */
   rename(from: string, to: string, done: OnDurable): void;
   /** Removes the file, if it exists. A crash may undo this. */

@@ -18,7 +18,7 @@ import {
   type Disk,
   type DiskSpace,
   type OnDurable,
-  type FileEnd,
+  type FilePart,
   type Range,
   type ReadableDisk,
   RESERVE_FILE,
@@ -44,7 +44,7 @@ export interface NodeDiskOptions {
    * must then exit, because no `done` callback runs afterwards.
    */
   readonly fail: (error: Error, what: string) => void;
-  /** Called with the duration of each fsync of a file, in milliseconds. */
+  /** Called with the duration of each fsync or self-syncing write, in milliseconds. */
   readonly onSync?: (ms: number) => void;
   /** The directory's quota. If null or omitted, it may use the whole file system. */
   readonly bytesMax?: number | null;
@@ -53,6 +53,13 @@ export interface NodeDiskOptions {
    * a full disk is a failure.
    */
   readonly onFull?: (what: string) => void;
+}
+
+interface FileWrite {
+  readonly name: string;
+  readonly chunks: readonly Uint8Array[];
+  /** Null to append. */
+  readonly offset: number | null;
 }
 
 /** How often to check that the directory and its lock still exist. */
@@ -154,36 +161,22 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
   }
 
   append(name: string, chunks: readonly Uint8Array[], done: OnDurable): void {
-    const what = `append to ${name}`;
-    this.#queues.add(name, (next) => {
-      const finish = () => {
-        next();
-        done();
-      };
-      const write = (left: readonly Uint8Array[]): void => {
-        this.#write({ name, what, chunks: left }, (error, rest) => {
-          // Retry by appending only the bytes that did not fit.
-          if (!this.#retryIfFull(error, what, () => write(rest))) finish();
-        });
-      };
-      write(chunks);
-    });
+    this.#writeOrWait({ name, chunks, offset: null }, done);
   }
 
   tryAppend(name: string, chunks: readonly Uint8Array[], done: (isWritten: boolean) => void): void {
-    const what = `append to ${name}`;
-    this.#queues.add(name, (next) => {
-      const finish = (isWritten: boolean) => {
-        next();
-        done(isWritten);
-      };
-      const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-      if (this.space().freeOnDisk < bytes) return void setImmediate(finish, false);
-      this.#write({ name, what, chunks }, (error) => finish(error === null));
-    });
+    this.#writeIfRoom({ name, chunks, offset: null }, done);
   }
 
-  replaceEnd(name: string, end: FileEnd, done: OnDurable): void {
+  writeAt(name: string, { offset, bytes }: FilePart, done: OnDurable): void {
+    this.#writeOrWait({ name, chunks: [bytes], offset }, done);
+  }
+
+  tryWriteAt(name: string, { offset, bytes }: FilePart, done: (isWritten: boolean) => void): void {
+    this.#writeIfRoom({ name, chunks: [bytes], offset }, done);
+  }
+
+  replaceEnd(name: string, end: FilePart, done: OnDurable): void {
     const what = `rewrite ${name}`;
     const path = this.#pathOf(name);
     this.#queues.add(name, (next) => {
@@ -282,32 +275,71 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     return true;
   }
 
-  /** Writes and fsyncs. If the disk is full, `then` gets the error, and the bytes not written. */
+  #writeOrWait(first: FileWrite, done: OnDurable): void {
+    const what = `append to ${first.name}`;
+    this.#queues.add(first.name, (next) => {
+      const attempt = (write: FileWrite): void => {
+        this.#write(write, what, (error, rest) => {
+          if (error === null) {
+            next();
+            return done();
+          }
+          // An append continues with the bytes that did not fit. A write at an offset is repeated
+          // in full, because the error may come from its sync, which must not be retried alone.
+          const again = write.offset === null ? { ...write, chunks: rest } : write;
+          this.#retryIfFull(error, what, () => attempt(again));
+        });
+      };
+      attempt(first);
+    });
+  }
+
+  #writeIfRoom(write: FileWrite, done: (isWritten: boolean) => void): void {
+    this.#queues.add(write.name, (next) => {
+      const finish = (isWritten: boolean) => {
+        next();
+        done(isWritten);
+      };
+      const bytes = write.chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+      if (this.space().freeOnDisk < bytes) return void setImmediate(finish, false);
+      this.#write(write, `append to ${write.name}`, (error) => finish(error === null));
+    });
+  }
+
+  /** Writes durably. If the disk is full, `then` gets the error, and the bytes not written. */
   #write(
-    { name, what, chunks }: { name: string; what: string; chunks: readonly Uint8Array[] },
+    { name, chunks, offset }: FileWrite,
+    what: string,
     then: (full: Error | null, left: readonly Uint8Array[]) => void,
   ): void {
     const failed = (error: NodeJS.ErrnoException | null, left: readonly Uint8Array[]) => {
       if (isDiskFullError(error)) then(error, left);
       return isDiskFullError(error) || this.#hasFailed(error, what);
     };
-    this.#files.open(name, (openError, file) => {
+    this.#files.open(name, offset === null ? "append" : "offset", (openError, file) => {
       if (file === null) return void failed(openError, chunks);
-      writeAll({ fd: file.fd, position: null }, chunks, (error, left) => {
+      // The file is checked while its sync is in flight, to add no latency.
+      let lost: Error | null = null;
+      const finish = () => {
+        if (this.#hasFailed(lost, what)) return;
+        file.isEntryDurable = true;
+        then(null, []);
+      };
+      const synced = () => {
+        if (file.isEntryDurable) finish();
+        else this.#syncDirectory(what, finish);
+      };
+      const start = performance.now();
+      writeAll({ fd: file.fd, position: offset }, chunks, (error, left) => {
         if (failed(error, left)) return;
-        let lost: Error | null = null;
-        const finish = () => {
-          if (this.#hasFailed(lost, what)) return;
-          file.isEntryDurable = true;
-          then(null, []);
-        };
-        this.#sync(file.fd, what, () => {
-          if (file.isEntryDurable) finish();
-          else this.#syncDirectory(what, finish);
-        });
-        // Checked while the fsync is in flight, to add no latency.
+        if (file.syncsWrites) {
+          this.#options.onSync?.(performance.now() - start);
+          return synced();
+        }
+        this.#sync(file.fd, what, synced);
         lost = this.#files.lost(file);
       });
+      if (file.syncsWrites) lost = this.#files.lost(file);
     });
   }
 

@@ -1,9 +1,22 @@
-/** The files that are open for appending. */
-import { closeSync, fstatSync, open } from "node:fs";
+/** The files that are open for writing. */
+import { closeSync, constants, fstatSync, open } from "node:fs";
 import { join } from "node:path";
 import { type Inode, checkSameInode } from "./node-files.ts";
 
+/** `append`: writes go to the end of the file. `offset`: each write names its offset. */
+export type WriteMode = "append" | "offset";
+
+/** On macOS, O_DSYNC does not flush the disk's cache, while libuv's fdatasync does. */
+const DSYNC = process.platform === "linux" ? constants.O_DSYNC : 0;
+const FLAGS: Readonly<Record<WriteMode, number>> = {
+  append: constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND,
+  offset: constants.O_WRONLY | constants.O_CREAT | DSYNC,
+};
+
 export interface OpenFile {
+  readonly mode: WriteMode;
+  /** Whether a write returns only when its bytes are durable. */
+  readonly syncsWrites: boolean;
   readonly path: string;
   readonly fd: number;
   readonly inode: Inode;
@@ -23,13 +36,19 @@ export class OpenFiles {
   }
 
   /** Opens the file unless it is open, and creates it if it does not exist. */
-  open(name: string, then: (error: Error | null, file: OpenFile | null) => void): void {
+  open(
+    name: string,
+    mode: WriteMode,
+    then: (error: Error | null, file: OpenFile | null) => void,
+  ): void {
     const known = this.#files.get(name);
-    if (known !== undefined) return then(null, known);
+    if (known?.mode === mode) return then(null, known);
+    this.close(name);
     const path = join(this.#path, name);
-    open(path, "a", 0o600, (error, fd) => {
+    open(path, FLAGS[mode], 0o600, (error, fd) => {
       if (error !== null) return then(error, null);
-      const file = { path, fd, inode: fstatSync(fd), isEntryDurable: false };
+      const syncsWrites = (FLAGS[mode] & DSYNC) !== 0;
+      const file = { mode, syncsWrites, path, fd, inode: fstatSync(fd), isEntryDurable: false };
       this.#files.set(name, file);
       then(null, file);
     });

@@ -15,7 +15,7 @@ import { segmentName, segmentSequence } from "./segment.ts";
 import { type FoundSnapshots, newestSnapshot, type SnapshotFile } from "./snapshot-files.ts";
 import { SnapshotStore } from "./snapshots.ts";
 import { DamageError, StorageError } from "./storage-error.ts";
-import { Wal } from "./wal.ts";
+import { Wal, type WalOptions } from "./wal.ts";
 
 export interface OpenStorage {
   readonly saved: SavedState;
@@ -32,9 +32,7 @@ export interface OpenStorage {
 /** Matches temporary files left behind by an interrupted process. */
 const TEMPORARY = /\.tmp$|^incoming-/;
 
-export interface OpenStorageOptions {
-  /** The log begins a new segment when the current one has this size. */
-  readonly segmentBytesMax: number;
+export interface OpenStorageOptions extends WalOptions {
   /**
    * The incarnation of a recovering node, which has no votes or acknowledged entries to lose. Null:
    * the node is not recovering.
@@ -49,7 +47,8 @@ export interface OpenStorageOptions {
  * StorageError if the directory is of a newer version. If a crash interrupts it, it can run again.
  */
 export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorage {
-  const { segmentBytesMax, recoveringAs = null } = options;
+  const { segmentBytesMax, allowsFiller = () => false, recoveringAs = null } = options;
+  const walOptions = { segmentBytesMax, allowsFiller };
   const names = disk.list();
   const found = newestSnapshot(disk, options.checked);
   const { newest } = found;
@@ -62,7 +61,7 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
   const entries = isReplaced ? [] : log.entries;
   const hardState = withSnapshotTerm(log.hardState, snapshot);
   const snapshots = new SnapshotStore(disk, newest, found.older);
-  const wal = new Wal(disk, segmentBytesMax, {
+  const wal = new Wal(disk, walOptions, {
     hardState,
     end: log.entries.at(-1) ?? log.base,
     reset: isReplaced ? base : null,

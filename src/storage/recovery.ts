@@ -18,7 +18,7 @@ import {
 } from "../raft/types.ts";
 import { type Batch, readBatch } from "./batch.ts";
 import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
-import type { FileEnd } from "./disk.ts";
+import type { FilePart } from "./disk.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
@@ -60,7 +60,7 @@ export interface TornAppend {
 /**
  * The last complete batch of a segment. Empty if a torn append follows, or if there is no batch.
  */
-export interface SegmentEnd extends FileEnd {
+export interface SegmentEnd extends FilePart {
   readonly sequence: number;
 }
 
@@ -175,6 +175,7 @@ class SegmentWalker {
       const read = readBatch(bytes, { segment: sequence, offset, chain: this.chain });
       if (read.kind === "damaged") return problem(read.offset, read.what);
       if (read.kind === "newer") return problem(read.offset, read.what, true);
+      if (read.kind === "filler") break;
       if (read.kind === "torn") {
         if (!isLast) return problem(offset, "a part of the batch is missing, yet more follows");
         this.tear = { sequence, offset, length: bytes.length - offset };

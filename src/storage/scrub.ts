@@ -5,8 +5,9 @@
  * The scrub reads one slice at a time, so that an append to the same file never waits long.
  */
 import { assert } from "../lib/assert.ts";
-import { catchMalformed } from "../lib/bytes.ts";
-import type { Disk } from "./disk.ts";
+import { catchMalformed, MalformedError } from "../lib/bytes.ts";
+import type { Disk, FilePart } from "./disk.ts";
+import { FILLER_BYTES, isFiller } from "./filler.ts";
 import { type Segment, segmentName } from "./segment.ts";
 import { SegmentScanner } from "./segment-scanner.ts";
 import { SnapshotScanner } from "./snapshot-format.ts";
@@ -169,17 +170,31 @@ export class Scrub {
       return this.reportDamage(reading, "the file is missing");
     const length = Math.min(SLICE_BYTES, bytes === null ? SLICE_BYTES : bytes - offset);
     this.isBusy = true;
-    this.deps.disk.readAt(task.name, { offset, length }, (slice) => {
+    const filler = offset + length === bytes ? FILLER_BYTES : 0;
+    this.deps.disk.readAt(task.name, { offset, length: length + filler }, (read) => {
       this.isBusy = false;
+      const slice = read.subarray(0, length);
       reading.offset += slice.length;
       const isLast = slice.length < length || reading.offset === bytes;
       const problem = catchMalformed(() => {
         reading.push(slice);
         if (isLast) reading.finish();
+        if (filler > 0) this.checkFiller(task, { offset, bytes: read });
       });
       if (problem !== null) this.reportDamage(reading, problem.message);
       else if (isLast) this.close(reading);
     });
+  }
+
+  /**
+   * Checks the bytes after the segment's last batch, since a restart cannot tell damaged filler
+   * from a damaged batch. Calls for a file complete in order, so `durable` matches what was read.
+   */
+  private checkFiller({ segment }: Task, { offset, bytes }: FilePart): void {
+    const now = this.deps.wal.durable.find(({ sequence }) => sequence === segment?.sequence);
+    if (now === undefined || isFiller(bytes.subarray(now.bytes - offset), now.sequence, now.bytes))
+      return;
+    throw new MalformedError(`byte ${now.bytes}: the space after the last batch is damaged`);
   }
 
   private reportDamage(reading: FileScan, what: string): void {

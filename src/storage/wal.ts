@@ -3,6 +3,7 @@
  *
  * Only one append is in flight at a time. Writes that arrive meanwhile join the next append (group
  * commit), so under load many writes share one fsync, and a crash leaves at most one torn append.
+ * A write of filler counts as an append.
  */
 import { assert } from "../lib/assert.ts";
 import type { Entry } from "../raft/entry.ts";
@@ -11,6 +12,8 @@ import { asIndex, type HardState, type Index, type Position } from "../raft/type
 import { type Batch, encodeBatch } from "./batch.ts";
 import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
 import type { Disk, OnDurable } from "./disk.ts";
+import { encodeFiller, FILLER_BYTES } from "./filler.ts";
+import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
 /** The log on disk when it is opened. */
@@ -28,6 +31,16 @@ export interface WalStart {
   readonly prepare: (done: OnDurable) => void;
 }
 
+export interface WalOptions {
+  /** The log begins a new segment when the current one has this size. */
+  readonly segmentBytesMax: number;
+  /**
+   * Whether the log may use format 2, which has filler. Earlier releases cannot read it, so it must
+   * wait until a downgrade is ruled out. Defaults to false.
+   */
+  readonly allowsFiller?: () => boolean;
+}
+
 export interface WalCounters {
   readonly batches: number;
   readonly bytesWritten: number;
@@ -41,6 +54,11 @@ export interface WalCounters {
 const BATCH_BYTES_MAX = 2 * 1024 * 1024;
 /** The maximum encoded size of a write, excluding its entries. */
 const WRITE_OVERHEAD_BYTES = 128;
+/** Filler doubles the bytes written, so it pays off only for a run of small batches. */
+const SMALL_BATCH_BYTES = 4096;
+const SMALL_BATCHES_BEFORE_FILLER = 4;
+/** The number of batches before filler is tried again on a full disk. */
+const FULL_DISK_BATCHES = 1000;
 
 /** The log needs only the position of a snapshot. */
 export interface LogWrite extends Omit<Write, "reset"> {
@@ -62,7 +80,7 @@ type Content = Pick<Batch, "hardState" | "reset" | "entries" | "commit">;
 /** A crash may lose the last writes whose `done` was not called, but never a part of a write. */
 export class Wal {
   private readonly disk: Disk;
-  private readonly segmentBytesMax: number;
+  private readonly options: WalOptions;
   private queue: QueuedWrite[] = [];
   private busy = true;
   private hardState: HardState;
@@ -72,6 +90,9 @@ export class Wal {
   private segments: Segment[];
   /** The segment being written; null: the next batch begins one. */
   private current: Segment | null = null;
+  /** The offset at which the filler of the current segment ends. */
+  private fillerEnd = 0;
+  private batchesUntilFiller = SMALL_BATCHES_BEFORE_FILLER;
   private nextSequence: number;
   private chain: number;
   private commit: CommitRecord | null = null;
@@ -79,10 +100,9 @@ export class Wal {
   private batches = 0;
   private bytesWritten = 0;
 
-  /** The log begins a new segment when the current one has `segmentBytesMax` or more. */
-  constructor(disk: Disk, segmentBytesMax: number, start: WalStart) {
+  constructor(disk: Disk, options: WalOptions, start: WalStart) {
     this.disk = disk;
-    this.segmentBytesMax = segmentBytesMax;
+    this.options = options;
     this.hardState = start.hardState;
     this.end = start.end;
     this.pendingReset = start.reset;
@@ -132,11 +152,7 @@ export class Wal {
       };
       const content = this.merge(group);
       if (content !== null) {
-        this.append(content, () => {
-          finish();
-          this.flush();
-        });
-        return;
+        return this.append(content, finish);
       }
       finish();
     }
@@ -176,7 +192,9 @@ export class Wal {
     return isEmpty ? null : { hardState, reset, entries, commit };
   }
 
+  /** Calls `done` when the batch is durable, and then continues with the queue. */
   private append(content: Content, done: OnDurable): void {
+    const allowsFiller = this.options.allowsFiller?.() ?? false;
     const position = this.end;
     this.hardState = content.hardState ?? this.hardState;
     this.pendingReset = null;
@@ -184,13 +202,16 @@ export class Wal {
 
     // A reset begins a new segment, so that all older ones can be removed.
     const begins =
-      this.current === null || this.current.bytes >= this.segmentBytesMax || content.reset !== null;
+      this.current === null ||
+      this.current.bytes >= this.options.segmentBytesMax ||
+      content.reset !== null;
     const before = begins ? null : this.current;
+    if (begins) this.fillerEnd = 0;
     const sequence = before?.sequence ?? this.nextSequence++;
     const location = { segment: sequence, offset: before?.bytes ?? 0, chain: this.chain };
     const batch = begins
-      ? { ...content, hardState: this.hardState, position }
-      : { ...content, position: null };
+      ? { ...content, hardState: this.hardState, position, allowsFiller }
+      : { ...content, position: null, allowsFiller };
     const { bytes, checksum, commit } = encodeBatch(batch, location);
     this.chain = checksum;
     this.commit = commitRecordAfter(this.commit, { hardState: batch.hardState, commit });
@@ -200,11 +221,33 @@ export class Wal {
       lastIndex: maxIndex(before?.lastIndex ?? asIndex(0), content.entries),
     };
     this.current = written;
-    this.disk.append(segmentName(sequence), [bytes], () => {
+    this.disk.writeAt(segmentName(sequence), { offset: location.offset, bytes }, () => {
       this.batches++;
       this.bytesWritten += bytes.length;
       this.keep(written, content.reset !== null);
       done();
+      const batchesMin = bytes.length > SMALL_BATCH_BYTES ? SMALL_BATCHES_BEFORE_FILLER : 0;
+      this.batchesUntilFiller = Math.max(this.batchesUntilFiller - 1, batchesMin);
+      if (allowsFiller && this.batchesUntilFiller === 0) this.fill(written, () => this.flush());
+      else this.flush();
+    });
+  }
+
+  /** Writes filler after the last batch, unless some is left or the segment is full. */
+  private fill({ sequence, bytes: offset }: Segment, done: OnDurable): void {
+    const segmentEnd = Math.ceil(this.options.segmentBytesMax / SECTOR_BYTES) * SECTOR_BYTES;
+    const end = Math.min(offset + FILLER_BYTES, segmentEnd);
+    if (offset < this.fillerEnd || offset >= end) return done();
+    const name = segmentName(sequence);
+    const bytes = encodeFiller(sequence, offset, end);
+    this.disk.tryWriteAt(name, { offset, bytes }, (isWritten) => {
+      if (isWritten) {
+        this.fillerEnd = end;
+        return done();
+      }
+      // Incomplete filler could make a later torn append look like damage.
+      this.batchesUntilFiller = FULL_DISK_BATCHES;
+      this.disk.replaceEnd(name, { offset, bytes: new Uint8Array() }, done);
     });
   }
 

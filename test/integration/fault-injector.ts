@@ -5,6 +5,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { until } from "../support/until.ts";
 
+/** The log is synced by its writes, which are the only ones with an offset. */
+const SYNCS = "fdatasync,pwrite64,pwritev";
+
 /** Whether strace is installed and permitted to trace processes. */
 export function canInject(): boolean {
   const probe = spawnSync("strace", ["-qq", "-e", "trace=none", "true"]);
@@ -12,8 +15,8 @@ export function canInject(): boolean {
 }
 
 /**
- * Injects a fault into every fdatasync of a process while attached. Only the libuv worker threads
- * are traced, so the event loop is not slowed down.
+ * Injects a fault into every sync of a file while attached. Only the libuv worker threads are
+ * traced, so the event loop is not slowed down.
  */
 export class FaultInjector {
   readonly #strace: ChildProcess;
@@ -24,7 +27,7 @@ export class FaultInjector {
 
   /** `effect` uses strace syntax: `error=EIO`, or `delay_enter=5000000` in microseconds. */
   static async attach(pid: number, effect: string): Promise<FaultInjector> {
-    const inject = ["-e", "trace=fdatasync", "-e", `inject=fdatasync:${effect}`];
+    const inject = ["-e", `trace=${SYNCS}`, "-e", `inject=${SYNCS}:${effect}`];
     const threads = workersOf(pid).flatMap((thread) => ["-p", thread]);
     const strace = spawn("strace", [...threads, ...inject], {
       stdio: ["ignore", "ignore", "pipe"],

@@ -5,6 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { Random } from "../../src/lib/random.ts";
+import { segmentName } from "../../src/storage/segment.ts";
 import { Prng } from "../support/prng.ts";
 import { DamageError } from "../../src/storage/storage-error.ts";
 import { openRig } from "../storage/fixtures.ts";
@@ -62,7 +63,9 @@ test(`a running leader or follower repairs a random damaged byte, ${BYTES} times
     const node = random.pick(cluster.nodes);
     const files = [...filesOf(node.disk)].filter(([name]) => /^(wal|snapshot)-/.test(name));
     const [name, bytes] = random.pick(files);
-    const at = random.below(bytes.length);
+    // The next write would overwrite damage in the filler after the last batch.
+    const segment = node.life.wal.durable.find(({ sequence }) => segmentName(sequence) === name);
+    const at = random.below(segment?.bytes ?? bytes.length);
     flip(node, name, at);
     try {
       expect(cluster.write("key1", "written meanwhile")).toBe(true);

@@ -7,12 +7,12 @@
  * fsync, the data is only in the page cache. A `Random` makes all these choices: a seed picks one
  * outcome, and `everyPath` enumerates all of them.
  */
-import { must } from "../../src/lib/assert.ts";
+import { assert, must } from "../../src/lib/assert.ts";
 import type { Random } from "../../src/lib/random.ts";
 import {
   type Disk,
   type OnDurable,
-  type FileEnd,
+  type FilePart,
   type Range,
   RESERVE_FILE,
   type DiskSpace,
@@ -136,7 +136,25 @@ export class SimDisk implements Disk {
     });
   }
 
-  replaceEnd(name: string, { offset, bytes }: FileEnd, done: OnDurable): void {
+  writeAt(name: string, part: FilePart, done: OnDurable): void {
+    const operation = { kind: "append", name, bytes: part.bytes.length } as const;
+    const write = (next: OnDurable): void => {
+      if (this.fits(name, part)) return this.start(operation, this.writing(name, part, done), next);
+      if (!this.directory.get(RESERVE_FILE)) return void this.stuck.push(() => write(next));
+      this.directory.change({ kind: "remove", name: RESERVE_FILE });
+      write(next);
+    };
+    this.enqueue(name, write);
+  }
+
+  tryWriteAt(name: string, part: FilePart, done: (isWritten: boolean) => void): void {
+    this.run({ kind: "append", name, bytes: part.bytes.length }, () => {
+      if (this.fits(name, part)) return this.writing(name, part, () => done(true))();
+      return { end: () => done(false), inode: null };
+    });
+  }
+
+  replaceEnd(name: string, { offset, bytes }: FilePart, done: OnDurable): void {
     this.run({ kind: "replace", name, bytes: bytes.length }, () => {
       const inode = must(this.directory.get(name), "no such file");
       if (bytes.length > 0) this.change(inode, { kind: "write", offset, bytes });
@@ -268,14 +286,44 @@ export class SimDisk implements Disk {
       if (bytes.length > 0) {
         this.change(inode, { kind: "write", offset: lengthOf(inode), bytes });
       }
-      const end = () => {
-        sync(inode);
-        if (!this.syncedNames.has(name)) this.directory.sync();
-        this.syncedNames.add(name);
-        done();
-      };
-      return { end, inode };
+      return { end: () => this.syncFile(name, inode, done), inode };
     };
+  }
+
+  /** Returns the start step of a write with O_DSYNC, which syncs no other bytes of the file. */
+  private writing(
+    name: string,
+    { offset, bytes }: FilePart,
+    done: OnDurable,
+  ): () => StartedOperation {
+    return () => {
+      const inode = this.directory.get(name) ?? this.create(name);
+      const isCovered = (change: Change) =>
+        change.kind === "write" &&
+        change.offset >= offset &&
+        change.offset + change.bytes.length <= offset + bytes.length;
+      const isSynced = inode.pending.every((each) => each.isForgotten || isCovered(each.change));
+      assert(isSynced, () => `${name} has other changes, which this write would not sync`);
+      this.change(inode, { kind: "write", offset, bytes });
+      return { end: () => this.syncFile(name, inode, done), inode };
+    };
+  }
+
+  private syncFile(name: string, inode: Inode, done: OnDurable): void {
+    sync(inode);
+    if (!this.syncedNames.has(name)) this.directory.sync();
+    this.syncedNames.add(name);
+    done();
+  }
+
+  /** Returns whether the bytes fit. If they do not, extends the file by as many as fit. */
+  private fits(name: string, { offset, bytes }: FilePart): boolean {
+    const inode = this.directory.get(name);
+    const added = bytes.subarray(Math.max(0, (inode === undefined ? 0 : lengthOf(inode)) - offset));
+    const free = this.freeBytes();
+    if (added.length <= free) return true;
+    this.writePart(name, added, free);
+    return false;
   }
 
   /** Writes as many whole sectors as fit, and returns the number of bytes written. */

@@ -189,6 +189,8 @@ export class SimNode {
         trailingEntries: deps.options.trailingEntries,
       },
       segmentBytesMax: deps.options.segmentBytesMax,
+      // Each start writes log format 1 first, as after an upgrade.
+      allowsFiller: () => store.commands > 0,
       disk: this.disk,
       runtime: this.clock.runtime(
         () => generation === this.generation,

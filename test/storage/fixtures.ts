@@ -15,6 +15,7 @@ import {
 import type { OnDurable } from "../../src/storage/disk.ts";
 import { type OpenStorage, openStorage } from "../../src/storage/open.ts";
 import { readSnapshotChunks } from "../../src/storage/snapshot-files.ts";
+import type { WalOptions } from "../../src/storage/wal.ts";
 import { type Schedule, SimDisk } from "../sim/disk.ts";
 
 export const text = (words: string): Uint8Array => new TextEncoder().encode(words);
@@ -85,13 +86,13 @@ export interface Rig {
 export const SEGMENT_BYTES_MAX = 2048;
 
 /** Opens the storage on a copy of `disk`, or on an empty disk. Its operations are still pending. */
-export function openRig(disk: SimDisk = new SimDisk(() => {})): Rig {
+export function openRig(disk = new SimDisk(() => {}), options: Partial<WalOptions> = {}): Rig {
   const scheduler = new DiskScheduler();
   const copy = disk.fork(scheduler.schedule);
   return {
     disk: copy,
     scheduler,
-    storage: openStorage(copy, { segmentBytesMax: SEGMENT_BYTES_MAX }),
+    storage: openStorage(copy, { segmentBytesMax: SEGMENT_BYTES_MAX, ...options }),
   };
 }
 

@@ -38,11 +38,16 @@ describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
     waiting.splice(0);
   });
 
-  test("one append frees the reserve file, and the next waits for free space", async () => {
-    await durable((done) => disk.append("log", [bytes(40 * KIB)], done));
+  const writers = {
+    append: (_offset, length, done) => disk.append("log", [bytes(length)], done),
+    writeAt: (offset, length, done) => disk.writeAt("log", { offset, bytes: bytes(length) }, done),
+  };
+
+  test.each(Object.keys(writers))("one %s frees the reserve, the next waits", async (how) => {
+    await durable((done) => writers[how](0, 40 * KIB, done));
     expect(disk.list()).not.toContain(RESERVE_FILE);
     let isDone = false;
-    disk.append("log", [bytes(200 * KIB)], () => {
+    writers[how](40 * KIB, 200 * KIB, () => {
       isDone = true;
     });
     await eventually(() => expect(waiting.length).toBeGreaterThan(0));

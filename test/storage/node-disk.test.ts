@@ -63,6 +63,14 @@ describe("files", () => {
     expect(disk.read("a", { offset: 4, length: 99 })).toEqual(text("end!"));
   });
 
+  test("writeAt overwrites and extends a file, also between appends", async () => {
+    disk.append("a", [text("one two")], () => {});
+    disk.writeAt("a", { offset: 4, bytes: text("three") }, () => {});
+    disk.tryWriteAt("a", { offset: 0, bytes: text("ONE") }, () => {});
+    await durable((done) => disk.append("a", [text("!")], done));
+    expect(disk.read("a")).toEqual(text("ONE three!"));
+  });
+
   test("tryAppend reports a full disk asynchronously", async () => {
     path = join(root, "small");
     const small = await openNodeDisk({ path, fail: failed });

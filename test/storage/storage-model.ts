@@ -35,7 +35,8 @@ function chunksAt(at: Position): string[] {
 
 /** Runs one process: issues operations, and records which were acknowledged. */
 export class StorageModel {
-  private readonly rig = openRig();
+  /** The log has format 1 for the first writes, and format 2 afterwards. */
+  private readonly rig = openRig(undefined, { allowsFiller: () => this.durableWrites > 2 });
   readonly scheduler = this.rig.scheduler;
   /** States after 0, 1, 2… writes. */
   private readonly states: State[] = [EMPTY];

@@ -41,12 +41,30 @@ test("a failed fsync is reported, and no later write is acknowledged", async () 
   expect(reported).toEqual([expect.stringMatching(/^cannot append to pipe: /)]);
 });
 
+test("a failed write at an offset is reported, and no later write is acknowledged", async () => {
+  const reported: string[] = [];
+  const disk = await openNodeDisk({ path: data, fail: (_error, what) => reported.push(what) });
+  // A FIFO has no offsets.
+  execFileSync("mkfifo", [join(data, "pipe")]);
+  const reader = openSync(join(data, "pipe"), constants.O_RDWR | constants.O_NONBLOCK);
+  let calls = 0;
+  disk.tryWriteAt("pipe", { offset: 0, bytes: text("x") }, () => calls++);
+  await expect.poll(() => reported.length + calls).toBeGreaterThan(0);
+  disk.writeAt("later", { offset: 0, bytes: text("x") }, () => calls++);
+  await disk.close();
+  closeSync(reader);
+  expect(calls).toBe(0);
+  expect(reported).toEqual([expect.stringMatching(/^cannot append to pipe: /)]);
+});
+
 /** One finished system call on a data file, or on the directory. */
 interface Call {
   readonly name: string;
   /** The file name, `.` for the directory, `stdout`, or a label for any other target. */
   readonly file: string;
   readonly creates: boolean;
+  /** It opens the file with O_DSYNC, so that each write syncs its own bytes. */
+  readonly opensSynced: boolean;
 }
 
 /** The calls in the order in which they ended. */
@@ -62,7 +80,8 @@ function callsIn(trace: string): readonly Call[] {
     if (unfinished !== undefined || name === undefined || args === undefined) return [];
     const path = name === "openat" ? whole : args;
     const file = fileOf(name, path);
-    return [{ name, file, creates: /O_CREAT/.test(args) && result !== undefined }];
+    const creates = /O_CREAT/.test(args) && result !== undefined;
+    return [{ name, file, creates, opensSynced: /O_DSYNC/.test(args) }];
   });
 }
 
@@ -99,17 +118,25 @@ test.skipIf(!canTrace)(
 function check(calls: readonly Call[]): void {
   const written = new Set<string>();
   const named = new Set<string>();
-  const seen = { acknowledgements: 0, renames: 0, removals: 0, segments: 0 };
+  const synced = new Set<string>();
+  const seen = { acknowledgements: 0, renames: 0, removals: 0, segments: 0, syncedWrites: 0 };
   const logFiles = (names: ReadonlySet<string>) => [...names].filter((it) => it.startsWith("wal-"));
-  for (const { name, file, creates } of calls) {
+  for (const { name, file, creates, opensSynced } of calls) {
     if (file === "stdout") {
       expect(logFiles(written)).toEqual([]);
       expect(logFiles(named)).toEqual([]);
+      // Four writers share a batch at most.
+      expect(seen.acknowledgements).toBeLessThanOrEqual(4 * seen.syncedWrites);
       seen.acknowledgements++;
     } else if (name === "openat") {
       if (creates && !file.endsWith("elsewhere")) named.add(file);
       if (creates && file.startsWith("wal-")) seen.segments++;
-    } else if (name === "fdatasync") written.delete(file);
+      if (opensSynced) synced.add(file);
+      else synced.delete(file);
+    } else if (name === "fdatasync") {
+      expect(synced, "a log write needs one system call").not.toContain(file);
+      written.delete(file);
+    } else if (name.startsWith("pwrite") && synced.has(file)) seen.syncedWrites++;
     else if (name === "fsync" && file === ".") named.clear();
     else if (name === "rename") {
       expect([...written]).not.toContain(file);

@@ -18,7 +18,10 @@ function end(line: string): never {
 const disk = await openNodeDisk({ path, fail: (_error, what) => end(what) }).catch((error: Error) =>
   end(error.message),
 );
-const { saved, wal, snapshots } = openStorage(disk, { segmentBytesMax: 64 * 1024 });
+const { saved, wal, snapshots } = openStorage(disk, {
+  segmentBytesMax: 64 * 1024,
+  allowsFiller: () => true,
+});
 const term = saved.hardState.term + 1;
 const hardState = { term: asTerm(term), vote: "n1" as NodeId };
 let next = (saved.entries.at(-1) ?? saved.base).index + 1;

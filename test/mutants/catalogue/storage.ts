@@ -46,13 +46,8 @@ export const storage: readonly Mutation[] = [
     edits: [
       {
         file: batch,
-        from: 'if (state === "foreign") return damaged(at,',
-        to: "if (state === null) return damaged(at,",
-      },
-      {
-        file: batch,
-        from: 'if (state === "blank") complete = false;',
-        to: 'if (state !== "written") complete = false;',
+        from: "else if (!isFillerAt(file, location, at)) {",
+        to: "else if (at < 0) {",
       },
     ],
   },
@@ -62,8 +57,8 @@ export const storage: readonly Mutation[] = [
     edits: [
       {
         file: batch,
-        from: "if (file.length > end)\n",
-        to: "if (file.length > end + file.length)\n",
+        from: "const rest = file.subarray(end);",
+        to: "const rest = file.subarray(end, end);",
       },
     ],
   },
@@ -125,10 +120,8 @@ export const storage: readonly Mutation[] = [
     edits: [
       {
         file: nodeDisk,
-        from: `        this.#sync(file.fd, what, () => {
-          if (file.isEntryDurable) finish();`,
-        to: `        void Promise.resolve(file.fd).then(() => {
-          if (file.isEntryDurable) finish();`,
+        from: "this.#sync(file.fd, what, synced);",
+        to: "void Promise.resolve(file.fd).then(synced);",
       },
     ],
   },
@@ -139,7 +132,7 @@ export const storage: readonly Mutation[] = [
       {
         file: nodeDisk,
         from: `if (file.isEntryDurable) finish();
-          else this.#syncDirectory(what, finish);`,
+        else this.#syncDirectory(what, finish);`,
         to: "finish();",
       },
     ],
@@ -210,8 +203,8 @@ export const storage: readonly Mutation[] = [
     edits: [
       {
         file: wal,
-        from: "? { ...content, hardState: this.hardState, position }",
-        to: "? { ...content, hardState: content.hardState ?? NO_STATE, position }",
+        from: "? { ...content, hardState: this.hardState, position, allowsFiller }",
+        to: "? { ...content, hardState: content.hardState ?? NO_STATE, position, allowsFiller }",
       },
       {
         file: wal,
@@ -332,6 +325,78 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [{ file: wal, from: "if (!this.busy) this.flush();", to: "this.flush();" }],
   },
   {
+    id: "W15-zeros-count-as-filler",
+    breaks: "Zeros from the middle of a batch to the end of the file count as a torn append.",
+    edits: [
+      {
+        file: batch,
+        from: "hasZeros ? rest.length > 0 :",
+        to: "hasZeros ? rest.some((byte) => byte > 0) :",
+      },
+    ],
+    tests: ["test/storage/filler.test.ts"],
+  },
+  {
+    id: "W15-batches-after-filler",
+    breaks: "The log ends at the first sector of filler, although batches follow.",
+    edits: [
+      {
+        file: batch,
+        from: "isFiller(file.subarray(offset), segment, offset)",
+        to: "isFillerAt(file, expected, offset)",
+      },
+    ],
+    tests: ["test/storage/filler.test.ts"],
+  },
+  {
+    id: "W15-filler-fits-anywhere",
+    breaks: "Filler that the disk misplaces over the last batch makes it look unfinished.",
+    edits: [
+      { file: "src/storage/filler.ts", from: "putU64(sector, 12, offset);", to: "void offset;" },
+    ],
+    tests: ["test/storage/filler.test.ts"],
+  },
+  {
+    id: "W15-filler-in-format-1",
+    breaks: "Filler is written while a downgrade is still possible.",
+    edits: [
+      { file: wal, from: "allowsFiller && this.batchesUntilFiller", to: "this.batchesUntilFiller" },
+    ],
+    tests: ["test/storage/filler.test.ts"],
+  },
+  {
+    id: "W15-incomplete-filler-stays",
+    breaks: "Filler that did not fit on the disk is not removed.",
+    edits: [
+      {
+        file: wal,
+        from: "this.disk.replaceEnd(name, { offset, bytes: new Uint8Array() }, done);",
+        to: "done();",
+      },
+    ],
+    tests: ["test/storage/filler.test.ts"],
+  },
+  {
+    id: "W15-batch-before-filler-not-rewritten",
+    breaks: "A start trusts the last batch before filler, although its sync may have failed.",
+    edits: [
+      {
+        file: recovery,
+        from: 'if (read.kind === "filler") break;',
+        to: 'if (read.kind === "filler") { lastOffset = offset; break; }',
+      },
+    ],
+    tests: ["test/storage/filler.test.ts"],
+  },
+  {
+    id: "W3-log-without-dsync",
+    breaks: "The log is opened without O_DSYNC, and its writes count as durable.",
+    edits: [
+      { file: openFiles, from: "open(path, FLAGS[mode],", to: "open(path, FLAGS[mode] & ~DSYNC," },
+    ],
+    tests: ["test/storage/system-calls.e2e.test.ts"],
+  },
+  {
     id: "U3-ops-change-places",
     breaks: "The op codes of commands differ from those in existing logs.",
     edits: [
@@ -370,7 +435,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   {
     id: "W4-half-a-write-twice",
     breaks: "A write that waited for space restarts from the beginning, and duplicates its data.",
-    edits: [{ file: nodeDisk, from: "() => write(rest))", to: "() => write(left))" }],
+    edits: [{ file: nodeDisk, from: "{ ...write, chunks: rest }", to: "{ ...write, rest }" }],
   },
   {
     id: "W4-refused-before-it-was-asked",
