@@ -215,9 +215,12 @@ test("waiting on a past revision, or for over a minute, fails with 400", async (
 test("a long poll ends when its client disconnects", async () => {
   const { etag = "" } = (await put("1")).headers;
   const connection = await site.connect();
-  const path = `/v1/kv/${key}?wait=30s`;
+  const path = `/v1/kv/${key}?wait=60s`;
+  const sentAt = performance.now();
   connection.send(`GET ${path} HTTP/1.1\r\nhost: x\r\nif-none-match: ${etag}\r\n\r\n`);
   await eventually(() => expect(node.service.watches.count).toBe(1));
   connection.destroy();
   await eventually(() => expect(node.service.watches.count).toBe(0));
+  // After the whole wait, it would have ended even if the node had missed the disconnect.
+  expect(performance.now() - sentAt).toBeLessThan(60_000);
 });

@@ -137,10 +137,13 @@ test("waiting requests are cancelled when their client disconnects", async () =>
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   const { revision } = node.store;
+  const sentAt = performance.now();
   socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINE_LIMITS.inFlightMax + 1));
   await eventually(() => expect(node.service.watches.count).toBe(PIPELINE_LIMITS.inFlightMax));
   socket.destroy();
   await eventually(() => expect(node.service.watches.count).toBe(0));
+  // After the whole wait, they would have ended even if the node had missed the disconnect.
+  expect(performance.now() - sentAt).toBeLessThan(60_000);
 });
 
 test("a pipelined watch and backup end when their connection closes", async () => {

@@ -104,7 +104,8 @@ describe("three nodes", () => {
     await process.waitForLog(/^the data directory is empty, but this node has run before/);
     const end = performance.now() + 4 * ELECTION_MAX_MS;
     await until("an election timeout has passed", () => performance.now() > end);
-    expect((await leader.status())?.role).not.toBe("leader");
+    const { role } = await until("the old leader responds", () => leader.status());
+    expect(role).not.toBe("leader");
     stopped.start();
     await expectRecovered(wiped);
     expect(await get(wiped, "k")).toBe("v");

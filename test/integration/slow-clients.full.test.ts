@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { connect, type Socket } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { clientServerLimits } from "../../src/http/limits.ts";
+import { clientServerLimits, WAIT_MAX_MS } from "../../src/http/limits.ts";
 import { memoryAllowances } from "../../src/config/memory.ts";
 import { watchLimits } from "../../src/watch/limits.ts";
 import { call, put } from "../support/client.ts";
@@ -68,6 +68,12 @@ function connections(): number {
     `^ *\\d+: 0100007F:${port} (?!0100007F)[0-9A-F]{8}:[0-9A-F]{4} (01|08) `,
   );
   return lines.filter((line) => wanted.test(line)).length;
+}
+
+/** The number of open watches, which includes waiting long polls. */
+async function watches(): Promise<number> {
+  const metrics = await (await fetch(`${node.url}/metrics`)).text();
+  return Number(/^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec(metrics)?.[1]);
 }
 
 /** The status of a read from the address of the slow clients. */
@@ -153,14 +159,19 @@ describe("clients that never read", () => {
   });
 });
 
-test("abandoned long polls release their connections", async () => {
+test("abandoned long polls release their watches and connections", async () => {
   const { headers } = await put(node, "polled", "v");
   const since = String(headers["quorate-revision"]);
   expect(since).toMatch(/^\d+$/);
-  const poll = get(`/v1/kv/polled?since=${since}&wait=60s`);
+  const poll = get(`/v1/kv/polled?since=${since}&wait=${WAIT_MAX_MS}ms`);
+  await until("no earlier watch is open", async () => (await watches()) === 0);
+  const sentAt = performance.now();
   for (let at = 0; at < 200; at++) await connectWithoutReading(poll);
-  await until("all have arrived", () => connections() === 200);
+  await until("all long polls are waiting", async () => (await watches()) === 200);
   for (const socket of sockets.splice(0)) socket.destroy();
+  await until("the long polls have ended", async () => (await watches()) === 0);
+  // After the whole wait, they would have ended even if the node had missed the disconnects.
+  expect(performance.now() - sentAt).toBeLessThan(WAIT_MAX_MS);
   await until("the connections are closed", () => connections() === 0);
   await expectServed();
 });

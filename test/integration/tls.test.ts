@@ -8,6 +8,7 @@ import type { Agent } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
 import { identityHeaders } from "../../src/transport/identity.ts";
+import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 import { closed } from "../support/eventually.ts";
 import { checkGrpcHealth } from "../etcd/health.ts";
 import { Certificates } from "../support/certificates.ts";
@@ -84,15 +85,15 @@ async function ask(agent: Agent, url = `https://127.0.0.1:${clients}/version`): 
   return call(url, { dispatcher: agent });
 }
 
-/** Sends the peer handshake request. */
-async function hello(agent: Agent, from = "n2"): Promise<Reply> {
+/** Sends a peer request without a body as n2, by default the handshake. */
+async function hello(agent: Agent, path = "/raft/v1/hello"): Promise<Reply> {
   const peerUrl = `https://127.0.0.1:${peers}`;
   const { body } = await call(`http://127.0.0.1:${clients}/version`);
   expect(body["code"]).toBe("TLS_REQUIRED");
-  const self = { cluster: "c", id: from as NodeId, incarnation: "x", since: 0, start: 1, epoch: 0 };
+  const self = { cluster: "c", id: "n2" as NodeId, incarnation: "x", since: 0, start: 1, epoch: 0 };
   const headers = identityHeaders({ ...self, peerUrl }, "n1" as NodeId, null);
   const options = { method: "POST", dispatcher: agent, headers } as const;
-  return call(`${peerUrl}/raft/v1/hello`, options);
+  return call(`${peerUrl}${path}`, options);
 }
 
 const REASONS: readonly [string, RegExp][] = [
@@ -133,6 +134,17 @@ test("the peer port accepts a node's certificate, and refuses a user's", async (
   for (const [{ status, body }, expected, reason] of answers) {
     expect([status, body["error"]]).toEqual([expected, expect.stringMatching(reason)]);
   }
+});
+
+test("the peer port refuses a certificate for another node's name", async () => {
+  // A join names no cluster, so it gets as far as the name check.
+  const { path } = PEER_CALLS.join;
+  expect(await hello(own.agent("n3"), path)).toMatchObject({
+    status: 403,
+    body: { code: "CERTIFICATE_REFUSED", error: expect.stringContaining("for neither n2 nor") },
+  });
+  // With the right certificate, only the missing body is rejected.
+  expect((await hello(own.agent("n2"), path)).status).toBe(400);
 });
 
 test("only health checks are served without TLS or a certificate", async () => {

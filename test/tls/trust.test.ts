@@ -224,14 +224,15 @@ test("a node presents its client certificate to peers, and verifies theirs", asy
   const withOwn = (flags) => securityWith({ ...own, "peer-trusted-ca-file": ours.pem, ...flags });
   const port = await serve((await withOwn({})).peerPort);
   const target = { protocol: "https:", hostname: "127.0.0.1", port: String(port) };
-  const connectWith = async (flags) => {
-    const connector = (await withOwn(flags)).connectorTo("n1", 5_000);
+  const connectWith = async (flags, peer = "n1") => {
+    const connector = (await withOwn(flags)).connectorTo(peer, 5_000);
     return new Promise((resolve) => {
       connector(target, (error, socket) => resolve(error?.message ?? verdictOf(socket)));
     });
   };
   const asAnn = { "peer-client-cert-file": ann.cert, "peer-client-key-file": ann.key };
   expect(await connectWith(asAnn)).toBe("ann");
+  expect(await connectWith(asAnn, "n2")).toContain("the certificate is not for 127.0.0.1");
   expect(await connectWith({ "peer-cert-allowed-cn": "n2" })).toContain("no allowed common name");
   expect(await connectWith({ "peer-crl-file": await listOf(ours, node) })).toContain("revoked");
   expect(await connectWith({ "peer-crl-file": await listOf(root, ours) })).toContain("revoked");
