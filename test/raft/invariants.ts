@@ -275,7 +275,7 @@ function checkLeader(core: Core, role: Leader): void {
       () => `${id}: would send what is not there: ${nextIndex}`,
     );
     assert(progress.readAcked <= core.reads.seq, () => `${id}: confirmed a round never sent`);
-    assert(progress.commitSent <= log.committed, () => `${id}: was sent an uncommitted index`);
+    assert(progress.commitSent <= log.committed, () => `${id}: sent index is not committed`);
     const streams = progress.mode === "snapshot" && progress.hasUnacked;
     assert(!streams, () => `${id}: sends entries during a snapshot`);
   }
