@@ -66,8 +66,8 @@ async function restoreFrom(
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
   const frozen = store.freeze();
-  // An etcd snapshot is streamed and is always in format 3, so it needs no lowering.
-  // A bump drops the history, so its times need not keep the format high.
+  // An etcd snapshot is streamed and always in format 3, so its format is not lowered. A bump drops
+  // the history, so revision times do not prevent lowering the format.
   const dropped = keepRevisions ? {} : { times: null };
   const lowered =
     "view" in frozen ? downgradedChunks(frozen.view, { ...frozen.fields, ...dropped }) : null;

@@ -56,7 +56,10 @@ function localTime(text: string, now: number): number | null {
   throw new InvalidArgumentError(`It is ambiguous, as the clocks go back today. Use ${choices}.`);
 }
 
-/** When the local clock reads like UTC does at `asUtc`. Daylight saving gives none or two times. */
+/**
+ * Returns the instants at which the local clock shows the UTC fields of `asUtc`. Around a daylight
+ * saving change there may be none or two.
+ */
 function instantsOf(asUtc: number): readonly number[] {
   const offsetAt = (time: number) => new Date(time).getTimezoneOffset() * UNIT_MS.m;
   const offsets = new Set([offsetAt(asUtc - UNIT_MS.d), offsetAt(asUtc + UNIT_MS.d)]);

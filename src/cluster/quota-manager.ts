@@ -138,7 +138,7 @@ export class QuotaManager {
     const hasIds = clusterIds !== undefined && format >= FORMAT_3;
     if (format <= store.format) return;
     const command = encodeCommand({ type: "format", format, ...(hasIds && { clusterIds }) });
-    // Times start with the format, so that the state before the next write has one too.
+    // Logs the wall clock together with the format, so that the current revision gets a time too.
     const time = wallClock !== undefined && format >= FORMAT_4 ? [timeCommand(wallClock())] : [];
     node.submit([command, ...time], () => {});
   }

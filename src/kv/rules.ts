@@ -110,7 +110,7 @@ export const FIXED_RULES = {
 
   /** Far beyond any wall clock, and within the range of a Date. */
   unixMsMax: 2 ** 52,
-  /** Times of revisions this far ahead of the leader's clock came from a wrong clock. */
+  /** A revision time this far ahead of the leader's clock is assumed to come from a wrong clock. */
   wrongClockMs: 3_600_000,
 
   ttlLeaseIdMin: 2 ** 52,

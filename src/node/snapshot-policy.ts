@@ -10,7 +10,7 @@ export interface SnapshotThresholds {
 }
 
 export interface SnapshotInputs {
-  /** The size of the log in memory, of its unapplied part, and at which writes are refused. */
+  /** The in-memory log's size, the size of its unapplied part, and the size limit for writes. */
   readonly logBytes: number;
   readonly unappliedBytes: number;
   readonly logBytesMax: number;
@@ -26,8 +26,8 @@ export interface SnapshotInputs {
 /** The change since the last snapshot must reach this share of its size. */
 const CHANGE_SHARE = 1 / 4;
 /**
- * The last snapshot and the log must cost this multiple of the state. A higher factor would write
- * less, but the log keeps its overwritten values in memory.
+ * A snapshot is due once the last snapshot plus the log exceed this multiple of the state. A higher
+ * factor would write less, but the log keeps its overwritten values in memory.
  */
 const GAIN_FACTOR = 1.5;
 /** Replaying an entry takes at least as long as loading this many bytes of a snapshot. */

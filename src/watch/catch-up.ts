@@ -8,7 +8,9 @@ import type { WatcherGroup, PartialBatch, Watcher } from "./watcher.ts";
 /** The first changes are read in small slices, because the code is slow until V8 optimizes it. */
 const WARM_UP = { changes: 4_000, sliceChanges: 250 };
 
-/** Up to this many watchers each skip the changes of other keys. With more, they share one scan. */
+/**
+ * Up to this many watchers each skip ahead to their own next event. With more, they share one scan.
+ */
 const SKIPPING_WATCHERS_MAX = 32;
 
 /** If a revision has too many events, it is read for at most this many groups at a time. */

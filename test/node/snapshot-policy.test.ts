@@ -74,7 +74,7 @@ test("a large compaction or delete causes one snapshot, even if the log is short
   expect(node.apply(1, 50, -GIB).apply(1_000, 50, 0).snapshots).toBe(2);
 });
 
-test("a state that is mostly leases, which are not counted, is not written back to back", () => {
+test("a state of mostly leases does not cause back-to-back snapshots", () => {
   const { inputs } = new Node();
   const afterSnapshot = { ...inputs, snapshotBytes: GIB, logBytes: 100 * MIB, entries: 200_000 };
   expect(isSnapshotDue(DEFAULTS, afterSnapshot)).toBe(false);
@@ -86,7 +86,7 @@ test("the replay of a log at startup causes no snapshot", () => {
   expect(isSnapshotDue(DEFAULTS, { ...inputs, ...replayed, logBytes: 2 * GIB })).toBe(false);
 });
 
-test("limits that the operator has set apply to live data too", () => {
+test("snapshot limits that the operator sets also apply to a log of live data", () => {
   const node = new Node({ ...DEFAULTS, entries: 10, isAdaptive: false });
   expect(node.apply(30, 15_150, 15_170).snapshots).toBe(3);
 });

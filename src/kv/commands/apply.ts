@@ -169,7 +169,7 @@ function compact(state: ReplicatedState, { revision }: Of<"compact">): KvResult 
 
 function setClock(state: ReplicatedState, { unixMs }: Of<"time">, clusterTime: number): KvResult {
   const { revision } = state.keyspace;
-  // A snapshot of an older format has no place for times.
+  // Snapshots of older formats cannot store revision times.
   if (state.format >= FORMAT_4) state.times.setClock(unixMs, { clusterTime, revision });
   return done(state, {});
 }

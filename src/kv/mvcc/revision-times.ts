@@ -13,7 +13,7 @@ export interface Mark {
   readonly revision: number;
 }
 
-/** What a snapshot keeps. */
+/** The part of the revision times that is stored in a snapshot. */
 export interface FrozenTimes {
   /** The wall clock at the last command, in Unix milliseconds. */
   readonly unixMs: number;
@@ -22,12 +22,12 @@ export interface FrozenTimes {
   marks(): Iterable<Mark>;
 }
 
-/** All times that it takes and returns are Unix milliseconds, unless they are named otherwise. */
+/** All time arguments and results are Unix milliseconds, unless their names say otherwise. */
 export class RevisionTimes {
   /** The wall clock minus cluster time; null until a leader has logged its clock. */
   private offset: number | null = null;
   private startRevision = 0;
-  /** Both only grow, or are replaced, so that a frozen view needs no copy. */
+  /** Both arrays are only appended to or replaced, so that a frozen view needs no copy. */
   private seconds: number[] = [];
   private revisions: number[] = [];
   /** The marks before this one are compacted. */
@@ -78,7 +78,7 @@ export class RevisionTimes {
     if (2 * this.first > this.seconds.length) this.dropBefore(this.first);
     const now = clusterTime + (this.offset ?? 0);
     const isOnly = this.first === this.seconds.length - 1;
-    // Otherwise one leader with a clock years ahead would stop the times for years.
+    // Otherwise a leader whose clock is years ahead would freeze revision times for years.
     if (isOnly && (this.oldest ?? 0) > now + FIXED_RULES.wrongClockMs) this.start(now, revision);
   }
 

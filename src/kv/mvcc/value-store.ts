@@ -52,12 +52,12 @@ export class ValueStore {
   private readonly deletions: Iterator<Version>[] = [];
   /** The number of calls of `onLogCompacted`. */
   private logGeneration = 0;
-  /** The unused space in the slabs that the log holds too. */
+  /** The unused space in slabs that the log also references. */
   private unusedInLogBytes = 0;
 
   /**
-   * Declares that the log has dropped the existing slabs, and holds those of later values. Those
-   * are not evacuated until the next call, because that would add copies and free nothing.
+   * Called when the log has dropped the existing slabs. The log still references the slabs of later
+   * values, so those are not evacuated until the next call: that would copy them and free nothing.
    */
   onLogCompacted(): void {
     this.logGeneration += 1;

@@ -55,7 +55,7 @@ test("a snapshot has state format 7 only from command format 4 on", () => {
   expect([formatOf(3), formatOf(4)]).toEqual([6, 7]);
 });
 
-test("a restored store has the same times, and continues alike", () => {
+test("a restored store has the same times, and assigns the same ones afterwards", () => {
   const store = started();
   for (let i = 1; i <= 9_000; i++) run(store, [700 * i, write]);
   run(store, [7e6, compact(1_000)]);
@@ -74,7 +74,7 @@ test("a frozen state keeps its times while the store changes", () => {
   expect(secondsOf(restored(drain(frozen.chunks())))).toEqual([1, 2]);
 });
 
-test("compacting all history ends the effect of a clock that was years ahead", () => {
+test("compacting all history discards the times from a clock that was years ahead", () => {
   const store = run(started(), [1, time(1e11)], [2, write], [3, time(5_000)], [4, write]);
   expect(secondsOf(store)).toEqual([1e8, 1e8]);
   run(store, [5, compact(3)], [1_003, write]);
