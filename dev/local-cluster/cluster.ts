@@ -16,8 +16,15 @@ const POLL_MS = 100;
 /** The TTL of a join token. */
 const JOIN_SECONDS = 60;
 
-const USERS_WITHOUT_CERTS =
-  "this cluster has users: start it with CERTS=certs, as described in docs/SECURITY.md";
+/** Authentication is enabled, and `make run` has no valid certificate or password. */
+export class SignInError extends Error {
+  constructor() {
+    super(
+      "authentication is enabled, so kill-leader, add-node and remove-node need " +
+        "QUORATE_USER=root:<password> make run, or make run CERTS=certs",
+    );
+  }
+}
 
 /** The body of an error response. */
 interface ErrorBody {
@@ -33,6 +40,8 @@ export interface DevClusterOptions {
   readonly peerPort: number;
   /** Null: no TLS. */
   readonly certs: DevCerts | null;
+  /** `name:password`, for a cluster with authentication and without certificates. */
+  readonly user?: string | undefined;
   /** Prints one line of a node. */
   readonly print: (name: string, line: string) => void;
   /** Called when a node exits unexpectedly. */
@@ -78,12 +87,12 @@ export class DevCluster {
     return responses.every((response) => response?.ok === true);
   }
 
-  /** The running leader, or null. Throws if the status endpoint requires authentication. */
+  /** The running leader, or null. Rejects with SignInError. */
   async leader(): Promise<DevNode | null> {
     for (const node of this.nodes) {
       if (!node.isRunning) continue;
       const response = await this.#request(`${node.url}/v1/status`);
-      if (response?.status === 401) throw new Error(USERS_WITHOUT_CERTS);
+      if (response?.status === 401) throw new SignInError();
       const status = (await response?.json()) as { role?: string } | undefined;
       if (status?.role === "leader") return node;
     }
@@ -193,6 +202,7 @@ export class DevCluster {
       const response = await this.#request(memberUrl, "DELETE");
       // A 404 means that an earlier attempt may have succeeded without a response.
       if (response?.ok === true || response?.status === 404) return null;
+      if (response?.status === 401) throw new SignInError();
       const refusal = (await response?.json()) as ErrorBody | undefined;
       const isBusy = refusal?.code === "CONFIG_CHANGE_IN_PROGRESS";
       if (!isBusy || performance.now() > giveUpAt) return refusal;
@@ -240,13 +250,15 @@ export class DevCluster {
     sent: object = {},
   ): Promise<Response | null> {
     const signal = AbortSignal.timeout(method === "GET" ? 1_000 : CHANGE_TIMEOUT_MS);
-    const { certs } = this.#options;
+    const { certs, user } = this.#options;
     const dispatcher = certs?.agent;
-    const body = method === "POST" && {
-      body: JSON.stringify(sent),
-      headers: { "content-type": "application/json" },
+    const body = method === "POST" && { body: JSON.stringify(sent) };
+    const signsIn = certs === null && user?.includes(":") === true;
+    const headers = {
+      ...(body && { "content-type": "application/json" }),
+      ...(signsIn && { authorization: `Basic ${Buffer.from(user).toString("base64")}` }),
     };
-    const options = { method, signal, ...(dispatcher && { dispatcher }), ...body };
+    const options = { method, signal, headers, ...(dispatcher && { dispatcher }), ...body };
     return fetch(url, options).catch(() => null);
   }
 }

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createColors } from "picocolors";
 import { serveControl } from "./control.ts";
 import { DevCerts } from "./certs.ts";
-import { DevCluster } from "./cluster.ts";
+import { DevCluster, SignInError } from "./cluster.ts";
 
 /** Use colors only on a terminal. By default, picocolors also uses them if CI is set. */
 const colors = createColors(process.stdout.isTTY === true);
@@ -20,6 +20,7 @@ const cluster = new DevCluster({
   clientPort: readPort("CLIENT_PORT", clientPort),
   peerPort: readPort("PEER_PORT", peerPort),
   certs: openCerts(),
+  user: process.env["QUORATE_USER"],
   print,
   onLost: (name, how) => {
     if (isReady) print(name, colors.red(`exited: ${how}. To restart it: make start`));
@@ -31,8 +32,8 @@ process.on("SIGINT", () => void end());
 process.on("SIGTERM", () => void end());
 process.on("SIGHUP", () => void end());
 try {
-  const control = await serveControl(folder, handleCommand);
-  control.unref();
+  // The socket also keeps this process alive while all nodes are down.
+  await serveControl(folder, handleCommand);
   await cluster.start();
   await ready();
 } catch (error) {
@@ -74,10 +75,10 @@ async function end(errorMessage?: string): Promise<void> {
 }
 
 async function ready(): Promise<void> {
-  let leader = await cluster.leader();
+  let leader = await describeLeader();
   while (leader === null || !(await cluster.areAllReady())) {
     await sleep(POLL_MS);
-    leader = await cluster.leader();
+    leader = await describeLeader();
   }
   isReady = true;
   const [first, second] = cluster.nodes;
@@ -89,7 +90,7 @@ async function ready(): Promise<void> {
     colors.green(`
 Console: ${first?.url}/ui
 
-The cluster is ready; ${leader.name} is the leader. Its data is in ${folder}. In another terminal:
+The cluster is ready; ${leader}. Its data is in ${folder}. In another terminal:
 
   ${curl} --json '{"value":"hello"}' ${first?.url}/keys/greeting/
   ${curl} ${(second ?? first)?.url}/keys/greeting/
@@ -100,6 +101,17 @@ The cluster is ready; ${leader.name} is the leader. Its data is in ${folder}. In
 Press Ctrl-C to stop the cluster.
 `),
   );
+}
+
+/** Returns null while there is no leader. */
+async function describeLeader(): Promise<string | null> {
+  try {
+    const leader = await cluster.leader();
+    return leader && `${leader.name} is the leader`;
+  } catch (error) {
+    if (!(error instanceof SignInError)) throw error;
+    return `${error.message}. Add -u root to curl`;
+  }
 }
 
 /** Handles a command from `make kill-leader` or another control target. */

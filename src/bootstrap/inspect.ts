@@ -1,5 +1,6 @@
 /** Reads a data directory without changing or locking it, so it works while a node is running. */
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { SnapshotReader } from "../kv/snapshot/reader.ts";
 import { must } from "../lib/assert.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
@@ -94,7 +95,7 @@ export function inspectDisk(disk: ReadableDisk, path: string): DirectoryReport {
     if (name === QUARANTINE_FILE) problems.push("the node is quarantined: its state diverged");
   }
   if (identity === null && problems.length === 0) {
-    throw new StorageError(`${path} is not a node's data directory`);
+    throw new StorageError(`${path} is not a node's data directory${etcdHintFor(path)}`);
   }
   const last = log.entries.findLast(({ kind }) => kind === "config");
   const configuration =
@@ -116,6 +117,12 @@ function readChangingLog(files: readonly SegmentFile[]): RecoveredLog | LogProbl
     if (log.kind === "problem" && log.line === line) break;
   }
   return log;
+}
+
+/** Recognizes etcd's data directory, and its `member` directory. */
+function etcdHintFor(path: string): string {
+  if (!["member/snap/db", "snap/db"].some((file) => existsSync(join(path, file)))) return "";
+  return ", but etcd's: run etcdctl snapshot save etcd.db, and then quorate inspect etcd.db";
 }
 
 /** Reads the whole file. Throws MalformedError if it is damaged. */

@@ -1,9 +1,9 @@
 /** Parsers for arguments and options. They throw InvalidArgumentError, which commander prints. */
 import { Argument, InvalidArgumentError, Option } from "commander";
-import { parseEndpoint } from "../client/endpoint.ts";
+import { parseEndpoint, withScheme } from "../client/endpoint.ts";
 import type { WatchEventKind } from "../client/index.ts";
 import { validateLeaseId } from "../client/values.ts";
-import { normalizeOrigin, withScheme } from "../lib/node-url.ts";
+import { normalizeOrigin } from "../lib/node-url.ts";
 import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts";
 
 /** The shortest time to live that the servers accept. */

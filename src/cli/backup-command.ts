@@ -5,7 +5,7 @@
 import type { Command } from "commander";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
 import type { Output } from "./output.ts";
-import { type WriteChunk, writeOutputFile } from "./output-file.ts";
+import { type WriteChunk, writeOutputFile, writeStandardOutput } from "./output-file.ts";
 import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 import { formatSize } from "./units.ts";
@@ -47,10 +47,7 @@ export function addBackupCommand(program: Command): void {
 
 /** Writes the backup to standard output. Rejects with CommandError or QuorateError. */
 async function print({ client, output }: Session, signal: AbortSignal): Promise<void> {
-  // Write errors are handled by `withSession`, which exits the process.
-  const write = (chunk: Uint8Array) => {
-    return new Promise<void>((resolve) => process.stdout.write(chunk, () => resolve()));
-  };
+  const write = (chunk: Uint8Array) => writeStandardOutput(chunk, signal);
   await receive(await client.backup({ signal }), { write, output });
 }
 

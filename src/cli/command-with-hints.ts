@@ -1,10 +1,31 @@
-/** A commander command that adds a hint to usage errors. */
-import { Command, type ErrorOptions } from "commander";
+/** A commander command that detects more usage errors, and adds a hint to them. */
+import { Command, type ErrorOptions, type Option, type ParseOptionsResult } from "commander";
+import { isTypoOf } from "../lib/parse.ts";
 import { commandHint, optionHint } from "./hints.ts";
+import { warn } from "./session.ts";
 
 export class CommandWithHints extends Command {
   override createCommand(name?: string): Command {
     return new CommandWithHints(name);
+  }
+
+  /** Commander takes any word after an option as its value, even another option. */
+  override parseOptions(args: string[]): ParseOptionsResult {
+    for (let at = 0; at < args.length && args[at] !== "--"; at++) {
+      const option = optionNamed(this, args[at] ?? "");
+      if (option?.required === true) this.#checkValue(option, args[++at] ?? "");
+    }
+    return super.parseOptions(args);
+  }
+
+  #checkValue({ flags, long }: Option, value: string): void {
+    const [flag = ""] = value.split("=");
+    const startsProgram = value === "--" && this.registeredArguments.at(-1)?.variadic === true;
+    if (startsProgram || hasOption(this, flag) || flag === "--help" || flag === "-h") {
+      const problem = `error: option '${flags}' argument missing before ${flag}`;
+      this.error(`${problem}; if that is the value, write ${long}=${flag}`);
+    }
+    if (/^--[a-z]/.test(value)) warn(`${flag} is used as the value of ${long}, not as an option`);
   }
 
   override error(message: string, options?: ErrorOptions): never {
@@ -13,7 +34,7 @@ export class CommandWithHints extends Command {
     // The hint replaces commander's "Did you mean" suggestion, which is on the second line.
     const text =
       hint === undefined
-        ? `${message}${this.#advice(message, code)}`
+        ? `${withoutUnlikelySuggestions(message)}${this.#advice(message, code)}`
         : `${message.split("\n")[0]}; ${hint}`;
     return super.error(text, options);
   }
@@ -53,8 +74,20 @@ export class CommandWithHints extends Command {
   }
 }
 
-function hasOption({ options }: Command, flag: string): boolean {
-  return options.some(({ long, short }) => flag === long || flag === short);
+/** Commander suggests commands that share only a few letters, such as `lock` for `clone`. */
+function withoutUnlikelySuggestions(message: string): string {
+  const suggestion = /^(error: unknown command '(.*)')\n\(Did you mean (?:one of )?(.*)\?\)$/;
+  const [, problem, word = "", names = ""] = suggestion.exec(message) ?? [];
+  if (problem === undefined) return message;
+  return names.split(", ").some((name) => isTypoOf(word, name)) ? message : problem;
+}
+
+function optionNamed({ options }: Command, flag: string): Option | undefined {
+  return options.find(({ long, short }) => flag === long || flag === short);
+}
+
+function hasOption(command: Command, flag: string): boolean {
+  return optionNamed(command, flag) !== undefined;
 }
 
 function namesOf(command: Command): readonly string[] {

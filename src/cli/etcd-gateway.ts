@@ -1,10 +1,10 @@
 /** A client for the etcd v3 JSON gateway, which etcd and Quorate both serve. Bytes are base64. */
 import { Buffer } from "node:buffer";
-import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, fetch, type Response } from "undici";
-import type { CallerOptions } from "../client/caller.ts";
+import type { CallerOptions, CallOptions } from "../client/caller.ts";
 import { type Endpoint, parseEndpoint } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/index.ts";
+import { pause } from "../client/retries.ts";
 import { byteString, endOfPrefix } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -57,9 +57,19 @@ export interface WatchMessage {
 
 type Body = Readonly<Record<string, unknown>>;
 
+interface Exchange {
+  readonly body: Body;
+  /** Selects the endpoint. */
+  readonly attempt: number;
+  readonly limitMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
 /** The maximum number of attempts per request. Endpoints are tried in rotation. */
 const ATTEMPTS = 20;
 const RETRY_DELAY_MS = 250;
+/** The minimum timeout of an attempt. Normally the endpoints share the remaining time. */
+const ATTEMPT_MIN_MS = 1_000;
 /** Error bodies are truncated, because a proxy may return a whole HTML page. */
 const EXCERPT_CHARS_MAX = 300;
 
@@ -72,24 +82,46 @@ export function createGatewayClient(access: CallerOptions): EtcdGateway {
 export class EtcdGateway {
   readonly #endpoints: readonly Endpoint[];
   readonly #dispatcher: Agent;
+  readonly #timeoutMs: number;
+  /** The endpoint that responded last, where the next request starts. */
+  #current = 0;
   #watches = 0;
 
-  constructor(endpoints: readonly Endpoint[], { ca, cert, key }: TlsOptions) {
+  constructor(
+    endpoints: readonly Endpoint[],
+    { ca, cert, key, timeoutMs }: TlsOptions & Pick<CallerOptions, "timeoutMs">,
+  ) {
     this.#endpoints = endpoints;
+    this.#timeoutMs = timeoutMs;
     this.#dispatcher = new Agent({ connect: { ca, cert, key } });
   }
 
-  /** Rejects with CommandError. A request may be applied twice if its response is lost. */
-  async call<Result>(path: string, body: Body): Promise<Result> {
+  /**
+   * Rejects with CommandError, or with the signal's reason. A request may be applied twice if its
+   * response is lost. The timeout includes retries, but restarts while a response is arriving.
+   */
+  async call<Result>(
+    path: string,
+    body: Body,
+    { signal }: Pick<CallOptions, "signal"> = {},
+  ): Promise<Result> {
+    const endsAt = performance.now() + this.#timeoutMs;
+    const [first, count] = [this.#current, this.#endpoints.length];
     let problem = "";
-    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      if (attempt >= this.#endpoints.length) await sleep(RETRY_DELAY_MS);
+    for (let tried = 0; tried < ATTEMPTS; tried++) {
+      if (tried >= count) await pause(RETRY_DELAY_MS, signal);
+      const leftMs = endsAt - performance.now();
+      if (tried > 0 && leftMs <= 0) break;
+      const limitMs = Math.min(leftMs, Math.max(leftMs / count, ATTEMPT_MIN_MS));
+      const attempt = (first + tried) % count;
       try {
-        const response = await this.#send(path, { body, attempt });
-        if (response.ok) return (await response.json()) as Result;
-        problem = await errorMessageOf(response);
+        const { response, text } = await this.#exchange(path, { body, attempt, limitMs, signal });
+        this.#current = attempt;
+        if (response.ok) return JSON.parse(text) as Result;
+        problem = errorMessageOf(response, text);
         if (!isRetryable(response)) break;
       } catch (error) {
+        signal?.throwIfAborted();
         problem = error instanceof Error ? error.message : String(error);
       }
     }
@@ -116,7 +148,7 @@ export class EtcdGateway {
     const body = { create_request: create };
     const response = await this.#send("watch", { body, attempt: this.#watches++, signal });
     if (!response.ok) {
-      const text = `${response.url} ${await errorMessageOf(response)}`;
+      const text = `${response.url} ${errorMessageOf(response, await response.text())}`;
       throw isRetryable(response) ? new Error(text) : new CommandError(text, EXIT.failed);
     }
     if (response.body === null) return;
@@ -132,9 +164,30 @@ export class EtcdGateway {
     }
   }
 
+  /** Sends a request and reads its response. Rejects if the server is silent for `limitMs`. */
+  async #exchange(
+    path: string,
+    { limitMs, signal, ...request }: Exchange,
+  ): Promise<{ readonly response: Response; readonly text: string }> {
+    const timeout = new AbortController();
+    const timer = setTimeout(() => timeout.abort(new Error("timed out")), limitMs);
+    const combined = AbortSignal.any([timeout.signal, ...(signal === undefined ? [] : [signal])]);
+    try {
+      const response = await this.#send(path, { ...request, signal: combined });
+      let text = "";
+      for await (const chunk of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
+        timer.refresh();
+        text += chunk;
+      }
+      return { response, text };
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
   #send(
     path: string,
-    { body, attempt, signal = null }: { body: Body; attempt: number; signal?: AbortSignal | null },
+    { body, attempt, signal }: { body: Body; attempt: number; signal: AbortSignal },
   ): Promise<Response> {
     const { url, headers } = this.#endpoints[attempt % this.#endpoints.length] as Endpoint;
     const options = { method: "POST", headers, signal, dispatcher: this.#dispatcher };
@@ -146,8 +199,8 @@ function isRetryable({ status }: Response): boolean {
   return status >= 500 || status === 408 || status === 429;
 }
 
-async function errorMessageOf(response: Response): Promise<string> {
-  return `returned ${response.status}: ${excerpt(await response.text())}`;
+function errorMessageOf({ status }: Response, text: string): string {
+  return `returned ${status}: ${excerpt(text)}`;
 }
 
 function excerpt(text: string): string {

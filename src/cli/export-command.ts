@@ -13,8 +13,15 @@ import {
 import { EXIT_CODES, interruptible } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import { truncate, type ListItem, Output, valueToJson } from "./output.ts";
+import { writeStandardOutput } from "./output-file.ts";
 import { Progress } from "./progress.ts";
-import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
+import {
+  type CommonOptions,
+  type Session,
+  warnIfEmpty,
+  withCommonOptions,
+  withSession,
+} from "./session.ts";
 import { pluralize } from "./units.ts";
 
 /** The maximum number of keys per request. Pages have fewer keys if the values are large. */
@@ -48,34 +55,37 @@ export function addExportCommand(program: Command): void {
 
 /** Prints the keys with a prefix. Rejects with CommandError or QuorateError. */
 async function exportKeys(
-  { access, client, output: { format } }: Session,
+  { access, client, output }: Session,
   prefix: string,
   signal: AbortSignal,
 ): Promise<void> {
   // Uses the etcd gateway, because only its range responses include each key's lease.
-  const pages = pagesOf(createGatewayClient(access), prefix);
+  const pages = pagesOf(createGatewayClient(access), prefix, signal);
   const progress = new Progress(new Output(process.stderr));
   let leases: ReadonlyMap<string, number> | null = null;
   let count = 0;
   for await (const keys of pages) {
-    signal.throwIfAborted();
-    if (keys.some(({ lease }) => lease !== undefined)) leases ??= await remainingLeaseTtls(client);
+    if (keys.some(({ lease }) => lease !== undefined)) {
+      leases ??= await remainingLeaseTtls(client, signal);
+    }
     // Each page is one awaited write, so that a slow reader applies back pressure.
     let text = "";
     const page = { isTTY: process.stdout.isTTY, write: (part: unknown) => (text += String(part)) };
-    new Output(page, format).lines(keys.flatMap((key) => lineOf(key, leases) ?? []));
-    await new Promise<void>((resolve) => process.stdout.write(text, () => resolve()));
+    new Output(page, output.format).lines(keys.flatMap((key) => lineOf(key, leases) ?? []));
+    await writeStandardOutput(text, signal);
     count += keys.length;
     // The progress line would garble keys that are printed to the same terminal.
     if (!process.stdout.isTTY) progress.show(pluralize(count, "key"));
   }
   progress.end();
+  if (count === 0) warnIfEmpty(output, "there are no keys to export");
 }
 
 /** Yields all keys with a prefix at one revision, in pages of about `PAGE_BYTES`. */
 async function* pagesOf(
   gateway: EtcdGateway,
   prefix: string,
+  signal: AbortSignal,
 ): AsyncGenerator<readonly GatewayKey[]> {
   const range = gatewayPrefixRange(prefix);
   let revision = 0;
@@ -84,7 +94,8 @@ async function* pagesOf(
   for (let { key } = range; ; ) {
     const limit = Math.ceil(Math.min(PAGE_KEYS, (PAGE_BYTES * count) / bytes));
     const at = revision === 0 ? {} : { revision };
-    const page = await gateway.call<KeysPage>("kv/range", { ...range, key, limit, ...at });
+    const request = { ...range, key, limit, ...at };
+    const page = await gateway.call<KeysPage>("kv/range", request, { signal });
     revision ||= Number(page.header.revision);
     const { kvs = [] } = page;
     yield kvs;
@@ -97,9 +108,12 @@ async function* pagesOf(
 }
 
 /** Returns each lease's remaining milliseconds by decimal ID, as large IDs arrive as strings. */
-async function remainingLeaseTtls(client: QuorateClient): Promise<ReadonlyMap<string, number>> {
+async function remainingLeaseTtls(
+  client: QuorateClient,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, number>> {
   const left = new Map<string, number>();
-  for await (const { id, leftMs } of client.leases.list()) left.set(String(id), leftMs);
+  for await (const { id, leftMs } of client.leases.list({ signal })) left.set(String(id), leftMs);
   return left;
 }
 

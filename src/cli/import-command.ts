@@ -24,7 +24,7 @@ const formats: readonly Format[] = [
     description: "Import the JSON lines that quorate export writes.",
     notes: `
 Each line is an object with key, value, and optionally ttl_ms or ttl (seconds). For binary data, set
-key_encoding or encoding to base64. A JSON array of such objects is also accepted.
+key_encoding or encoding to base64. Objects may span lines, or be in one JSON array.
 
 Examples:
   quorate import json keys.jsonl
@@ -64,7 +64,7 @@ export function addImportCommand(program: Command): void {
     const command = group
       .command(name)
       .description(description)
-      .argument("<file>", "the input file; - is standard input");
+      .argument("<file>", "the input file, plain or gzip; - is standard input");
     withCommonOptions(command)
       .addHelpText("after", notes + NOTES)
       .action((file: string, flags: CommonOptions) => {

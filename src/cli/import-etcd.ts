@@ -1,8 +1,7 @@
 /** `quorate import etcd`: copies the data of a running etcd cluster. */
 import { type Command, Option } from "commander";
-import { parseEndpoint } from "../client/endpoint.ts";
+import { parseEndpoint, withScheme } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/tls-options.ts";
-import { withScheme } from "../lib/node-url.ts";
 import { CommandError, EXIT_CODES } from "./exit.ts";
 import { resolveUserAndPassword } from "./credentials.ts";
 import { readEndpoints } from "./argument-parsers.ts";

@@ -21,6 +21,7 @@ interface GetFlags extends CommonOptions {
 
 interface PutFlags extends CommonOptions, Pick<PutOptions, "lease" | "ifVersion" | "ifRevision"> {
   readonly ttl?: number;
+  readonly keepTtl?: boolean;
   readonly prev?: boolean;
 }
 
@@ -65,6 +66,9 @@ function addPut(program: Command): void {
     .addOption(
       new Option("--ttl <time>", "time to live, such as 30s").argParser(readTtl).conflicts("lease"),
     )
+    .addOption(
+      new Option("--keep-ttl", "keep the key's time to live or lease").conflicts(["ttl", "lease"]),
+    )
     .option("--lease <id>", "attach the key to this lease", readLeaseId)
     .option(
       "--if-version <n>",
@@ -82,6 +86,10 @@ function addPut(program: Command): void {
   ).action((key: string, value: string, flags: PutFlags) => {
     const hasDataOnStdin = value === "-";
     return withSession({ ...flags, hasDataOnStdin }, "write", async (session) => {
+      if (/^@\S+$/.test(value)) {
+        const advice = `to store a file, use quorate put ${key} - < ${value.slice(1)}`;
+        session.warn(`the value is the text ${value}; ${advice}`);
+      }
       const given = hasDataOnStdin ? await readAll(standardInput()) : value;
       return put(session, { key, value: given }, flags);
     });
@@ -117,9 +125,9 @@ async function get(
 async function put(
   { client, output }: Session,
   { key, value }: { readonly key: string; readonly value: Value },
-  { ttl: ttlMs, lease, ifVersion, ifRevision, prev: previous }: PutFlags,
+  { ttl: ttlMs, keepTtl, lease, ifVersion, ifRevision, prev: previous }: PutFlags,
 ): Promise<void> {
-  const options = { ttlMs, lease, ifVersion, ifRevision, previous };
+  const options = { ttlMs, keepTtl, lease, ifVersion, ifRevision, previous };
   const result = await client.put(key, value, options);
   const { version, revision } = result;
   const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;

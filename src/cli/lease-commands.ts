@@ -4,7 +4,7 @@ import type { LeaseState } from "../client/index.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
 import { readLeaseId, readTtl, formatExactDuration } from "./argument-parsers.ts";
-import { sessionAction, type Session, withExamples } from "./session.ts";
+import { sessionAction, type Session, warnIfEmpty, withExamples } from "./session.ts";
 import { formatTimeLeft } from "./units.ts";
 
 /** Adds `lease` and its subcommands. */
@@ -55,6 +55,7 @@ async function list({ client, output }: Session): Promise<void> {
     const left = `${formatTimeLeft(state.leftMs)} (TTL ${formatExactDuration(state.ttlMs)})`;
     output.print(`lease ${state.id} expires in ${left}`, dataOf(state));
   }
+  warnIfEmpty(output, "there are no leases");
 }
 
 async function renew({ client, output }: Session, id: number | string): Promise<void> {

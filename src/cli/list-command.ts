@@ -4,7 +4,13 @@ import { type Command, Option } from "commander";
 import type { ListOptions, Page } from "../client/index.ts";
 import { entryToListItem, type ListItem } from "./output.ts";
 import { readName, integerParser } from "./argument-parsers.ts";
-import { type CommonOptions, sessionAction, type Session, withExamples } from "./session.ts";
+import {
+  type CommonOptions,
+  sessionAction,
+  type Session,
+  warnIfEmpty,
+  withExamples,
+} from "./session.ts";
 
 interface ListFlags extends CommonOptions {
   readonly limit?: number;
@@ -70,6 +76,7 @@ async function list(
     left -= lines.length;
     cursor = left > 0 ? (page.cursor ?? undefined) : undefined;
   } while (cursor !== undefined);
+  warnIfEmpty(output, prefix ? `there are no keys with the prefix ${prefix}` : "there are no keys");
 }
 
 /** Merges the keys and delimiter groups of a page into one sorted list. */

@@ -1,20 +1,31 @@
 /** `quorate lock`: runs a program while it holds a lock. */
+import { hostname, userInfo } from "node:os";
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import { QuorateError } from "../client/error.ts";
 import type { Lock } from "../client/index.ts";
+import { stripOwnerSuffix } from "../client/locks.ts";
 import { runProgram, splitAtDashes } from "./run-program.ts";
 import { CommandError, EXIT, interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
 import { durationParser, readName, readTtl, formatExactDuration } from "./argument-parsers.ts";
-import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
+import {
+  type CommonOptions,
+  type Session,
+  warnIfEmpty,
+  withCommonOptions,
+  withSession,
+} from "./session.ts";
 
 interface LockFlags extends CommonOptions {
+  readonly owner?: string;
   readonly ttl: number;
   readonly wait: number;
 }
 
 const TTL_DEFAULT_MS = 10_000;
 const WAIT_DEFAULT_MS = 60_000;
+/** The limit of the client library, which appends a unique ID. */
+const OWNER_CHARS_MAX = 200;
 const readDuration = durationParser({ minMs: 0, maxMs: Number.POSITIVE_INFINITY });
 
 const NOTES = `
@@ -42,6 +53,7 @@ export function addLockCommand(program: Command): void {
     .usage("[options] <name> -- <program> [args...]")
     .addArgument(new Argument("<name>", "the lock name").argParser(readName))
     .argument("[program...]", "the program to run, after --")
+    .option("--owner <text>", "the name in lock list (default: user@host:pid)", readOwner)
     .addOption(
       new Option("--ttl <time>", "how long the lock outlives this process if that is killed")
         .default(TTL_DEFAULT_MS, formatExactDuration(TTL_DEFAULT_MS))
@@ -79,24 +91,45 @@ function readWait(text: string): number {
   }
 }
 
+function readOwner(text: string): string {
+  if (readName(text).length <= OWNER_CHARS_MAX) return text;
+  throw new InvalidArgumentError(`Use at most ${OWNER_CHARS_MAX} characters.`);
+}
+
+function defaultOwner(): string {
+  return `${userName()}@${hostname()}:${process.pid}`.slice(-OWNER_CHARS_MAX);
+}
+
+/** In a container, the user often has only a number. */
+function userName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    return String(process.getuid?.());
+  }
+}
+
 /** Prints the holder of each lock, and how many clients wait for it. */
 async function list({ client, output }: Session): Promise<void> {
   for await (const { name, holder, waiting } of client.locks()) {
-    const text = `${name} is held by ${holder?.owner ?? "nobody"}; ${waiting} waiting`;
+    const owner = holder === null ? "nobody" : stripOwnerSuffix(holder.owner);
+    const since = holder?.since ?? null;
+    const text = `${name} is held by ${owner}${since ? ` since ${since}` : ""}; ${waiting} waiting`;
     const data = { name, owner: holder?.owner ?? null, token: holder?.token ?? null, waiting };
-    output.print(oneLine(text), data);
+    output.print(oneLine(text), { ...data, since }, Object.values(data));
   }
+  warnIfEmpty(output, "there are no locks");
 }
 
 /** Takes the lock, runs the program, and releases the lock. Returns the program's exit code. */
 export async function lockAndRun(
   session: Omit<Session, "passwords">,
   { name, words }: { readonly name: string; readonly words: readonly string[] },
-  { ttl: ttlMs, wait: waitMs }: Omit<LockFlags, keyof CommonOptions>,
+  { owner = defaultOwner(), ttl: ttlMs, wait: waitMs }: Omit<LockFlags, keyof CommonOptions>,
 ): Promise<number> {
   const { client, environment } = session;
   return interruptible(async (signal) => {
-    const lock = await client.lock(name, { ttlMs, waitMs, signal });
+    const lock = await client.lock(name, { owner, ttlMs, waitMs, signal });
     try {
       signal.throwIfAborted();
       return await runWithLock(lock, words, environment);

@@ -1,4 +1,4 @@
-/** Writes a backup or a snapshot to a file that appears only when it is complete and durable. */
+/** Writes large output to standard output, or to a file that appears only when it is durable. */
 import { open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncDirectory } from "../lib/node-files.ts";
@@ -34,6 +34,22 @@ export async function writeOutputFile<Result>(
     await handle.close();
     if (!isDirect) await rm(temporary, { force: true });
   }
+}
+
+/**
+ * Waits until the reader has taken the data, or rejects with the signal's reason. Write errors are
+ * handled by `withSession`, which exits the process.
+ */
+export function writeStandardOutput(data: string | Uint8Array, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const abort = () => reject(signal.reason as Error);
+    signal.addEventListener("abort", abort);
+    process.stdout.write(data, () => {
+      signal.removeEventListener("abort", abort);
+      resolve();
+    });
+  });
 }
 
 /** Runs a file operation, and converts its errors to CommandError. */

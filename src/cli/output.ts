@@ -44,6 +44,7 @@ const VALUE_CHARS_MAX = 60;
 export class Output {
   readonly format: Format;
   readonly #stream: OutputStream;
+  #hasPrinted = false;
 
   constructor(stream: OutputStream, format?: Format) {
     this.#stream = stream;
@@ -54,6 +55,11 @@ export class Output {
     return this.#stream.isTTY === true;
   }
 
+  /** Whether no result or row has been printed yet. */
+  get isEmpty(): boolean {
+    return !this.#hasPrinted;
+  }
+
   /** Prints one result: `text` with control characters escaped, or `data`, or the `raw` values. */
   print(text: string, data: Data, raw?: readonly unknown[]): void {
     this.printUnescaped(this.format === "table" ? escapeForTerminal(text) : text, data, raw);
@@ -61,6 +67,7 @@ export class Output {
 
   /** Like `print`, but does not escape `text`, which may have colours. The caller escapes it. */
   printUnescaped(text: string, data: Data, raw?: readonly unknown[]): void {
+    this.#hasPrinted = true;
     this.#stream.write(`${this.format === "table" ? text : this.#machineReadable(data, raw)}\n`);
   }
 
@@ -79,6 +86,7 @@ export class Output {
     if (this.format !== "table") {
       for (const { data, raw } of lines) this.printUnescaped("", data, raw);
     } else if (lines.length > 0) {
+      this.#hasPrinted = true;
       this.#columns(lines.map(({ row }) => row));
     }
   }

@@ -11,6 +11,7 @@ import { addDeleteCommand } from "./delete-command.ts";
 import { CommandError, EXIT, Interrupted } from "./exit.ts";
 import { addExportCommand } from "./export-command.ts";
 import { globalOptionsHelp, moveGlobalOptionsAfterCommand } from "./global-options.ts";
+import { wildcardWarnings } from "./hints.ts";
 import { addImportCommand } from "./import-command.ts";
 import { addKeyCommands } from "./key-commands.ts";
 import { addLeaderCommand } from "./leader-command.ts";
@@ -89,6 +90,7 @@ export async function runCommandLine(): Promise<void> {
   program.hook("preAction", (_program, command) => {
     // Skipped for `serve`, which logs the warnings itself, and for shell completion.
     if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
+    wildcardWarnings(command).forEach(warn);
   });
   try {
     const etcdArgs = etcdArguments(process);

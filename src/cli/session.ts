@@ -4,7 +4,7 @@ import type { Caller, CallerOptions } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
 import { isUntrustedCa } from "../client/tls-problem.ts";
 import type { QuorateClient } from "../client/index.ts";
-import { withScheme } from "../lib/node-url.ts";
+import { withScheme } from "../client/endpoint.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { checkArguments, Passwords } from "./input.ts";
 import { Output, type OutputFlags, oneLine } from "./output.ts";
@@ -181,6 +181,11 @@ function exitCodeFor({ code }: QuorateError, isUnknown: boolean): number {
 /** Prints one line to standard error. */
 export function warn(text: string): void {
   process.stderr.write(`quorate: ${oneLine(text)}\n`);
+}
+
+/** Explains an empty list at a terminal, where no output at all would look like a fault. */
+export function warnIfEmpty(output: Output, text: string): void {
+  if (output.isTerminal && output.isEmpty) warn(text);
 }
 
 /** Exits after a write error on standard output. EPIPE, as from `head`, fails only a `copy`. */

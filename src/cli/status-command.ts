@@ -46,6 +46,7 @@ function rowOf({ endpoint, status: found }: EndpointStatus): Row {
     revision: found?.revision ?? null,
     keys: found?.keys ?? null,
     space: found === null ? null : spaceOf(found.space),
+    ...(found?.alarms?.length && { alarms: found.alarms.join(",") }),
   };
 }
 

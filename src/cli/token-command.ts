@@ -2,7 +2,13 @@
 import { type Command, Option } from "commander";
 import type { Token } from "../client/index.ts";
 import { readName, readTtl, formatExactDuration } from "./argument-parsers.ts";
-import { addSubcommand, type CommonOptions, sessionAction, type Session } from "./session.ts";
+import {
+  addSubcommand,
+  type CommonOptions,
+  sessionAction,
+  type Session,
+  warnIfEmpty,
+} from "./session.ts";
 
 interface TokenFlags extends CommonOptions {
   readonly for?: string;
@@ -42,6 +48,7 @@ async function list({ client, output }: Session): Promise<void> {
     return { row: { id, user, purpose, ttl }, data: dataOf(token) };
   });
   output.lines(lines);
+  warnIfEmpty(output, "there are no tokens");
 }
 
 function dataOf({ id, user, purpose, expiresInMs }: Token) {

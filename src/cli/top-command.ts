@@ -9,8 +9,8 @@ import { sessionAction, type Session, withCommonOptions } from "./session.ts";
 import { type Overview, printOverview } from "./top-screen.ts";
 
 const REDRAW_MS = 1_000;
-/** The timeout across all endpoints, so that a hanging node does not freeze the screen for long. */
-const REQUEST_TIMEOUT_MS = 3_000;
+/** The longest wait for a redraw, so that a hanging node does not freeze the screen for long. */
+const REDRAW_TIMEOUT_MAX_MS = 3_000;
 const ROWS_DEFAULT = 24;
 const REQUEST = { method: "GET", path: "/v1/overview" } as const;
 
@@ -61,7 +61,8 @@ class OverviewReader {
 
   /** Rejects with QuorateError if no node returns an overview. */
   async read(signal?: AbortSignal): Promise<Overview> {
-    const options = { timeoutMs: REQUEST_TIMEOUT_MS, signal };
+    const limitMs = this.#known.length === 0 ? Number.POSITIVE_INFINITY : REDRAW_TIMEOUT_MAX_MS;
+    const options = { timeoutMs: Math.min(this.#caller.timeoutMs, limitMs), signal };
     try {
       const found = await this.#caller.call<Overview>({ kind: "read", ...REQUEST }, options);
       this.#known = found.members.flatMap(({ client_url: url }) => url ?? []);

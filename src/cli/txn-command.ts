@@ -1,7 +1,7 @@
 /** `quorate txn`: runs an atomic transaction that is given as JSON. */
 import type { Command } from "commander";
 import { QuorateError } from "../client/error.ts";
-import { readFileBytes, toUtf8 } from "../lib/node-text.ts";
+import { decodeText, InputError, parseJson, readFileBytes, toUtf8 } from "../lib/node-text.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { isStandardInput, readAll, standardInput } from "./input.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
@@ -69,7 +69,18 @@ async function txn(
   } catch (error) {
     if (!(error instanceof QuorateError) || error.status !== STATUS_BAD_REQUEST) throw error;
     const where = file === "-" ? "standard input" : file;
-    const text = `${where} is not a valid transaction: ${error.message}`;
+    const text = `${where} is not a valid transaction: ${syntaxErrorIn(body) ?? error.message}`;
     throw new CommandError(`${text}; quorate txn --help shows an example`, EXIT.usage);
+  }
+}
+
+/** Describes a syntax error with its line number, which the server does not report. */
+function syntaxErrorIn(body: Uint8Array): string | null {
+  try {
+    parseJson(decodeText(body, "it"), "it");
+    return null;
+  } catch (error) {
+    if (error instanceof InputError) return error.message;
+    throw error;
   }
 }

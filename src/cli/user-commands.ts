@@ -8,6 +8,7 @@ import {
   type CommonOptions,
   sessionAction,
   type Session,
+  warnIfEmpty,
   withSession,
 } from "./session.ts";
 
@@ -64,6 +65,7 @@ function addUsers(users: Command): void {
         return { row: { name: user.name, roles: user.roles.join(" ") }, data: { ...user } };
       });
       output.lines(lines);
+      warnIfEmpty(output, "there are no users");
     }),
   );
   for (const [verb, about, method] of [
@@ -94,6 +96,7 @@ function addRoles(roles: Command): void {
         return { row, data: { ...role }, raw: Object.values(row) };
       });
       output.lines(lines);
+      warnIfEmpty(output, "there are no roles");
     }),
   );
   addPermissionChanges(roles);

@@ -7,7 +7,7 @@
 import { randomUUID } from "node:crypto";
 // The global `Headers` would load a second copy of undici, which slows down every command.
 import { Headers } from "undici";
-import { type Endpoint, parseEndpoint, type Identity } from "./endpoint.ts";
+import { type Endpoint, parseEndpoint, type Identity, withScheme } from "./endpoint.ts";
 import { badResponseError, isTransient, type Outcome, QuorateError } from "./error.ts";
 import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";
 import { backoffMs, pause, RetryBudget } from "./retries.ts";
@@ -84,8 +84,9 @@ export class Caller {
     const { user, password, token, ...tls } = options;
     this.#identity = { user, password, token };
     const extra = checkedHeaders(headers);
+    const scheme = tls.ca === undefined && tls.cert === undefined ? "http" : "https";
     this.#endpoints = endpoints.map((url) => {
-      const endpoint = parseEndpoint(url, this.#identity);
+      const endpoint = parseEndpoint(withScheme(url, scheme), this.#identity);
       return { ...endpoint, headers: { ...extra, ...endpoint.headers } };
     });
     if (endpoints.length === 0) throw new TypeError("at least one endpoint is required");

@@ -51,7 +51,8 @@ import type { WatchEvent } from "./watch-stream.ts";
 export interface ClientOptions extends TlsOptions, Identity {
   /**
    * The client URLs of the nodes. The client does not discover other nodes. A URL may include a
-   * path prefix and credentials, for use behind a proxy.
+   * path prefix and credentials, for use behind a proxy. `host:port` means HTTP, or HTTPS if `ca`
+   * or `cert` is set.
    */
   readonly endpoints: readonly string[];
   /** Extra headers for every request, such as those that a proxy requires. */

@@ -17,6 +17,17 @@ export interface Identity {
   readonly password?: string | undefined;
 }
 
+/** A host, a port or both. Digits alone are not a host: they were probably meant as a port. */
+const WITHOUT_SCHEME = /^(?=[^/])(\[[\da-fA-F:.]+\]|(?!\d+(?:\/|$))[\w.-]+)?(:\d{1,5})?(?=\/|$)/;
+const CLIENT_PORT = 4001;
+
+/** Completes `host:port`, `host` and `:port` to a URL. Any other text is returned unchanged. */
+export function withScheme(text: string, scheme: string, defaultPort = CLIENT_PORT): string {
+  return text.replace(WITHOUT_SCHEME, (_, host = "127.0.0.1", port = `:${defaultPort}`) => {
+    return `${scheme}://${host}${port}`;
+  });
+}
+
 /** Throws TypeError if the text is not an HTTP URL. A query or fragment is ignored. */
 export function parseEndpoint(text: string, identity: Identity = {}): Endpoint {
   const url = URL.parse(text);

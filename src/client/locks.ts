@@ -43,7 +43,12 @@ export interface LockJson {
 export interface LockState {
   readonly name: string;
   /** The holder, or null if no waiter has acquired the lock yet. */
-  readonly holder: { readonly owner: string; readonly token: number } | null;
+  readonly holder: {
+    readonly owner: string;
+    readonly token: number;
+    /** When the lock was acquired, in RFC 3339. Omitted if that is before the history. */
+    readonly since?: string;
+  } | null;
   /** The number of waiting clients. */
   readonly waiting: number;
 }
@@ -54,8 +59,9 @@ export function listLocks(
   options: CallOptions,
 ): AsyncGenerator<LockState, void, void> {
   const read = ({ name, holder, waiting }: LockState) => {
-    const known = holder === null ? null : { owner: holder.owner, token: holder.token };
-    return { name, holder: known, waiting };
+    if (holder === null) return { name, holder, waiting };
+    const { owner, token, since } = holder;
+    return { name, holder: { owner, token, ...(since !== undefined && { since }) }, waiting };
   };
   return listPaginated(caller, { path: "/v1/locks", read }, options);
 }

@@ -31,6 +31,8 @@ export interface NodeStatus {
     /** Whether a member's disk is nearly full, so that writes that need more space are rejected. */
     readonly diskLow: boolean;
   };
+  /** The active alarms: `NOSPACE` or `CORRUPT`. Releases before 0.3.0 omit this. */
+  readonly alarms?: readonly string[];
   /** The state digest, which nodes compare to detect divergence. */
   readonly digest: {
     /** How many commands were applied. */

@@ -5,7 +5,8 @@
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { InputError, lineAt, parseJson, trimEnvValue } from "../lib/node-text.ts";
-import { normalizeUrl, withScheme } from "../lib/node-url.ts";
+import { withScheme } from "../client/endpoint.ts";
+import { normalizeUrl } from "../lib/node-url.ts";
 import { nearestName } from "../lib/parse.ts";
 import type { NodeId } from "../raft/types.ts";
 import {

@@ -1,7 +1,8 @@
 /** Parsers for the values of settings. */
 import { resolve } from "node:path";
 import { z } from "zod";
-import { normalizeOrigin, normalizeUrl, withScheme } from "../lib/node-url.ts";
+import { withScheme } from "../client/endpoint.ts";
+import { normalizeOrigin, normalizeUrl } from "../lib/node-url.ts";
 import {
   parseBoolean,
   parseChoice,

@@ -17,17 +17,6 @@ export function normalizeOrigin(text: string): string | null {
   return url !== null && URL.parse(url)?.origin === url ? url : null;
 }
 
-/** A host, a port or both. Digits alone are not a host: they were probably meant as a port. */
-const WITHOUT_SCHEME = /^(?=[^/])(\[[\da-fA-F:.]+\]|(?!\d+(?:\/|$))[\w.-]+)?(:\d{1,5})?(?=\/|$)/;
-const CLIENT_PORT = 4001;
-
-/** Completes `host:port`, `host` and `:port` to a URL. Any other text is returned unchanged. */
-export function withScheme(text: string, scheme: string, defaultPort = CLIENT_PORT): string {
-  return text.replace(WITHOUT_SCHEME, (_, host = "127.0.0.1", port = `:${defaultPort}`) => {
-    return `${scheme}://${host}${port}`;
-  });
-}
-
 /** URL.parse ignores spaces and line breaks, which must not end up in headers. */
 const VISIBLE = /^[\x21-\x7e]+$/;
 

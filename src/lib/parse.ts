@@ -62,6 +62,13 @@ export function nearestName(name: string, known: Iterable<string>): string {
   return ranked.toSorted((a, b) => a.edits - b.edits)[0]?.each ?? "";
 }
 
+/** Whether `word` may be a misspelling of `name`, rather than another word with similar letters. */
+export function isTypoOf(word: string, name: string): boolean {
+  const letters = (text: string) => text.split("").sort().join("");
+  if (letters(word) === letters(name) || name.startsWith(word)) return true;
+  return editDistance(word, name) <= Math.max(1, word.length / 4);
+}
+
 /** The Levenshtein distance, ignoring case. */
 function editDistance(from: string, to: string): number {
   const [a, b] = [from.toLowerCase(), to.toLowerCase()];

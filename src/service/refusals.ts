@@ -3,6 +3,8 @@ import type { KvRefusal, RefusedResult } from "../kv/commands/result.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Metadata } from "../kv/mvcc/version.ts";
 import type { WatchRefusal } from "../watch/hub.ts";
+import type { AccessRequirement } from "../kv/auth/users.ts";
+import { deniedMessage } from "./auth/denied-message.ts";
 import { nameFromByteString } from "./auth/names.ts";
 import { FIXED_RULES } from "../kv/rules.ts";
 import { ServiceError } from "../request/errors.ts";
@@ -40,9 +42,14 @@ export function isAuthError(code: KvRefusal): code is AuthRefused {
   return code in AUTH_TEXTS;
 }
 
-/** `user` is the rejected user's name as a byte string, if known. */
-export function accessRefused(code: AuthRefused, user?: string): ServiceError {
-  const text = AUTH_TEXTS[code];
+/** `user` is the rejected user's name as a byte string, and `need` what it lacks, if known. */
+export function accessRefused(
+  code: AuthRefused,
+  user?: string,
+  need?: AccessRequirement,
+): ServiceError {
+  const isExplained = code === "PERMISSION_DENIED" && need !== undefined;
+  const text = (isExplained ? deniedMessage(need) : null) ?? AUTH_TEXTS[code];
   if (user === undefined) return new ServiceError(code, text);
   return new ServiceError(
     code,

@@ -13,6 +13,7 @@ import {
 import { formatOf } from "../kv/format.ts";
 import { withLegacyTtlEncoding } from "../kv/commands/legacy-ttl.ts";
 import { mayIncludeFirstRelease } from "../kv/quota.ts";
+import { unmetRequirement } from "../kv/auth/authorize.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import { validateCommand } from "../kv/commands/validate.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -42,7 +43,10 @@ export interface WriteLimits {
 export interface WriterDeps {
   readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied" | "currentMembers">;
   /** Writes that do not fit into this node's store are refused before they are sent. */
-  readonly store: Pick<KvStore, "hasRoom" | "format" | "quota" | "commands" | "alarms" | "guard">;
+  readonly store: Pick<
+    KvStore,
+    "hasRoom" | "format" | "quota" | "commands" | "alarms" | "guard" | "users" | "leases"
+  >;
   readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly leaders: LeaderWatch;
   readonly forwarding: Pick<LeaderCalls<Uint8Array, ForwardResult>, "submit">;
@@ -105,7 +109,9 @@ export class Writer {
       plain === command ? applied : applied.then((result) => validateReplayedResult(plain, result));
     const result = await permissions.recordWrite(actor, plain, written);
     if (result.ok || !isAuthError(result.code)) return result;
-    throw accessRefused(result.code, author?.user);
+    // The result has only a code, so the missing permission is looked up again for the message.
+    const need = unmetRequirement(this.#deps.store, plain, author);
+    throw accessRefused(result.code, author?.user, need);
   }
 
   /**

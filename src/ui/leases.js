@@ -128,9 +128,13 @@ function RevokeButton({ id }) {
 /** A lock is a queue of keys below this prefix. */
 const queueHash = (name) => keysHash({ prefix: bytesOfText(`locks/${encodeURIComponent(name)}/`) });
 
+/** The client library appends a UUID to make each owner unique. */
+const ownerOf = ({ owner }) => revealInvisible(owner.replace(/ [\da-f-]{36}$/, ""));
+
 const LOCK_COLUMNS = [
   ["Name", ({ name }) => html`<a class="key" href=${queueHash(name)}>${revealInvisible(name)}</a>`],
-  ["Holder", ({ holder }) => (holder === null ? NONE : revealInvisible(holder.owner)), "wrap"],
+  ["Holder", ({ holder }) => (holder === null ? NONE : ownerOf(holder)), "wrap"],
+  ["Since", ({ holder }) => (holder?.since ? new Date(holder.since).toLocaleString() : NONE)],
   ["Fencing token", ({ holder }) => String(holder?.token ?? NONE), "number"],
   ["Waiting", ({ waiting }) => count(waiting), "number"],
   ["", releaseButton, "action"],
@@ -140,9 +144,7 @@ function releaseButton({ name, holder }) {
   const ask = () => {
     openDialog({
       title: `Release lock ${revealInvisible(name)}?`,
-      text:
-        `Its holder, ${revealInvisible(holder.owner)}, may still be working ` +
-        "and is not notified.",
+      text: `Its holder, ${ownerOf(holder)}, may still be working ` + "and is not notified.",
       action: "Release",
       isDanger: true,
       async run() {

@@ -54,7 +54,11 @@ test.each([
   ['{"key":"a","value":"\\ud800"}', '"value" has an unpaired surrogate'],
   ['{"key":"a","value":"1","encoding":"hex"}', '"encoding" must be utf8 or base64'],
   ['{"key":"a","value":"*","encoding":"base64"}', '"value" is not valid base64'],
-  ['{\n  "key": "a",\n  "value": "1"\n}', "write each object on one line"],
+  ['{\n  "key": "a",\n  "value": "1"\n}', "a=1"],
+  ['{\n  "key": "a",\n  "value": "1",\n}', "line 1: this is not valid JSON"],
+  ['{"key":"a","value":{"b":1}}', "put quotes around it, and escape those inside it"],
+  ['[{"key":"a","flags":0,"value":"MQ=="}]', "use quorate import consul"],
+  ['{"header":{"revision":1},"kvs":[],"count":0}', "use quorate import etcd"],
   [`${line("")}\ufeff{"key":"b","value":"2"}`, "b=2"],
 ])("JSON lines case %# is parsed exactly or reported as invalid", async (file, expected) => {
   expect((await found(readJsonLines, file)).at(-1)).toContain(expected);
@@ -78,6 +82,38 @@ test.each([
   [readJsonLines, `\n[${line("")},\n]`, "FILE is not JSON (line 4)"],
 ])("an unreadable JSON array is rejected with a line number (%#)", async (read, file, expected) => {
   await expect(found(read, file)).rejects.toThrow(expected);
+});
+
+test("a map of keys gets one message that names the expected form", async () => {
+  expect(await found(readJsonLines, '{\n  "db/host": "db1",\n  "db/port": 5432\n}\n')).toEqual([
+    expect.stringContaining('line 1: each entry must look like {"key": "a", "value": "1"}'),
+  ]);
+});
+
+const ENTRY = { key: "größe", value: '{"a": "}\\"}' };
+
+test.each([
+  [readJsonLines, line(""), JSON.stringify(ENTRY)],
+  [readJsonLines, line(""), JSON.stringify(ENTRY, null, 2)],
+  [readJsonLines, "", JSON.stringify([{ ...ENTRY, key: "a" }], null, 2)],
+  [readConsulExport, "", JSON.stringify([{ key: "a", flags: 0, value: "MQ==" }], null, 2)],
+])("a file that is cut off at any byte of an entry is rejected (%#)", async (read, start, last) => {
+  const bytes = Buffer.from(start + last);
+  for (let length = start.length + 1; length < bytes.length; length++) {
+    await expect(found(read, bytes.subarray(0, length))).rejects.toThrow("cut off");
+  }
+  expect((await found(read, bytes)).join()).not.toContain("left out");
+});
+
+test.each([
+  ['{"key":"b","val\n', "the entry at line 2 lacks"],
+  ['{"key":"b",\n', "the entry at line 2 lacks"],
+  ['{"key":"b","value":\n', "the entry at line 2 lacks"],
+  ['{"key":"b","val', "the entry at line 2 lacks"],
+  ["\0\0\0\0", "line 2 has zero bytes"],
+])("damage in the middle of a file is rejected: %j", async (damage, expected) => {
+  const file = line("") + damage + line("") + line("");
+  await expect(found(readJsonLines, file)).rejects.toThrow(expected);
 });
 
 test.each([

@@ -27,7 +27,7 @@ function copy(
   to: string,
   { follows = false, warn = vi.fn(), stop = new AbortController() } = {},
 ) {
-  const session = { access: { endpoints: [to] }, output: { print() {} }, warn };
+  const session = { access: { endpoints: [to], timeoutMs: 5_000 }, output: { print() {} }, warn };
   return copyViaGateway(
     session,
     { endpoints: [parseEndpoint(from)], prefix: "", follows },

@@ -10,6 +10,8 @@ import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
 import { quorate, CliProcess } from "./run.ts";
 
+const LOCK_PATH = "/v1/admin/import/lock";
+
 let old: Cluster;
 let own: Cluster;
 let from: string;
@@ -52,6 +54,38 @@ test("copies a prefix with revisions and leases, and ends at a higher revision",
   expect(stdout).toContain('{"compared":2,"differing":0}');
   expect(await keysAt(target)).toEqual(["app/a=2 1 5 5 77", "app/b=1 2 2 4 0"]);
   expect(await revisionOf(target)).toBeGreaterThan(await revisionOf(source));
+});
+
+/** Starts a proxy for the target that records paths, and never responds to a lock request. */
+async function stallingAtLock() {
+  const paths: string[] = [];
+  const proxy = createServer((request, response) => {
+    const { url = "", method, headers } = request;
+    paths.push(url);
+    if (url === LOCK_PATH) return;
+    const passed = httpRequest(`${to}${url}`, { method, headers }, (reply) => {
+      reply.pipe(response.writeHead(reply.statusCode, reply.headers));
+    });
+    request.pipe(passed.on("error", () => response.destroy()));
+  }).listen((await freePorts(1))[0], "127.0.0.1");
+  onTestFinished(() => proxy.close().closeAllConnections());
+  await once(proxy, "listening");
+  return { url: `http://127.0.0.1:${proxy.address().port}`, paths };
+}
+
+test("an import that is refused never blocks other writers", async () => {
+  await target.put("own", "0");
+  const { url, paths } = await stallingAtLock();
+  expect((await quorate(importing("-e", url))).stderr).toContain('such as "own"');
+  expect(paths).not.toContain(LOCK_PATH);
+});
+
+test("SIGTERM ends an import whose cluster stalls", async () => {
+  const { url, paths } = await stallingAtLock();
+  const running = start(importing("-e", url, "--delete-extra", "--timeout", "5s"));
+  await until("it requests the lock", () => paths.includes(LOCK_PATH));
+  running.signal("SIGTERM");
+  expect(await running.ended).toMatchObject({ code: 143, stderr: "" });
 });
 
 test("deletes keys that are not in the source only with --delete-extra", async () => {

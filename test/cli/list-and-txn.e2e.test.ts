@@ -143,7 +143,8 @@ describe("txn", () => {
   });
 
   test.each([
-    ["{", "in JSON at position 1"],
+    ["{", "it is not JSON (line 1)"],
+    ['{\n "success": [\n  {"get": {"key": "a"}},\n ]\n}\n', "it is not JSON (line 4)"],
     ['{"sucess":[]}', '"sucess"'],
     [
       '{"success":[{"put":{"key":"a","value":"1","tll":5}}]}',

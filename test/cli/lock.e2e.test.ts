@@ -53,10 +53,22 @@ describe("lock", () => {
     const { stdout, stderr } = await fixture.run(["lock", "list", "--", "sh", "-c", nested]);
     const token = expect.any(Number) as number;
     expect({ locks: JSON.parse(stdout) as unknown, stderr }).toEqual({
-      locks: { name: "list", owner: expect.any(String) as string, token, waiting: 0 },
+      locks: {
+        name: "list",
+        owner: expect.stringMatching(/^\S+@\S+:\d+ /),
+        token,
+        waiting: 0,
+        since: expect.any(String),
+      },
       stderr: "",
     });
     expect(parseJsonLines(await fixture.run(["lock", "list"]))).toEqual([]);
+  });
+
+  test("lock list shows the --owner without its unique suffix", async () => {
+    const nested = [process.execPath, PROGRAM, "lock", "list", "-o", "table"];
+    const { stdout } = await fixture.run(["lock", "named", "--owner", "job 42", "--", ...nested]);
+    expect(stdout).toMatch(/^named is held by job 42 since 20\S+Z; 0 waiting\n$/);
   });
 
   test("exits with 127 for a missing program, and 126 for one that is not executable", async () => {

@@ -246,7 +246,7 @@ test("status returns the status of every endpoint", async () => {
 
 test("invalid arguments cause a TypeError without a reachable node", async () => {
   expect(() => new QuorateClient({ endpoints: [] })).toThrow(TypeError);
-  expect(() => new QuorateClient({ endpoints: ["localhost:4001"] })).toThrow(TypeError);
+  expect(() => new QuorateClient({ endpoints: ["4001"] })).toThrow(TypeError);
   const endpoints = await deadUrls(1);
   expect(() => new QuorateClient({ endpoints, timeoutMs: 0 })).toThrow(TypeError);
   const client = new QuorateClient({ endpoints });

@@ -5,7 +5,8 @@ import { readFileSync, renameSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { beforeAll, describe, expect, test, vi } from "vitest";
+import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { quorate } from "../cli/run.ts";
 import { until } from "../support/until.ts";
 import { make, MakeRun, ROOT, toolMissing } from "./make-run.ts";
 
@@ -46,6 +47,16 @@ describe.skipIf(toolMissing !== null)(
         "the node is ready",
         async () => (await fetch(url).catch(() => null))?.ok === true,
       );
+    });
+
+    test("start works after all nodes were killed", async () => {
+      for (const line of running.nodes()) process.kill(Number.parseInt(line, 10), "SIGKILL");
+      await until("all have exited", () => running.output.match(/exited: SIGKILL/g)?.length === 3);
+      expect((await make(running, "start")).match(/is restarting/g)).toHaveLength(3);
+      for (const port of [0, 1, 2].map((at) => running.clientPort + at)) {
+        const url = `http://127.0.0.1:${port}/readyz`;
+        await until("it is ready", async () => (await fetch(url).catch(() => null))?.ok === true);
+      }
     });
 
     test("a port in use gives a one-line error, and leaves no node running", async () => {
@@ -113,6 +124,29 @@ describe.skipIf(toolMissing !== null)(
     });
   },
 );
+
+test.skipIf(toolMissing !== null)("a cluster with authentication starts again", async () => {
+  let running = await MakeRun.start();
+  const restart = async () => {
+    running.signal("SIGINT");
+    await running.exited;
+    running = await MakeRun.start({ folder: running.folder });
+    await running.ready();
+  };
+  await running.ready();
+  const endpoint = `127.0.0.1:${running.clientPort}`;
+  const args = ["auth", "enable", "-e", endpoint, "--timeout", "1m"];
+  expect(await quorate(args, { input: "a long secret\n" })).toMatchObject({ code: 0 });
+  await restart();
+  expect(running.output).toContain("The cluster is ready; authentication is enabled");
+  expect(await make(running, "kill-leader")).toContain("QUORATE_USER=root:<password> make run");
+  vi.stubEnv("QUORATE_USER", "root:a long secret");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await restart();
+  expect(await make(running, "add-node")).toMatch(/^n4 is joining at /);
+  expect(await make(running, "kill-leader")).toMatch(/^n\d was the leader/);
+  await running.end();
+});
 
 test.skipIf(toolMissing !== null)("make up passes CLIENT_PORT to the containers", async () => {
   const { stdout } = await run("make", ["--dry-run", "up", "CLIENT_PORT=6001"], { cwd: ROOT });

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { expect, test } from "vitest";
 import { decodeText, parseJson } from "../../src/lib/node-text.ts";
-import { withScheme } from "../../src/lib/node-url.ts";
+import { withScheme } from "../../src/client/endpoint.ts";
 import { parseBoolean, parseDuration, parseList, parseSize } from "../../src/lib/parse.ts";
 import { SAVED_AS } from "../support/text-encodings.ts";
 

@@ -1,8 +1,9 @@
 /** Reads what `consul kv export` writes: an array of keys, with their values in base64. */
 import { buffer } from "node:stream/consumers";
-import { decodeText, InputError, parseJson } from "../../lib/node-text.ts";
+import { decodeText, InputError } from "../../lib/node-text.ts";
 import type { DumpEntry } from "./dump-entry.ts";
-import { decodeField, entryLineNumbers } from "./json-lines.ts";
+import { decodeField } from "./json-lines.ts";
+import { entryLineNumbers, parseWholeJson } from "./json-values.ts";
 
 /** Consul's HTTP API adds these counters to an entry. They have no meaning in another store. */
 const COUNTERS = /^(Lock|Create|Modify)Index$/;
@@ -13,8 +14,11 @@ export async function* readConsulExport(
   source: string,
 ): AsyncGenerator<DumpEntry> {
   const text = decodeText(await buffer(bytes), source);
-  const entries = parseJson(text, source);
-  if (!Array.isArray(entries)) throw new InputError("the input is not a Consul KV export");
+  const entries = text.trimStart().startsWith("{") ? null : parseWholeJson(text, source);
+  if (!Array.isArray(entries)) {
+    const advice = "for the output of quorate export, use quorate import json";
+    throw new InputError(`the input is not a Consul KV export: ${advice}`);
+  }
   const lines = entryLineNumbers(text);
   for (const [at, entry] of (entries as readonly unknown[]).entries()) {
     // The HTTP API capitalizes the names, and has null for an empty value.

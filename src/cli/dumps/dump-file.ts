@@ -1,10 +1,17 @@
 /** Opens a file to import, and checks all of it before the first key is written. */
+import { Buffer } from "node:buffer";
 import { createReadStream, statSync } from "node:fs";
-import { Readable } from "node:stream";
+import { pipeline, Readable } from "node:stream";
+import { createGunzip } from "node:zlib";
 import { InputError } from "../../lib/node-text.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { isStandardInput, standardInput } from "../input.ts";
 import type { DumpReader, DumpEntry } from "./dump-entry.ts";
+
+/** The first bytes of compressed files, in hexadecimal. Only gzip is read. */
+const GZIP = "1f8b";
+const OTHER_COMPRESSIONS = { zstd: "28b52ffd", xz: "fd377a58", bzip2: "425a68", zip: "504b0304" };
+const SIGNATURE_BYTES = 4;
 
 /**
  * Reads the file once to check it, and returns a second pass over its keys. Only a pipe, which
@@ -17,15 +24,45 @@ export async function openValidatedDump(
   const open = await reopenable(file).catch((error: unknown) => {
     throw commandError(file, error);
   });
+  const source = isStandardInput(file) ? "standard input" : file;
   async function* pass(): AsyncGenerator<DumpEntry> {
     try {
-      yield* read(open(), isStandardInput(file) ? "standard input" : file);
+      yield* read(await decompressed(open, source), source);
     } catch (error) {
       throw commandError(file, error);
     }
   }
   for await (const _ of pass());
   return pass();
+}
+
+async function decompressed(
+  open: () => AsyncIterable<Uint8Array>,
+  source: string,
+): Promise<AsyncIterable<Uint8Array>> {
+  let start = "";
+  for await (const chunk of open()) {
+    start += Buffer.from(chunk.subarray(0, SIGNATURE_BYTES)).toString("hex");
+    if (start.length >= 2 * SIGNATURE_BYTES) break;
+  }
+  if (start.startsWith(GZIP)) return gunzipped(open(), source);
+  const [name] = Object.entries(OTHER_COMPRESSIONS).find(([, hex]) => start.startsWith(hex)) ?? [];
+  if (name === undefined) return open();
+  throw new InputError(`${source} is compressed with ${name}: decompress it first`);
+}
+
+async function* gunzipped(
+  bytes: AsyncIterable<Uint8Array>,
+  source: string,
+): AsyncGenerator<Uint8Array> {
+  try {
+    // An error of either stream is thrown by the iteration.
+    yield* pipeline(bytes, createGunzip(), () => {});
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code?.startsWith("Z_") !== true) throw error;
+    throw new InputError(`${source} is a gzip file that is cut off or damaged: ${message}`);
+  }
 }
 
 async function reopenable(file: string): Promise<() => AsyncIterable<Uint8Array>> {

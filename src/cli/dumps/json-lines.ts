@@ -1,8 +1,8 @@
 /** Reads the JSON lines that `quorate export` writes: one object with a key and value per line. */
 import { Buffer } from "node:buffer";
-import { decodeLines, InputError, parseJson } from "../../lib/node-text.ts";
 import { parseDuration, type TimeUnit, UNIT_MS } from "../../lib/parse.ts";
 import type { DumpEntry, DumpKey } from "./dump-entry.ts";
+import { readJsonValues } from "./json-values.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -12,48 +12,16 @@ const FIELDS = new Set([
   ..."version revision mod_revision create_revision lease event prev".split(" "),
 ]);
 
-/** Yields the entries of a JSON lines file. Also accepts the same objects in one JSON array. */
+const EXPECTED = 'each entry must look like {"key": "a", "value": "1"}';
+
+/** Yields the entries of a sequence of JSON objects, or of one array of them. */
 export async function* readJsonLines(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
 ): AsyncGenerator<DumpEntry> {
-  let number = 0;
-  let isArray: boolean | undefined;
-  let array = "";
-  for await (const line of decodeLines(bytes, source)) {
-    number++;
-    const isBlank = line?.trim() === "";
-    if (!isBlank) isArray ??= line?.trimStart().startsWith("[") === true;
-    if (isArray !== false) {
-      if (line === null) throw new InputError(`${source} is not UTF-8 (line ${number})`);
-      array += `${line}\n`;
-    } else if (!isBlank) {
-      yield withLocation(`line ${number}`, line === null ? "this is not UTF-8" : parseLine(line));
-    }
+  for await (const found of readJsonValues(bytes, source)) {
+    yield withLocation(found.place, "problem" in found ? found.problem : parseEntry(found.value));
   }
-  if (isArray !== true) return;
-  const entries = parseJson(array, source) as readonly unknown[];
-  const lines = entryLineNumbers(array);
-  for (const [at, entry] of entries.entries()) {
-    yield withLocation(`entry ${at + 1} (line ${lines[at]})`, parseEntry(entry));
-  }
-}
-
-/** The line on which each entry of a valid JSON array begins. */
-export function entryLineNumbers(array: string): number[] {
-  const lines: number[] = [];
-  let [line, depth, isEntryNext] = [1, 0, false];
-  for (let at = 0; at < array.length; at++) {
-    const char = array.charAt(at);
-    if (char === "\n") line++;
-    if (char <= " ") continue;
-    if (isEntryNext) lines.push(line);
-    if (char === "[" || char === "{") depth++;
-    else if (char === "]" || char === "}") depth--;
-    else if (char === '"') while (array[++at] !== '"') if (array[at] === "\\") at++;
-    isEntryNext = depth === 1 && (char === "[" || char === ",");
-  }
-  return lines;
 }
 
 function withLocation(place: string, found: DumpKey | string): DumpEntry {
@@ -64,11 +32,11 @@ function withLocation(place: string, found: DumpKey | string): DumpEntry {
 /** Returns the key of an entry, or an error message if the entry is invalid. */
 function parseEntry(entry: unknown): DumpKey | string {
   if (typeof entry !== "object" || entry === null || Array.isArray(entry)) {
-    return "this is not a JSON object";
+    return `this is not a JSON object: ${EXPECTED}`;
   }
   const json = entry as Fields;
   const unknown = Object.keys(json).find((name) => !FIELDS.has(name));
-  if (unknown !== undefined) return `the field "${unknown}" is unknown`;
+  if (unknown !== undefined) return unknownFieldMessage(json, unknown);
   const key = decodeField(json["key"], json["key_encoding"]);
   const value = decodeField(json["value"], json["encoding"]);
   if (key === null || key.length === 0) return decodeErrorMessage(json, "key", "key_encoding");
@@ -92,19 +60,26 @@ function parseTtl(time: unknown, unit: TimeUnit): number | null {
   return typeof time === "number" && time > 0 ? time * UNIT_MS[unit] : null;
 }
 
-function parseLine(line: string): DumpKey | string {
-  let entry: unknown;
-  try {
-    entry = JSON.parse(line);
-  } catch {
-    return "this is not valid JSON: write each object on one line";
+/** Names the right command if the entry comes from another tool. */
+function unknownFieldMessage(json: Fields, field: string): string {
+  if ("header" in json) {
+    return "this is the output of etcdctl: use quorate import etcd --from <url>";
   }
-  return parseEntry(entry);
+  const problem = `the field "${field}" is unknown`;
+  if ("flags" in json || ("Key" in json && "Flags" in json)) {
+    return `${problem}: for the output of consul kv export, use quorate import consul`;
+  }
+  if ("key" in json || "value" in json) return problem;
+  return `${EXPECTED}; convert a map of keys with jq 'to_entries | map(.value |= tostring)'`;
 }
 
 /** Returns the error message for a field that cannot be decoded. */
 function decodeErrorMessage(json: Fields, field: string, encodingField: string): string {
   const { [field]: text, [encodingField]: encoding = "utf8" } = json;
+  if (text !== undefined && text !== null && typeof text !== "string") {
+    const inner = typeof text === "object" ? ", and escape those inside it" : "";
+    return `"${field}" must be a string: put quotes around it${inner}`;
+  }
   if (typeof text !== "string" || text === "") {
     return `"${field}" must be a string, or base64 with ${encodingField}`;
   }

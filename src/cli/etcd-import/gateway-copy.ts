@@ -3,6 +3,7 @@
  * for imports that cannot take a snapshot: by a user without the role root, through a proxy without
  * HTTP/2, or from Quorate 0.1. Revisions, versions and users are not copied.
  */
+import type { Abortable } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Endpoint } from "../../client/endpoint.ts";
 import { quoteName } from "../../etcd-data/limit-violations.ts";
@@ -24,6 +25,8 @@ import { compareKeys } from "./compare.ts";
 const PAGE = 10_000;
 const KEYS_PER_TXN = 100;
 const RECONNECT_MS = 500;
+/** Once both sides have responded, a request may take this long, as etcd sorts all keys for it. */
+const TIMEOUT_MIN_MS = 60_000;
 /** The maximum base64 size of a transaction. Servers accept requests of up to 1.5 MiB. */
 const TXN_CHARS_MAX = 1_000_000;
 
@@ -37,6 +40,11 @@ interface CopyContext {
   readonly from: EtcdGateway;
   readonly to: EtcdGateway;
   readonly range: KeyRange;
+}
+
+interface LeaseTimes {
+  readonly TTL?: string;
+  readonly grantedTTL?: string;
 }
 
 /** Whether both gateways let this client read the prefix. */
@@ -56,7 +64,7 @@ export async function copyViaGateway(
   signal: AbortSignal,
 ): Promise<void> {
   const sides = contextOf(session, options);
-  const revision = await copyKeys(sides, session);
+  const revision = await copyKeys(sides, session, signal);
   signal.throwIfAborted();
   if (options.follows) {
     session.warn(`following from revision ${revision}; Ctrl-C stops and compares both sides`);
@@ -66,30 +74,32 @@ export async function copyViaGateway(
 }
 
 function contextOf({ access }: Session, { endpoints, prefix }: GatewayCopyOptions): CopyContext {
-  const from = new EtcdGateway(endpoints, access);
-  return { from, to: createGatewayClient(access), range: gatewayPrefixRange(prefix) };
+  const options = { ...access, timeoutMs: Math.max(access.timeoutMs, TIMEOUT_MIN_MS) };
+  return {
+    from: new EtcdGateway(endpoints, options),
+    to: createGatewayClient(options),
+    range: gatewayPrefixRange(prefix),
+  };
 }
 
 /** Copies all keys at the current revision, and returns that revision. */
 async function copyKeys(
-  { from, to, range }: CopyContext,
+  sides: CopyContext,
   { output, warn }: Session,
+  signal: AbortSignal,
 ): Promise<number> {
+  const { from, range } = sides;
   const order = { sort_order: "ASCEND", sort_target: "MOD", limit: PAGE };
   let revision = 0;
   let copied = 0;
   for (let next = 0; ; ) {
     const at = revision === 0 ? {} : { revision };
-    const page = await from.call<KeysPage>("kv/range", {
-      ...range,
-      ...order,
-      ...at,
-      min_mod_revision: next,
-    });
+    const request = { ...range, ...order, ...at, min_mod_revision: next };
+    const page = await from.call<KeysPage>("kv/range", request, { signal });
     revision ||= Number(page.header.revision);
     // A revision may span pages, so the next page repeats the last revision of this one.
     const { kvs = [] } = page;
-    await put(to, from, kvs);
+    await put(sides, kvs, { signal });
     copied += kvs.length;
     if (page.more !== true) break;
     const last = Number(kvs.at(-1)?.mod_revision);
@@ -101,11 +111,15 @@ async function copyKeys(
 }
 
 /** Puts the keys in their order, in transactions. Their leases are granted first. */
-async function put(to: EtcdGateway, from: EtcdGateway, kvs: readonly GatewayKey[]): Promise<void> {
+async function put(
+  sides: CopyContext,
+  kvs: readonly GatewayKey[],
+  options: Abortable = {},
+): Promise<void> {
   let success: unknown[] = [];
   let chars = 0;
   const send = async () => {
-    if (success.length > 0) await to.call("kv/txn", { success });
+    if (success.length > 0) await sides.to.call("kv/txn", { success }, options);
     success = [];
     chars = 0;
   };
@@ -113,7 +127,7 @@ async function put(to: EtcdGateway, from: EtcdGateway, kvs: readonly GatewayKey[
   for (const { key, value = "", lease } of kvs) {
     if (lease !== undefined && !granted.has(lease)) {
       granted.add(lease);
-      await grant(to, from, lease);
+      await grant(sides, lease, options);
     }
     const size = key.length + value.length;
     if (success.length === KEYS_PER_TXN || chars + size > TXN_CHARS_MAX) await send();
@@ -124,11 +138,11 @@ async function put(to: EtcdGateway, from: EtcdGateway, kvs: readonly GatewayKey[
 }
 
 /** Grants a lease with the same ID and TTL in the target, unless it already exists. */
-async function grant(to: EtcdGateway, from: EtcdGateway, id: string): Promise<void> {
-  const left = await to.call<{ readonly TTL?: string }>("lease/timetolive", { ID: id });
+async function grant({ from, to }: CopyContext, id: string, options: Abortable): Promise<void> {
+  const left = await to.call<LeaseTimes>("lease/timetolive", { ID: id }, options);
   if (Number(left.TTL ?? 0) > 0) return;
-  const old = await from.call<{ readonly grantedTTL?: string }>("lease/timetolive", { ID: id });
-  await to.call("lease/grant", { ID: id, TTL: old.grantedTTL ?? "60" });
+  const old = await from.call<LeaseTimes>("lease/timetolive", { ID: id }, options);
+  await to.call("lease/grant", { ID: id, TTL: old.grantedTTL ?? "60" }, options);
 }
 
 /** Copies changes after this revision, until the signal is aborted. Reports each outage once. */
@@ -160,7 +174,7 @@ async function follow(
 
 /** Applies the events of a watch message to the target. Returns the next revision to watch. */
 async function copyEvents(
-  { from, to }: CopyContext,
+  sides: CopyContext,
   message: WatchMessage,
   next: number,
 ): Promise<number> {
@@ -174,8 +188,8 @@ async function copyEvents(
   }
   const { events = [] } = message;
   for (const { type, kv } of events) {
-    if (type === "DELETE") await to.call("kv/deleterange", { key: kv.key });
-    else await put(to, from, [kv]);
+    if (type === "DELETE") await sides.to.call("kv/deleterange", { key: kv.key });
+    else await put(sides, [kv]);
   }
   const last = events.at(-1)?.kv.mod_revision;
   return last === undefined ? next : Number(last) + 1;

@@ -26,7 +26,7 @@ import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
 import { type Comparison, compare } from "./compare.ts";
 import { ImportedLeases, RENEW_MS } from "./leases.ts";
 import { canCopyViaGateway, copyViaGateway } from "./gateway-copy.ts";
-import { planImport } from "./plan.ts";
+import { type ImportPlan, planImport } from "./plan.ts";
 import { CompactedError, ImportSource, type ImportSourceOptions } from "./source.ts";
 import { ImportTarget } from "./target.ts";
 import { copyUsers } from "./users.ts";
@@ -111,11 +111,13 @@ class EtcdImporter {
 
   /** Copies a snapshot. With --follow, then copies changes until the signal aborts. */
   async start(signal: AbortSignal): Promise<void> {
-    await this.#source.revision(signal);
-    await this.#signIn();
-    this.#setRetryTimeout(RETRY_TIMEOUT_MS);
-    this.#timer = setInterval(() => this.#renewLeases(), RENEW_MS);
-    const copied = await this.#copy(signal);
+    const copied = await this.#withGracePeriod(signal, async () => {
+      await this.#source.revision(signal);
+      await this.#signIn();
+      this.#setRetryTimeout(RETRY_TIMEOUT_MS);
+      this.#timer = setInterval(() => this.#renewLeases(), RENEW_MS);
+      return this.#copy(signal);
+    });
     const revision = this.#revision;
     this.#output.print(`copied ${copied} keys of revision ${revision}`, { copied, revision });
     signal.throwIfAborted();
@@ -171,6 +173,27 @@ class EtcdImporter {
     await this.#target.close();
   }
 
+  /** After an abort, `work` has --timeout to finish its revision. Then its requests are aborted. */
+  async #withGracePeriod<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    const disconnect = () => {
+      this.#setRetryTimeout(0);
+      this.#source.close();
+      void this.#target.close();
+    };
+    let timer: NodeJS.Timeout | undefined;
+    const startTimer = () => (timer = setTimeout(disconnect, this.#options.timeoutMs));
+    signal.addEventListener("abort", startTimer);
+    try {
+      return await work();
+    } catch (error) {
+      signal.throwIfAborted();
+      throw error;
+    } finally {
+      signal.removeEventListener("abort", startTimer);
+      clearTimeout(timer);
+    }
+  }
+
   #setRetryTimeout(ms: number): void {
     this.#source.retryTimeoutMs = ms;
     this.#target.retryTimeoutMs = ms;
@@ -192,14 +215,17 @@ class EtcdImporter {
 
   /** Makes the target match a new snapshot of etcd. Returns the number of keys in the snapshot. */
   #copy(signal: AbortSignal): Promise<number> {
-    const { prefix, deletesExtra } = this.#options;
+    const { prefix } = this.#options;
     return this.#withSnapshot(signal, async (database) => {
       const { keys, leases } = database;
       await this.#batches.endRevision();
       await this.#batches.flush();
-      if (!this.hasWritten) await this.#lock.acquire(prefix);
-      const plan = await planImport(database, this.#target, prefix);
-      if (this.#auth === null && !deletesExtra) refuseForeign(plan.foreign);
+      let plan = await this.#plan(database);
+      if (!this.hasWritten) {
+        // The lock comes after the plan, so that a refused import never blocks other writers.
+        await this.#lock.acquire(prefix);
+        if ((await this.#target.revision()) !== plan.revision) plan = await this.#plan(database);
+      }
       for (const warning of database.warnings) this.#warn(warning);
       await this.#copyUsers(database.auth);
       for (const id of prefix === "" ? leases.keys() : keys.leased.keys()) {
@@ -223,6 +249,12 @@ class EtcdImporter {
       this.#progress.end();
       return keys.liveKeys;
     });
+  }
+
+  async #plan(database: EtcdDatabase): Promise<ImportPlan> {
+    const plan = await planImport(database, this.#target, this.#options.prefix);
+    if (!this.hasWritten && !this.#options.deletesExtra) refuseForeign(plan.foreign);
+    return plan;
   }
 
   async #withSnapshot<Result>(

@@ -22,6 +22,7 @@ export class ImportTarget {
   #access: CallerOptions;
   #caller: Caller;
   readonly #retired: Caller[] = [];
+  readonly #closing = new AbortController();
 
   constructor(access: CallerOptions) {
     this.#access = access;
@@ -38,7 +39,9 @@ export class ImportTarget {
     this.#caller = new Caller(this.#access);
   }
 
+  /** Aborts all requests. */
   async close(): Promise<void> {
+    this.#closing.abort();
     await Promise.all([this.#caller, ...this.#retired].map((caller) => caller.close()));
   }
 
@@ -72,8 +75,11 @@ export class ImportTarget {
   /** Counts the keys from `key` up to, but not including, `end`. */
   async count(key: Key, end: Key): Promise<number> {
     const range = { key: btoa(key), range_end: btoa(end), count_only: true };
-    const gateway = createGatewayClient(this.#access);
-    return Number((await gateway.call<{ count?: string }>("kv/range", range)).count ?? 0);
+    const gateway = createGatewayClient({ ...this.#access, timeoutMs: this.#timeoutMs });
+    const { count } = await gateway.call<{ count?: string }>("kv/range", range, {
+      signal: this.#closing.signal,
+    });
+    return Number(count ?? 0);
   }
 
   /** Sends `json` as the body of POST /v1/admin/import. */
@@ -104,12 +110,16 @@ export class ImportTarget {
     }
   }
 
+  get #timeoutMs(): number {
+    const isFirst = this.retryTimeoutMs === 0;
+    return Math.max(this.#access.timeoutMs, isFirst ? 0 : WRITE_TIMEOUT_MIN_MS);
+  }
+
   /** Sends a write, and retries transient errors with the same idempotency key. */
   async #write<Body>(path: string, json: object): Promise<Body> {
     const headers = { "idempotency-key": randomUUID() };
     const call: Call = { kind: "idempotent", method: "POST", path, json, headers };
-    const isFirst = this.retryTimeoutMs === 0;
-    const timeoutMs = Math.max(this.#access.timeoutMs, isFirst ? 0 : WRITE_TIMEOUT_MIN_MS);
+    const timeoutMs = this.#timeoutMs;
     for (const startedAt = performance.now(); ; await sleep(RETRY_DELAY_MS)) {
       try {
         return await this.#caller.call<Body>(call, { timeoutMs });

@@ -152,6 +152,7 @@ export const lock = component("Lock", "A held lock, with its fencing token.", {
   token: z.int().min(1).describe("greater than that of any earlier holder"),
   owner: z.string(),
   key: z.string().describe("a compare for the transactions that the lock guards"),
+  since: z.string().optional().describe("in reads: when it was acquired, if the history has that"),
 });
 
 export const lockState = component("LockState", "A lock's holder and number of waiters.", {

@@ -47,6 +47,7 @@ export const status = component("Status", "The status of the node.", {
     quota: count.nullable().describe("the quota; null if not yet known"),
     disk_low: z.boolean().describe("the disk of a member is nearly full"),
   }),
+  alarms: z.array(z.enum(["NOSPACE", "CORRUPT"])).describe("the active alarms of the cluster"),
   digest: z.strictObject({
     commands: count.describe("the number of commands applied to the state"),
     chain: z.string().describe("a hash of all commands and their results"),

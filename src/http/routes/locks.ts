@@ -1,6 +1,7 @@
 /** Locks with fencing tokens. */
 import { createHash, randomBytes } from "node:crypto";
 import { z } from "zod";
+import { formatTime } from "../../lib/time.ts";
 import type { HeldLock, LockState } from "../../service/locks/locks.ts";
 import { LIST_ENTRIES_DEFAULT } from "../limits.ts";
 import { commonParams, duration, pageParams, ttl, wholeNumber } from "../params.ts";
@@ -150,8 +151,13 @@ function serializeState({ name, holder, waiting }: LockState & { readonly name: 
   return { name, holder: holder === null ? null : serializeLock(holder), waiting };
 }
 
-function serializeLock({ key, token, owner }: HeldLock) {
-  return { token, owner, key: keyToText(key) };
+function serializeLock({ key, token, owner, since }: HeldLock) {
+  return {
+    token,
+    owner,
+    key: keyToText(key),
+    ...(since !== undefined && { since: formatTime(since) }),
+  };
 }
 
 /**

@@ -1,4 +1,5 @@
 /** The status of this node. These routes work at any time, and are never forwarded. */
+import type { Alarm } from "../../kv/alarms.ts";
 import { NO_QUOTA } from "../../kv/quota.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { KvService } from "../../service/kv-service.ts";
@@ -70,6 +71,11 @@ function delayOf(delay: Histogram) {
   return { p50: at(0.5), p99: at(0.99), max: at(1) };
 }
 
+/** Returns etcd's names for the alarms, each once. */
+function alarmNames(alarms: readonly Alarm[]): string[] {
+  return [...new Set(alarms.map(({ kind }) => (kind === "corrupt" ? "CORRUPT" : "NOSPACE")))];
+}
+
 function statusOf(service: KvService, about: NodeInfo) {
   const raft = service.raftStatus();
   const store = service.storeStatus();
@@ -94,6 +100,7 @@ function statusOf(service: KvService, about: NodeInfo) {
       quota: store.quota === NO_QUOTA ? null : store.quota.bytes,
       disk_low: store.quota.isDiskLow,
     },
+    alarms: alarmNames(service.alarms.active),
     digest: { commands: store.commands, chain: store.digest, agreed: store.agreed },
     log: {
       first: raft.firstIndex,

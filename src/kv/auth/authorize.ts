@@ -15,6 +15,12 @@ import {
   type Users,
 } from "./users.ts";
 
+/** The part of the state that permissions depend on. */
+interface AccessState {
+  readonly users: Pick<Users, "refusalOf" | "tokens">;
+  readonly leases: Pick<ReplicatedState["leases"], "keyFrom" | "spanOf">;
+}
+
 /** Requires the permission for every key in the range. */
 export function rangeRequirement(
   { key, end }: KeyRange,
@@ -42,6 +48,18 @@ export function authorizeCommand(
   return null;
 }
 
+/** Returns the first requirement of the command that the author does not meet, if any. */
+export function unmetRequirement(
+  state: AccessState,
+  command: PlainCommand,
+  author: AuthInfo | null,
+): AccessRequirement | undefined {
+  for (const need of requirementsOf(state, command)) {
+    if (state.users.refusalOf(author, need) !== null) return need;
+  }
+  return undefined;
+}
+
 /** Nodes propose the other types themselves, after authorizing any client request behind them. */
 function isClientCommand(type: (PlainCommand | IdempotentCommand)["type"]): boolean {
   return ![
@@ -58,7 +76,7 @@ function isClientCommand(type: (PlainCommand | IdempotentCommand)["type"]): bool
 }
 
 function* requirementsOf(
-  state: ReplicatedState,
+  state: AccessState,
   command: PlainCommand | IdempotentCommand,
 ): Generator<AccessRequirement> {
   yield "user";
@@ -102,7 +120,10 @@ function* requirementsOf(
 }
 
 /** Users may manage their own tokens. All other changes require root. */
-function authChangeRequirement({ tokens }: Users, change: AuthChange): AccessRequirement {
+function authChangeRequirement(
+  { tokens }: AccessState["users"],
+  change: AuthChange,
+): AccessRequirement {
   if (change.type === "addBcrypt") return { user: change.user };
   if (!("hash" in change)) return "root";
   return {
@@ -114,7 +135,7 @@ function authChangeRequirement({ tokens }: Users, change: AuthChange): AccessReq
 }
 
 /** Checks both branches, because otherwise an error would reveal the result of the compares. */
-function* txnRequirements(state: ReplicatedState, txn: Txn): Generator<AccessRequirement> {
+function* txnRequirements(state: AccessState, txn: Txn): Generator<AccessRequirement> {
   const leases = new Set<LeaseId>();
   for (const { compares, success, failure } of flattenTxns(txn)) {
     for (const compare of compares) yield rangeRequirement(compare, "read");
@@ -142,15 +163,15 @@ function* operationRequirements(
  * to attach a key, because they then control the lifetime of those keys.
  */
 export function* leaseKeyRequirements(
-  { leases }: { readonly leases: Pick<ReplicatedState["leases"], "keyFrom" | "spanOf"> },
+  { leases }: Pick<AccessState, "leases">,
   id: LeaseId,
   right: "read" | "write" = "write",
 ): Generator<AccessRequirement> {
   const span = leases.spanOf(id);
   if (span === null) return;
   const { first: key, last } = span;
-  if (key === last) return yield { key, right };
+  if (key === last) return yield { key, right, isOfLease: true };
   // A lease can have very many keys, so the check seeks through them instead of listing them.
   const firstFrom = (start: Key) => leases.keyFrom(id, start);
-  yield { key, end: keyAfter(last), right, firstFrom };
+  yield { key, end: keyAfter(last), right, firstFrom, isOfLease: true };
 }

@@ -57,6 +57,8 @@ interface KeyRequirement extends KeyRange {
    * permission must cover the whole range.
    */
   readonly firstFrom?: (start: Key) => Key | null;
+  /** The keys are those of a lease. The client did not name them, so an error must not either. */
+  readonly isOfLease?: true;
 }
 
 /** The access that a request requires. `"user"` means any user, and `{ user }` a specific one. */

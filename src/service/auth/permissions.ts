@@ -29,7 +29,7 @@ export class Permissions {
   /** Returns the error for a denied permission, or null if this node's state grants it. */
   refusalOf({ author }: Pick<Actor, "author">, need: AccessRequirement): ServiceError | null {
     const refusal = author === "node" ? null : this.#deps.store.users.refusalOf(author, need);
-    return refusal === null ? null : accessRefused(refusal, userOf({ author })?.user);
+    return refusal === null ? null : accessRefused(refusal, userOf({ author })?.user, need);
   }
 
   /** Throws a ServiceError unless this node's state grants all of the permissions. */

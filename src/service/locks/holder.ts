@@ -21,6 +21,8 @@ export interface HolderResult {
 
 /** The read blocks the event loop for about a millisecond per slice, so it is capped. */
 const SLICES_MAX = 4;
+/** The estimated cost of a read that ends within its first slice. */
+const KEYS_PER_READ = 5;
 
 /** If the history is compacted or too long to scan, the oldest key counts as the holder. */
 export function findHolder(store: HolderStore, prefix: Key, oldest: KeyValue | null): HolderResult {
@@ -28,15 +30,44 @@ export function findHolder(store: HolderStore, prefix: Key, oldest: KeyValue | n
   if (oldest?.lease === undefined) return { holder: oldest, keysRead: 0 };
   const revision = Math.max(oldest.modRevision, store.compactRevision);
   if (revision === store.revision) return { holder: oldest, keysRead: 0 };
+  const { key, slices } = oldestKeyAt(store, prefix, revision);
+  const isClaimed = slices === SLICES_MAX || key === oldest.key;
+  return { holder: isClaimed ? oldest : null, keysRead: slices * SLICE_STEPS };
+}
+
+/**
+ * Finds the revision at which the holder's key became the oldest. That is later than its create
+ * revision if it had to wait. Null if the history is compacted or too long to scan.
+ */
+export function findHeldSince(
+  store: HolderStore,
+  prefix: Key,
+  holder: KeyValue,
+): { readonly revision: number | null; readonly keysRead: number } {
+  const first = Math.max(holder.createRevision, store.compactRevision);
+  let [low, high, reads, allSlices] = [first, holder.modRevision, 0, 0];
+  // Most holders never waited, so the binary search tries the first revision first.
+  for (let at = low; low < high && allSlices < SLICES_MAX; at = Math.floor((low + high) / 2)) {
+    const { key, slices } = oldestKeyAt(store, prefix, at);
+    if (key === holder.key) high = at;
+    else low = at + 1;
+    reads += 1;
+    allSlices += slices;
+  }
+  const isCompacted = low === first && first > holder.createRevision;
+  const revision = isCompacted || allSlices >= SLICES_MAX ? null : low;
+  return { revision, keysRead: reads * KEYS_PER_READ + allSlices * SLICE_STEPS };
+}
+
+/** `slices` counts the whole slices that were read. At SLICES_MAX, the read has no result. */
+function oldestKeyAt(store: HolderStore, prefix: Key, revision: number) {
   const order = { by: "createRevision", isReverse: false } as const;
   const query = { ...prefixRange(prefix), order, limit: 1, keysOnly: true, countOnly: false };
   const read = store.readQuery(query, revision, Number.POSITIVE_INFINITY);
   for (let slices = 0; slices < SLICES_MAX; slices++) {
     const step = read.next();
-    if (step.done !== true) continue;
-    const isClaimed = step.value?.versions[0]?.key === oldest.key;
-    return { holder: isClaimed ? oldest : null, keysRead: slices * SLICE_STEPS };
+    if (step.done === true) return { key: step.value?.versions[0]?.key, slices };
   }
   read.return(null);
-  return { holder: oldest, keysRead: SLICES_MAX * SLICE_STEPS };
+  return { key: undefined, slices: SLICES_MAX };
 }

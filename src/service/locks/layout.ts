@@ -9,7 +9,7 @@ import type { LeaseChoice, Operation } from "../../kv/commands/operation.ts";
 import type { SuccessResult } from "../../kv/commands/result.ts";
 import type { KeyValue } from "../../kv/mvcc/version.ts";
 import { ServiceError } from "../../request/errors.ts";
-import { findHolder, type HolderStore } from "./holder.ts";
+import { findHeldSince, findHolder, type HolderStore } from "./holder.ts";
 import { QUEUE_KEYS_MAX, readQueue } from "./queues.ts";
 
 const PREFIX = "locks/";
@@ -38,9 +38,11 @@ export function lockKey(name: string, owner: string): Key {
   throw new ServiceError("KEY_TOO_LONG", "the names of the lock and its owner are too long");
 }
 
-interface ListedQueue {
+export interface ListedQueue {
   readonly name: string;
   readonly holder: KeyValue | null;
+  /** See `findHeldSince`. */
+  readonly heldSince: number | null;
   /** The number of keys. */
   readonly count: number;
 }
@@ -72,8 +74,9 @@ export function listLocksFrom(
       const queue = readQueue(store, prefix);
       if (queue === null) throw tooManyKeys(name);
       const { holder, keysRead: pastKeysRead } = findHolder(store, prefix, queue.oldest);
-      queues.push({ name, holder, count: queue.count });
-      keysRead += queue.count + pastKeysRead;
+      const since = holder && findHeldSince(store, prefix, holder);
+      queues.push({ name, holder, heldSince: since?.revision ?? null, count: queue.count });
+      keysRead += queue.count + pastKeysRead + (since?.keysRead ?? 0);
     }
     keysRead += 1;
     next = must(prefixEnd(prefix ?? first), "text never ends so");

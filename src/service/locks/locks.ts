@@ -14,10 +14,12 @@ import { ServiceError } from "../../request/errors.ts";
 import { workingMemoryBytes } from "../../request/limits.ts";
 import { waitForFirstSlice } from "../../request/slices.ts";
 import { Acquisition } from "./acquisition.ts";
+import { findHeldSince } from "./holder.ts";
 import {
   ALL_LOCKS,
   checkHeld,
   lockKey,
+  type ListedQueue,
   type LockRequest,
   listLocksFrom,
   lockOwnerOf,
@@ -48,6 +50,8 @@ export interface HeldLock {
   /** The create revision of the key, greater than that of any earlier holder. */
   readonly token: number;
   readonly owner: string;
+  /** When the holder got the lock, in Unix milliseconds. Only in a LockState, and if known. */
+  readonly since?: number;
 }
 
 /** `isReplay`: this is the result of an earlier request with the same idempotency key. */
@@ -166,7 +170,10 @@ export class Locks {
     await waitForFirstSlice(this.#deps.scheduler, call);
     new LockWriter(this.#deps, call).authorizeRead(name);
     const { count } = this.#queue(name);
-    return stateOf(this.queues.holderAt(lockPrefix(name)), count);
+    const prefix = lockPrefix(name);
+    const holder = this.queues.holderAt(prefix);
+    const heldSince = holder && findHeldSince(this.#deps.store, prefix, holder).revision;
+    return this.#stateOf({ holder, heldSince, count });
   }
 
   /** Lists held locks, starting at the key `from`, or at the first lock if it is null. */
@@ -181,8 +188,14 @@ export class Locks {
     const key = from ?? ALL_LOCKS.key;
     this.#deps.permissions.authorize(call, { ...ALL_LOCKS, key, right: "read" });
     const { queues, next } = listLocksFrom(this.#deps.store, from, limit);
-    const locks = queues.map(({ name, holder, count }) => ({ name, ...stateOf(holder, count) }));
+    const locks = queues.map((queue) => ({ name: queue.name, ...this.#stateOf(queue) }));
     return { locks, next };
+  }
+
+  #stateOf({ holder, heldSince, count }: Omit<ListedQueue, "name">): LockState {
+    if (holder === null) return { holder, waiting: count };
+    const since = heldSince === null ? null : this.#deps.store.times.timeOf(heldSince);
+    return { holder: { ...lockOf(holder), ...(since !== null && { since }) }, waiting: count - 1 };
   }
 
   async #find({ name, token }: LockToken, writer: LockWriter): Promise<KeyValue | null> {
@@ -212,11 +225,6 @@ function keepWaiter({ scope }: Call): void {
     throw new ServiceError("OVERLOADED", "this node has too many waiting requests");
   }
   scope?.release();
-}
-
-function stateOf(holder: KeyValue | null, count: number): LockState {
-  if (holder === null) return { holder, waiting: count };
-  return { holder: lockOf(holder), waiting: count - 1 };
 }
 
 function lockOf(entry: KeyValue): HeldLock {

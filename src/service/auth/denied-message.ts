@@ -1,0 +1,34 @@
+/** Says which permission a user lacks. */
+import type { AccessRequirement } from "../../kv/auth/users.ts";
+import { type Key, prefixEnd } from "../../kv/mvcc/key.ts";
+import type { KeyRange } from "../../kv/mvcc/query.ts";
+import { nameFromByteString } from "./names.ts";
+
+/** Longer keys are truncated. */
+const KEY_BYTES_MAX = 200;
+const DENIED = "this user does not have permission";
+const ADVICE = "root can grant it to one of the user's roles";
+
+/** Returns null if the requirement has nothing to name. */
+export function deniedMessage(need: AccessRequirement): string | null {
+  if (need === "user") return null;
+  if (need === "operator") return `${DENIED} to operate the cluster: ${ADVICE}`;
+  // The other user is not named, because it may be the owner of a token.
+  if (need === "root" || "user" in need) {
+    return `${DENIED} for this request: it needs the role root`;
+  }
+  const keys = need.isOfLease ? "every key of the lease" : describeRange(need);
+  return `${DENIED} to ${need.right} ${keys}: ${ADVICE}`;
+}
+
+function describeRange({ key, end }: KeyRange): string {
+  if (end === undefined) return `the key ${quote(key)}`;
+  if (end === null) return key <= "\0" ? "all keys" : `all keys from ${quote(key)}`;
+  if (end === prefixEnd(key)) return `all keys with the prefix ${quote(key)}`;
+  return `all keys from ${quote(key)} up to ${quote(end)}`;
+}
+
+function quote(key: Key): string {
+  const rest = key.length > KEY_BYTES_MAX ? "…" : "";
+  return JSON.stringify(nameFromByteString(key.slice(0, KEY_BYTES_MAX)) + rest);
+}
