@@ -10,7 +10,7 @@ import {
   type StoredValue,
 } from "../kv/mvcc/version.ts";
 import { PIECE_BYTES, INLINE_WORK_BYTES, WINDOW_BYTES } from "../request/limits.ts";
-import type { LargeBody } from "../request/response-stream.ts";
+import { type LargeBody, piecePool } from "../request/response-stream.ts";
 
 /** A generator that measures a response's lists in slices, and returns the encoded message. */
 export type Encoding = Generator<undefined, Uint8Array | LargeBody, undefined>;
@@ -83,8 +83,9 @@ export class MessageWriter implements FieldWriter {
    */
   #heldBytes = 0;
 
-  constructor(capacity = FIELDS_BYTES) {
-    this.#out = new ByteWriter(capacity, allocate);
+  /** `buffer` is the initial buffer or its length. */
+  constructor(buffer: Uint8Array | number = FIELDS_BYTES) {
+    this.#out = new ByteWriter(buffer, allocate);
   }
 
   get length(): number {
@@ -187,7 +188,7 @@ function* piecesOf<Item>(
   let left = length;
   let out: MessageWriter | null = null;
   for (const item of items) {
-    out ??= new MessageWriter(Math.min(left, PIECE_BYTES + INLINE_WORK_BYTES));
+    out ??= new MessageWriter(left > PIECE_BYTES / 2 ? piecePool.take() : left);
     element(out, item);
     if (out.length < Math.min(left, PIECE_BYTES)) continue;
     left -= out.length;

@@ -3,6 +3,7 @@ import type { Stream, StreamHandler } from "../http2/stream.ts";
 import { ByteWriter, putU32 } from "../lib/bytes.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { INLINE_WORK_BYTES } from "../request/limits.ts";
+import { piecePool } from "../request/response-stream.ts";
 import { MessageReader, PREFIX_BYTES, type ReaderOptions } from "./message-reader.ts";
 import { GZIP_HEADERS, HEADERS, type Metadata, trailersOnly, encodeTrailers } from "./metadata.ts";
 import type { RpcCall, RpcMethod, RpcTransport } from "./rpc.ts";
@@ -131,8 +132,12 @@ export class GrpcCall implements RpcTransport, StreamHandler {
 
   write(bytes: Uint8Array): void {
     if (this.#stream.isClosed || this.#code !== null || bytes.length === 0) return;
-    // Dropped bytes are not reported as sent, because that would look like progress by the client.
-    this.#stream.write(bytes, () => this.#stream.isClosed || this.#call?.sent(bytes.length));
+    this.#stream.write(bytes, (isWritten) => {
+      // A dropped piece may be partly in the socket's queue, so its buffer cannot be reused.
+      if (isWritten && bytes.length > INLINE_WORK_BYTES) piecePool.release(bytes);
+      // Dropped bytes are not reported as sent, as that would look like progress by the client.
+      if (!this.#stream.isClosed) this.#call?.sent(bytes.length);
+    });
   }
 
   end(error: RpcError | null): void {

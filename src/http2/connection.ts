@@ -21,7 +21,7 @@ import {
 } from "./protocol.ts";
 import { ReceiveWindows, WindowBudget } from "./receive-windows.ts";
 import { WRITE_BYTES_MAX } from "./sender.ts";
-import type { Stream } from "./stream.ts";
+import type { OnSent, Stream } from "./stream.ts";
 import { Streams } from "./streams.ts";
 
 export interface Http2Limits {
@@ -78,7 +78,7 @@ export class Connection {
   /** The size of the PING acknowledgements in the output. */
   private lazyBytes = 0;
   private isWriting = false;
-  private onWritten: (() => void)[] | null = null;
+  private onWritten: OnSent[] | null = null;
   private tickedAt: number;
   /** How long each of these conditions has lasted. */
   private readonly elapsedMs = { silent: 0, inHeaders: 0, writing: 0, announced: 0 };
@@ -151,7 +151,7 @@ export class Connection {
     this.isWriting = false;
     this.onWritten = null;
     this.writer.reuse();
-    if (onWritten !== null) for (const run of onWritten) run();
+    if (onWritten !== null) for (const run of onWritten) run(true);
   }
 
   /** Checks the timeouts. Call it about once a second. */
@@ -195,7 +195,7 @@ export class Connection {
     this.streams.closeAll();
     this.windows.release();
     this.written();
-    for (const run of this.streams.sender.takeCallbacks() ?? []) run();
+    for (const run of this.streams.sender.takeCallbacks() ?? []) run(false);
     this.writer.take();
   }
 

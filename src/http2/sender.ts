@@ -11,7 +11,7 @@ import {
   UINT31_MAX,
   WINDOW_BYTES,
 } from "./protocol.ts";
-import type { QueuedOutput, StreamState } from "./stream.ts";
+import type { OnSent, QueuedOutput, StreamState } from "./stream.ts";
 
 /** Below this much pending output, small response parts bypass the queue if no stream is queued. */
 const DIRECT_BYTES_MAX = 64 * 1024;
@@ -37,7 +37,7 @@ export class Sender {
   private window = WINDOW_BYTES;
   private initialWindow = WINDOW_BYTES;
   /** The `onSent` callbacks of the data in the output buffer. */
-  private onSent: (() => void)[] = [];
+  private onSent: OnSent[] = [];
 
   constructor(options: SenderOptions) {
     this.options = options;
@@ -54,7 +54,7 @@ export class Sender {
     else this.enqueue(stream, { kind, bytes, onSent: undefined, next: null });
   }
 
-  data(stream: StreamState, bytes: Uint8Array, onSent: (() => void) | undefined): void {
+  data(stream: StreamState, bytes: Uint8Array, onSent: OnSent | undefined): void {
     const isAlone = this.ready.size === 0 && this.starved.size === 0;
     if (isAlone && this.isDirect(stream) && bytes.length <= this.roomOf(stream, FRAME_BYTES_MAX)) {
       this.emitData(stream, bytes);
@@ -78,7 +78,7 @@ export class Sender {
   }
 
   /** Returns the callbacks to run once the current output is written. */
-  takeCallbacks(): (() => void)[] | null {
+  takeCallbacks(): OnSent[] | null {
     const { onSent } = this;
     if (onSent.length === 0) return null;
     this.onSent = [];
@@ -99,7 +99,7 @@ export class Sender {
     this.starved.delete(stream);
     for (let part: QueuedOutput | null = first; part !== null; part = part.next) {
       if (part.kind === "headers" && !stream.isClosed) this.headers(stream, "headers", part.bytes);
-      part.onSent?.();
+      part.onSent?.(false);
     }
   }
 
@@ -196,7 +196,7 @@ export class Sender {
     this.options.guard.onSentData(bytes.length);
   }
 
-  private completed(onSent: (() => void) | undefined): void {
+  private completed(onSent: OnSent | undefined): void {
     this.options.guard.onProgress();
     if (onSent !== undefined) this.onSent.push(onSent);
   }

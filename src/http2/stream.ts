@@ -12,6 +12,12 @@ export interface StreamHandler {
   onClose(): void;
 }
 
+/**
+ * `isWritten` means that the socket no longer uses the bytes. Otherwise they were dropped, and the
+ * socket may still be writing a part of them.
+ */
+export type OnSent = (isWritten: boolean) => void;
+
 /** After the response has ended or the stream is closed, the methods do nothing. */
 export interface Stream {
   /**
@@ -31,11 +37,8 @@ export interface Stream {
   openWindow(bytes?: number): void;
   /** `block` is from `encodeFields`. */
   sendHeaders(block: Uint8Array): void;
-  /**
-   * `bytes` must not change until `onSent` is called, which happens when they are written or
-   * dropped.
-   */
-  write(bytes: Uint8Array, onSent?: () => void): void;
+  /** `bytes` must not change until `onSent` reports that they are written. */
+  write(bytes: Uint8Array, onSent?: OnSent): void;
   /** Ends the response, with a last header block if one is given. */
   end(block?: Uint8Array): void;
   /** Drops queued data and a queued `end`, so that the response can end immediately. */
@@ -48,14 +51,14 @@ export interface QueuedOutput {
   /** `end` without bytes is an empty DATA frame. */
   readonly kind: "headers" | "data" | "end";
   bytes: Uint8Array;
-  readonly onSent: (() => void) | undefined;
+  readonly onSent: OnSent | undefined;
   next: QueuedOutput | null;
 }
 
 /** What a stream needs from its connection. */
 export interface StreamHost {
   sendHeaders(stream: StreamState, block: Uint8Array): void;
-  write(stream: StreamState, bytes: Uint8Array, onSent: (() => void) | undefined): void;
+  write(stream: StreamState, bytes: Uint8Array, onSent: OnSent | undefined): void;
   end(stream: StreamState, block: Uint8Array): void;
   discard(stream: StreamState): void;
   reset(stream: StreamState, code: ErrorCode): void;
@@ -116,8 +119,8 @@ export class StreamState implements Stream {
     if (!this.hasEnded && !this.isClosed) this.link.sendHeaders(this, block);
   }
 
-  write(bytes: Uint8Array, onSent?: () => void): void {
-    if (this.hasEnded || this.isClosed || bytes.length === 0) onSent?.();
+  write(bytes: Uint8Array, onSent?: OnSent): void {
+    if (this.hasEnded || this.isClosed || bytes.length === 0) onSent?.(false);
     else this.link.write(this, bytes, onSent);
   }
 

@@ -15,7 +15,7 @@ import {
 } from "./protocol.ts";
 import type { ReceiveWindows } from "./receive-windows.ts";
 import { Sender } from "./sender.ts";
-import { type Stream, type StreamHost, StreamState } from "./stream.ts";
+import { type OnSent, type Stream, type StreamHost, StreamState } from "./stream.ts";
 
 /** Frames for a stream that this side has reset may still be in flight, and are not an error. */
 const RECENT_RESETS_MAX = 1_024;
@@ -146,7 +146,7 @@ export class Streams implements StreamHost {
     this.options.onOutput();
   }
 
-  write(stream: StreamState, bytes: Uint8Array, onSent: (() => void) | undefined): void {
+  write(stream: StreamState, bytes: Uint8Array, onSent: OnSent | undefined): void {
     this.sender.data(stream, bytes, onSent);
     this.options.onOutput();
   }

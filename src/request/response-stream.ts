@@ -1,5 +1,6 @@
 /** A streamed response. It accounts for unread bytes, and applies back pressure to the sender. */
-import { UNRESERVED_BYTES_MAX } from "./limits.ts";
+import { BufferPool } from "../lib/buffer-pool.ts";
+import { INLINE_WORK_BYTES, PIECE_BYTES, UNRESERVED_BYTES_MAX } from "./limits.ts";
 import type { MemoryBudget, Reservation, SharedBytes } from "./memory.ts";
 
 /** The connection to the client. It reports sent bytes through `ResponseStream.sent`. */
@@ -45,6 +46,12 @@ const UNSENT_BYTES_MAX = 128 * 1024;
 const PART_BYTES = 128;
 /** The fraction of a body's reservation that caches encoded pieces while its length is measured. */
 const KEPT_SHARE = 2 / 3;
+
+/**
+ * Buffers for the pieces of large responses. Each piece is sent to one client, and its transport
+ * may release it once the socket has taken all of it.
+ */
+export const piecePool = new BufferPool(PIECE_BYTES + INLINE_WORK_BYTES, 8);
 
 export class ResponseStream {
   readonly #deps: StreamDeps;

@@ -1,0 +1,26 @@
+/** Reuses large buffers of one size, because each new one brings the next full collection closer. */
+
+/** A buffer that is never released is garbage-collected, so releasing is optional. */
+export class BufferPool {
+  readonly bufferBytes: number;
+  private readonly freeMax: number;
+  private readonly free: ArrayBufferLike[] = [];
+  private readonly taken = new WeakSet<ArrayBufferLike>();
+
+  constructor(bufferBytes: number, freeMax: number) {
+    this.bufferBytes = bufferBytes;
+    this.freeMax = freeMax;
+  }
+
+  /** The buffer may still hold its previous content. */
+  take(): Uint8Array {
+    const buffer = this.free.pop() ?? new ArrayBuffer(this.bufferBytes);
+    this.taken.add(buffer);
+    return new Uint8Array(buffer);
+  }
+
+  /** Nothing may use the buffer of `bytes` afterwards. Bytes from elsewhere are ignored. */
+  release({ buffer }: Uint8Array): void {
+    if (this.taken.delete(buffer) && this.free.length < this.freeMax) this.free.push(buffer);
+  }
+}
