@@ -9,6 +9,7 @@ import type { CommitRecord } from "../storage/commit-record.ts";
 import type { Disk } from "../storage/disk.ts";
 import { Headroom } from "../storage/headroom.ts";
 import { type OpenStorage, openStorage } from "../storage/open.ts";
+import { readAhead, type ReadSegments, segmentsToReadAhead } from "../storage/read-ahead.ts";
 import { Scrub } from "../storage/scrub.ts";
 import { readSnapshotChunks, type SnapshotFile, snapshotNames } from "../storage/snapshot-files.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
@@ -91,9 +92,9 @@ function openState<Result>(
   options: OpenNodeOptions<Result>,
   done: (storage: OpenStorage | StorageError) => void,
 ): void {
-  const open = (newest: Loaded | null) => {
+  const open = ({ newest, readSegments }: ReadFiles) => {
     const storage = orStorageError(() => {
-      return openStorage(options.disk, { ...options, checked: newest?.file ?? null });
+      return openStorage(options.disk, { ...options, checked: newest?.file ?? null, readSegments });
     });
     if (storage instanceof StorageError || storage.snapshotName === null) return done(storage);
     const restore = (loaded: Loaded | StorageError) => {
@@ -104,10 +105,35 @@ function openState<Result>(
     if (newest?.file.name === storage.snapshotName) restore(newest);
     else load(options, storage.snapshotName, restore);
   };
-  const names = orStorageError(() => snapshotNames(options.disk));
-  if (names instanceof StorageError) return done(names);
-  if (names[0] === undefined) return open(null);
-  load(options, names[0], (loaded) => open(loaded instanceof StorageError ? null : loaded));
+  readFiles(options, (files) => (files instanceof StorageError ? done(files) : open(files)));
+}
+
+interface ReadFiles {
+  /** Null if there is no snapshot, or if the newest one cannot be loaded. */
+  readonly newest: Loaded | null;
+  readonly readSegments: ReadSegments;
+}
+
+/** Loads the newest snapshot while the log after it is read. */
+function readFiles<Result>(
+  options: OpenNodeOptions<Result>,
+  done: (files: ReadFiles | StorageError) => void,
+): void {
+  const { disk, raft } = options;
+  const found = orStorageError(() => {
+    return { names: snapshotNames(disk), segments: segmentsToReadAhead(disk, raft.logBytesMax) };
+  });
+  if (found instanceof StorageError) return done(found);
+  let files: Partial<ReadFiles> = {};
+  const add = (part: Partial<ReadFiles>) => {
+    files = { ...files, ...part };
+    const { newest, readSegments } = files;
+    if (newest !== undefined && readSegments !== undefined) done({ newest, readSegments });
+  };
+  readAhead(disk, found.segments, (readSegments) => add({ readSegments }));
+  const [name] = found.names;
+  if (name === undefined) return add({ newest: null });
+  load(options, name, (loaded) => add({ newest: loaded instanceof StorageError ? null : loaded }));
 }
 
 interface Loaded {

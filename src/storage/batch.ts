@@ -119,6 +119,8 @@ export const HEAD_BYTES = TAG_BYTES + HEADER_BYTES;
 const CHAIN_AT = 24;
 const STATE_LENGTH_AT = 28;
 const CONTENT_CHECKSUM_AT = 36;
+/** Smaller batches are copied, so that a segment that is mostly padding can be freed. */
+const IN_PLACE_BYTES_MIN = 4 * 1024;
 const WITH_HARD_STATE = 1;
 const WITH_POSITION = 2;
 const WITH_RESET = 4;
@@ -158,18 +160,24 @@ export function encodeBatch(batch: Batch, location: BatchLocation): EncodedBatch
   return { bytes, checksum, commit };
 }
 
-/** Reads the batch at `location`. The file must consist of whole sectors, and reach that offset. */
-export function readBatch(file: Uint8Array, location: UnchainedLocation): ReadBatch {
+/**
+ * Reads the batch at `location`. The file must consist of whole sectors, and reach that offset.
+ * If the file `isDisposable`, large entries are moved within their batch instead of being copied.
+ */
+export function readBatch(
+  file: Uint8Array,
+  location: UnchainedLocation,
+  isDisposable = false,
+): ReadBatch {
   const { segment, offset } = location;
-  const first = new SectorReader(file, offset).take(HEADER_BYTES);
   // The oldest segment has no predecessor, so its chain value is read from the batch itself.
-  const chain = location.chain ?? viewOf(first).getUint32(CHAIN_AT);
+  const chain = location.chain ?? viewOf(file).getUint32(offset + TAG_BYTES + CHAIN_AT);
   const expected: BatchLocation = { segment, offset, chain };
   const state = sectorState(file, offset, tagAt(expected));
   if (state === "foreign" && !isFillerAt(file, expected, offset)) {
     return damaged(offset, "another batch belongs here");
   }
-  if (state === "written") return readFrom(file, expected, first);
+  if (state === "written") return readFrom(file, expected, isDisposable);
   if (location.chain === null) return damaged(offset, "the segment's first batch is missing");
   if (isFiller(file.subarray(offset), segment, offset)) return { kind: "filler" };
   return must(checkSectors(file, expected, file.length), "the first sector is missing");
@@ -209,9 +217,9 @@ export function readSegmentStart(
   return position && { position, end: head.end };
 }
 
-function readFrom(file: Uint8Array, location: BatchLocation, headerBytes: Uint8Array): ReadBatch {
+function readFrom(file: Uint8Array, location: BatchLocation, isDisposable: boolean): ReadBatch {
   const { offset } = location;
-  const header = decodeHeader(headerBytes, location);
+  const header = decodeHeader(file.subarray(offset + TAG_BYTES, offset + HEAD_BYTES), location);
   if (header === null) return damaged(offset, "the batch's header is damaged");
   const { stateLength, entriesLength, checksum } = header;
   const length = HEADER_BYTES + stateLength + entriesLength;
@@ -226,7 +234,11 @@ function readFrom(file: Uint8Array, location: BatchLocation, headerBytes: Uint8A
     const reader = new SectorReader(file, offset);
     reader.take(HEADER_BYTES);
     const state = decodeState(reader.take(stateLength));
-    const entries = decodeEntries(reader.take(entriesLength, entryMemory(entriesLength)));
+    const entries = decodeEntries(
+      isDisposable && entriesLength >= IN_PLACE_BYTES_MIN
+        ? reader.takeInPlace(entriesLength)
+        : reader.take(entriesLength, entryMemory(entriesLength)),
+    );
     const commit = readCommitRecord(paddingOf(file.subarray(offset, end), length));
     return { kind: "whole", batch: { ...state, entries, commit }, end, checksum };
   } catch (error) {

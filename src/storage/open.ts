@@ -10,6 +10,7 @@ import type { SavedState } from "../raft/options.ts";
 import type { CommitRecord } from "./commit-record.ts";
 import { coveredSegments } from "./covered-segments.ts";
 import type { Disk, OnDurable } from "./disk.ts";
+import type { ReadSegments } from "./read-ahead.ts";
 import { type RecoveredLog, recoverLog } from "./recovery.ts";
 import { segmentName, segmentSequence } from "./segment.ts";
 import { type FoundSnapshots, newestSnapshot, type SnapshotFile } from "./snapshot-files.ts";
@@ -40,6 +41,8 @@ export interface OpenStorageOptions extends WalOptions {
   readonly recoveringAs?: string | null;
   /** A snapshot that the caller has read and checked, so that it is not read again. */
   readonly checked?: SnapshotFile | null;
+  /** Segments that the caller has read. The map is emptied. */
+  readonly readSegments?: ReadSegments;
 }
 
 /**
@@ -52,7 +55,7 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
   const names = disk.list();
   const found = newestSnapshot(disk, options.checked);
   const { newest } = found;
-  const log = readLog(disk, names, newest?.meta.index ?? ZERO_POSITION.index);
+  const log = readLog(disk, newest?.meta.index ?? ZERO_POSITION.index, options.readSegments);
   checkContinuity(log, found, recoveringAs !== null);
 
   const snapshot = newest?.meta ?? null;
@@ -85,14 +88,22 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
 }
 
 /** Reads the log, without the segments that the snapshot of `index` makes unnecessary. */
-function readLog(disk: Disk, names: readonly string[], index: Index): RecoveredLog {
-  const sequences = names.flatMap((name) => segmentSequence(name) ?? []);
+function readLog(disk: Disk, index: Index, ahead: ReadSegments = new Map()): RecoveredLog {
+  const sequences = disk.list().flatMap((name) => segmentSequence(name) ?? []);
   const covered = coveredSegments(disk, sequences, index);
   const first = (covered.at(-1)?.sequence ?? -1) + 1;
   const files = sequences
     .filter((sequence) => sequence >= first)
-    .map((sequence) => ({ sequence, read: () => disk.read(segmentName(sequence)) }));
+    .map((sequence) => {
+      const read = () => {
+        const bytes = ahead.get(sequence) ?? disk.read(segmentName(sequence));
+        ahead.delete(sequence);
+        return bytes;
+      };
+      return { sequence, read, isDisposable: ahead.has(sequence) };
+    });
   const log = recoverLog(files);
+  ahead.clear();
   if (log.kind === "problem") {
     if (log.isNewer) throw new StorageError(log.line);
     throw new DamageError(`the log is damaged: ${log.line}`);

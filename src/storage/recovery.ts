@@ -26,6 +26,8 @@ import { type Segment, segmentName } from "./segment.ts";
 export interface SegmentFile {
   readonly sequence: number;
   read(): Uint8Array;
+  /** Whether recovery may overwrite the bytes that it has read, and keep entries in them. */
+  readonly isDisposable?: boolean;
 }
 
 /** The log as it is on disk. */
@@ -92,7 +94,9 @@ function recoverFrom(
   const walk = new SegmentWalker(kept[0]?.sequence ?? 1);
   for (const file of kept) {
     const isLast = file === kept.at(-1);
-    const problem = walk.segment({ sequence: file.sequence, bytes: file.read(), isLast }, replay);
+    const isDisposable = file.isDisposable === true && !isLast;
+    const segment = { sequence: file.sequence, bytes: file.read(), isLast, isDisposable };
+    const problem = walk.segment(segment, replay);
     if (problem !== null) return problem;
   }
   return {
@@ -131,6 +135,7 @@ interface SegmentBytes {
   readonly sequence: number;
   readonly bytes: Uint8Array;
   readonly isLast: boolean;
+  readonly isDisposable: boolean;
 }
 
 /** Reads the batches of one segment after another. */
@@ -153,7 +158,7 @@ class SegmentWalker {
 
   /** Returns null if the segment is valid. */
   segment(file: SegmentBytes, replay: Replay): LogProblem | null {
-    const { sequence, bytes, isLast } = file;
+    const { sequence, bytes, isLast, isDisposable } = file;
     const problem = (offset: number, what: string, isNewer = false): LogProblem => {
       return {
         kind: "problem",
@@ -172,7 +177,7 @@ class SegmentWalker {
     let lastOffset = 0;
     let lastIndex = asIndex(0);
     while (offset < bytes.length) {
-      const read = readBatch(bytes, { segment: sequence, offset, chain: this.chain });
+      const read = readBatch(bytes, { segment: sequence, offset, chain: this.chain }, isDisposable);
       if (read.kind === "damaged") return problem(read.offset, read.what);
       if (read.kind === "newer") return problem(read.offset, read.what, true);
       if (read.kind === "filler") break;

@@ -81,6 +81,22 @@ export class SectorReader {
     }
     return bytes;
   }
+
+  /** Like `take`, but closes the gaps of the tags within the source, and returns a part of it. */
+  takeInPlace(count: number): Uint8Array {
+    const { source, at: start } = this;
+    let at = start;
+    for (let end = start; end < start + count; ) {
+      if (at % SECTOR_BYTES === 0) at += TAG_BYTES;
+      const part = Math.min(SECTOR_BYTES - (at % SECTOR_BYTES), start + count - end);
+      source.copyWithin(end, at, at + part);
+      at += part;
+      end += part;
+    }
+    assert(at <= source.length, "reading sectors that are not there");
+    this.at = at;
+    return source.subarray(start, start + count);
+  }
 }
 
 /** `written`: the sector has the expected tag. `blank`: it is all zeros. `foreign`: neither. */

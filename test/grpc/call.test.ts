@@ -9,6 +9,7 @@ import { WindowBudget } from "../../src/http2/receive-windows.ts";
 import { HpackDecoder } from "../../src/http2/hpack.ts";
 import { Flag, FrameType, Setting } from "../../src/http2/protocol.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
+import { piecePool } from "../../src/request/response-stream.ts";
 import {
   data,
   headers,
@@ -164,4 +165,35 @@ test.each([
 ])("an unknown method or encoding fails with UNIMPLEMENTED (%#)", (metadata, message) => {
   const expected = { ":status": "200", "grpc-status": "12", "grpc-message": message };
   expect(fieldsIn(begin(metadata).wire.exchange())).toMatchObject(expected);
+});
+
+/** Whether the pool hands out the buffer of this piece again. */
+function isReused(piece: Uint8Array): boolean {
+  const next = piecePool.take();
+  return next.buffer === piece.buffer;
+}
+
+test("the buffer of a piece is reused only after the socket has taken all of it", () => {
+  const { wire, transport } = begin();
+  const piece = piecePool.take().subarray(0, 100_000);
+  transport.beginMessage(piece.length);
+  transport.write(piece);
+  transport.end(null);
+  wire.exchange(setting(Setting.initialWindowSize, MIB));
+  expect(isReused(piece)).toBe(false);
+  wire.send({ type: FrameType.windowUpdate, payload: words(MIB) });
+  wire.connection.takeOutput();
+  expect(isReused(piece)).toBe(false);
+  wire.connection.written();
+  expect(isReused(piece)).toBe(true);
+});
+
+test("the buffer of a dropped piece is not reused, as the socket may still be writing it", () => {
+  const { wire, transport } = begin();
+  const piece = piecePool.take();
+  transport.beginMessage(piece.length);
+  transport.write(piece);
+  expect(wire.connection.takeOutput().some(({ buffer }) => buffer === piece.buffer)).toBe(true);
+  transport.abort();
+  expect(isReused(piece)).toBe(false);
 });
