@@ -1,4 +1,4 @@
-/** Reuses large buffers of one size, because each new one brings the next full collection closer. */
+/** Reuses large buffers of one size, because each new one brings a full collection closer. */
 
 /** A buffer that is never released is garbage-collected, so releasing is optional. */
 export class BufferPool {

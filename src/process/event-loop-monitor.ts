@@ -10,6 +10,9 @@ import type { Log } from "./log.ts";
 
 /** The time between two checks. A check is late if the event loop was blocked. */
 const CHECK_INTERVAL_MS = 50;
+/** Checks are rarer while the loop is less busy than this, because each one wakes the process. */
+const IDLE_UTILIZATION = 0.05;
+const IDLE_CHECK_INTERVAL_MS = 250;
 /** No single task should take longer. The election timeout is normally several times as long. */
 export const LONG_TASK_MS = 50;
 /** How long the longest turn is remembered. */
@@ -36,6 +39,7 @@ export class EventLoopMonitor {
   #pending: EventLoopStall | null = null;
   #gcMs = 0;
   #iterationStartedAt = 0;
+  #timer: NodeJS.Timeout | undefined;
   /** How late the checks fire, which measures the delay of all timers. */
   readonly delay = new Histogram(1);
 
@@ -61,18 +65,24 @@ export class EventLoopMonitor {
     this.#profiler.begin("the start");
     this.#iterationStartedAt = performance.now();
     const stopRounds = inEachIteration(() => this.#endIteration());
-    let last = performance.now();
-    const timer = setInterval(() => {
-      const now = performance.now();
-      this.delay.observe(now, Math.max(0, now - last - CHECK_INTERVAL_MS));
-      last = now;
-      this.#settle(now);
-    }, CHECK_INTERVAL_MS);
+    this.#scheduleCheck(CHECK_INTERVAL_MS);
     return () => {
-      clearInterval(timer);
+      clearTimeout(this.#timer);
       stopRounds();
       observer.disconnect();
     };
+  }
+
+  #scheduleCheck(intervalMs: number): void {
+    const [start, before] = [performance.now(), performance.eventLoopUtilization()];
+    this.#timer = setTimeout(() => {
+      const now = performance.now();
+      this.delay.observe(now, Math.max(0, now - start - intervalMs));
+      this.#settle(now);
+      const { utilization } = performance.eventLoopUtilization(before);
+      const isIdle = utilization < IDLE_UTILIZATION && this.#pending === null;
+      this.#scheduleCheck(isIdle ? IDLE_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS);
+    }, intervalMs);
   }
 
   #endIteration(): void {

@@ -60,8 +60,30 @@ function isAtLeast(version: string, major: number, minor: number): boolean {
 
 /** Runs a full garbage collection synchronously. */
 export function collectGarbage(): void {
+  exposedGc()();
+}
+
+/**
+ * Starts a full collection that marks in the background, and then shrinks the heap. V8 has no call
+ * for that, but under these flags it starts one after any minor collection.
+ */
+export function startCollection(): void {
+  const gc = exposedGc();
+  const flags = ["stress-incremental-marking", "optimize-for-size"];
+  for (const flag of flags) setFlagsFromString(`--${flag}`);
+  gc({ type: "minor" });
+  for (const flag of flags) setFlagsFromString(`--no-${flag}`);
+}
+
+function exposedGc(): (options?: { readonly type: "minor" }) => void {
   setFlagsFromString("--expose-gc");
-  (runInNewContext("gc") as () => void)();
+  return runInNewContext("gc") as () => void;
+}
+
+/** The memory of all objects and byte arrays, including garbage. */
+export function allocatedBytes(): number {
+  const heap = getHeapStatistics();
+  return heap.used_heap_size + heap.external_memory;
 }
 
 /** Sets the flags of this process, now and after each full collection. */

@@ -1,7 +1,9 @@
 /** Starts Raft and all recurring work of a node. */
 import { startBackups } from "../backup/schedule.ts";
 import { shouldJoin } from "../bootstrap/join.ts";
+import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "../process/idle-collector.ts";
 import { announceReady } from "../process/ready.ts";
+import { allocatedBytes, startCollection } from "../process/v8-flags.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../storage/scrub.ts";
 import { backupSourceOf } from "./backup-source.ts";
@@ -49,6 +51,13 @@ function startMaintenanceJobs(parts: NodeComponents, context: Context): void {
   const { opened, service } = parts;
   watchSpace(parts, context);
   jobs.every("the scrub", SCRUB_STEP_MS, () => opened.scrub.step());
+  const collector = new IdleCollector({
+    activeMs: () => performance.eventLoopUtilization().active,
+    allocatedBytes,
+    dataBytes: () => parts.store.heldBytes + opened.raft.core.log.bytes,
+    collect: startCollection,
+  });
+  jobs.every("the idle collection", IDLE_CHECK_INTERVAL_MS, () => collector.step());
   if (backupTarget !== null) startBackups(backupSourceOf(parts), backupTarget, context);
   if (config.statusSeconds > 0) {
     jobs.every("the status line", 1_000 * config.statusSeconds, () => {

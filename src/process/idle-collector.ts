@@ -1,0 +1,57 @@
+/**
+ * Returns memory to the operating system when a node becomes idle. V8 collects only while it
+ * allocates, so an idle node would keep the memory of a compaction or a burst of requests.
+ */
+
+export interface IdleCollectorDeps {
+  /** The total time for which the event loop has worked, in milliseconds. */
+  readonly activeMs: () => number;
+  /** The memory of all objects and byte arrays, including garbage. */
+  readonly allocatedBytes: () => number;
+  /** The memory of the store and the log. When it falls, they have left garbage. */
+  readonly dataBytes: () => number;
+  readonly collect: () => void;
+}
+
+/** How often to call `step`. */
+export const IDLE_CHECK_INTERVAL_MS = 1_000;
+/** A node is busy if it works for longer than this in an interval. */
+const BUSY_MS = 200;
+/** A collection waits for this many idle intervals, so that it does not delay the next burst. */
+export const IDLE_CHECKS = 5;
+/** A collection must be able to free this much, and this share of the data. */
+const GARBAGE_BYTES_MIN = 16 * 1024 * 1024;
+const GARBAGE_SHARE = 1 / 32;
+
+export class IdleCollector {
+  readonly #deps: IdleCollectorDeps;
+  #activeMs = 0;
+  #idleChecks = 0;
+  #dataBytes = 0;
+  /** The estimated garbage since the last collection. */
+  #garbageBytes = 0;
+  #allocatedBytes = 0;
+
+  constructor(deps: IdleCollectorDeps) {
+    this.#deps = deps;
+  }
+
+  step(): void {
+    const deps = this.#deps;
+    const [activeMs, dataBytes] = [deps.activeMs(), deps.dataBytes()];
+    const allocatedBytes = deps.allocatedBytes();
+    const isBusy = activeMs - this.#activeMs > BUSY_MS;
+    // V8 soon frees the garbage of light work by itself.
+    if (isBusy) this.#garbageBytes += Math.max(0, allocatedBytes - this.#allocatedBytes);
+    this.#garbageBytes += Math.max(0, this.#dataBytes - dataBytes);
+    this.#activeMs = activeMs;
+    this.#dataBytes = dataBytes;
+    this.#allocatedBytes = allocatedBytes;
+    const isWorthwhile =
+      this.#garbageBytes >= Math.max(GARBAGE_BYTES_MIN, dataBytes * GARBAGE_SHARE);
+    this.#idleChecks = isBusy || !isWorthwhile ? 0 : this.#idleChecks + 1;
+    if (this.#idleChecks < IDLE_CHECKS) return;
+    this.#garbageBytes = 0;
+    deps.collect();
+  }
+}
