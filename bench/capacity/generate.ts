@@ -64,5 +64,6 @@ function chunksOf(keyspace: Keyspace): Iterator<Uint8Array> {
     clusterIds: null,
     alarms: [],
     times: null,
+    prefixQuotas: [],
   });
 }

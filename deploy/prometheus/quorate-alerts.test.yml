@@ -13,6 +13,7 @@ tests:
       - { series: 'quorate_disk_free_bytes{job="quorate"}', values: "9e9x80" }
       - { series: 'quorate_disk_needed_bytes{job="quorate"}', values: "1e9x80" }
       - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="quorate"}', values: "5e8x80" }
+      - { series: 'quorate_prefix_quota_used_ratio{job="quorate"}', values: "0.5x80" }
       - { series: 'etcd_server_quota_backend_bytes{job="quorate"}', values: "1e9x80" }
       - { series: 'quorate_backup_last_success_timestamp_seconds{job="quorate"}', values: "1x80" }
       # A node that cannot list the backups raises no alert while others make them.
@@ -28,6 +29,7 @@ tests:
       - { eval_time: 20m, alertname: QuorateManyElections }
       - { eval_time: 20m, alertname: QuorateDiskNearlyFull }
       - { eval_time: 20m, alertname: QuorateDataNearlyFull }
+      - { eval_time: 20m, alertname: QuoratePrefixNearlyFull }
       - { eval_time: 20m, alertname: QuorateBackupTooOld }
       - { eval_time: 20m, alertname: QuorateBackupMissing }
       - { eval_time: 20m, alertname: QuorateCertificateEnds }
@@ -51,6 +53,7 @@ tests:
       - { series: 'quorate_disk_free_bytes{job="quorate",instance="n1"}', values: "1e9x80" }
       - { series: 'quorate_disk_needed_bytes{job="quorate",instance="n1"}', values: "1e9x80" }
       - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="quorate"}', values: "95e7x80" }
+      - { series: 'quorate_prefix_quota_used_ratio{job="quorate"}', values: "0.85x80" }
       - { series: 'etcd_server_quota_backend_bytes{job="quorate"}', values: "1e9x80" }
       - { series: 'quorate_backup_last_success_timestamp_seconds{job="quorate"}', values: "-90000x80" }
       - series: 'quorate_certificate_end_timestamp_seconds{job="quorate",instance="n1",port="peers"}'
@@ -68,6 +71,7 @@ tests:
           - { labels: '{alertname="QuorateManyElections"}', value: 1 }
           - { labels: '{alertname="QuorateDiskNearlyFull"}', value: 1 }
           - { labels: '{alertname="QuorateDataNearlyFull"}', value: 1 }
+          - { labels: '{alertname="QuoratePrefixNearlyFull"}', value: 1 }
           - { labels: '{alertname="QuorateBackupTooOld"}', value: 1 }
           - { labels: '{alertname="QuorateCertificateEnds"}', value: 1 }
           - { labels: '{alertname="QuorateDamageFound"}', value: 1 }

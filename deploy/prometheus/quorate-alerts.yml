@@ -72,6 +72,14 @@ groups:
           summary: Keys use {{ $value | humanize1024 }}B, over 90 % of the quota.
           description: Delete keys, or raise --quota-bytes on all nodes.
 
+      - alert: QuoratePrefixNearlyFull
+        expr: max by (job) (quorate_prefix_quota_used_ratio{job=~"quorate.*"}) > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A prefix uses {{ $value | humanizePercentage }} of its quota.
+          description: Find it with quorate quota list, then delete keys or raise its quota.
+
       - alert: QuorateBackupTooOld
         expr: time() - max by (job) (quorate_backup_last_success_timestamp_seconds{job=~"quorate.*"} != 0) > 86400
         for: 5m

@@ -72,7 +72,7 @@ const MEANINGS: Readonly<Record<Code, string>> = {
   REVISION_NOT_REACHED: "The node did not reach `min_revision` in time.",
   COMMIT_TIMEOUT: "The write was not confirmed in time.",
   FORWARD_FAILED: "The connection to the leader failed.",
-  NO_SPACE: "The quota or a disk is full, or an operator raised a NOSPACE alarm.",
+  NO_SPACE: "The quota, a prefix quota or a disk is full, or an operator raised a NOSPACE alarm.",
 };
 
 export function errorCodes(): string {

@@ -88,6 +88,7 @@ const SHOWN_FIELDS: ReadonlySet<string> = new Set(
     "author authRevision change user role newRoles permission permissions right isOperator purpose",
     // Quotas, alarms and formats
     "bytes isDiskLow keepsHistory isInherited countsLikeEtcd member neededBytes isOn format",
+    "prefix isPerChild bytesMax keysMax",
     "clusterIds founding drawn",
     // Members
     "voters outgoing learners members peerUrl incarnation epoch isJoining profile memberId name",

@@ -8,6 +8,7 @@ import { addCertsCommands } from "./certs-command.ts";
 import { addCompactCommand } from "./compact-command.ts";
 import { addCompletionCommand } from "./completion-command.ts";
 import { addDeleteCommand } from "./delete-command.ts";
+import { addDuCommand } from "./du-command.ts";
 import { CommandError, EXIT, Interrupted } from "./exit.ts";
 import { addExportCommand } from "./export-command.ts";
 import { globalOptionsHelp, moveGlobalOptionsAfterCommand } from "./global-options.ts";
@@ -21,6 +22,7 @@ import { addLockCommand } from "./lock-command.ts";
 import { addManCommand } from "./man-command.ts";
 import { addMemberCommands } from "./member-command.ts";
 import { oneLine } from "./output.ts";
+import { addQuotaCommands } from "./quota-command.ts";
 import { exitOnOutputError, warn } from "./session.ts";
 import { addStatusCommand } from "./status-command.ts";
 import { addTokenCommands } from "./token-command.ts";
@@ -54,6 +56,8 @@ const COMMANDS = [
   addTokenCommands,
   addStatusCommand,
   addTopCommand,
+  addDuCommand,
+  addQuotaCommands,
   addCompactCommand,
   addBackupCommand,
   addExportCommand,

@@ -1,12 +1,13 @@
 /** `quorate top`: shows a live view of the cluster. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { Caller } from "../client/caller.ts";
 import { isTransient, QuorateError } from "../client/error.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine, Output } from "./output.ts";
 import { sessionAction, type Session, withCommonOptions } from "./session.ts";
 import { type Overview, printOverview } from "./top-screen.ts";
+import { printTraffic } from "./top-traffic.ts";
 
 const REDRAW_MS = 1_000;
 /** The longest wait for a redraw, so that a hanging node does not freeze the screen for long. */
@@ -25,7 +26,10 @@ const CTRL_C = "\u0003";
 export function addTopCommand(program: Command): void {
   const command = program
     .command("top")
-    .description("Show a live view of the cluster, updated every second.");
+    .description("Show a live view of the cluster, updated every second.")
+    .addOption(
+      new Option("--by <what>", "show the last minute's requests").choices(["prefix", "client"]),
+    );
   withCommonOptions(command)
     .addHelpText(
       "after",
@@ -36,18 +40,35 @@ raw, it prints the state once and exits.
 Examples:
   quorate top
   quorate top | jq .health
+  quorate top --by prefix
 
 Exit codes: 0 success; 3 no node responds; 2 usage error.`,
     )
     .action(sessionAction("read", top));
 }
 
-async function top({ caller, output }: Session): Promise<void> {
+/** Prints one state into this many lines. */
+type Screen = (output: Output, rows: number) => void;
+type ReadScreen = (signal?: AbortSignal) => Promise<Screen>;
+
+async function top(session: Session, { by }: { by?: "prefix" | "client" }): Promise<void> {
+  const { caller, client, output } = session;
+  if (by !== undefined) {
+    const read: ReadScreen = async (signal) =>
+      printTraffic.bind(null, await client.top(by, { signal }));
+    const first = await read();
+    return output.format === "table" ? showOn(output, first, read) : first(output, ROWS_DEFAULT);
+  }
   const overviews = new OverviewReader(caller);
   const first = await overviews.read();
-  if (output.format !== "table") output.print("", { ...first }, [first.health.state]);
-  else if (output.isTerminal) await interruptible((signal) => show(first, overviews, signal));
-  else printOverview(first, output, ROWS_DEFAULT);
+  if (output.format !== "table") return output.print("", { ...first }, [first.health.state]);
+  const read: ReadScreen = async (signal) => printOverview.bind(null, await overviews.read(signal));
+  return showOn(output, printOverview.bind(null, first), read);
+}
+
+async function showOn(output: Output, first: Screen, read: ReadScreen): Promise<void> {
+  if (output.isTerminal) await interruptible((signal) => show(first, read, signal));
+  else first(output, ROWS_DEFAULT);
 }
 
 /** Fetches overviews from the endpoints. Falls back to the members from the last overview. */
@@ -81,16 +102,16 @@ class OverviewReader {
 }
 
 /** Redraws the screen until `q` is pressed. */
-async function show(first: Overview, overviews: OverviewReader, signal: AbortSignal) {
+async function show(first: Screen, read: ReadScreen, signal: AbortSignal) {
   const ending = new AbortController();
   const combined = AbortSignal.any([signal, ending.signal]);
   const stopReading = readKeys(() => ending.abort());
   process.stdout.write(ENTER_SCREEN);
   try {
-    draw((output, rows) => printOverview(first, output, rows));
+    draw(first);
     while (!combined.aborted) {
       await sleep(REDRAW_MS, undefined, { signal: combined });
-      await redraw(overviews, combined);
+      await redraw(read, combined);
     }
   } catch (error) {
     signal.throwIfAborted();
@@ -101,11 +122,10 @@ async function show(first: Overview, overviews: OverviewReader, signal: AbortSig
   }
 }
 
-/** Fetches and draws an overview. After a transient error, draws the error instead. */
-async function redraw(overviews: OverviewReader, signal: AbortSignal): Promise<void> {
+/** Fetches and draws a screen. After a transient error, draws the error instead. */
+async function redraw(read: ReadScreen, signal: AbortSignal): Promise<void> {
   try {
-    const found = await overviews.read(signal);
-    draw((output, rows) => printOverview(found, output, rows));
+    draw(await read(signal));
   } catch (error) {
     if (!(error instanceof QuorateError) || !isTransient(error)) throw error;
     draw((output) => {
@@ -118,7 +138,7 @@ async function redraw(overviews: OverviewReader, signal: AbortSignal): Promise<v
 }
 
 /** Writes a whole screen at once, so that it does not flicker. */
-function draw(print: (output: Output, rows: number) => void): void {
+function draw(print: Screen): void {
   const { stdout } = process;
   let text = "";
   const sink = {

@@ -43,6 +43,7 @@ import {
 } from "./status.ts";
 import type { TlsOptions } from "./tls-options.ts";
 import { runTxn, type Txn, type TxnResult } from "./txn.ts";
+import { Quotas, type Top, topOf, type Usage, usageOf, type UsageOptions } from "./usage.ts";
 import { Users } from "./users.ts";
 import { type Entry, type Value, validateInteger } from "./values.ts";
 import { watch, type WatchOptions } from "./watch.ts";
@@ -95,6 +96,8 @@ export class QuorateClient {
   readonly cluster: Cluster;
   /** Users, roles and tokens. */
   readonly users: Users;
+  /** Limits on the keys and bytes under a prefix. */
+  readonly quotas: Quotas;
   readonly #caller: Caller;
 
   /** Connects lazily. Throws TypeError if an endpoint is not a URL, or a certificate is not PEM. */
@@ -103,6 +106,7 @@ export class QuorateClient {
     this.leases = new Leases(this.#caller);
     this.cluster = new Cluster(this.#caller);
     this.users = new Users(this.#caller);
+    this.quotas = new Quotas(this.#caller);
   }
 
   /** The URLs of the endpoints, without passwords. */
@@ -247,6 +251,16 @@ export class QuorateClient {
     const json = { revision: validateInteger("revision", revision, 1) };
     const call = { kind: "write", method: "POST", path: "/v1/admin/compact", json } as const;
     return toCamelCaseKeys(await this.#caller.call<object>(call, options)) as CompactResult;
+  }
+
+  /** Measures the children of a prefix, or of all keys. */
+  async usage(options: UsageOptions = {}): Promise<Usage> {
+    return usageOf(this.#caller, options);
+  }
+
+  /** Returns the busiest prefixes or clients of the last minute. */
+  async top(by: "prefix" | "client", options: CallOptions = {}): Promise<Top> {
+    return topOf(this.#caller, by, options);
   }
 
   /** Returns the status or the error of each endpoint. */

@@ -40,6 +40,18 @@ export type {
   TxnResult,
 } from "./txn.ts";
 export type {
+  Child,
+  NamedPrefix,
+  Quota,
+  QuotaOptions,
+  Quotas,
+  Sizes,
+  Top,
+  TopRow,
+  Usage,
+  UsageOptions,
+} from "./usage.ts";
+export type {
   AuthStatus,
   NewToken,
   Permission,

@@ -1,7 +1,7 @@
 /** Reads and validates the database of etcd 3.4 to 3.7, and converts it to a Quorate state. */
 import { createHash } from "node:crypto";
 import { Digest } from "../kv/digest.ts";
-import { FORMAT_3 } from "../kv/format.ts";
+import { FORMAT_3, FORMAT_4 } from "../kv/format.ts";
 import { IdempotencyTable } from "../kv/idempotency.ts";
 import { VALUE_BYTES_MAX } from "../kv/mvcc/key.ts";
 import { type Lease, Leases } from "../kv/leases.ts";
@@ -144,7 +144,7 @@ export class EtcdDatabase {
       ...fields,
       // A fixed format, so that every release builds the same state from this file. The leader
       // raises it later.
-      format: FORMAT_3,
+      format: fields.prefixQuotas.length === 0 ? FORMAT_3 : FORMAT_4,
       clusterIds: null,
       alarms: [],
       times: null,

@@ -4,6 +4,7 @@
  */
 import { Code, RpcError } from "../grpc/status.ts";
 import { type ErrorCode, ServiceError } from "../request/errors.ts";
+import { isOverPrefixQuota } from "../service/refusals.ts";
 
 const ERRORS = {
   emptyKey: [Code.invalidArgument, "key is not provided"],
@@ -132,6 +133,8 @@ export function formatRpcError({ code, message }: RpcError): string {
 export function asRpcError(error: unknown): RpcError | null {
   if (error instanceof RpcError) return error;
   if (!(error instanceof ServiceError)) return null;
+  // Clients would take etcd's message to mean that the whole cluster is full.
+  if (isOverPrefixQuota(error)) return new RpcError(Code.resourceExhausted, error.message);
   const known = BY_SERVICE_CODE[error.code];
   if (known !== undefined) return etcdError(known);
   if (error.code === "IMPORT_IN_PROGRESS") return new RpcError(Code.unavailable, error.message);

@@ -46,6 +46,7 @@ import { overviewRoute } from "./routes/overview.ts";
 import { type NodeInfo, statusRoutes } from "./routes/status.ts";
 import { txnRoutes } from "./routes/txn.ts";
 import { uiRoutes } from "./routes/ui.ts";
+import { usageRoutes } from "./routes/usage.ts";
 import { userRoutes } from "./routes/users.ts";
 import { watchRoutes } from "./routes/watch.ts";
 import { clientLimit } from "../net/connection-limits.ts";
@@ -162,7 +163,7 @@ const SERVICE_ROUTES = {
   leases: leaseRoutes,
   locks: lockRoutes,
   "the cluster": clusterRoutes,
-  administration: [...adminRoutes, ...importRoutes],
+  administration: [...adminRoutes, ...usageRoutes, ...importRoutes],
   users: userRoutes,
 };
 

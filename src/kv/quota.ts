@@ -17,6 +17,7 @@ import type { Keyspace } from "./mvcc/keyspace.ts";
 import type { RevisionTimes } from "./mvcc/revision-times.ts";
 import { NO_LEASE, type Operation } from "./commands/operation.ts";
 import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
+import type { PrefixQuotas } from "./prefix-quotas.ts";
 import { FIXED_RULES, type Rules, rulesOfFormat } from "./rules.ts";
 import { VERSION_BYTES } from "./mvcc/version.ts";
 
@@ -30,6 +31,7 @@ export interface ReplicatedState extends KeysAndLeases {
   format: number;
   clusterIds: ClusterIds | null;
   alarms: readonly RaisedAlarm[];
+  prefixQuotas: PrefixQuotas;
 }
 
 /** The initial quota, until a leader sets one. */

@@ -71,6 +71,7 @@ export function rulesOfFormat(format: number): Rules {
 /** The rules that are equal in all formats that use them. */
 export const FIXED_RULES = {
   alarmsMax: 64,
+  prefixQuotasMax: 1_000,
   /** The minimum duration of a `refused` alarm. See alarms.ts. */
   alarmLingerMs: 60_000,
   /** The lock of an import ends this long after its last renewal. */

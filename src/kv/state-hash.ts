@@ -17,6 +17,7 @@ export interface AppliedCommand {
   /** The number and size of the live keys after the command. */
   readonly liveKeys: number;
   readonly liveBytes: number;
+  readonly prefixQuotas: { readonly size: number; readonly checksum: number };
 }
 
 /** The size of each ring of checkpoints. The first ring has the hashes of the last 256 commands. */
@@ -58,7 +59,7 @@ export class StateHash {
    * versions that the command read. The totals expose a missing or extra key at the very next
    * command.
    */
-  add({ command, time, result, liveKeys, liveBytes }: AppliedCommand): void {
+  add({ command, time, result, liveKeys, liveBytes, prefixQuotas }: AppliedCommand): void {
     const { digest, out } = this;
     digest.number(time);
     digest.bytes(command);
@@ -67,6 +68,8 @@ export class StateHash {
     digest.bytes(out.finish());
     digest.number(liveKeys);
     digest.number(liveBytes);
+    // A state without prefix quotas has the same hash as in the releases that lack them.
+    if (prefixQuotas.size > 0) digest.u32(prefixQuotas.checksum);
     this.count += 1;
     this.note();
   }

@@ -42,6 +42,9 @@ import { encodeSnapshot, type FrozenStore } from "./snapshot/writer.ts";
 import { SnapshotReader } from "./snapshot/reader.ts";
 import type { Txn } from "./commands/operation.ts";
 import { type KeyRange, type PageQuery, type Query, spanOf } from "./mvcc/query.ts";
+import { readUsage, type UsageQuery, type UsageReport } from "./mvcc/usage.ts";
+import { measureQuotas, type QuotaUse } from "./prefix-growth.ts";
+import { NO_PREFIX_QUOTAS, type PrefixQuota } from "./prefix-quotas.ts";
 import { type Retention, Timeline } from "./mvcc/retention.ts";
 import { RevisionTimes } from "./mvcc/revision-times.ts";
 import { FIXED_RULES } from "./rules.ts";
@@ -83,6 +86,7 @@ export class KvStore {
       format: 1,
       clusterIds: null,
       alarms: [],
+      prefixQuotas: NO_PREFIX_QUOTAS,
     };
   }
 
@@ -182,6 +186,10 @@ export class KvStore {
   /** May include an alarm that has expired since the last command: see `activeAlarms`. */
   get alarms(): ReplicatedState["alarms"] {
     return this.state.alarms;
+  }
+
+  get prefixQuotas(): readonly PrefixQuota[] {
+    return this.state.prefixQuotas.all;
   }
 
   get clusterIds(): ReplicatedState["clusterIds"] {
@@ -317,6 +325,18 @@ export class KvStore {
     return this.keyspace.pinned(revision, readAll(this.keyspace.index, revision, onPage));
   }
 
+  /** Measures a prefix in slices, as it is now. */
+  readUsage(query: UsageQuery, withHistory = true): IncrementalRead<UsageReport> {
+    const { keyspace, compactRevision } = this;
+    const historyFrom = withHistory && this.historyBytes > 0 ? compactRevision : null;
+    const slices = readUsage(keyspace.index.clone(), { ...query, historyFrom });
+    return keyspace.pinned(compactRevision, slices);
+  }
+
+  measureQuotas(): IncrementalRead<readonly QuotaUse[]> {
+    return measureQuotas(this.keyspace.index, this.prefixQuotas);
+  }
+
   /**
    * The revision to compact at under this retention policy, or null if no compaction is due. Ages
    * are approximate, and count from the last restart at most.
@@ -355,7 +375,8 @@ export class KvStore {
     }
     this.keyspace.purge(PURGE_PER_COMMAND);
     const { liveKeys, liveBytes } = this;
-    this.hash.add({ command: bytes, time, result, liveKeys, liveBytes });
+    const { prefixQuotas } = this.state;
+    this.hash.add({ command: bytes, time, result, liveKeys, liveBytes, prefixQuotas });
     const isBumped = this.compactRevision > revision;
     if (this.revision !== revision) this.notify(isBumped ? "restored" : "applied");
     if (users.revision !== authRevision) this.notify("users");
@@ -416,6 +437,7 @@ export class KvStore {
       clusterIds,
       alarms: this.alarms,
       times: this.state.times.freeze(this.time),
+      prefixQuotas: this.prefixQuotas,
     };
     return {
       view,

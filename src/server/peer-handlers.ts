@@ -78,6 +78,8 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
 
     report: () => target.report.build(),
 
+    traffic: (_sender, by) => service.traffic.rows(by),
+
     // A node that is still starting will catch up anyway before it serves clients.
     catchUp: async () => !target.isRunning() || service.catchUpForPeer(),
   };

@@ -1,7 +1,9 @@
 /** Warns the operator when memory or disk space runs out. */
 import type { Jobs } from "../process/jobs.ts";
 import type { KvService } from "../service/kv-service.ts";
-import { spaceWarning } from "../cluster/space-warning.ts";
+import { type ChildUsage, totalOf } from "../kv/mvcc/usage.ts";
+import { quotedName } from "../service/auth/names.ts";
+import { isQuotaNearlyFull, spaceWarning } from "../cluster/space-warning.ts";
 import { HEADROOM_CHECK_INTERVAL_MS, type Headroom } from "../storage/headroom.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
 import type { Log } from "../process/log.ts";
@@ -14,7 +16,7 @@ const MIB = 1024 * 1024;
 export interface WatchedSpace {
   readonly opened: { readonly headroom: Headroom };
   /** Provides the storage usage of the whole cluster. */
-  readonly service: Pick<KvService, "storeStatus">;
+  readonly service: Pick<KvService, "storeStatus" | "space">;
 }
 
 export interface WatchSpaceOptions {
@@ -33,7 +35,11 @@ export function watchSpace(
   const warn = (line: string) => log.warn(line);
   // Throttle separately, so that a cluster warning never delays a warning about the local disk.
   const warnOfNode = throttled(warn, WARNING_INTERVAL_MS);
-  const warnOfCluster = throttled(warn, WARNING_INTERVAL_MS);
+  const warnOfCluster = throttled((line: string, isQuota: boolean) => {
+    if (!isQuota) return warn(line);
+    // Only the log gets key names, because the same warning is also in the public health checks.
+    void service.space.largest().then((largest) => warn(line + largestMessage(largest)));
+  }, WARNING_INTERVAL_MS);
   let wasLow = false;
   jobs.every("the free space check", HEADROOM_CHECK_INTERVAL_MS, () => {
     headroom.check();
@@ -45,9 +51,15 @@ export function watchSpace(
     }
     wasLow = isLow;
     if (isLow) return warnOfNode(lowDiskWarning(headroom));
-    const line = spaceWarning(service.storeStatus());
-    if (line !== null) warnOfCluster(line);
+    const status = service.storeStatus();
+    const line = spaceWarning(status);
+    if (line !== null) warnOfCluster(line, isQuotaNearlyFull(status));
   });
+}
+
+function largestMessage(largest: readonly ChildUsage[]): string {
+  const names = largest.map((each) => `${quotedName(each.prefix)} (${totalOf(each)} bytes)`);
+  return names.length === 0 ? "" : `. The largest prefixes are ${names.join(", ")}: see quorate du`;
 }
 
 /** Logs that a write waits for free disk space. */

@@ -4,7 +4,7 @@ import type { Permission } from "../kv/auth/users.ts";
 import type { PlainCommand } from "../kv/commands/command.ts";
 import type { ImportedChange } from "../kv/commands/import.ts";
 import type { Operation, Txn } from "../kv/commands/operation.ts";
-import type { KeyRange } from "../kv/mvcc/query.ts";
+import { type KeyRange, prefixRange } from "../kv/mvcc/query.ts";
 import type { OperationResult, TxnResult } from "../kv/commands/result.ts";
 import type { KvResult } from "../kv/store.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
@@ -62,6 +62,10 @@ export function auditActionsOf(
       return actionsOfChange(command.change);
     case "import":
       return command.revisions.flatMap(({ changes }) => changes.map(actionOfImport));
+    case "prefixQuota": {
+      const { type, prefix } = command.change;
+      return [{ action: "operate", about: `${type} quota`, range: prefixRange(prefix) }];
+    }
     case "renew":
     case "expire":
     case "clock":

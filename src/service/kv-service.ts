@@ -38,6 +38,9 @@ import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
 import type { StoreTotals } from "../cluster/self-report.ts";
 import { type Check, serviceChecks } from "./health.ts";
 import { RequestRateLimit } from "./request-rate-limit.ts";
+import { Space } from "./space.ts";
+import { Top } from "./top.ts";
+import { Traffic } from "../cluster/traffic.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../kv/commands/operation.ts";
 import { isReadOnly } from "../kv/commands/txn.ts";
@@ -56,7 +59,7 @@ export type ServedNode = BackupDeps["node"] &
 export interface KvServiceDeps extends Addresses {
   readonly node: ServedNode;
   readonly store: KvStore;
-  readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp">;
+  readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp" | "traffic">;
   /** The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
@@ -127,6 +130,9 @@ export class KvService {
   readonly alarms: Alarms;
   readonly leaderLoss: LeaderLoss;
   readonly load = new ClientRequestStats();
+  readonly traffic: Traffic;
+  readonly top: Top;
+  readonly space: Space;
   /** Null if auditing is off. */
   readonly audit: AuditLog | null;
   readonly #deps: KvServiceDeps;
@@ -140,7 +146,8 @@ export class KvService {
   constructor(given: KvServiceDeps) {
     const timeouts = timeoutsFor(given.limits.electionMs);
     this.timeouts = timeouts;
-    const deps = { ...given, timeouts };
+    this.traffic = new Traffic(given.clock);
+    const deps = { ...given, timeouts, traffic: this.traffic };
     const { node, store, leaders, clock, limits, capacity, audit } = deps;
     const { callTimeoutMs, requestsPerSecond } = limits;
     const { guard } = store;
@@ -178,6 +185,8 @@ export class KvService {
     this.locks = new Locks({ ...shared, renewals: this.#renewals });
     this.members = new Members({ ...deps, callTimeoutMs, readBarrier, permissions });
     this.backups = new Backups(shared);
+    this.top = new Top(shared);
+    this.space = new Space(shared);
     this.authenticator = new Authenticator(shared);
     const propagation = new Propagation({ ...deps, guard });
     this.users = new UserAdmin({ ...shared, authenticator: this.authenticator, propagation });
@@ -283,6 +292,7 @@ export class KvService {
     // Renewals from many clients share one command, which is not authorized at apply time.
     await this.#readBarrier.waitLinearizable(call);
     this.permissions.authorize(call, "user", ...leaseKeyRequirements(this.#deps.store, id));
+    this.traffic.onWrite(call, { type: "renew", ids: [id] });
     return this.#renewals.renew(id, call.deadline);
   }
 
@@ -303,6 +313,7 @@ export class KvService {
     const need = rangeRequirement(options.selection, "read");
     permissions.authorize(call, need);
     const { key, end } = options.selection;
+    this.traffic.onRead(call, key, 0);
     const release = call.scope?.keep(WATCH_BYTES + 2 * (key.length + (end?.length ?? 0)));
     if (release === null) return "TOO_MANY";
     const watch = this.watches.open({

@@ -5,10 +5,10 @@ import { FIRST_KEY, type Key } from "../kv/mvcc/key.ts";
 import { rangeRequirement, leaseKeyRequirements } from "../kv/auth/authorize.ts";
 import type { AccessRequirement } from "../kv/auth/users.ts";
 import type { KeyPage, KeyPageLimits, Lease } from "../kv/leases.ts";
-import type { Txn } from "../kv/commands/operation.ts";
-import type { PageQuery, Query } from "../kv/mvcc/query.ts";
+import { type Txn, flattenTxns } from "../kv/commands/operation.ts";
+import { type PageQuery, prefixRange, type Query } from "../kv/mvcc/query.ts";
 import type { IncrementalRead, Page } from "../kv/mvcc/range.ts";
-import { type SuccessResult, resultBytes } from "../kv/commands/result.ts";
+import { type SuccessResult, resultBytes, type TxnResult } from "../kv/commands/result.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { KeyValue, LeaseId, Metadata } from "../kv/mvcc/version.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -16,6 +16,8 @@ import type { Permissions } from "./auth/permissions.ts";
 import { type Call, type ReadCall, userOf } from "../request/call.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { ReadBarrier, ReadGuarantee } from "../cluster/read-barrier.ts";
+import type { Traffic } from "../cluster/traffic.ts";
+import type { UsageQuery, UsageReport } from "../kv/mvcc/usage.ts";
 import { ContentHash } from "./node-content-hash.ts";
 import { checkRevisionReadable } from "../request/revisions.ts";
 import { refusalError } from "./refusals.ts";
@@ -74,12 +76,15 @@ export interface ReadsDeps {
   readonly readBarrier: ReadBarrier;
   readonly permissions: Permissions;
   readonly scheduler: Scheduler;
+  readonly traffic: Pick<Traffic, "onRead">;
 }
 
 /** Authorizing this many leases takes at most a millisecond. */
 const LEASES_PER_SLICE = 256;
 /** Reserved for each hash. It limits concurrent hashes, so that those running finish in time. */
 const HASH_BYTES = 8 * 1024 * 1024;
+/** The estimated memory of one child in a usage report. */
+const CHILD_BYTES = 256;
 
 /** Promises reject with a ServiceError. Long reads reserve their memory, and run in slices. */
 export class Reads {
@@ -111,6 +116,7 @@ export class Reads {
     const { store } = this.#deps;
     if (revision !== null) checkRevisionReadable(store, revision);
     const found = revision === null ? store.get(key) : store.getAt(key, revision);
+    this.#deps.traffic.onRead(call, key, found === null ? 0 : key.length + found.value.length);
     return { found: found && this.withExpiry(found), storeRevision: store.revision, ...how };
   }
 
@@ -127,10 +133,9 @@ export class Reads {
       { call, revision, needs: [rangeRequirement(query, "read")], memory },
       (at) => store.readPage(query, at, bytesMax),
     );
-    reserveBeyondEstimate(
-      call,
-      bytesOf(page.items) + page.prefixes.reduce((sum, { length }) => sum + length, 0),
-    );
+    const bytes = bytesOf(page.items) + page.prefixes.reduce((sum, { length }) => sum + length, 0);
+    this.#deps.traffic.onRead(call, query.key, bytes);
+    reserveBeyondEstimate(call, bytes);
     const items = page.items.map((item) => this.withExpiry(item));
     return { ...listing, found: { ...page, items } };
   }
@@ -138,6 +143,7 @@ export class Reads {
   /** Counts the entries on all pages of a query. */
   count(query: PageQuery, call: ReadCall): Promise<RangeResult<number>> {
     const { revision = null } = query;
+    this.#deps.traffic.onRead(call, query.key, 0);
     return this.#read({ call, revision, needs: [rangeRequirement(query, "read")] }, (at) =>
       this.#deps.store.countRange(query, at),
     );
@@ -153,6 +159,7 @@ export class Reads {
       this.#deps.permissions.authorize(call, "user", rangeRequirement(query, "read"));
       const { revision } = store;
       const found = store.selectOne(query);
+      this.#deps.traffic.onRead(call, query.key, found.bytes);
       return { found, revision, storeRevision: revision, consistency, lastContactMs };
     }
     const most = countOnly ? 0 : limit || Number.POSITIVE_INFINITY;
@@ -165,6 +172,7 @@ export class Reads {
       { call, revision: at, needs: [rangeRequirement(query, "read")], memory },
       (revision) => store.readQuery(query, revision, bytesMax),
     );
+    this.#deps.traffic.onRead(call, query.key, found?.bytes ?? 0);
     if (found === null) throw tooLarge(bytesMax);
     reserveBeyondEstimate(call, listMemoryBytes(found.versions.length));
     if (found.bytes > WINDOW_BYTES) {
@@ -192,9 +200,21 @@ export class Reads {
     const { found, ...listing } = await this.#read({ call, revision, needs, memory }, (at) =>
       store.readKeys({ ...wanted, revision: at }),
     );
+    this.#deps.traffic.onRead(call, keys[0] ?? null, bytesOf(found ?? []));
     if (found === null) throw tooLarge(wanted.bytesMax);
     reserveBeyondEstimate(call, bytesOf(found));
     return { ...listing, found: found.map((each) => each && this.withExpiry(each)) };
+  }
+
+  /** Measures the children of a prefix. */
+  async usage(query: UsageQuery, call: ReadCall): Promise<RangeResult<UsageReport>> {
+    const needs = [rangeRequirement(prefixRange(query.prefix), "read")];
+    const memory = () => workingMemoryBytes(query.limit * CHILD_BYTES);
+    const read = () => this.#deps.store.readUsage(query);
+    const reading = await this.#read({ call, revision: null, needs, memory }, read);
+    const nameBytes = reading.found.children.reduce((sum, { prefix }) => sum + prefix.length, 0);
+    reserveBeyondEstimate(call, nameBytes);
+    return reading;
   }
 
   /** A hash of all keys with values and metadata, which is the same on every node. */
@@ -223,6 +243,7 @@ export class Reads {
     const result = await inSlices(scheduler, call, store.readTxn(txn, userOf(call), bytesMax));
     permissions.recordResult(call, command, result);
     if (!result.ok) throw refusalError(result);
+    this.#deps.traffic.onRead(call, firstKeyOf(txn), readBytesOf(result.txn));
     reserveBeyondEstimate(call, resultBytes(result));
     return result;
   }
@@ -313,6 +334,22 @@ interface ReadOptions {
 
 function bytesOf(items: readonly (KeyValue | null)[]): number {
   return items.reduce((sum, item) => sum + (item?.key.length ?? 0) + (item?.value.length ?? 0), 0);
+}
+
+function firstKeyOf(txn: Txn): Key | null {
+  const parts = flattenTxns(txn).flatMap((each) => [
+    ...each.compares,
+    ...each.success,
+    ...each.failure,
+  ]);
+  return parts.find((part) => "key" in part)?.key ?? null;
+}
+
+function readBytesOf(txn: TxnResult | undefined): number {
+  return (txn?.results ?? []).reduce((sum, result) => {
+    if (result.type === "txn") return sum + readBytesOf(result);
+    return sum + (result.type === "get" ? bytesOf(result.items) : 0);
+  }, 0);
 }
 
 function tooLarge(bytesMax: number): ServiceError {

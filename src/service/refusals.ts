@@ -1,11 +1,12 @@
 /** Converts rejections from the store and the watch hub into actionable client errors. */
+import type { ExceededQuota } from "../kv/prefix-growth.ts";
 import type { KvRefusal, RefusedResult } from "../kv/commands/result.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Metadata } from "../kv/mvcc/version.ts";
 import type { WatchRefusal } from "../watch/hub.ts";
 import type { AccessRequirement } from "../kv/auth/users.ts";
 import { deniedMessage } from "./auth/denied-message.ts";
-import { nameFromByteString } from "./auth/names.ts";
+import { nameFromByteString, quotedName } from "./auth/names.ts";
 import { FIXED_RULES } from "../kv/rules.ts";
 import { ServiceError } from "../request/errors.ts";
 import { revisionErrorDetails } from "../request/revisions.ts";
@@ -79,7 +80,11 @@ export function refusalError(refused: RefusedResult): ServiceError {
       return new ServiceError("OVERLOADED", text);
     }
     case "NO_SPACE":
-      return noSpace();
+      return refused.exceeded === undefined ? noSpace() : overQuota(refused.exceeded);
+    case "TOO_MANY_QUOTAS": {
+      const text = `a cluster has at most ${FIXED_RULES.prefixQuotasMax} prefix quotas`;
+      return new ServiceError("INVALID_PARAM", text);
+    }
     case "IMPORT_IN_PROGRESS": {
       const text =
         "an import from etcd is running: writes are refused until it ends, or for " +
@@ -139,4 +144,16 @@ export function watchRefused(refusal: WatchRefusal, store: KvStore): ServiceErro
       return new ServiceError("REVISION_COMPACTED", text, { details: revisionErrorDetails(store) });
     }
   }
+}
+
+function overQuota({ prefix, unit, limit }: ExceededQuota): ServiceError {
+  const text =
+    `this write would exceed the quota of ${limit} ${unit} for the prefix ${quotedName(prefix)}: ` +
+    "delete keys there, or ask an operator to raise it with quorate quota set";
+  return new ServiceError("NO_SPACE", text, { details: { prefix: nameFromByteString(prefix) } });
+}
+
+/** Whether a prefix quota refused the write, while the cluster itself may have space. */
+export function isOverPrefixQuota({ code, details }: ServiceError): boolean {
+  return code === "NO_SPACE" && "prefix" in details;
 }

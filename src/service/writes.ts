@@ -28,8 +28,15 @@ import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import type { ForwardResult, LeaderCalls } from "../cluster/leader-calls.ts";
 import { LeaderRequest, type LeaderRequestSteps } from "../cluster/leader-request.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import type { Traffic } from "../cluster/traffic.ts";
 import type { ClientRequestStats } from "../cluster/client-request-stats.ts";
-import { accessRefused, isAuthError, noSpace, refusalError } from "./refusals.ts";
+import {
+  accessRefused,
+  isAuthError,
+  isOverPrefixQuota,
+  noSpace,
+  refusalError,
+} from "./refusals.ts";
 import { userOf } from "../request/call.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { validateReplayedResult } from "./idempotent-replay.ts";
@@ -56,6 +63,7 @@ export interface WriterDeps {
   /** Raises the alarm for a write of this size, before its client gets the error. */
   readonly onNoSpace: (bytes: number, deadline: Millis) => Promise<void>;
   readonly load: ClientRequestStats;
+  readonly traffic: Pick<Traffic, "onWrite">;
   readonly permissions: Permissions;
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
@@ -105,6 +113,7 @@ export class Writer {
     if (problem !== null) throw new ServiceError(problem.code, problem.message);
     const applied = this.write(encodeValidatedCommand(whole), deadline);
     const plain = command.type === "once" ? command.command : command;
+    this.#deps.traffic.onWrite(actor, plain);
     const written =
       plain === command ? applied : applied.then((result) => validateReplayedResult(plain, result));
     const result = await permissions.recordWrite(actor, plain, written);
@@ -137,6 +146,7 @@ export class Writer {
           load.failedWrites += 1;
           if (!(result instanceof ServiceError) || result.code !== "NO_SPACE")
             return reject(result);
+          if (isOverPrefixQuota(result)) return reject(result);
           const raised = this.#deps.onNoSpace(command.length, deadline);
           return void raised.then(() => reject(result), reject);
         }

@@ -1,5 +1,11 @@
 /** The requests and replies of peer calls. Other versions read them, so they never change. */
-import { ByteReader, ByteWriter, MalformedError } from "../lib/bytes.ts";
+import {
+  ByteReader,
+  byteString,
+  byteStringToBytes,
+  ByteWriter,
+  MalformedError,
+} from "../lib/bytes.ts";
 import { checked, mapped, merged, type ValueOf } from "../lib/codec.ts";
 import { isClientUrl, isPeerUrl } from "../lib/node-url.ts";
 import { isPlainName } from "../lib/text.ts";
@@ -234,3 +240,21 @@ export type MajorityDigests = NonNullable<DigestRequest["majority"]>;
 export type Capacity = NonNullable<DigestReply["capacity"]>;
 export type MembershipRequest = ValueOf<typeof membershipRequest>;
 export type MemberReply = ValueOf<typeof memberReply>;
+
+/** The maximum number of rows in a table of traffic. */
+export const TRAFFIC_ROWS_MAX = 256;
+
+export const trafficRequest = tuple(oneOf(["prefix", "client"]));
+
+const trafficRow = tuple(
+  fields({
+    /** A byte string: see cluster/traffic.ts. */
+    name: mapped(wire.sharedBytes, byteStringToBytes, (bytes): string => byteString(bytes)),
+    reads: uint,
+    writes: uint,
+    readBytes: uint,
+    writtenBytes: uint,
+  }),
+);
+export const trafficReply = list(trafficRow, TRAFFIC_ROWS_MAX);
+export type TrafficRow = ValueOf<typeof trafficRow>;

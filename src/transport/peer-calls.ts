@@ -141,6 +141,13 @@ export const PEER_CALLS = {
     request: checksummed(tuple(text)),
     reply: checksummed(tuple(copiedBytes)),
   }),
+  /** Asks a node for its requests of the last minute. Releases before 0.3.0 lack this call. */
+  traffic: call({
+    path: "/raft/v1/traffic",
+    bytesMax: KIB,
+    request: checksummed(schemas.trafficRequest),
+    reply: checksummed(schemas.trafficReply),
+  }),
 } as const;
 
 export type CallName = keyof typeof PEER_CALLS;

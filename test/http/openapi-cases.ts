@@ -54,6 +54,11 @@ const mixed = {
   ],
 };
 
+const QUOTA: CaseRequest = {
+  url: "/v1/quotas",
+  method: "PUT",
+  body: { prefix: "limited/", each_child: true, max_keys: 9 },
+};
 const USER = { url: "/v1/users/ann", method: "PUT", body: { password: "p", roles: [] } } as const;
 const ROLE = { url: "/v1/roles/app", method: "PUT", body: {} } as const;
 const RIGHTS = [
@@ -200,6 +205,20 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
   importLock: [{ url: "/v1/admin/import/lock", status: 200, body: { locked: false } }],
   importUsers: [
     { url: "/v1/admin/import/users", status: 200, body: { role: { name: "aW1wb3J0ZWQ=" } } },
+  ],
+  getUsage: [
+    { url: "/v1/usage?depth=2&limit=1", status: 200, before: [put("/keys/a/"), put("/keys/b/")] },
+    { url: "/v1/usage?prefix=/w==&key_encoding=base64&consistency=stale", status: 200 },
+  ],
+  getTop: [{ url: "/v1/top?by=client", status: 200, before: [put("/keys/a/")] }],
+  listQuotas: [{ url: "/v1/quotas", status: 200, before: [QUOTA, put("/keys/limited/a/b/")] }],
+  setQuota: [
+    { ...idempotent(QUOTA), status: 200 },
+    { ...idempotent(QUOTA), status: 200 },
+  ],
+  deleteQuota: [
+    { ...idempotent({ url: "/v1/quotas?prefix=limited/" }), status: 200, before: [QUOTA] },
+    { ...idempotent({ url: "/v1/quotas?prefix=limited/" }), status: 200 },
   ],
   hash: [
     { url: "/v1/admin/hash?consistency=stale", status: 200 },
@@ -373,6 +392,17 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
     { url: "/v1/admin/backup?min_revision=999999", status: 400 },
     { url: "/v1/admin/backup", status: 406, headers: { accept: "text/event-stream" } },
   ],
+  getUsage: [
+    { url: "/v1/usage?depth=0", status: 400 },
+    { url: `/v1/usage?prefix=${"a".repeat(4_097)}`, status: 414 },
+  ],
+  getTop: [{ url: "/v1/top?by=key", status: 400 }],
+  listQuotas: [{ url: "/v1/quotas?prefix=a", status: 400 }],
+  setQuota: [
+    { url: "/v1/quotas", status: 400, body: { prefix: "a/" } },
+    { url: "/v1/quotas", status: 400, body: { prefix: "a/", max_keys: -1 } },
+  ],
+  deleteQuota: [{ url: "/v1/quotas", status: 400 }],
   hash: [
     { url: "/v1/admin/hash?revision=99999", status: 400 },
     { url: "/v1/admin/hash", status: 406, headers: { accept: "text/event-stream" } },

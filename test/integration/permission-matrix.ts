@@ -109,6 +109,17 @@ export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
   backup: [[ROOT, "/v1/admin/backup"]],
   hash: [[OPERATORS, "/v1/admin/hash"]],
   snapshot: [[OPERATORS, "/v1/admin/snapshot"]],
+  getUsage: [
+    [READERS, "/v1/usage?prefix=s/"],
+    [ROOT, "/v1/usage"],
+  ],
+  getTop: [
+    [ROOT, "/v1/top?by=prefix"],
+    [OPERATORS, "/v1/top?by=client"],
+  ],
+  setQuota: [[OPERATORS, "/v1/quotas", { prefix: "s/", each_child: true, max_keys: 1_000 }]],
+  listQuotas: [[OPERATORS, "/v1/quotas"]],
+  deleteQuota: [[OPERATORS, "/v1/quotas?prefix=none/"]],
   importChanges: [[ROOT, "/v1/admin/import", { revisions: [{ revision: 1 }] }]],
   importLock: [[ROOT, "/v1/admin/import/lock", { locked: false }]],
   importUsers: [[ROOT, "/v1/admin/import/users", { role: { name: "cmVhZGluZw==" } }]],

@@ -162,6 +162,7 @@ export class FullModel {
       case "quota":
         throw new Error("model.ts has these");
       case "alarm":
+      case "prefixQuota":
       case "import":
         throw new Error("no such command is generated");
     }

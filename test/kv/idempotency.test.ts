@@ -13,6 +13,7 @@ import { Leases } from "../../src/kv/leases.ts";
 import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
 import { RESPONSE_BYTES_MAX, withoutValues } from "../../src/kv/idempotency.ts";
 import { FORMAT } from "../../src/kv/format.ts";
+import { NO_PREFIX_QUOTAS } from "../../src/kv/prefix-quotas.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { rulesOfFormat } from "../../src/kv/rules.ts";
 import {
@@ -74,6 +75,7 @@ function stateOf() {
     format: FORMAT,
     clusterIds: null,
     alarms: [],
+    prefixQuotas: NO_PREFIX_QUOTAS,
   };
   const ask = (command: Command, time: number) => applyCommand(state, command, time);
   return { ...state, ask };

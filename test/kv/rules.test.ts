@@ -84,6 +84,7 @@ const FORMAT_1 = {
   etcdLeaseBytes: 28,
   unixMsMax: 2 ** 52,
   wrongClockMs: 3_600_000,
+  prefixQuotasMax: 1_000,
 };
 const FORMAT_2 = {
   ...FORMAT_1,
@@ -126,6 +127,8 @@ const OTHER_NUMBERS = {
     "auth/password-hash.ts: BCRYPT_COST_MAX BCRYPT_COST_MIN",
     "mvcc/range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS CHANGED_KEYS_MAX",
     "commands/result.ts: RESULT_BYTES",
+    "mvcc/usage.ts: SEEK_STEPS VERSION_STEPS",
+    "prefix-growth.ts: QUOTA_STEPS",
     "commands/txn-reader.ts: SEEK_STEPS",
     "mvcc/retention.ts: SAMPLE_MS SAMPLES_MAX",
     "state-hash.ts: CHECKPOINTS_MAX CHECKPOINT_INTERVAL",

@@ -51,7 +51,7 @@ export interface LabNode {
 
 /** A recorded call between nodes. */
 export interface PeerCall {
-  readonly type: "forward" | "readIndex" | "members" | "catchUp";
+  readonly type: "forward" | "readIndex" | "members" | "catchUp" | "traffic";
   readonly from: NodeId;
   readonly to: NodeId;
   readonly proposals: number;
@@ -307,6 +307,12 @@ export class Lab {
         ask(
           { type: "catchUp", to, proposals: 0 },
           () => this.get(to).service.catchUpForPeer(),
+          () => Promise.resolve(),
+        ),
+      traffic: (to: NodeId, by: "prefix" | "client") =>
+        ask(
+          { type: "traffic", to, proposals: 0 },
+          async () => this.get(to).service.traffic.rows(by),
           () => Promise.resolve(),
         ),
       members: (to: NodeId, request: MembershipRequest) =>

@@ -108,5 +108,9 @@ export const CALL_EXAMPLES = {
     ],
   },
   swap: { request: ["0123456789abcdef"], reply: [new Uint8Array(), Uint8Array.of(123, 125)] },
+  traffic: {
+    request: ["prefix", "client"],
+    reply: [[], [{ name: "a/\xff/", reads: 1, writes: 2, readBytes: large, writtenBytes: 0 }]],
+  },
   catchUp: { request: [null], reply: [true, false] },
 };

@@ -213,6 +213,7 @@ function defaultHandlers(received: Message[]): PeerHandlers {
     report: () => REPORT,
     swap: () => new Uint8Array(),
     catchUp: () => Promise.resolve(true),
+    traffic: () => [],
   };
 }
 

@@ -16,6 +16,7 @@ import type { Operation, Txn } from "../../kv/commands/operation.ts";
 import { validateTxn, DUPLICATE_KEY_MESSAGE } from "../../kv/commands/validate-txn.ts";
 import { runTxn } from "../../kv/commands/txn.ts";
 import { IdempotencyTable } from "../../kv/idempotency.ts";
+import { NO_PREFIX_QUOTAS } from "../../kv/prefix-quotas.ts";
 import { type Query, queryForRange } from "../../kv/mvcc/query.ts";
 import { rulesOf, type ReplicatedState } from "../../kv/quota.ts";
 import { FIXED_RULES } from "../../kv/rules.ts";
@@ -115,6 +116,7 @@ class Replayer {
       clusterIds,
       alarms,
       times: null,
+      prefixQuotas: this.#state.prefixQuotas.all,
     });
   }
 
@@ -157,7 +159,9 @@ class Replayer {
     if (validateTxn(txn) === DUPLICATE_KEY_MESSAGE)
       throw new UnsupportedError("it writes a key twice");
     const rules = { ...rulesOf(state), txnReadBytesMax: Infinity, txnKeysMax: Infinity };
-    runTxn(state, txn, { rules, revision: state.keyspace.revision + 1, time: this.#fields.time });
+    const point = { revision: state.keyspace.revision + 1, time: this.#fields.time };
+    // etcd has accepted the write, and knows no prefix quotas.
+    runTxn(state, txn, { rules, quotas: NO_PREFIX_QUOTAS, ...point });
   }
 
   #changeAlarm({ alarm, isOn, member }: Extract<LoggedRequest, { type: "alarm" }>): void {

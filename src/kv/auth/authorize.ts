@@ -99,6 +99,7 @@ function* requirementsOf(
     case "revoke":
       return yield* leaseKeyRequirements(state, command.id);
     case "compact":
+    case "prefixQuota":
       return yield "operator";
     case "import":
       return yield "root";

@@ -10,8 +10,9 @@ import { endLease, checkPut, putKey, removeKey } from "./changes.ts";
 import { type Command, encodeValidatedCommand, type PlainCommand } from "./command.ts";
 import { failedConditionCode } from "./compare.ts";
 import { FORMAT_4 } from "../format.ts";
+import { type ExceededQuota, exceededQuota } from "../prefix-growth.ts";
 import { scopedIdempotencyKey } from "../idempotency.ts";
-import { applyImport } from "./import.ts";
+import { applyImport, netWritesOfImport } from "./import.ts";
 import { withLegacyTtlEncoding } from "./legacy-ttl.ts";
 import { NO_LEASE, type Txn } from "./operation.ts";
 import {
@@ -84,6 +85,8 @@ function once(
   const hasPlace = responses.makeRoom(time, rules, responseCacheLimit(state));
   if (!hasPlace) return refusal(state, "TOO_MANY_REPLIES", null);
   const result = plain(state, command, time);
+  // A prefix quota refuses only temporarily.
+  if (!result.ok && result.exceeded !== undefined) return result;
   responses.add(label, { fingerprint, time }, result);
   return result;
 }
@@ -129,10 +132,10 @@ function plain(state: ReplicatedState, command: PlainCommand, time: number): KvR
       const refused = changeUsers(state.users, command.change, options);
       return refused === null ? done(state, {}) : refusal(state, refused, null);
     }
-    case "import": {
-      const refused = applyImport(state, command, time);
-      return refused === null ? done(state, {}) : refusal(state, refused, null);
-    }
+    case "import":
+      return importChanges(state, command, time);
+    case "prefixQuota":
+      return changePrefixQuotas(state, command);
     default:
       return unreachable(command);
   }
@@ -144,6 +147,11 @@ function put(state: ReplicatedState, command: Of<"put">, time: number): KvResult
   const write = { key, value, lease };
   const code = failedConditionCode(conditions, live) ?? checkPut(state, write);
   if (code !== null) return refusal(state, code, live);
+  if (state.prefixQuotas.size > 0 && value !== "keep") {
+    const writes = { puts: [{ key, valueBytes: value.length }], deletes: [] };
+    const exceeded = exceededQuota(state.keyspace, state.prefixQuotas, writes);
+    if (exceeded !== null) return overQuota(state, exceeded);
+  }
   const previous = returnPrevious && live !== null ? keyValueOf(live) : null;
   const revision = state.keyspace.revision + 1;
   const current = metadataOf(putKey(state, write, { revision, time }));
@@ -186,10 +194,31 @@ function bump(state: ReplicatedState, { revision }: Of<"bump">): KvResult {
 
 function txn(state: ReplicatedState, command: Txn, time: number): KvResult {
   const revision = state.keyspace.revision + 1;
-  const result = runTxn(state, command, { revision, time, rules: rulesOf(state) });
+  const quotas = state.prefixQuotas;
+  const result = runTxn(state, command, { revision, time, rules: rulesOf(state), quotas });
   if (typeof result === "string") return refusal(state, result, null);
+  if ("limit" in result) return overQuota(state, result);
   const { revision: now } = state.keyspace;
   return { ok: true, revision: now, current: null, previous: null, deleted: 0, txn: result };
+}
+
+function importChanges(state: ReplicatedState, command: Of<"import">, time: number): KvResult {
+  const { keyspace, prefixQuotas } = state;
+  const exceeded =
+    prefixQuotas.size === 0
+      ? null
+      : exceededQuota(keyspace, prefixQuotas, netWritesOfImport(command));
+  if (exceeded !== null) return overQuota(state, exceeded);
+  const refused = applyImport(state, command, time);
+  return refused === null ? done(state, {}) : refusal(state, refused, null);
+}
+
+function changePrefixQuotas(state: ReplicatedState, { change }: Of<"prefixQuota">): KvResult {
+  const before = state.prefixQuotas;
+  const after = before.changed(change);
+  if (after === null) return refusal(state, "TOO_MANY_QUOTAS", null);
+  state.prefixQuotas = after;
+  return done(state, { deleted: Math.max(0, before.size - after.size) });
 }
 
 function grant(state: ReplicatedState, { id, ttlMs }: Of<"grant">, time: number): KvResult {
@@ -240,6 +269,10 @@ function done(
 ): KvResult {
   const { revision } = keyspace;
   return { ok: true, revision, current: null, previous: null, deleted: 0, ...more };
+}
+
+function overQuota({ keyspace }: ReplicatedState, exceeded: ExceededQuota): KvResult {
+  return { ok: false, code: "NO_SPACE", revision: keyspace.revision, current: null, exceeded };
 }
 
 function refusal(

@@ -6,6 +6,7 @@ import type { ClusterIds } from "../format.ts";
 import type { Import } from "./import.ts";
 import type { Key } from "../mvcc/key.ts";
 import type { LeaseChoice, Txn, ValueChoice } from "./operation.ts";
+import type { PrefixQuotaChange } from "../prefix-quotas.ts";
 import type { LeaseId } from "../mvcc/version.ts";
 
 /** A change of one key, made only if all the conditions hold. */
@@ -82,6 +83,7 @@ export type PlainCommand =
   /** Changes users, roles or tokens. */
   | { readonly type: "auth"; readonly change: AuthChange }
   | (AlarmChange & { readonly type: "alarm" })
+  | { readonly type: "prefixQuota"; readonly change: PrefixQuotaChange }
   | (Import & { readonly type: "import" });
 
 /** A command with an idempotency key. Retries with the same key are applied only once. */

@@ -23,6 +23,7 @@
  *  16 import   leases and revisions of another cluster: see import.ts
  *  17 alarm    change of alarms: see alarms.ts
  *  18 time     Unix milliseconds (varint)
+ *  19 prefixQuota  change of prefix quotas: see prefix-quotas.ts
  * flags      = 1: return the previous version; of a put, 2: a lease follows; 4: no value follows
  * txn, lease = see operation.ts
  * conditions = see compare.ts
@@ -40,6 +41,7 @@ import {
   NewerFormatError,
 } from "../../lib/bytes.ts";
 import { alarmChangeCodec } from "../alarms.ts";
+import type { AuthChange } from "../auth/change.ts";
 import { changeCodec } from "../auth/codec.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
 import type {
@@ -75,6 +77,7 @@ import {
   KEEP_VALUE,
 } from "./operation.ts";
 import { decodeFlags, decodeKey } from "../mvcc/query.ts";
+import { prefixQuotaChangeCodec } from "../prefix-quotas.ts";
 import { FIXED_RULES } from "../rules.ts";
 import { isLargeTxn } from "./validate-txn.ts";
 import {
@@ -121,6 +124,7 @@ const OPS = [
   "import",
   "alarm",
   "time",
+  "prefixQuota",
 ] as const satisfies readonly Command["type"][];
 /** An estimate of a command's or an author's encoded size, excluding key and value. */
 const SMALL_BYTES = 48;
@@ -205,27 +209,36 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.requireFormat(Math.max(2, command.format));
       out.varint(command.format);
       return encodeClusterIds(out, command.clusterIds ?? null);
-    case "auth": {
-      const { change } = command;
-      const isFromEtcd = "passwordHash" in change && isOnlyBcrypt(change.passwordHash);
-      out.requireFormat(isFromEtcd || change.type === "addBcrypt" ? FORMAT_3 : 2);
-      return changeCodec.encode(out, change);
-    }
+    case "auth":
+      return encodeAuth(out, command.change);
     case "import":
       out.requireFormat(FORMAT_3);
       return importCodec.encode(out, command);
     case "alarm":
       out.requireFormat(command.kind === "import" ? FORMAT_4 : FORMAT_3);
       return alarmChangeCodec.encode(out, command);
+    case "prefixQuota":
+      out.requireFormat(FORMAT_4);
+      return prefixQuotaChangeCodec.encode(out, command.change);
     case "as":
-      out.requireFormat();
-      out.sizedString(command.author.user);
-      out.varint(command.author.authRevision);
-      out.sizedString(command.author.token ?? "");
+      encodeAuthor(out, command.author);
       return encodeInner(out, command.command);
     default:
       unreachable(command);
   }
+}
+
+function encodeAuth(out: CommandWriter, change: AuthChange): void {
+  const isFromEtcd = "passwordHash" in change && isOnlyBcrypt(change.passwordHash);
+  out.requireFormat(isFromEtcd || change.type === "addBcrypt" ? FORMAT_3 : 2);
+  changeCodec.encode(out, change);
+}
+
+function encodeAuthor(out: CommandWriter, author: AuthenticatedCommand["author"]): void {
+  out.requireFormat();
+  out.sizedString(author.user);
+  out.varint(author.authRevision);
+  out.sizedString(author.token ?? "");
 }
 
 /** Encodes a wrapped command, and raises the outer command's format to match. */
@@ -335,6 +348,8 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
       return decodeImport(source);
     case "alarm":
       return { type, ...alarmChangeCodec.decode(source) };
+    case "prefixQuota":
+      return { type, change: prefixQuotaChangeCodec.decode(source) };
     default:
       return unreachable(type);
   }

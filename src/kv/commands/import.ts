@@ -10,6 +10,7 @@ import { type KeysAndLeases, putKey, removeRange } from "./changes.ts";
 import type { CommandWriter } from "../format.ts";
 import { isKeySize, type Key, VALUE_BYTES_MAX } from "../mvcc/key.ts";
 import { decodeKey, decodeRange, encodeRange, type KeyRange } from "../mvcc/query.ts";
+import type { NetWrites } from "../prefix-growth.ts";
 import { FIXED_RULES } from "../rules.ts";
 import type { LeaseId, CreationMetadata } from "../mvcc/version.ts";
 
@@ -118,6 +119,19 @@ export function bytesAddedByImport(keys: KeysAndLeases, { leases, revisions }: I
       bytes += FIXED_RULES.versionBytes + each.key.length + each.value.length;
   }
   return bytes;
+}
+
+/** The last change of each key. */
+export function netWritesOfImport({ revisions }: Import): NetWrites {
+  const all = revisions.flatMap(({ changes }) => changes);
+  const byKey = new Map(all.map((each) => [(each.type === "put" ? each : each.range).key, each]));
+  const last = [...byKey.values()];
+  return {
+    puts: last.flatMap((each) =>
+      each.type === "put" ? { key: each.key, valueBytes: each.value.length } : [],
+    ),
+    deletes: last.flatMap((each) => (each.type === "delete" ? each.range : [])),
+  };
 }
 
 /** Applies a valid import atomically. Returns an error code, or null on success. */

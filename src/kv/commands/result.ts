@@ -19,6 +19,7 @@ import { type ByteReader, type ByteWriter, MalformedError } from "../../lib/byte
 import { byteCodecs, type Codec, merged, recursive } from "../../lib/codec.ts";
 import type { RangeResult } from "../mvcc/selection.ts";
 import type { Key } from "../mvcc/key.ts";
+import type { ExceededQuota } from "../prefix-growth.ts";
 import type { Lease } from "../leases.ts";
 import { decodeSigned, DEPTH_MAX, encodeSigned } from "./operation.ts";
 import type { KeyValue, Metadata } from "../mvcc/version.ts";
@@ -52,6 +53,7 @@ export const REFUSALS = [
   "ROOT_PROTECTED",
   "TOO_MANY_USERS",
   "IMPORT_IN_PROGRESS",
+  "TOO_MANY_QUOTAS",
 ] as const;
 
 /** Why a command changed nothing. */
@@ -95,6 +97,8 @@ export interface RefusedResult {
   /** The key's current metadata, which saves the client a read. */
   readonly current: Metadata | null;
   readonly isReplay?: true;
+  /** Set if NO_SPACE comes from a prefix quota. It is not encoded, as that result is not cached. */
+  readonly exceeded?: ExceededQuota;
 }
 
 export type KvResult = SuccessResult | RefusedResult;

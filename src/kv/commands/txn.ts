@@ -13,6 +13,8 @@ import type { Query } from "../mvcc/query.ts";
 import { runToCompletion, readQuery } from "../mvcc/range.ts";
 import { type LeafOperation, ReadBudget } from "./read-budget.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
+import { type ExceededQuota, exceededQuota, type NetWrites } from "../prefix-growth.ts";
+import type { PrefixQuotas } from "../prefix-quotas.ts";
 import type { Rules } from "../rules.ts";
 import { keyValueOf, metadataOf, valueOf } from "../mvcc/version.ts";
 
@@ -39,24 +41,42 @@ export interface WritePoint {
   readonly time: number;
 }
 
+interface TxnOptions extends WritePoint {
+  readonly rules: Rules;
+  readonly quotas: PrefixQuotas;
+}
+
 interface WriteContext extends WritePoint {
   /** Whether the deleted ranges have too many keys to delete them individually. */
   readonly isBulk: boolean;
 }
 
-/** Applies a transaction, or returns an error code. */
+/** Applies a transaction, or returns an error code or the prefix quota that refuses it. */
 export function runTxn(
   keys: KeysAndLeases,
   txn: Txn,
-  { rules, revision, time }: WritePoint & { readonly rules: Rules },
-): TxnResult | TxnProblem {
+  { rules, quotas, revision, time }: TxnOptions,
+): TxnResult | TxnProblem | ExceededQuota {
   const budget = new ReadBudget(keys.keyspace, rules);
   const plan = planTxn(txn, budget);
   const leaves = leavesOf(plan);
   budget.take(leaves);
   if (budget.isSpent) return "TXN_TOO_LARGE";
   const isBulk = deletesIn(keys, leaves) > keys.keyspace.bulkDeleteThreshold;
-  return problemIn(keys, plan) ?? executePlan(keys, plan, { revision, time, isBulk });
+  return (
+    problemIn(keys, plan) ??
+    (quotas.size === 0 ? null : exceededQuota(keys.keyspace, quotas, netWritesOf(keys, leaves))) ??
+    executePlan(keys, plan, { revision, time, isBulk })
+  );
+}
+
+function netWritesOf(keys: KeysAndLeases, leaves: readonly LeafOperation[]): NetWrites {
+  const puts = leaves.flatMap((leaf) => {
+    const { type, key } = leaf;
+    if (type === "increment") return { key, valueBytes: String(incremented(keys, leaf)).length };
+    return type === "put" && leaf.value !== "keep" ? { key, valueBytes: leaf.value.length } : [];
+  });
+  return { puts, deletes: leaves.filter(({ type }) => type === "delete") };
 }
 
 /** The number of keys in all deleted ranges. Overlapping ranges count a key more than once. */

@@ -19,6 +19,7 @@ import {
   flattenTxns,
   type ValueChoice,
 } from "./operation.ts";
+import { validatePrefixQuota } from "../prefix-quotas.ts";
 import { REVISION_BOUNDS, type KeyRange } from "../mvcc/query.ts";
 import { FIXED_RULES } from "../rules.ts";
 import { isLargeTxn, validateTxn } from "./validate-txn.ts";
@@ -77,6 +78,10 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
     case "alarm": {
       const problem = validateAlarm(command);
       return problem === null ? checkNumber(command.neededBytes, "a size") : invalid(problem);
+    }
+    case "prefixQuota": {
+      const problem = validatePrefixQuota(command.change);
+      return problem === null ? null : invalid(problem);
     }
     case "once":
       return validateIdempotent(command) ?? validateCommand(command.command, valueBytesMax);

@@ -46,7 +46,7 @@ export class History {
       block = { changes: [], bytes: [], versions: [] };
       this.blocks.push(block);
     }
-    this.bytes += bytesOf(change);
+    this.bytes += bytesOfChange(change);
     this.versions += versionsOf(change);
     block.changes.push(change);
     block.bytes.push(this.bytes);
@@ -129,14 +129,14 @@ export class History {
 }
 
 /** The size of the version that a change replaces, plus that of its tombstone. */
-function bytesOf(change: Change): number {
+export function bytesOfChange(change: Change): number {
   if (change instanceof DeletedRange) return change.bytes;
   const { prev } = change;
   const bytes = prev !== null && isLive(prev) ? versionBytes(prev) : 0;
   return isLive(change) ? bytes : bytes + versionBytes(change);
 }
 
-/** The number of versions that `bytesOf` counts. */
+/** The number of versions that `bytesOfChange` counts. */
 function versionsOf(change: Change): number {
   if (change instanceof DeletedRange) return 2 * change.count;
   const { prev } = change;

@@ -114,6 +114,16 @@ export class KeyIndex {
     return this.scan({ start, end, isReverse: false, since: revision }, revision);
   }
 
+  /**
+   * The starts of the `prev` chains that hold every change from `revision` on, in key order. A key
+   * appears once more for each of its bulk deletions.
+   */
+  historyIn({ start, end }: Span, revision: number): Versions {
+    const trees = [this.live, this.deleted].map((tree) => tree.from(start, end, revision - 1));
+    const ranges = this.rangesAfter(revision - 1).map((range) => range.from(start, end));
+    return merged([...trees, ...ranges], ascending);
+  }
+
   /** Given a version from `scan`, returns the key's version at `revision`, or null if absent. */
   asOf(newest: Version, revision: number): LiveVersion | null {
     const version = newest.modRevision > revision ? this.firstAfter(newest, revision).prev : newest;

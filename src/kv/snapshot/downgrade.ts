@@ -31,6 +31,7 @@ export function downgradedChunks(
 function oldestFormatOf(view: KeysView, fields: FrozenFields): number {
   if (fields.format > FORMAT_4 || fields.quota.countsLikeEtcd) return fields.format;
   if (hasAlarm(fields.alarms, "import") || fields.times !== null) return FORMAT_4;
+  if (fields.prefixQuotas.length > 0) return FORMAT_4;
   return needsFormat3(fields) || hasImportedHistory(view) ? FORMAT_3 : DOWNGRADE_FORMAT;
 }
 

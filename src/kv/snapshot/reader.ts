@@ -22,6 +22,7 @@ import { Keyspace } from "../mvcc/keyspace.ts";
 import { RevisionTimes } from "../mvcc/revision-times.ts";
 import { LeasedKeys, Leases } from "../leases.ts";
 import { decodeKey as readKey } from "../mvcc/query.ts";
+import { type PrefixQuota, prefixQuotaCodec, PrefixQuotas } from "../prefix-quotas.ts";
 import { IdempotencyTable, unscopedIdempotencyKey, RESPONSE_BYTES_MAX } from "../idempotency.ts";
 import { NO_QUOTA, type ReplicatedState } from "../quota.ts";
 import { decodeResult, leaseCodec } from "../commands/result.ts";
@@ -45,6 +46,7 @@ import {
   OWN_ORIGIN,
   PART,
   PART_BYTES_MAX,
+  PREFIX_QUOTAS,
   RESPONSES,
   revisionBefore,
   type StateFields,
@@ -83,6 +85,7 @@ export class SnapshotReader {
   private readonly users = new Users();
   private readonly alarms: RaisedAlarm[] = [];
   private readonly times = new RevisionTimes();
+  private readonly prefixQuotas: PrefixQuota[] = [];
   private userRecords = 0;
   private readonly leased = new LeasedKeys();
   /** How many keys have a lease that has not been read yet. */
@@ -125,7 +128,8 @@ export class SnapshotReader {
     keyspace.compactedBefore = header.compactRevision;
     if (this.waiting > 0) throw new MalformedError("a key whose lease is not there");
     const { commandFormat: format, times } = this;
-    const state = { keyspace, leases, responses, users, quota, format, clusterIds, alarms, times };
+    const limits = { quota, prefixQuotas: new PrefixQuotas(this.prefixQuotas), alarms };
+    const state = { keyspace, leases, responses, users, format, clusterIds, times, ...limits };
     this.done(state, header);
   }
 
@@ -143,6 +147,8 @@ export class SnapshotReader {
         return void this.alarms.push(raisedAlarmCodec.decode(source));
       case TIMES:
         return this.times.loadMark(source);
+      case PREFIX_QUOTAS:
+        return void this.prefixQuotas.push(prefixQuotaCodec.decode(source));
       default:
         loadRecord(this.users, recordCodec.decode(source));
         this.userRecords += 1;
@@ -333,8 +339,10 @@ function mayFollow(kind: number, stage: number): boolean {
     case ALARMS:
       return mayFollow(USERS, stage) || stage === ALARMS;
     case TIMES:
-    case END:
       return mayFollow(ALARMS, stage) || stage === TIMES;
+    case PREFIX_QUOTAS:
+    case END:
+      return mayFollow(TIMES, stage) || stage === PREFIX_QUOTAS;
     case PART:
       return stage >= HEADER && stage !== END;
     default:

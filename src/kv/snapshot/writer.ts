@@ -33,6 +33,8 @@
  *            command format 3 on
  * times    = 10 (u8), then to the end of the chunk, ascending: a Unix second and its first revision
  *            (varints). They follow the alarms, in format 7
+ * quotas   = 11 (u8), then to the end of the chunk: see prefix-quotas.ts. They follow the times, in
+ *            format 7
  * end      = 6 (u8), counts of bases, changes, leases, responses and users (varints)
  * part     = 7 (u8), then to the end of the chunk: the next part of a large value
  * value    = length (varint), then the bytes, unless it is large: that has just come in parts, and
@@ -49,6 +51,7 @@ import { type ClusterIds, CommandWriter, encodeClusterIds, FORMAT_4 } from "../f
 import { encodeClock, encodeMark, type FrozenTimes } from "../mvcc/revision-times.ts";
 import type { ViewStep, KeyspaceView } from "../mvcc/keyspace.ts";
 import type { LeaseTree } from "../leases.ts";
+import { type PrefixQuota, prefixQuotaCodec } from "../prefix-quotas.ts";
 import { NO_QUOTA } from "../quota.ts";
 import type { CachedResponse, ResponseTree } from "../idempotency.ts";
 import { leaseCodec } from "../commands/result.ts";
@@ -80,6 +83,7 @@ export interface FrozenFields extends StateFields {
   readonly alarms: readonly RaisedAlarm[];
   /** Null if none are recorded. They are not written before command format 4. */
   readonly times: FrozenTimes | null;
+  readonly prefixQuotas: readonly PrefixQuota[];
 }
 
 /** The keys and history of a snapshot: a `KeyspaceView`, or an equivalent from another source. */
@@ -112,6 +116,7 @@ export const PART = 7;
 export const USERS = 8;
 export const ALARMS = 9;
 export const TIMES = 10;
+export const PREFIX_QUOTAS = 11;
 
 export const DELETE = 1;
 export const NEXT_REVISION = 2;
@@ -175,6 +180,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   if (isRaised) counts.push(yield* encodeRecords(USERS, fields.users, recordCodec.encode));
   yield* encodeRecords(ALARMS, fields.alarms, raisedAlarmCodec.encode);
   if (isFormat7) yield* encodeRecords(TIMES, fields.times?.marks() ?? [], encodeMark);
+  yield* encodeRecords(PREFIX_QUOTAS, fields.prefixQuotas, prefixQuotaCodec.encode);
 
   const end = new ByteWriter();
   end.u8(END);

@@ -84,6 +84,10 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
     "The size of old versions of keys.",
     ({ store }) => store.historyBytes,
   ),
+  quorate_prefix_quota_used_ratio: gauge(
+    "The used share of the fullest prefix quota.",
+    ({ service }) => service.space.fullestQuotaShare(),
+  ),
   quorate_leases: gauge("The number of leases.", ({ store }) => store.leases.size),
   quorate_audit_lost_lines_total: counter(
     "The number of audit records that could not be written.",

@@ -9,6 +9,17 @@ export function nameFromByteString(name: string): string {
   return Buffer.from(name, "latin1").toString("utf8");
 }
 
+const QUOTED_BYTES_MAX = 256;
+
+/** Quotes and truncates a name or a key for a message, and escapes its control characters. */
+export function quotedName(name: string): string {
+  const text = nameFromByteString(name.slice(0, QUOTED_BYTES_MAX)).replace(
+    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,
+    (control) => `\\u{${control.codePointAt(0)?.toString(16)}}`,
+  );
+  return `"${text}${name.length > QUOTED_BYTES_MAX ? "..." : ""}"`;
+}
+
 /** A prefix of the hash is enough to tell tokens apart. */
 const TOKEN_ID_CHARS = 12;
 

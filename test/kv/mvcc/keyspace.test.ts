@@ -56,6 +56,7 @@ function encode(keyspace: Keyspace): Uint8Array[] {
     nextLease: 1,
     clusterIds: null,
     alarms: [],
+    prefixQuotas: [],
   };
   const fields = { ...state, leases, responses, users: [], quota: NO_QUOTA, format: 1 };
   const chunks = drain(encodeSnapshot(view, fields));

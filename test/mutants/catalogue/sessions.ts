@@ -94,8 +94,8 @@ export const sessions: readonly Mutation[] = [
     edits: [
       {
         file: txn,
-        from: "problemIn(keys, plan) ?? executePlan(keys, plan, { revision, time, isBulk });",
-        to: "executePlan(keys, plan, { revision, time, isBulk }) ?? problemIn(keys, plan);",
+        from: "    problemIn(keys, plan) ??\n",
+        to: "",
       },
     ],
     tests: ["test/kv"],
