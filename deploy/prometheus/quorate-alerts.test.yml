@@ -89,6 +89,24 @@ tests:
         exp_samples:
           - { labels: '{alertname="QuorateBackupMissing"}', value: 1 }
 
+  - name: the archive lags once no node with a leader keeps up
+    interval: 1m
+    input_series:
+      - { series: 'quorate_backup_log_lag_seconds{job="quorate",instance="n1"}', values: "5x10 65+60x10" }
+      - { series: 'quorate_backup_log_lag_seconds{job="quorate",instance="n2"}', values: "0+60x20" }
+      - { series: 'quorate_backup_log_lag_seconds{job="quorate",instance="n3"}', values: "0x20" }
+      - { series: 'etcd_server_has_leader{job="quorate",instance="n1"}', values: "1x20" }
+      - { series: 'etcd_server_has_leader{job="quorate",instance="n2"}', values: "1x20" }
+      - { series: 'etcd_server_has_leader{job="quorate",instance="n3"}', values: "0x20" }
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing",alertname="QuorateArchiveLags"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count(ALERTS{alertstate="firing",alertname="QuorateArchiveLags"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: "{}", value: 1 }
+
   - name: nobody answers
     interval: 15s
     input_series:

@@ -96,6 +96,15 @@ groups:
           summary: Backups are scheduled, but no node has made or found one.
           description: Check the nodes' logs for backup errors.
 
+      # Nodes that are cut off see no new writes, so only those with a leader count.
+      - alert: QuorateArchiveLags
+        expr: min by (job) (quorate_backup_log_lag_seconds{job=~"quorate.*"} and on (job, instance) etcd_server_has_leader == 1) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The writes of the last {{ $value | humanizeDuration }} cannot be restored.
+          description: Check the nodes' logs for backup errors.
+
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_end_timestamp_seconds{job=~"quorate.*"} - time() < 14 * 86400
         for: 5m

@@ -22,7 +22,14 @@ export interface BackupContent {
   readonly close?: () => void;
 }
 
+/** A state in the past. A time includes its whole second. */
+export type RestorePoint = { readonly revision: number } | { readonly at: Date } | "latest";
+
 export interface ReadBackupOptions {
+  /** A file with secret keys of age, for encrypted backups. */
+  readonly identityFile?: string | undefined;
+  /** The id of the cluster to choose, if a location has backups of several. */
+  readonly cluster?: string | undefined;
   /** Called with the current stage, such as "written", and the bytes processed so far. */
   readonly onProgress?: (done: string, bytes: number) => void;
   /** Called for each item that will be omitted, before anything is written. */

@@ -1,17 +1,24 @@
 /** Finds and reads a backup from a file, standard input, or a `--backup-to` target. */
 import { createReadStream, existsSync, statSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import type { Readable } from "node:stream";
-import { isBolt, Meta } from "../etcd-data/bolt-format.ts";
+import { isBolt } from "../etcd-data/bolt-format.ts";
 import { openFile, spoolToTempFile } from "../etcd-data/files.ts";
 import { UnsupportedError } from "../etcd-data/limit-violations.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { describeFsError } from "../storage/node-files.ts";
 import { SLICE_BYTES } from "../storage/snapshot-files.ts";
 import { isS3, openTarget } from "./open-target.ts";
-import { clusterIdOfBackup, type StoredBackup } from "./target.ts";
+import {
+  type BackupTarget,
+  clusterIdOfBackup,
+  parseBackupName,
+  type StoredBackup,
+} from "./target.ts";
 import { StartError } from "../process/lifetime.ts";
 import { decodeBackup } from "./backup-bytes.ts";
 import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
+import { Identities } from "./decryption.ts";
 import { readEtcdBackup } from "./etcd-backup.ts";
 
 /** The tolerated clock skew: a backup's name has the time of the machine that made it. */
@@ -25,16 +32,34 @@ export async function readBackup(
   from: string,
   options: ReadBackupOptions = {},
 ): Promise<BackupContent> {
-  let file = from;
-  try {
-    const found = await open(from);
-    file = found.file;
-    const { start, pieces } = await peek(found.bytes);
+  const source = await explained(from, () => open(from, options.cluster));
+  return readSource(source, options, new Identities(options.identityFile));
+}
+
+/** Decrypts and decodes a backup. Rejects as `readBackup` does. */
+export function readSource(
+  { file, bytes, isFile }: Source,
+  options: ReadBackupOptions,
+  identities: Identities,
+): Promise<BackupContent> {
+  return explained(file, async () => {
+    const { start, pieces, isEncrypted } = await identities.open(bytes, file);
     if (!isBolt(start)) return { file, ...(await decodeBackup(pieces, file)) };
     // A bbolt database needs random access, so a stream is first copied to a file.
-    if (found.isFile) found.bytes.destroy();
-    const source = found.isFile ? openFile(from) : await spoolToTempFile(pieces);
+    const isSeekable = isFile === true && !isEncrypted;
+    if (isSeekable) bytes.destroy();
+    const source = isSeekable ? openFile(file) : await spoolToTempFile(pieces);
     return { file, ...(await readEtcdBackup(source, options)) };
+  });
+}
+
+/** Converts the errors of reading `file` to StartError. */
+export async function explained<Result>(
+  file: string,
+  read: () => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await read();
   } catch (cause) {
     if (cause instanceof StartError) throw cause;
     if (cause instanceof UnsupportedError || cause instanceof NewerFormatError) {
@@ -58,27 +83,32 @@ interface Source {
   readonly isFile?: boolean;
 }
 
-/** Returns the first bytes of a stream, and an iterator over the whole stream. */
-async function peek(stream: Readable): Promise<{ start: Buffer; pieces: AsyncIterable<Buffer> }> {
-  const rest: AsyncIterableIterator<Buffer> = stream[Symbol.asyncIterator]();
-  let start = Buffer.alloc(0);
-  while (start.length < Meta.end) {
-    const next = await rest.next();
-    if (next.done === true) break;
-    start = Buffer.concat([start, next.value]);
-  }
-  async function* pieces() {
-    try {
-      yield start;
-      yield* rest;
-    } finally {
-      stream.destroy();
-    }
-  }
-  return { start, pieces: pieces() };
+/** A `--backup-to` target, and the backups of one cluster in it, the oldest first. */
+export interface Location {
+  readonly target: BackupTarget;
+  readonly backups: readonly [StoredBackup, ...StoredBackup[]];
 }
 
-async function open(from: string): Promise<Source> {
+/**
+ * Opens a location, or the one that contains the scheduled backup `from`, whose name then chooses
+ * the cluster. Returns null for any other file. Rejects with StartError.
+ */
+export function findLocation(from: string, cluster?: string): Promise<Location | null> {
+  return explained(from, async () => {
+    const [folder, name] = isS3(from) ? splitObject(from) : [dirname(from), basename(from)];
+    const backup = parseBackupName(name, 0);
+    if (backup !== null) {
+      const found = await listLocation(folder, clusterIdOfBackup(backup), true);
+      return found?.backups.some((each) => each.name === name) === true ? found : null;
+    }
+    if (from === "-" || !(isS3(from) || statSync(from).isDirectory())) return null;
+    const found = await listLocation(from, cluster);
+    if (found === null && !isS3(from)) throw new StartError(`there is no backup in ${from}`);
+    return found;
+  });
+}
+
+async function open(from: string, cluster: string | undefined): Promise<Source> {
   if (from === "-" && !existsSync(from)) {
     if (process.stdin.isTTY) throw new StartError("standard input is a terminal: specify a file");
     return { file: "standard input", bytes: process.stdin };
@@ -88,40 +118,58 @@ async function open(from: string): Promise<Source> {
     const bytes = createReadStream(from, { highWaterMark: SLICE_BYTES });
     return { file: from, bytes, isFile: statSync(from).isFile() };
   }
+  const location = await listLocation(from, cluster);
+  if (location === null) return openObject(from);
+  const { target, backups } = location;
+  const { name } = backups.at(-1) ?? backups[0];
+  return { file: `${target.text}/${name}`, bytes: await target.read(name) };
+}
+
+/** Returns null if there is no backup. */
+async function listLocation(
+  from: string,
+  cluster: string | undefined,
+  isNamed = false,
+): Promise<Location | null> {
   const target = await openTarget(from);
-  const stored = await target.list();
-  const newest = newestOf(stored);
-  if (newest === null) return openObject(from);
-  if (newest.at > Date.now() + CLOCK_SKEW_MS) {
+  const all = (await target.list()).toSorted((one, other) => one.at - other.at);
+  const clusters = Map.groupBy(all, clusterIdOfBackup);
+  const chosen = clusters.get(cluster ?? "");
+  const [oldest, ...others] = chosen ?? all;
+  if (oldest === undefined) return null;
+  const newest = others.at(-1) ?? oldest;
+  if (!isNamed && newest.at > Date.now() + CLOCK_SKEW_MS) {
     throw new StartError(
       `${newest.name} in ${from} is from the future, so a clock was wrong, and it may not be the ` +
         "newest: specify the backup to restore",
     );
   }
-  const clusters = Map.groupBy(stored, clusterIdOfBackup);
-  if (clusters.size > 1) {
-    const names = [...clusters.values()].map((each) => newestOf(each)?.name);
+  if (chosen === undefined && clusters.size > 1) {
+    const names = [...clusters.values()].map((each) => each.at(-1)?.name);
     throw new StartError(
       `${from} has backups of ${clusters.size} clusters: use one, such as the newest of each, ` +
         names.join(" or "),
     );
   }
-  return { file: `${target.text}/${newest.name}`, bytes: await target.read(newest.name) };
+  return { target, backups: [oldest, ...others] };
+}
+
+/** Splits an S3 URL into that of its folder and a name, which is empty if there is none. */
+function splitObject(url: string): readonly [folder: string, name: string] {
+  const [, folder = "", name = "", query = ""] =
+    /^(s3:\/\/[^?]+)\/([^/?]+)(\?.*)?$/.exec(url) ?? [];
+  return [folder + query, name];
 }
 
 /** Opens `from` as a single S3 object. Used when no backups are listed under that prefix. */
 async function openObject(from: string): Promise<Source> {
   const none = new StartError(`there is no backup in ${from}`);
-  const [, folder, name, query = ""] = /^(s3:\/\/[^?]+)\/([^/?]+)(\?.*)?$/.exec(from) ?? [];
-  if (folder === undefined || name === undefined) throw none;
-  const target = await openTarget(folder + query);
+  const [folder, name] = splitObject(from);
+  if (name === "") throw none;
+  const target = await openTarget(folder);
   try {
     return { file: `${target.text}/${name}`, bytes: await target.read(decodeURIComponent(name)) };
   } catch (error) {
     throw (error as Error).name === "NoSuchKey" ? none : error;
   }
-}
-
-function newestOf(stored: readonly StoredBackup[]): StoredBackup | null {
-  return stored.toSorted((one, other) => one.at - other.at).at(-1) ?? null;
 }

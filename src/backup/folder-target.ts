@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { createReadStream, createWriteStream, type Stats } from "node:fs";
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { syncDirectory } from "../lib/node-files.ts";
@@ -23,17 +23,30 @@ export class FolderTarget implements BackupTarget {
     await mkdir(this.text, { recursive: true });
     const names = await readdir(this.text);
     const found = names.flatMap((name) => parseBackupName(name, 0) ?? []);
-    const sized = found.map(async (one) => {
+    const stored: StoredBackup[] = [];
+    // One at a time: if the mount hangs, the log still needs a thread of the pool.
+    for (const one of found) {
       const stats = await this.#stat(one.name);
-      return stats === null ? [] : [{ ...one, bytes: stats.size }];
-    });
-    return (await Promise.all(sized)).flat();
+      if (stats !== null) stored.push({ ...one, bytes: stats.size });
+    }
+    return stored;
+  }
+
+  async names(folder: string, after: string): Promise<readonly string[]> {
+    try {
+      return (await readdir(this.#pathOf(folder))).filter((name) => name > after);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
+      throw error;
+    }
   }
 
   async write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
+    const folder = dirname(this.#pathOf(name));
+    if ((await mkdir(folder, { recursive: true })) !== undefined) await syncDirectory(this.text);
     await this.#removeUnfinished(name);
     // The name is unique, because two nodes may start a backup in the same second.
-    const temporary = this.#pathOf(`${name}-${randomUUID()}${TEMPORARY_SUFFIX}`);
+    const temporary = this.#pathOf(`${name.replace("/", "-")}-${randomUUID()}${TEMPORARY_SUFFIX}`);
     try {
       // A backup contains all data, so only its owner may read it.
       const file = createWriteStream(temporary, { mode: 0o600, flush: true });
@@ -42,7 +55,7 @@ export class FolderTarget implements BackupTarget {
     } finally {
       await rm(temporary, { force: true });
     }
-    await syncDirectory(this.text);
+    await syncDirectory(folder);
   }
 
   async read(name: string): Promise<Readable> {
@@ -69,7 +82,7 @@ export class FolderTarget implements BackupTarget {
 
   /** Removes temporary files left by nodes of this cluster that crashed during a backup. */
   async #removeUnfinished(next: string): Promise<void> {
-    const clusterPrefix = next.slice(0, next.lastIndexOf("-"));
+    const clusterPrefix = /^quorate-[0-9a-f]+/.exec(next)?.[0] ?? next;
     const names = await readdir(this.text);
     const left = names.filter(
       (name) => name.startsWith(clusterPrefix) && name.endsWith(TEMPORARY_SUFFIX),

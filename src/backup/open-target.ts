@@ -1,5 +1,19 @@
 /** Opens the backup target given by `--backup-to`. */
+import type { Config } from "../config/config.ts";
+import { StartError } from "../process/lifetime.ts";
 import type { BackupTarget } from "./target.ts";
+
+/** Opens the target of a node, or returns null if it has none. Rejects with StartError. */
+export async function openBackupTarget(config: Config): Promise<BackupTarget | null> {
+  const { backupTo, backupRecipient: recipients } = config;
+  if (backupTo === null) {
+    if (recipients.length === 0) return null;
+    throw new StartError("--backup-recipient needs --backup-to: it encrypts only what goes there");
+  }
+  const target = await openTarget(backupTo);
+  if (recipients.length === 0) return target;
+  return (await import("./encryption.ts")).encryptedTarget(target, recipients);
+}
 
 /** Opens a folder, or a target such as `s3://bucket/prefix`. Rejects with StartError. */
 export async function openTarget(text: string): Promise<BackupTarget> {

@@ -20,6 +20,8 @@ const IDLE_TIMEOUT_MS = 60_000;
 
 const REGION_DEFAULT = "us-east-1";
 
+type File = Pick<StoredBackup, "name" | "bytes">;
+
 /** Opens `s3://bucket/prefix?endpoint=url`. Throws StartError. */
 export function openS3(text: string, idleTimeoutMs = IDLE_TIMEOUT_MS): BackupTarget {
   return new S3Target(s3SettingsOf(text), idleTimeoutMs);
@@ -39,15 +41,12 @@ class S3Target implements BackupTarget {
   }
 
   async list(): Promise<readonly StoredBackup[]> {
-    try {
-      return await this.#list();
-    } catch (error) {
-      // MinIO and Garage report their region in an error, whereas Amazon S3 redirects.
-      const { Region: region } = error as { readonly Region?: unknown };
-      if (typeof region !== "string" || region === "" || region === this.#region) throw error;
-      this.#region = region;
-      return this.#list();
-    }
+    const files = await this.#list("", "");
+    return files.flatMap(({ name, bytes }) => parseBackupName(name, bytes) ?? []);
+  }
+
+  async names(folder: string, after: string): Promise<readonly string[]> {
+    return (await this.#list(`${folder}/`, after)).map(({ name }) => name);
   }
 
   write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
@@ -64,14 +63,25 @@ class S3Target implements BackupTarget {
     await this.#client().send(new DeleteObjectCommand(this.#object(name)));
   }
 
-  async #list(): Promise<readonly StoredBackup[]> {
-    const { bucket: Bucket, prefix: Prefix } = this.#settings;
-    const query = { Bucket, Prefix, Delimiter: "/" };
-    const found: StoredBackup[] = [];
+  async #list(folder: string, after: string): Promise<readonly File[]> {
+    try {
+      return await this.#listPages(folder, after);
+    } catch (error) {
+      // MinIO and Garage report their region in an error, whereas Amazon S3 redirects.
+      const { Region: region } = error as { readonly Region?: unknown };
+      if (typeof region !== "string" || region === "" || region === this.#region) throw error;
+      this.#region = region;
+      return this.#listPages(folder, after);
+    }
+  }
+
+  async #listPages(folder: string, after: string): Promise<readonly File[]> {
+    const { Bucket, Key: Prefix } = this.#object(folder);
+    const query = { Bucket, Prefix, Delimiter: "/", ...(after && { StartAfter: Prefix + after }) };
+    const found: File[] = [];
     for await (const page of paginateListObjectsV2({ client: this.#client() }, query)) {
       for (const { Key = "", Size = 0 } of page.Contents ?? []) {
-        const stored = parseBackupName(Key.slice(Prefix.length), Size);
-        if (stored !== null) found.push(stored);
+        found.push({ name: Key.slice(Prefix.length), bytes: Size });
       }
     }
     return found;

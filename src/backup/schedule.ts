@@ -14,7 +14,15 @@ import type { Config } from "../config/config.ts";
 import { durationMs } from "../config/values.ts";
 import { memoryAllowances } from "../config/memory.ts";
 import type { Log } from "../process/log.ts";
-import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
+import { obsoleteFiles } from "./archive-pruning.ts";
+import { Archiver, type ArchiveSource } from "./archiver.ts";
+import {
+  type BackupTarget,
+  backupName,
+  clusterIdOfBackup,
+  reasonOf,
+  type StoredBackup,
+} from "./target.ts";
 
 /** The longest interval between two listings of the target. */
 const POLL_INTERVAL_MS = 60_000;
@@ -28,18 +36,16 @@ const CHECK_MS = 1_000;
 const STALL_MS = 2 * 60_000;
 
 /** What the schedule needs from its node. */
-export interface BackupSource {
-  readonly backups: Pick<Backups, "begin" | "last">;
-  /** See `backupPriorityOf`. */
-  rank(): number | null;
-  /** Null until the cluster's first command has set the id. */
-  clusterId(): string | null;
+export interface BackupSource extends ArchiveSource {
+  readonly backups: Pick<Backups, "begin" | "last" | "archive">;
 }
 
 interface Options {
   readonly config: Config;
   readonly log: Log;
   readonly jobs: Jobs;
+  /** Tests use smaller limits. */
+  readonly archiveLimits?: { readonly queueBytesMax?: number; readonly replayBytes?: number };
 }
 
 export function startBackups(source: BackupSource, target: BackupTarget, options: Options): void {
@@ -68,34 +74,51 @@ class BackupSchedule {
   readonly #startedAt = nodeClock.now();
   /** Monotonic time, because the wall clock may be set back. */
   #retryAt = 0;
+  readonly #archiver: Archiver | null;
+  /** The backoff between the extra backups that the archive asks for. */
+  #extra = { delayMs: 0, notBefore: 0 };
 
   constructor(source: BackupSource, target: BackupTarget, options: Options) {
     this.#source = source;
     this.#options = options;
     this.#target = target;
     this.#everyMs = durationMs(options.config.backupEvery);
+    const everyMs = durationMs(options.config.backupLogEvery);
+    const limits = { queueBytesMax: memoryAllowances().backup, ...options.archiveLimits };
+    this.#archiver =
+      everyMs > 0 ? new Archiver(source, target, { ...options, ...limits, everyMs }) : null;
   }
 
   start(): void {
     const intervalMs = Math.min(POLL_INTERVAL_MS, this.#everyMs / 2);
-    this.#options.jobs.every("the backup schedule", intervalMs, () => this.#poll());
+    const job = this.#options.jobs.every("the backup schedule", intervalMs, () => this.#poll());
+    if (this.#archiver === null) return;
+    this.#source.backups.archive = this.#archiver;
+    this.#archiver.start(() => {
+      if (this.#extraReason !== null) job.run();
+    });
+  }
+
+  /** Why the archive needs a backup before the next regular one, or null. */
+  get #extraReason(): string | null {
+    if (nodeClock.now() < this.#extra.notBefore) return null;
+    return this.#archiver?.backupReason ?? null;
   }
 
   async #poll(): Promise<void> {
-    if (nodeClock.now() < this.#retryAt) return;
+    if (nodeClock.now() < this.#retryAt && this.#extraReason === null) return;
     try {
       await this.#makeIfDue();
     } catch (error) {
       if (error instanceof AssertionError) throw error;
-      if (!this.#options.jobs.signal.aborted) this.#fail(error as NodeJS.ErrnoException);
+      if (!this.#options.jobs.signal.aborted) this.#fail(error);
     }
   }
 
-  #fail({ message, code }: NodeJS.ErrnoException): void {
+  #fail(error: unknown): void {
     const waitMs = Math.min(RETRY_MS, this.#everyMs);
     this.#retryAt = nodeClock.now() + waitMs;
-    // A connection error may have a code but no message.
-    const why = message || code;
+    const why = reasonOf(error);
     const next = `retrying in ${Math.ceil(waitMs / 1_000)} s`;
     this.#options.log.warn(`backup to ${this.#target.text} failed: ${why}; ${next}`);
   }
@@ -105,29 +128,68 @@ class BackupSchedule {
     // backups of two clusters.
     const cluster = this.#source.clusterId();
     if (cluster === null) return;
-    const last = (await this.#listBackups(cluster)).at(-1);
+    const before = await this.#listBackups(cluster);
+    const last = before.at(-1);
+    const archiver = await this.#withArchive((each) => each.refresh(cluster, before));
     const rank = this.#source.rank();
-    if (rank === null) return;
+    if (rank === null || archiver?.isWaitingForPeers === true) return;
     // Each rank waits one more interval, so a node takes over only if the lower ranks fail.
     const dueMs = this.#everyMs * (rank + 1);
     const sinceMs =
       last === undefined ? nodeClock.now() - this.#startedAt + this.#everyMs : Date.now() - last.at;
-    if (sinceMs < dueMs) return;
-    await this.#make(cluster, rank);
+    const isRegular = sinceMs >= dueMs && nodeClock.now() >= this.#retryAt;
+    const reason = this.#extraReason;
+    // Names have whole seconds, and a backup must not replace the previous one.
+    if (!isRegular && (reason === null || sinceMs < 1_000)) return;
     const { config, log } = this.#options;
+    if (!isRegular) log.info(`making a full backup, because ${reason}`);
+    const doubledMs = Math.max(2 * this.#extra.delayMs, durationMs(config.backupLogEvery));
+    const delayMs = reason === null ? 0 : Math.min(doubledMs, RETRY_MS);
+    this.#extra = { delayMs, notBefore: nodeClock.now() + delayMs };
+    await this.#make(cluster, rank, archiver);
     const stored = await this.#listBackups(cluster);
     const made = stored.at(-1);
     log.info(`backup to ${this.#target.text}: ${made?.name} has ${made?.bytes} bytes`);
-    for (const { name } of stored.slice(0, -config.backupKeep)) await this.#prune(name);
+    await this.#prune(cluster, stored);
   }
 
-  async #prune(name: string): Promise<void> {
+  async #prune(cluster: string, stored: readonly StoredBackup[]): Promise<void> {
+    const { backupKeep } = this.#options.config;
+    // Extra backups must not shorten the period that can be restored.
+    const periodMs = this.#archiver === null ? 0 : backupKeep * this.#everyMs;
+    const isOld = ({ at }: StoredBackup) => at <= (stored.at(-1)?.at ?? 0) - periodMs;
+    for (const { name } of stored.slice(0, -backupKeep).filter(isOld)) await this.#remove(name);
+    await this.#withArchive(async (archiver) => {
+      const kept = (await this.#target.list()).filter(
+        (each) => clusterIdOfBackup(each) === cluster,
+      );
+      await archiver.refresh(cluster, kept);
+      for (const path of await obsoleteFiles(this.#target, cluster, kept)) {
+        this.#options.jobs.signal.throwIfAborted();
+        await this.#target.remove(path);
+      }
+    });
+  }
+
+  async #remove(name: string): Promise<void> {
     try {
       await this.#target.remove(name);
     } catch (error) {
-      const { message, code } = error as NodeJS.ErrnoException;
       const file = `${this.#target.text}/${name}`;
-      this.#options.log.warn(`cannot remove the old backup ${file}: ${message || code}`);
+      this.#options.log.warn(`cannot remove the old backup ${file}: ${reasonOf(error)}`);
+    }
+  }
+
+  /** Returns null if there is no archive or `work` has failed, which never stops a full backup. */
+  async #withArchive(work: (archiver: Archiver) => Promise<void>): Promise<Archiver | null> {
+    try {
+      if (this.#archiver !== null) await work(this.#archiver);
+      return this.#archiver;
+    } catch (error) {
+      const { jobs, log } = this.#options;
+      if (error instanceof AssertionError || jobs.signal.aborted) throw error;
+      log.warn(`cannot maintain the log archive in ${this.#target.text}: ${reasonOf(error)}`);
+      return null;
     }
   }
 
@@ -147,8 +209,8 @@ class BackupSchedule {
   }
 
   /** Makes a backup. Resolves when it is complete, and rejects if it has failed. */
-  async #make(cluster: string, rank: number): Promise<void> {
-    const name = backupName(cluster, Date.now());
+  async #make(cluster: string, rank: number, archiver: Archiver | null): Promise<void> {
+    const at = 1_000 * Math.floor(Date.now() / 1_000);
     const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
     const backup = await this.#source.backups.begin({ ...internalCall(BEGIN_TIMEOUT_MS), ...read });
     const controller = new AbortController();
@@ -167,9 +229,13 @@ class BackupSchedule {
       if (why !== null) controller.abort(new Error(why));
     }, CHECK_MS);
     try {
+      const { position, revision } = backup;
+      if (archiver !== null && position !== undefined) {
+        await this.#withArchive(() => archiver.label(cluster, { ...position, revision, at }));
+      }
       const signal = AbortSignal.any([controller.signal, this.#options.jobs.signal]);
       const source = Readable.from(pieces(), { objectMode: false });
-      await this.#target.write(name, source, signal);
+      await this.#target.write(backupName(cluster, at), source, signal);
     } finally {
       clearInterval(timer);
       backup.release();

@@ -15,10 +15,18 @@ export interface BackupTarget {
   readonly text: string;
   /** Lists the files whose names match the backup naming scheme. */
   list(): Promise<readonly StoredBackup[]>;
+  /** Lists the names in a subfolder that sort after `after`, in any order. */
+  names(folder: string, after: string): Promise<readonly string[]>;
   /** Atomic: the backup appears under `name` only after the whole source has been written. */
   write(name: string, source: Readable, signal: AbortSignal): Promise<void>;
   read(name: string): Promise<Readable>;
   remove(name: string): Promise<void>;
+}
+
+/** The text of a target's error. A connection error may have a code but no message. */
+export function reasonOf(error: unknown): string {
+  const { message, code } = error as NodeJS.ErrnoException;
+  return message || String(code);
 }
 
 const NAME = /^quorate-([0-9a-f]+)-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/;

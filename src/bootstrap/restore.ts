@@ -8,8 +8,10 @@ import type { Disk } from "../storage/disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import { initialMemberIdentity, saltWithClusterToken } from "./first-start.ts";
-import type { BackupContent, ReadBackupOptions } from "../backup/backup-content.ts";
-import { readBackup } from "../backup/backup-file.ts";
+import type { BackupContent, ReadBackupOptions, RestorePoint } from "../backup/backup-content.ts";
+import { findLocation, readBackup } from "../backup/backup-file.ts";
+import { replay } from "../backup/replay.ts";
+import { StartError } from "../process/lifetime.ts";
 import { writeInitialState } from "./initial-state.ts";
 import { isDirectory, memberPathsOf } from "./directory/member-directory.ts";
 import { withLockedDisk } from "./offline-disk.ts";
@@ -24,11 +26,15 @@ export interface RestoreResult {
   readonly keys: number;
   /** The log entry that the snapshot ends with. */
   readonly index: number;
+  /** When the log archive was replayed: the time of the state, in Unix milliseconds. */
+  readonly time?: number | null;
 }
 
 export interface RestoreOptions extends ReadBackupOptions {
   /** Continue from the revision of the backup, with its history, instead of bumping it. */
   readonly keepRevisions?: boolean;
+  /** Replay the log archive up to here. */
+  readonly to?: RestorePoint | undefined;
 }
 
 /** Lua prints numbers with 14 digits, so Lua clients cannot use revisions this large. */
@@ -50,6 +56,14 @@ export async function restore(
   config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster" | "initialClusterToken">,
   options: RestoreOptions = {},
 ): Promise<RestoreResult> {
+  if (options.to !== undefined) {
+    const location = await findLocation(from);
+    if (location === null) {
+      throw new StartError(`--to needs the location of --backup-to, and ${from} is none`);
+    }
+    const replayed = await replay(location, options.to, options);
+    return { ...(await restoreFrom(replayed, config, options)), time: replayed.time };
+  }
   const backup = await readBackup(from, options);
   try {
     return await restoreFrom(backup, config, options);

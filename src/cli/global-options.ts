@@ -12,6 +12,11 @@ export function outputOption(about = "table at a terminal, json otherwise"): Opt
   return new Option("-o, --output <format>", `output format; by default ${about}`).choices(FORMATS);
 }
 
+/** For the commands that read backups. */
+export function identityOption(): Option {
+  return new Option("--identity <file>", "the secret keys of age for an encrypted backup");
+}
+
 /** Returns the shared options. `moveGlobalOptionsAfterCommand` requires that each takes a value. */
 export function globalOptions(output = outputOption()): readonly Option[] {
   return [endpointsOption(), userOption(), ...tlsOptions(), timeoutOption(), output];

@@ -1,7 +1,7 @@
-/** `quorate inspect`: shows a data directory, also while its node runs, or an etcd snapshot. */
+/** `quorate inspect`: shows a data directory, also while its node runs, or checks a backup. */
 import { type Command, Option } from "commander";
 import { EXIT } from "./exit.ts";
-import { outputOption } from "./global-options.ts";
+import { identityOption, outputOption } from "./global-options.ts";
 import { printEtcdSnapshotReport } from "./inspect-etcd-output.ts";
 import type { OutputFlags } from "./output.ts";
 import { integerParser } from "./argument-parsers.ts";
@@ -13,7 +13,7 @@ const ENTRIES = 20;
 const NOTES = `
 It is read-only, and safe while the node runs. The last entries may not be committed yet.
 For an etcd snapshot, it says whether this machine can convert it, and how much memory, disk and
-quota each member needs.
+quota each member needs. For a backup, it verifies every byte.
 
 Examples:
   quorate inspect n1
@@ -23,7 +23,11 @@ Examples:
 Exit codes: 0 no damage; 1 a file is damaged, or cannot be converted; 2 usage error; 3 the path
 cannot be read.`;
 
-type Flags = OutputFlags & { readonly from?: number; readonly to?: number };
+type Flags = OutputFlags & {
+  readonly from?: number;
+  readonly to?: number;
+  readonly identity?: string;
+};
 
 export function addInspectCommand(program: Command): void {
   const entry = (flag: string, text: string) => {
@@ -32,14 +36,15 @@ export function addInspectCommand(program: Command): void {
   program
     .command("inspect")
     .description(
-      "Show the members, snapshots and log in a data directory, or check an etcd snapshot.",
+      "Show the members, snapshots and log of a node, or check a backup or an etcd snapshot.",
     )
-    .argument("<data-dir>", "a data directory, or an etcd snapshot")
+    .argument("<data-dir>", "a data directory, a backup or an etcd snapshot")
     .addOption(entry("--from", `the first entry to show (default: the last ${ENTRIES})`))
     .addOption(entry("--to", "the last entry to show"))
+    .addOption(identityOption())
     .addOption(outputOption())
     .addHelpText("after", NOTES)
-    .action((path: string, { from, to, ...flags }: Flags) => {
+    .action((path: string, { from, to, identity, ...flags }: Flags) => {
       return runOffline(flags, async (output) => {
         // Imported here, as the other commands start faster without them.
         const { inspectEtcdSnapshot } = await import("../bootstrap/swap/etcd-check.ts");
@@ -49,6 +54,8 @@ export function addInspectCommand(program: Command): void {
           if (report.problem !== null) process.exitCode = EXIT.no;
           return;
         }
+        const { inspectBackup, isBackupFile } = await import("./inspect-backup.ts");
+        if (isBackupFile(path)) return inspectBackup(path, identity, output);
         const { inspect } = await import("../bootstrap/inspect.ts");
         const { printDirectoryReport: show } = await import("./inspect-output.ts");
         const found = inspect(path);

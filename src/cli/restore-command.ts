@@ -1,16 +1,21 @@
 /** `quorate restore`: creates the data directory of one member of a new cluster from a backup. */
 import type { Command } from "commander";
-import { outputOption } from "./global-options.ts";
+import { identityOption, outputOption } from "./global-options.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
+import { formatLocalTime, readPoint } from "./times.ts";
 import { formatSize } from "./units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
 import { runOffline } from "./offline-command.ts";
+import type { RestorePoint } from "../backup/backup-content.ts";
+import { formatTime } from "../lib/time.ts";
 import type { RestoreOptions } from "../bootstrap/restore.ts";
 
 const NOTES = `
 Given a directory or s3://bucket/prefix, as in --backup-to, it restores the newest backup there.
+With --to, it replays the log archive. If several clusters have backups there, name any backup of
+the right one.
 Restore every member from the same file, with the same --initial-cluster, into its own empty data
 directory. Then start them all with the same settings.
 The file may be a snapshot of etcd 3.4 to 3.7, or its member/snap/db. Keys always keep their
@@ -19,11 +24,12 @@ revisions and versions. If the cluster was not written to after the backup, as i
 
 Examples:
   zcat monday.backup.gz | quorate restore - --name n1 --data-dir n1
+  quorate restore s3://backups/prod --to 14:05 --identity key.txt --name n1 --data-dir n1
   quorate restore etcd-snapshot.db --keep-revisions --name n1 --data-dir n1
   quorate restore monday.backup --name n1 --data-dir n1 \\
     --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
 
-type Flags = RestoreOptions & OutputFlags;
+type Flags = RestoreOptions & OutputFlags & { readonly identity?: string };
 
 export function addRestoreCommand(program: Command): void {
   const command = program
@@ -35,11 +41,26 @@ export function addRestoreCommand(program: Command): void {
     );
   addSettings(command, ["name", "data-dir", "initial-cluster", "peer-url"])
     .option("--keep-revisions", "keep the backup's revision and history; restart all clients")
+    .option("--to <time|revision|latest>", "replay the log archive up to there", readRestorePoint)
+    .addOption(identityOption())
     .addOption(outputOption())
     .addHelpText("after", NOTES)
-    .action((from: string, { keepRevisions = false, output }: Flags, self: Command) => {
-      return restoreAndPrint(from, resolveOfflineConfig(self), { keepRevisions, output });
-    });
+    .action(
+      (from: string, { keepRevisions = false, to, identity, output }: Flags, self: Command) => {
+        const flags = { keepRevisions, to, identityFile: identity, output };
+        return restoreAndPrint(from, resolveOfflineConfig(self), flags);
+      },
+    );
+}
+
+function readRestorePoint(text: string): RestorePoint {
+  return text === "latest" ? text : readPoint(text);
+}
+
+/** The value of `--to` that gives every member the same state, whenever it is restored. */
+function absolute(to: RestorePoint): string {
+  if (to === "latest") return to;
+  return "at" in to ? formatLocalTime(to.at) : String(to.revision);
 }
 
 function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<void> {
@@ -56,10 +77,13 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
         warn(line);
       },
     }).finally(() => progress.end());
-    const { file, cluster, revision, compactRevision, keys, index } = restored;
+    const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
+    const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
+    const source = flags.to === undefined ? `from ${file}` : `with --to ${absolute(flags.to)}`;
     output.print(
-      `${dataDir} holds node ${name} of a new cluster: revision ${revision}, ${keys} keys.\n` +
-        `Restore every other member from ${file}, then start them all. Start this one with:\n` +
+      `${dataDir} holds node ${name} of a new cluster: ` +
+        `revision ${revision}, ${keys} keys${when}.\n` +
+        `Restore every other member ${source}, then start them all. Start this one with:\n` +
         `  quorate serve --name ${name} --data-dir ${dataDir} …`,
       {
         name,
@@ -70,6 +94,7 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
         compact_revision: compactRevision,
         keys,
         index,
+        ...(time !== null && { time: formatTime(time) }),
       },
     );
   });

@@ -40,7 +40,7 @@ export function memoryAllowances(bytes = availableBytes()) {
     requests,
     /** The commands of in-flight writes, which are copies of their requests. */
     pendingWrites: requests / 4,
-    /** Replaced versions that a scheduled backup keeps until it is uploaded. */
+    /** Replaced versions that a scheduled backup keeps. It also limits the archive's queue. */
     backup: requests / 2,
     /** The log while a snapshot is written. */
     log: bytes / 4,

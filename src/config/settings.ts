@@ -21,6 +21,7 @@ import {
   byteSize,
   stringList,
   durationInUnit,
+  durationOrZero,
   booleanValue,
   wholeNumber,
 } from "./values.ts";
@@ -323,6 +324,19 @@ export const settings = {
     help: "The number of scheduled backups to keep.",
     byDefault: "28",
     parse: wholeNumber(1, 10_000),
+  },
+  backupLogEvery: {
+    value: "time",
+    help: "The interval at which the log is archived to --backup-to, or 0 for never.",
+    byDefault: "10s",
+    parse: durationOrZero(),
+  },
+  backupRecipient: {
+    value: "key,…",
+    help: "The public keys of age to which scheduled backups and the archive are encrypted.",
+    byDefault: "none",
+    parse: stringList(),
+    unset: [],
   },
   clientRequests: {
     value: "count",

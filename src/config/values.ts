@@ -91,6 +91,15 @@ export function duration() {
   return parsedBy(parse, "use a duration such as 30m, 6h or 1d");
 }
 
+/** Like `duration`, for an interval of up to a day that 0 disables. */
+export function durationOrZero() {
+  const parse = (text: string) => {
+    const ms = text === "0" ? 0 : durationMs(text);
+    return ms === 0 ? "0s" : ms >= UNIT_MS.s && ms <= UNIT_MS.d ? text : null;
+  };
+  return parsedBy(parse, "use a duration from 1s to 1d, or 0 for never");
+}
+
 export function durationMs(text: string): number {
   return parseDuration(text) ?? Number.NaN;
 }

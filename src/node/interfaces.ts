@@ -1,7 +1,7 @@
 /** The interfaces that a node uses. Production and the simulator implement them differently. */
 import type { Guard } from "../lib/guard.ts";
 import type { Message } from "../raft/message.ts";
-import type { ClusterTime, NodeId } from "../raft/types.ts";
+import type { ClusterTime, NodeId, SnapshotMeta } from "../raft/types.ts";
 
 /** Best-effort delivery. Never throws, never blocks, may drop: Raft resends. */
 export interface Transport {
@@ -52,6 +52,8 @@ export interface StateMachine<Result> {
 
 /** An immutable view of the state, which is encoded in small steps. */
 export interface FrozenState {
+  /** The last log entry, if the chunks are those of a whole snapshot file. */
+  readonly meta?: SnapshotMeta;
   /**
    * The encoded state, in chunks of at most about 256 KiB. Empty chunks are yield points, and must
    * be skipped.

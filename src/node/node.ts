@@ -265,16 +265,14 @@ export class RaftNode<Result> {
     return this.waiters.addIndex(index, done);
   }
 
-  /**
-   * The present state, for a backup, in the format of a snapshot file. Null: no entry was ever
-   * applied.
-   */
+  /** The present state in the format of a snapshot file. Null: no entry was ever applied. */
   freeze(): FrozenState | null {
     const { raft, machine } = this.deps;
     const meta = raft.snapshotMeta() ?? raft.core.snapshot;
     if (meta === null) return null;
     const state = machine.freeze();
-    return { chunks: () => snapshotBytes(meta, state.chunks()), release: () => state.release() };
+    const chunks = () => snapshotBytes(meta, state.chunks());
+    return { meta, chunks, release: () => state.release() };
   }
 
   /** See Snapshots.request. */

@@ -10,6 +10,10 @@ export function backupSourceOf(parts: NodeComponents): BackupSource {
     id === self.id || peers.get(id)?.isResponding !== false;
   return {
     backups: service.backups,
+    core: opened.raft.core,
+    node: opened.node,
+    store: parts.store,
+    voters: () => opened.node.currentMembers().configuration.voters.length,
     rank() {
       const { voters } = opened.node.currentMembers().configuration;
       return backupPriorityOf(self.id, leaders.leader, voters.filter(isRunning));

@@ -1,5 +1,5 @@
 /** The first stage of startup: everything that depends only on the settings. */
-import { openTarget } from "../backup/open-target.ts";
+import { openBackupTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
 import { maxClientConnections } from "../config/memory.ts";
@@ -44,7 +44,7 @@ export interface Context extends StartOptions {
 export async function createContext(options: StartOptions): Promise<Context> {
   const { config, log } = options;
   const security = await openSecurity(config, log);
-  const backupTarget = config.backupTo === null ? null : await openTarget(config.backupTo);
+  const backupTarget = await openBackupTarget(config);
   const signedTokens = await openSignedTokens(config.authToken);
   const files = openFileLimit();
   const wanted = {

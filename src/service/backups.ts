@@ -3,8 +3,10 @@ import { FIRST_KEY } from "../kv/mvcc/key.ts";
 import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import { FairShares } from "../lib/fair-shares.ts";
+import type { FrozenState } from "../node/interfaces.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { SavedSnapshot } from "../node/snapshots.ts";
+import type { SnapshotMeta } from "../raft/types.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import type { Call, ReadCall } from "../request/call.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -22,6 +24,8 @@ export const BACKUPS_MAX = 3;
 export interface Backup extends ReadGuarantee {
   /** The revision of this state. */
   readonly revision: number;
+  /** Its last log entry, unless the backup has another format. */
+  readonly position?: SnapshotMeta | undefined;
   /** The size of the versions replaced since the backup began, which the backup pins in memory. */
   replacedBytes(): number;
   /** Encodes one piece in each slice. Rejects if the backup is released before its end. */
@@ -52,6 +56,8 @@ export class Backups {
   readonly #shares = new FairShares(BACKUPS_MAX);
   /** The latest backup at the backup target, from any node; null if none is known. */
   last: LastBackup | null = null;
+  /** Null unless the log is archived. */
+  archive: { readonly lagMs: number } | null = null;
 
   constructor(deps: BackupDeps) {
     this.#deps = deps;
@@ -122,6 +128,7 @@ export class Backups {
       ...how,
       replacedBytes: () => store.replacedBytes - before,
       revision: store.revision,
+      position: frozen.meta,
       async *pieces() {
         const chunks = frozen.chunks();
         for (;;) {
@@ -149,6 +156,6 @@ function unconfirmedMessage({ revision }: Backup): string {
   );
 }
 
-function encodedBy(encode: Encode, state: FrozenStore): Pick<FrozenStore, "chunks" | "release"> {
+function encodedBy(encode: Encode, state: FrozenStore): FrozenState {
   return { chunks: () => encode(state), release: () => state.release() };
 }

@@ -17,11 +17,12 @@ test("a failed backup is retried even if the wall clock is set back", async () =
   const list = vi.fn(() => Promise.reject(new Error("it is full")));
   const target = { text: "there", list } as unknown as BackupTarget;
   const log = { warn: vi.fn() } as unknown as Log;
-  const config = { backupEvery: "10m" } as Config;
+  const config = { backupEvery: "10m", backupLogEvery: "0s" } as Config;
   const parts = {
     self: { cluster: "f0f0" },
     store: { commands: 1 },
     service: {},
+    opened: { raft: {} },
   } as unknown as NodeComponents;
   startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
   await vi.advanceTimersByTimeAsync(61_000);
@@ -46,12 +47,12 @@ test("an old backup that cannot be removed does not stop the pruning", async () 
     self: { id: "n1", cluster: "f0f0" },
     store: { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } },
     leaders: { leader: "n1" },
-    opened: { node: { currentMembers: () => ({ configuration: { voters: ["n1"] } }) } },
+    opened: { raft: {}, node: { currentMembers: () => ({ configuration: { voters: ["n1"] } }) } },
     service: { backups: { begin: async () => ({ release() {} }) } },
   } as unknown as NodeComponents;
   const warn = vi.fn();
   const log = { warn, info() {} } as unknown as Log;
-  const config = { backupEvery: "10m", backupKeep: 1 } as Config;
+  const config = { backupEvery: "10m", backupLogEvery: "0s", backupKeep: 1 } as Config;
   startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
   await vi.advanceTimersByTimeAsync(61_000);
   expect(remove.mock.calls).toEqual([[locked], [old]]);
@@ -73,7 +74,7 @@ test("a new cluster makes no backup until its cluster id is set", async () => {
     service: { backups: { begin: async () => ({ release() {}, replacedBytes: () => 0 }) } },
   } as unknown as NodeComponents;
   const log = { warn: vi.fn(), info() {} } as unknown as Log;
-  const config = { backupEvery: "10m", backupKeep: 1 } as Config;
+  const config = { backupEvery: "10m", backupLogEvery: "0s", backupKeep: 1 } as Config;
   startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
   await vi.advanceTimersByTimeAsync(61_000);
   Object.assign(store, { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } });

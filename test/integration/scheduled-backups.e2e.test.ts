@@ -45,7 +45,8 @@ test("scheduled backups continue after the node that made them is killed", async
   await maker?.kill();
   // A partial backup of the killed node is kept for ten minutes.
   const abandoned = readdirSync(place).filter((name) => name.endsWith(".tmp"));
-  const files = () => readdirSync(place).filter((name) => !abandoned.includes(name));
+  const files = () =>
+    readdirSync(place).filter((name) => !abandoned.includes(name) && !name.endsWith(".archive"));
   const leader = await cluster.leader();
   await eventually(() => put(leader, "late", "is there"));
   const before = made(cluster).length;

@@ -44,6 +44,7 @@ const MIB = 1024 * 1024;
 export interface LabNode {
   readonly id: NodeId;
   readonly node: RaftNode<KvResult>;
+  readonly core: OpenNode<KvResult>["raft"]["core"];
   readonly store: KvStore;
   readonly service: KvService;
   readonly leaders: LeaderWatch;
@@ -232,7 +233,7 @@ export class Lab {
       audit: null,
       signedTokens: null,
     });
-    return { id, node, store, service, leaders };
+    return { id, node, core: raft.core, store, service, leaders };
   }
 
   async #openDisk(): Promise<NodeDisk> {

@@ -1,0 +1,128 @@
+/** The names and contents of the files of a log archive: see docs/STORAGE.md#log-archive. */
+import { bytesOfHex, hexOf, MalformedError, NewerFormatError } from "../lib/bytes.ts";
+import { crc32c } from "../lib/crc32c.ts";
+import { decodeEntryCopy, type Entry, entryLength } from "../raft/entry.ts";
+
+/** A log entry, or the last entry of a snapshot. */
+export type EntryId = Pick<Entry, "index" | "term" | "time">;
+
+/** A place in an archive. It is all in a file name, as nodes cannot read what they encrypt. */
+export interface Point {
+  /** All files of one generation are from the same log. */
+  readonly generation: number;
+  readonly index: number;
+  /** The size of the generation's entries up to here. */
+  readonly offset: number;
+  /** See `fingerprintOf`. */
+  readonly fingerprint: string;
+}
+
+/** A file with the entries from `first` to `index`. */
+export interface Part extends Point {
+  readonly name: string;
+  readonly first: number;
+}
+
+/** An empty file that tells where the full backup of the time `at` is in the archive. */
+export interface Label extends Point {
+  readonly name: string;
+  readonly at: number;
+  readonly revision: number;
+}
+
+/** Both lists are in the order of `comparePoints`. */
+export interface Listing {
+  readonly parts: readonly Part[];
+  readonly labels: readonly Label[];
+}
+
+const PART = /^(\d{6,})-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)\.log$/;
+const LABEL = /^backup-(\d+)-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)-(\d+)\.label$/;
+const MAGIC = Buffer.from("QARC");
+const VERSION = 1;
+const HEADER_BYTES = MAGIC.length + 1 + 8;
+const PIECE_BYTES = 256 * 1024;
+
+export function archiveFolder(cluster: string): string {
+  return `quorate-${cluster}.archive`;
+}
+
+/**
+ * Tells apart the logs of clusters with the same id, as after two restores of one backup. It uses
+ * only what a snapshot also knows of its last entry.
+ */
+export function fingerprintOf({ term, time }: EntryId, bumpRevision: number): string {
+  const hash = crc32c(Buffer.from(`${term} ${time} ${bumpRevision}`));
+  return (hash >>> 0).toString(16).padStart(8, "0");
+}
+
+type Place = Pick<Point, "generation" | "index">;
+
+export function comparePoints(one: Place, other: Place): number {
+  return one.generation - other.generation || one.index - other.index;
+}
+
+/** The start of a part's name. Later parts and all labels sort after it. */
+export function sortKeyOf({ generation, index }: Point): string {
+  return `${String(generation).padStart(6, "0")}-${String(index).padStart(16, "0")}`;
+}
+
+export function partName(part: Omit<Part, "name">): string {
+  return `${sortKeyOf(part)}-${part.offset}-${part.fingerprint}-${part.first}.log`;
+}
+
+export function labelName(label: Omit<Label, "name">): string {
+  const { offset, fingerprint, revision, at } = label;
+  return `backup-${sortKeyOf(label)}-${offset}-${fingerprint}-${revision}-${at / 1_000}.label`;
+}
+
+/** Ignores other names. */
+export function parseListing(names: readonly string[]): Listing {
+  const [parts, labels]: [Part[], Label[]] = [[], []];
+  for (const name of names) {
+    const [, generation, index, offset, fingerprint, number, seconds] =
+      PART.exec(name) ?? LABEL.exec(name) ?? [];
+    if (fingerprint === undefined) continue;
+    const place = { generation: Number(generation), index: Number(index), offset: Number(offset) };
+    const point = { ...place, fingerprint, name };
+    if (seconds === undefined) parts.push({ ...point, first: Number(number) });
+    else labels.push({ ...point, revision: Number(number), at: 1_000 * Number(seconds) });
+  }
+  return { parts: parts.sort(comparePoints), labels: labels.sort(comparePoints) };
+}
+
+/** `digest` is that of the store after the last entry. */
+export function* encodePart(entries: readonly Entry[], digest: string): Generator<Buffer> {
+  let piece: Uint8Array[] = [MAGIC, Uint8Array.of(VERSION), bytesOfHex(digest)];
+  let length = 0;
+  for (const { bytes } of entries) {
+    if (length >= PIECE_BYTES) {
+      yield Buffer.concat(piece);
+      [piece, length] = [[], 0];
+    }
+    piece.push(bytes);
+    length += bytes.length;
+  }
+  yield Buffer.concat(piece);
+}
+
+/** Throws MalformedError unless the file has exactly the entries that its name promises. */
+export function decodePart(part: Part, bytes: Buffer): { entries: Entry[]; digest: string } {
+  if (bytes.length < HEADER_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC)) {
+    throw new MalformedError("it has no header");
+  }
+  const version = bytes[MAGIC.length];
+  if (version !== VERSION) throw new NewerFormatError(`archive format ${version}`);
+  const entries: Entry[] = [];
+  let offset = HEADER_BYTES;
+  for (let index = part.first; index <= part.index; index++) {
+    const end = offset + (entryLength(bytes, offset) ?? Number.POSITIVE_INFINITY);
+    if (end > bytes.length) throw new MalformedError(`it ends before entry ${index}`);
+    const entry = decodeEntryCopy(bytes.subarray(offset, end));
+    if (entry.index !== index) throw new MalformedError(`it lacks entry ${index}`);
+    entries.push(entry);
+    offset = end;
+  }
+  if (offset < bytes.length) throw new MalformedError("bytes after the end");
+  return { entries, digest: hexOf(bytes.subarray(MAGIC.length + 1, HEADER_BYTES)) };
+}

@@ -1,0 +1,110 @@
+/** Decrypts backups and archives that are in the age format. */
+import type { Readable } from "node:stream";
+import type { Decrypter } from "age-encryption";
+import { Meta } from "../etcd-data/bolt-format.ts";
+import { MalformedError } from "../lib/bytes.ts";
+import { bufferOf, readTextFile } from "../lib/node-text.ts";
+import { StartError } from "../process/lifetime.ts";
+
+const AGE_HEADER = "age-encryption.org/";
+
+export interface Plaintext {
+  /** The first bytes, which tell the kind of file. */
+  readonly start: Buffer;
+  /** All bytes. Throws MalformedError if they cannot be authenticated. */
+  readonly pieces: AsyncIterable<Buffer>;
+  readonly isEncrypted: boolean;
+}
+
+/** The secret keys of an identity file. It is read once, as it may be a pipe. */
+export class Identities {
+  readonly #path: string | undefined;
+  #decrypter: Promise<Decrypter> | null = null;
+
+  constructor(path: string | undefined) {
+    this.#path = path;
+  }
+
+  /** Decrypts the stream if it is encrypted. Rejects with StartError if no key fits. */
+  async open(bytes: Readable, file: string): Promise<Plaintext> {
+    const raw = await peek(bytes[Symbol.asyncIterator]());
+    if (!raw.start.toString("latin1").startsWith(AGE_HEADER)) return { ...raw, isEncrypted: false };
+    try {
+      return { ...(await peek(this.#decrypt(raw.pieces, file))), isEncrypted: true };
+    } catch (error) {
+      bytes.destroy();
+      throw error;
+    }
+  }
+
+  async *#decrypt(pieces: AsyncIterable<Buffer>, file: string): AsyncGenerator<Buffer> {
+    const path = this.#path;
+    if (path === undefined) {
+      throw new StartError(`${file} is encrypted: give its secret key with --identity FILE`);
+    }
+    const decrypter = await (this.#decrypter ??= readIdentities(path));
+    let readError: Error | undefined;
+    async function* source(): AsyncGenerator<Buffer> {
+      try {
+        yield* pieces;
+      } catch (error) {
+        readError = error as Error;
+        throw error;
+      }
+    }
+    try {
+      const decrypted = await decrypter.decrypt(ReadableStream.from(source()));
+      for await (const piece of decrypted) yield bufferOf(piece);
+    } catch (cause) {
+      if (readError !== undefined) throw readError;
+      if ((cause as Error).message.startsWith("no identity matched")) {
+        throw new StartError(`${file} is not encrypted to any key in ${path}`, { cause });
+      }
+      throw new MalformedError("it cannot be decrypted");
+    }
+  }
+}
+
+/** Reads a file as `age-keygen` writes it. Errors never repeat its contents. */
+async function readIdentities(path: string): Promise<Decrypter> {
+  let lines: readonly string[];
+  try {
+    lines = readTextFile(path).split("\n");
+  } catch (cause) {
+    throw new StartError((cause as Error).message, { cause });
+  }
+  const decrypter = new (await import("age-encryption")).Decrypter();
+  const keys = [...lines.map((line) => line.trim()).entries()].filter(([, line]) => {
+    return line !== "" && !line.startsWith("#");
+  });
+  if (keys.length === 0) throw new StartError(`${path} contains no secret key`);
+  for (const [at, key] of keys) {
+    try {
+      decrypter.addIdentity(key);
+    } catch {
+      throw new StartError(
+        `line ${at + 1} of ${path} is not a secret key such as AGE-SECRET-KEY-1…`,
+      );
+    }
+  }
+  return decrypter;
+}
+
+/** Returns the first bytes of a stream, and an iterator over the whole stream. */
+async function peek(rest: AsyncIterableIterator<Buffer>): Promise<Omit<Plaintext, "isEncrypted">> {
+  let start = Buffer.alloc(0);
+  while (start.length < Meta.end) {
+    const next = await rest.next();
+    if (next.done === true) break;
+    start = Buffer.concat([start, next.value]);
+  }
+  async function* pieces() {
+    try {
+      yield start;
+      yield* rest;
+    } finally {
+      await rest.return?.();
+    }
+  }
+  return { start, pieces: pieces() };
+}

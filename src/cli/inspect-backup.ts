@@ -1,0 +1,44 @@
+/** `quorate inspect` for a backup: reads all of it, and prints a summary. */
+import { closeSync, openSync, readSync, statSync } from "node:fs";
+import { readStore } from "../backup/read-store.ts";
+import { isDamage, timeOf } from "../backup/replay.ts";
+import { reasonOf } from "../backup/target.ts";
+import { formatTime } from "../lib/time.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { oneLine, type Output } from "./output.ts";
+import { formatLocalTime } from "./times.ts";
+import { pluralize } from "./units.ts";
+
+/** Whether the file starts like a backup, or like an encrypted one. */
+export function isBackupFile(path: string): boolean {
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return false;
+  const start = Buffer.alloc(4);
+  const file = openSync(path, "r");
+  readSync(file, start);
+  closeSync(file);
+  return ["QSNP", "age-"].includes(start.toString("latin1"));
+}
+
+export async function inspectBackup(
+  path: string,
+  identityFile: string | undefined,
+  output: Output,
+): Promise<void> {
+  const { store } = await readStore(path, undefined, { identityFile }).catch((error: unknown) => {
+    if (!isDamage(error)) throw error;
+    throw new CommandError(`${path} is damaged or incomplete: ${reasonOf(error.cause)}`, EXIT.no);
+  });
+  const { revision, compactRevision, liveKeys: keys } = store;
+  const time = timeOf(store);
+  const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
+  output.print(
+    oneLine(`${path} is intact: revision ${revision}, ${pluralize(keys, "key")}${when}.`),
+    {
+      type: "backup",
+      revision,
+      compact_revision: compactRevision,
+      keys,
+      time: time === null ? null : formatTime(time),
+    },
+  );
+}

@@ -1,0 +1,133 @@
+/** Real clusters that archive their log under faults, and restores to random revisions. */
+import { execFileSync, spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { openTarget } from "../../src/backup/open-target.ts";
+import { readStore } from "../../src/backup/read-store.ts";
+import { ContentHash } from "../../src/service/node-content-hash.ts";
+import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { printed, quorate } from "../cli/run.ts";
+import { contentOf } from "../service/backup-helpers.ts";
+import { call, put } from "../support/client.ts";
+import { Cluster, type Member, type Settings } from "../support/cluster.ts";
+import { eventually } from "../support/eventually.ts";
+import { Prng } from "../support/prng.ts";
+import { BUCKET, S3_ENV, s3Missing, startS3 } from "../support/s3-server.ts";
+import { sized } from "../support/sized.ts";
+import { until } from "../support/until.ts";
+
+const ageMissing = spawnSync("age", ["--version"]).status === 0 ? null : "age is missing";
+
+async function lagOf({ url }: Member): Promise<number> {
+  const metrics = await fetch(`${url}/metrics`).then((response) => response.text());
+  return Number(/^quorate_backup_log_lag_seconds (.+)$/m.exec(metrics)?.[1]);
+}
+
+async function hashOf({ url }: Member, query = ""): Promise<unknown> {
+  const { status, body } = await call(`${url}/v1/admin/hash${query}`);
+  expect(status).toBe(200);
+  return body["hash"];
+}
+
+/** Writes while nodes are killed, wiped and cut off. Returns the hashes at random revisions. */
+async function runUnderFaults(random: Prng, settings: Settings) {
+  await using cluster = await Cluster.start({
+    partitionable: true,
+    settings: { "backup-log-every": "1s", "snapshot-entries": 20, ...settings },
+  });
+  const write = async () => {
+    const url = `${(await cluster.leader()).url}/v1/kv/k${random.below(9)}`;
+    const body = { value: String(random.below(1e6)) };
+    const [query, options] = random.pick([
+      ["", { method: "PUT", body }],
+      ["?ttl=1", { method: "PUT", body }],
+      ["", { method: "DELETE" }],
+    ]);
+    await call(url + query, options).catch(() => {});
+  };
+  const mark = async () => {
+    const { headers } = await eventually(async () => put(await cluster.leader(), "mark", "secret"));
+    return Number(headers["quorate-revision"]);
+  };
+  const archived = async () => {
+    const leader = await cluster.leader();
+    await until("the archive is complete", async () => (await lagOf(leader)) === 0);
+  };
+  await until("there is a backup", async () => {
+    return (await (await openTarget(String(settings["backup-to"]))).list()).length > 0;
+  });
+  const first = await mark();
+  for (let round = 0; round < sized(3, 12); round++) {
+    for (let left = random.between(5, 15); left > 0; left--) await write();
+    const victim = random.pick([await cluster.leader(), ...cluster.members.slice(0, 2)]);
+    if (round % 3 === 1) cluster.isolate(victim);
+    else await victim.kill();
+    if (round % 3 === 2) victim.wipe();
+    await until("others lead", async () => (await cluster.leader()) !== victim);
+    for (let left = random.between(20, 40); left > 0; left--) await write();
+    cluster.heal();
+    if (!victim.isRunning) victim.start();
+    await cluster.ready();
+    await mark();
+    await archived();
+  }
+  const last = await mark();
+  await archived();
+  const hashes = new Map<number, unknown>();
+  for (const revision of [last, ...Array.from({ length: 12 }, () => random.between(first, last))]) {
+    hashes.set(revision, await hashOf(await cluster.leader(), `?revision=${revision}`));
+  }
+  return hashes;
+}
+
+/** Replays each revision offline, and restores a running node to one of them. */
+async function expectRestores(from: string, hashes: Map<number, unknown>, identityFile?: string) {
+  for (const [revision, expected] of hashes) {
+    const { store } = await readStore(from, { revision }, { identityFile });
+    const hash = new ContentHash();
+    Array.from(store.readAll(store.revision, (page) => hash.add(page)));
+    expect([store.revision, hash.finish()]).toEqual([revision, expected]);
+  }
+  const [revision, expected] = [...hashes].at(-1);
+  await using cluster = await Cluster.start({ size: 1, stopped: true });
+  const member = cluster.member("n1");
+  const flags = ["--name", "n1", "--data-dir", member.dataDir, "--keep-revisions"];
+  flags.push("--initial-cluster", cluster.initialCluster, "--to", String(revision));
+  if (identityFile !== undefined) flags.push("--identity", identityFile);
+  const result = printed(await quorate(["restore", from, ...flags]));
+  expect(result).toMatchObject({ revision, time: expect.stringMatching(/Z$/) });
+  member.start();
+  await cluster.ready();
+  expect(await hashOf(member, `?revision=${revision}`)).toBe(expected);
+}
+
+test("an archive in a folder has the live cluster's hash at random revisions", async () => {
+  const folder = temporaryFolder();
+  await expectRestores(folder, await runUnderFaults(new Prng("folder"), { "backup-to": folder }));
+});
+
+test.skipIf(s3Missing ?? ageMissing)(
+  "so does an encrypted one in S3, which age decrypts",
+  async () => {
+    for (const [name, value] of Object.entries(S3_ENV)) vi.stubEnv(name, value);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const s3 = await startS3();
+    onTestFinished(() => s3.stop());
+    const identityFile = join(temporaryFolder(), "key.txt");
+    execFileSync("age-keygen", ["-o", identityFile], { stdio: "ignore" });
+    const [recipient = ""] = /age1\w+/.exec(readFileSync(identityFile, "utf8")) ?? [];
+    const location = `s3://${BUCKET}/archived?endpoint=${s3.url}`;
+    const settings = { "backup-to": location, "backup-recipient": recipient };
+    await expectRestores(location, await runUnderFaults(new Prng("S3"), settings), identityFile);
+
+    const target = await openTarget(location);
+    const [{ name }] = await target.list();
+    const input = await buffer(await target.read(name));
+    const decrypted = execFileSync("age", ["--decrypt", "-i", identityFile], { input });
+    const file = `s3://${BUCKET}/archived/${name}?endpoint=${s3.url}`;
+    const { store } = await readStore(file, undefined, { identityFile });
+    expect(contentOf(decrypted).store.digest).toBe(store.digest);
+  },
+);
