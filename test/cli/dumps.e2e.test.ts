@@ -144,7 +144,9 @@ test("imports a Consul export, and rejects other JSON", async () => {
   const { code, stderr } = await importOf("consul", "{}");
   expect({ code, stderr }).toEqual({
     code: 3,
-    stderr: "quorate: the input is not a Consul KV export\n",
+    stderr: expect.stringMatching(
+      /^quorate: the input is not a Consul KV export: .*import json\n$/,
+    ),
   });
 });
 

@@ -143,7 +143,7 @@ describe("import", () => {
 });
 
 test("PERMISSION_DENIED names the right and the key, but not the keys of a lease", async () => {
-  const { id } = printed(await call("lease grant 1h"));
+  const id = Number(printed(await call("lease grant 1h"))["id"]);
   await call(`put hidden 1 --lease ${id}`);
   await call("role set app --read-write app/");
   await call("user set ann --role app");
