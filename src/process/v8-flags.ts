@@ -24,6 +24,7 @@ const EXTERNAL_GROWTH = 0.12;
  */
 const GROWTH_SHARE = 1 / 32;
 const SMALL_GROWTH_BYTES_MAX = 96 * 1024 * 1024;
+const ACCOUNTED = "--external-memory-accounted-in-global-limit";
 
 interface Collection extends PerformanceNodeEntry {
   readonly detail: { readonly kind: number };
@@ -35,14 +36,19 @@ type Heap = Pick<HeapInfo, "used_heap_size" | "external_memory" | "heap_size_lim
 export function gcFlags(version: string, heap: Heap): readonly string[] {
   // Older versions have a separate limit for byte arrays.
   const external = isAtLeast(version, 13, 6) ? heap.external_memory : 0;
-  const bytes = Math.max(
-    heap.used_heap_size * HEAP_GROWTH + external * EXTERNAL_GROWTH,
-    Math.min(heap.heap_size_limit * GROWTH_SHARE, SMALL_GROWTH_BYTES_MAX),
-  );
-  const percent = Math.round((100 * bytes) / (heap.used_heap_size + external));
-  const growth = `--heap-growing-percent=${percent}`;
-  const needsFlag = isAtLeast(version, 13, 6) && !isAtLeast(version, 14, 8);
-  return needsFlag ? [growth, "--external-memory-accounted-in-global-limit"] : [growth];
+  const used = heap.used_heap_size;
+  const bytesMin = Math.min(heap.heap_size_limit * GROWTH_SHARE, SMALL_GROWTH_BYTES_MAX);
+  const bytes = Math.max(used * HEAP_GROWTH + external * EXTERNAL_GROWTH, bytesMin);
+  const growth = (share: number) => `--heap-growing-percent=${Math.round(100 * share)}`;
+  if (!isAtLeast(version, 13, 6) || isAtLeast(version, 14, 8)) {
+    return [growth(bytes / (used + external))];
+  }
+  if (!isAtLeast(version, 14, 6)) return [growth(bytes / (used + external)), ACCOUNTED];
+  // With one percentage for both, a small heap beside large values would get only a few megabytes.
+  const heapBytes = Math.max(used * HEAP_GROWTH, Math.min(bytes / 2, bytesMin));
+  const factor = 1 + (bytes - heapBytes) / Math.max(external, 1);
+  const externalGrowth = `--external-memory-max-growing-factor=${factor.toFixed(2)}`;
+  return [growth(heapBytes / used), ACCOUNTED, externalGrowth];
 }
 
 /**

@@ -32,6 +32,15 @@ describe("V8 flags", () => {
     expect(gcFlags("13.5.1-node.1", heapOf(96))).toEqual(["--heap-growing-percent=200"]);
   });
 
+  test("a small heap beside large values gets its own share of the growth", () => {
+    const heap = { ...HEAP, used_heap_size: 100 * MIB, external_memory: 2_000 * MIB };
+    expect(gcFlags("14.6.202.34-node.34", heap)).toEqual([
+      "--heap-growing-percent=96",
+      ACCOUNTED,
+      "--external-memory-max-growing-factor=1.08",
+    ]);
+  });
+
   test("small heaps get a higher growth percentage, unless memory is scarce", () => {
     const growth = (used: number, limit?: number) => gcFlags("14.8.100.1", heapOf(used, limit));
     expect(growth(64)).toEqual(["--heap-growing-percent=150"]);
