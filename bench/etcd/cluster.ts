@@ -1,11 +1,13 @@
 /** Three nodes of Quorate or of etcd, as processes on loopback. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
+import type { Server } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, request } from "undici";
-import { cpuSeconds } from "../child.ts";
+import { cpuSeconds, writtenBytes } from "../child.ts";
 import { end, residentMiB } from "../cluster.ts";
+import { delayingProxy } from "./distance.ts";
 import { programOf, QUORATE_PROGRAM } from "./programs.ts";
 import type { Certificates } from "./tls.ts";
 
@@ -19,11 +21,25 @@ const REQUEST_MS = 200;
 /** The key that `write` sets to 256 bytes. */
 export const KEY = "bench";
 
+interface NodeOptions {
+  readonly at: number;
+  /** The node serves clients at `port + at`, and its peers connect to `port + at + 5`. */
+  readonly port: number;
+  /** Where the node listens for peers, which differs from their URL if there is a proxy. */
+  readonly peerPort: number;
+  readonly folder: string;
+}
+
 /** What differs between the two servers. */
 export interface ServerKind {
   readonly name: "quorate" | "etcd";
-  /** The command line of node `at`, which uses the ports `port + at` and `port + at + 5`. */
-  command(node: { readonly at: number; readonly port: number; readonly folder: string }): string[];
+  command(node: NodeOptions): string[];
+}
+
+export interface ClusterOptions {
+  readonly tls?: Certificates | null;
+  /** The delay between nodes. */
+  readonly roundTripMs?: number;
 }
 
 const peersOf = (port: number) =>
@@ -34,12 +50,12 @@ const flagsOf = (flags: Readonly<Record<string, string>>) =>
 
 export const QUORATE: ServerKind = {
   name: "quorate",
-  command: ({ at, port, folder }) => {
+  command: ({ at, port, peerPort, folder }) => {
     const flags = {
       name: `n${at}`,
       "data-dir": folder,
       "client-listen": `127.0.0.1:${port + at}`,
-      "peer-listen": `127.0.0.1:${port + 5 + at}`,
+      "peer-listen": `127.0.0.1:${peerPort}`,
       "initial-cluster": peersOf(port),
       "log-level": "error",
     };
@@ -49,7 +65,7 @@ export const QUORATE: ServerKind = {
 
 export const ETCD: ServerKind = {
   name: "etcd",
-  command: ({ at, port, folder }) => {
+  command: ({ at, port, peerPort, folder }) => {
     const client = `http://127.0.0.1:${port + at}`;
     const peer = `http://127.0.0.1:${port + 5 + at}`;
     const flags = {
@@ -57,7 +73,7 @@ export const ETCD: ServerKind = {
       "data-dir": folder,
       "listen-client-urls": client,
       "advertise-client-urls": client,
-      "listen-peer-urls": peer,
+      "listen-peer-urls": `http://127.0.0.1:${peerPort}`,
       "initial-advertise-peer-urls": peer,
       "initial-cluster": peersOf(port),
       "quota-backend-bytes": String(8 * 2 ** 30),
@@ -71,7 +87,7 @@ export const ETCD: ServerKind = {
 /** The nodes' output goes to standard error, so that the reason for a crash is visible. */
 const STDERR = 2;
 
-/** Uses the ports from `port` to `port + 7`. */
+/** Uses the ports from `port` to `port + 12`. */
 export class ServerCluster {
   readonly kind: ServerKind;
   readonly urls: readonly string[];
@@ -82,20 +98,26 @@ export class ServerCluster {
   readonly #agent: Agent;
   readonly #folder = mkdtempSync(join(ROOT, ".bench-"));
   readonly #children: ChildProcess[] = [];
+  readonly #proxies: readonly Server[];
 
-  constructor(kind: ServerKind, port: number, tls: Certificates | null = null) {
+  constructor(kind: ServerKind, port: number, options: ClusterOptions = {}) {
+    const { tls = null, roundTripMs = 0 } = options;
     const scheme = tls === null ? "http" : "https";
     this.#tls = tls;
     this.#agent = new Agent({ connect: tls?.clientOptions ?? {}, allowH2: false });
     this.kind = kind;
     this.#port = port;
     this.urls = NODES.map((at) => `${scheme}://127.0.0.1:${port + at}`);
+    const delayed = roundTripMs > 0 ? NODES : [];
+    this.#proxies = delayed.map((at) => delayingProxy(port + 5 + at, port + 10 + at, roundTripMs));
     for (const at of NODES) this.start(at);
   }
 
   start(at: number): void {
     const folder = join(this.#folder, `n${at}`);
-    const [program = "", ...plain] = this.kind.command({ at, port: this.#port, folder });
+    const port = this.#port;
+    const peerPort = port + at + (this.#proxies.length > 0 ? 10 : 5);
+    const [program = "", ...plain] = this.kind.command({ at, port, peerPort, folder });
     const secure = () => plain.map((word) => word.replaceAll("http:", "https:"));
     const args = this.#tls === null ? plain : [...secure(), ...this.#tls.serverFlags(`n${at}`)];
     this.#children[at] = spawn(program, args, { stdio: ["ignore", STDERR, STDERR] });
@@ -188,6 +210,11 @@ export class ServerCluster {
     return this.#pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
   }
 
+  /** The mean of what the nodes have written since their start. */
+  get writtenMiB(): number {
+    return this.#pids.reduce((sum, pid) => sum + writtenBytes(pid), 0) / NODES.length / 2 ** 20;
+  }
+
   /** The memory of the largest node. */
   get residentMiB(): number {
     return Math.max(...this.#pids.map(residentMiB));
@@ -196,6 +223,7 @@ export class ServerCluster {
   async stop(): Promise<void> {
     this.signal("SIGCONT");
     for (const at of NODES) await this.kill(at);
+    for (const proxy of this.#proxies) proxy.close();
     await this.#agent.destroy();
     rmSync(this.#folder, { recursive: true, force: true });
   }

@@ -10,18 +10,32 @@ export interface Measured {
   /** Operations per second. */
   readonly rate: number;
   /** In milliseconds. */
+  readonly p50: number;
   readonly p99: number;
   /** The CPU time of all servers per operation, in microseconds. */
   readonly cpu: number;
+  /** The MiB that a node wrote to disk. */
+  readonly written: number;
 }
 
-interface Counted extends Omit<Measured, "cpu"> {
+interface Counted extends Omit<Measured, "cpu" | "written"> {
   readonly count: number;
 }
 
 export interface Load {
   /** See load/main.go. The first three use HTTP to the leader, the others gRPC to all nodes. */
-  readonly work: "write" | "read" | "guess" | "create" | "update" | "list" | "mixed" | "fan-out";
+  readonly work:
+    | "write"
+    | "read"
+    | "guess"
+    | "create"
+    | "update"
+    | "list"
+    | "mixed"
+    | "fan-out"
+    | "watch-delay"
+    | "paced-put"
+    | "paced-range";
   readonly clients: number;
   readonly seconds: number;
   readonly flags?: readonly string[];
@@ -71,12 +85,14 @@ export async function runBenchmark(
     if (errors >= 0) throw new Error(stdout.slice(errors));
     const number = (pattern: RegExp) => Number(pattern.exec(stdout)?.[1]);
     const rate = number(/Requests\/sec:\s+([\d.]+)/);
-    return { count, rate, p99: 1_000 * number(/99% in ([\d.]+)/) };
+    const [p50, p99] = [number(/50% in ([\d.]+)/), number(/99% in ([\d.]+)/)];
+    return { count, rate, p50: 1_000 * p50, p99: 1_000 * p99 };
   });
 }
 
 async function measured(cluster: ServerCluster, work: () => Promise<Counted>): Promise<Measured> {
-  const before = cluster.cpuSeconds;
-  const { count, rate, p99 } = await work();
-  return { rate, p99, cpu: ((cluster.cpuSeconds - before) * 1e6) / count };
+  const { cpuSeconds, writtenMiB } = cluster;
+  const { count, ...figures } = await work();
+  const cpu = ((cluster.cpuSeconds - cpuSeconds) * 1e6) / count;
+  return { ...figures, cpu, written: cluster.writtenMiB - writtenMiB };
 }

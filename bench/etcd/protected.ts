@@ -75,7 +75,7 @@ async function inStorm(cluster: ServerCluster, run: Run): Promise<Measured> {
 
 async function measure(kind: ServerKind, tls: Certificates): Promise<void> {
   const open = new ServerCluster(kind, PORT);
-  const closed = new ServerCluster(kind, PORT + 10, tls);
+  const closed = new ServerCluster(kind, PORT + 10, { tls });
   try {
     await Promise.all([open.ready(), closed.ready()]);
     closed.authorization = await enableUsers(closed);

@@ -1,103 +1,153 @@
 /** What `make bench-etcd` measures, and the goals. */
+import { median } from "../median.ts";
 import type { ServerCluster } from "./cluster.ts";
 import { type Benchmark, type Load, runBenchmark, runLoad } from "./loads.ts";
-import { failoverMs, idlePercent, restartMs } from "./states.ts";
+import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
 
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const OBJECTS = Number(process.env["OBJECTS"] ?? 20_000);
+const LARGE_OBJECTS = Number(process.env["LARGE_OBJECTS"] ?? 150_000);
 
-export const UNITS = { rate: "/s", cpu: "µs", p99: "ms", time: "ms", memory: "MiB", idle: "%" };
-export type Figure = keyof typeof UNITS;
+export type Figure = "rate" | "cpu" | "p50" | "p99" | "time" | "memory" | "written" | "idle";
 export type Figures = Partial<Record<Figure, number>>;
+type Measure = (cluster: ServerCluster) => Promise<Figures>;
 
 export interface Scenario {
   readonly name: string;
-  readonly measure: (cluster: ServerCluster) => Promise<Figures>;
+  readonly measure: Measure;
   /** The figures to print, each with its goal as a multiple of etcd's figure, or null. */
   readonly goals: Partial<Record<Figure, number | null>>;
-  /** Runs once before the first round, even if several scenarios share it. */
-  readonly prepare?: (cluster: ServerCluster) => Promise<unknown>;
 }
 
 /** Scenarios that share a pair of clusters. */
 export interface Stage {
-  readonly hasTls: boolean;
-  readonly lines: readonly Scenario[];
+  readonly name: string;
+  readonly hasTls?: boolean;
+  /** The delay between nodes. */
+  readonly roundTripMs?: number;
+  /** These run in every round. */
+  readonly repeated: readonly Scenario[];
+  /** These run after the rounds, because they are long or leave a node cold. */
+  readonly once: readonly Scenario[];
 }
 
-const NO_GOALS = { rate: null, cpu: null };
+const NO_GOALS = { rate: null };
+
+function scenario(name: string, measure: Measure, goals: Scenario["goals"]): Scenario {
+  return { name, measure, goals };
+}
+
+function prefixed(prefix: string, scenarios: readonly Scenario[]): readonly Scenario[] {
+  return scenarios.map((each) => ({ ...each, name: `${prefix}: ${each.name}` }));
+}
 
 /** `perSecond` is roughly etcd's rate on two cores. It scales the count to about `SECONDS`. */
-function benchmark(work: Benchmark["work"], clients: number, perSecond: number) {
+function benchmark(work: Benchmark["work"], clients: number, perSecond: number): Measure {
   const count = Math.ceil(perSecond * SECONDS);
+  return (cluster) => runBenchmark(cluster, { work, clients, count });
+}
+
+function load(work: Load["work"], clients: number, ...flags: readonly string[]): Measure {
+  return (cluster) => runLoad(cluster, { work, clients, seconds: SECONDS, flags });
+}
+
+/** The loads on a set of Kubernetes objects, which the first of them creates. */
+function kubernetes(objects: number, bytes: number, updates: number) {
+  const flags = [`--objects=${objects}`, `--object-bytes=${bytes}`, `--updates=${updates}`];
+  const created = new WeakMap<ServerCluster, Figures>();
+  const create: Measure = async (cluster) => {
+    const figures = created.get(cluster) ?? (await load("create", 64, ...flags)(cluster));
+    created.set(cluster, figures);
+    return figures;
+  };
+  const withObjects = (measure: Measure): Measure => {
+    return (cluster) => create(cluster).then(() => measure(cluster));
+  };
   return {
-    name: `${work}, ${clients.toLocaleString("en")} ${clients === 1 ? "client" : "clients"}`,
-    measure: (cluster: ServerCluster) => runBenchmark(cluster, { work, clients, count }),
+    create,
+    update: withObjects(load("update", 64, ...flags)),
+    list: withObjects(load("list", 1, ...flags)),
+    mixed: withObjects(load("mixed", 20, ...flags)),
+    memory: withObjects(async ({ residentMiB }) => ({ memory: residentMiB })),
+    compacted: withObjects(async (cluster) => ({ memory: await compactedMiB(cluster) })),
+    restart: withObjects(async (cluster) => {
+      const times = [await restartMs(cluster), await restartMs(cluster), await restartMs(cluster)];
+      return { time: median(times) };
+    }),
   };
 }
 
-function load(work: Load["work"], clients: number, ...more: readonly string[]) {
-  const flags = [`--objects=${OBJECTS}`, ...more];
-  return (cluster: ServerCluster) => runLoad(cluster, { work, clients, seconds: SECONDS, flags });
-}
+const small = kubernetes(OBJECTS, 4_096, Math.ceil(2_500 * SECONDS));
+const large = kubernetes(LARGE_OBJECTS, 15_000, Math.ceil(LARGE_OBJECTS / 10));
 
-const createObjects = load("create", 64);
+const SMALL: Stage = {
+  name: "small data",
+  repeated: [
+    scenario("Put, 1 client", benchmark("put", 1, 700), { rate: 1.15, cpu: 0.8 }),
+    scenario("Put, 64 clients", benchmark("put", 64, 7_000), { rate: 1.7, cpu: 0.5 }),
+    scenario("Put, 1,000 clients", benchmark("put", 1_000, 10_000), { rate: 1.6, cpu: 0.55 }),
+    scenario("Range, 1 client", benchmark("range", 1, 1_800), { rate: 1.2, cpu: 0.7 }),
+    scenario("Range, 64 clients", benchmark("range", 64, 12_000), { rate: 1.8, cpu: 0.38 }),
+    scenario("Range, 1,000 clients", benchmark("range", 1_000, 15_000), { rate: 1.6, cpu: 0.35 }),
+    scenario("HTTP put", load("write", 64), NO_GOALS),
+    scenario("HTTP get", load("read", 64), NO_GOALS),
+    scenario("Fan-out", load("fan-out", 1_000), { rate: 1.5 }),
+    scenario("Watch delay", load("watch-delay", 20), { p50: 1.3, p99: 2 }),
+    ...prefixed("Kubernetes", [
+      scenario("updates", small.update, { rate: 1.8, cpu: 0.6 }),
+      scenario("lists", small.list, { rate: 1.5, cpu: 0.6 }),
+      scenario("updates beside lists", small.mixed, { p99: 1 }),
+      scenario("memory", small.memory, { memory: 1.2 }),
+    ]),
+  ],
+  once: prefixed("Kubernetes", [
+    scenario("restart", small.restart, { time: 1.3 }),
+    scenario("memory after a compaction", small.compacted, { memory: 0.8 }),
+  ]),
+};
 
-function kubernetes(
-  name: string,
-  measure: Scenario["measure"],
-  goals: Scenario["goals"],
-): Scenario {
-  return { name: `Kubernetes: ${name}`, measure, goals, prepare: createObjects };
-}
+const LARGE: Stage = {
+  name: "large data",
+  repeated: [],
+  once: prefixed("Large", [
+    scenario("creates", large.create, { rate: 1.3, written: 0.7 }),
+    scenario("updates", large.update, { rate: 1.3 }),
+    scenario("lists", large.list, { rate: 1.3 }),
+    scenario("updates beside lists", large.mixed, { p99: 1 }),
+    scenario("memory", large.memory, { memory: 1.1 }),
+    scenario("restart", large.restart, { time: 1.5 }),
+  ]),
+};
 
-const PLAIN: readonly Scenario[] = [
-  { ...benchmark("put", 1, 700), goals: { rate: 1, cpu: 1 } },
-  { ...benchmark("put", 64, 7_000), goals: { rate: 1.4, cpu: 0.65 } },
-  { ...benchmark("put", 1_000, 10_000), goals: { rate: 1.4, cpu: 0.65 } },
-  { ...benchmark("range", 1, 1_800), goals: { rate: 1, cpu: 1 } },
-  { ...benchmark("range", 64, 12_000), goals: { rate: 1.6, cpu: 0.5 } },
-  { ...benchmark("range", 1_000, 15_000), goals: { rate: 1.4, cpu: 0.5 } },
-  { name: "HTTP: put, 64 clients", measure: load("write", 64), goals: NO_GOALS },
-  { name: "HTTP: get, 64 clients", measure: load("read", 64), goals: NO_GOALS },
-  {
-    name: "fan-out to 1,000 watches",
-    measure: load("fan-out", 1_000),
-    goals: { rate: 1.5, cpu: null },
-  },
-  kubernetes("updates, watched", load("update", 64), { rate: 1.3, cpu: 0.75 }),
-  kubernetes("paged lists", load("list", 1), { rate: 1.5, cpu: 0.5 }),
-  kubernetes("updates beside lists", load("mixed", 20), { p99: 0.7 }),
-  kubernetes("memory of a node", async ({ residentMiB }) => ({ memory: residentMiB }), {
-    memory: 1.2,
-  }),
-  kubernetes("restart of a follower", async (cluster) => ({ time: await restartMs(cluster) }), {
-    time: 1.5,
-  }),
-];
+const MUTUAL_TLS: Stage = {
+  name: "mutual TLS",
+  hasTls: true,
+  repeated: prefixed("Mutual TLS", [
+    scenario("put, 64 clients", benchmark("put", 64, 6_000), { rate: 1.3 }),
+    scenario("range, 64 clients", benchmark("range", 64, 12_000), { rate: 1.3 }),
+    scenario("HTTP/1.1 get", load("read", 64), NO_GOALS),
+    scenario("HTTP/2 get", load("read", 64, "--http2"), NO_GOALS),
+  ]),
+  once: [],
+};
 
-const MUTUAL_TLS: readonly Scenario[] = [
-  { ...benchmark("put", 64, 6_000), goals: { rate: 1.3, cpu: null } },
-  { ...benchmark("range", 64, 12_000), goals: { rate: 1.3, cpu: null } },
-  { name: "HTTP/1.1 get", measure: load("read", 64), goals: NO_GOALS },
-  { name: "HTTP/2 get", measure: load("read", 64, "--http2"), goals: NO_GOALS },
-].map((line) => ({ ...line, name: `mutual TLS: ${line.name}` }));
+const DISTANCE: Stage = {
+  name: "distance",
+  roundTripMs: 20,
+  repeated: prefixed("Distance", [
+    scenario("put", load("paced-put", 100), { p50: 1.05 }),
+    scenario("range", load("paced-range", 100), { p50: 0.75 }),
+  ]),
+  once: [],
+};
 
-const EMPTY: readonly Scenario[] = [
-  {
-    name: "an idle node",
-    measure: async (cluster) => ({ idle: await idlePercent(cluster, SECONDS) }),
-    goals: { idle: null },
-  },
-  {
-    name: "failover",
-    measure: async (cluster) => ({ time: await failoverMs(cluster) }),
-    goals: { time: null },
-  },
-];
+const idle: Measure = async (cluster) => ({ idle: await idlePercent(cluster) });
+const failover: Measure = async (cluster) => ({ time: await failoverMs(cluster) });
 
-export const STAGES: readonly Stage[] = [
-  { hasTls: false, lines: PLAIN },
-  { hasTls: true, lines: MUTUAL_TLS },
-  { hasTls: false, lines: EMPTY },
-];
+const EMPTY: Stage = {
+  name: "failover and idle CPU",
+  repeated: [scenario("Failover", failover, { time: null })],
+  once: [scenario("Idle CPU, share of a core", idle, { idle: null })],
+};
+
+export const STAGES: readonly Stage[] = [SMALL, MUTUAL_TLS, DISTANCE, EMPTY, LARGE];

@@ -1,12 +1,30 @@
-/** Measures idle CPU use, failover time and restart time. */
+/** Measures idle CPU use, memory after a compaction, failover time and restart time. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type ServerCluster, until } from "./cluster.ts";
+import { KEY, type ServerCluster, until } from "./cluster.ts";
+
+/** How long idle CPU is measured, after half as long for the node to settle. */
+const IDLE_SECONDS = 10;
+const COMPACTED_SECONDS = 20;
 
 /** The CPU usage of each idle node, as a percentage of one core. */
-export async function idlePercent(cluster: ServerCluster, seconds: number): Promise<number> {
+export async function idlePercent(cluster: ServerCluster): Promise<number> {
+  await sleep((IDLE_SECONDS / 2) * 1_000);
   const before = cluster.cpuSeconds;
-  await sleep(seconds * 1_000);
-  return ((cluster.cpuSeconds - before) * 100) / seconds / cluster.urls.length;
+  await sleep(IDLE_SECONDS * 1_000);
+  return ((cluster.cpuSeconds - before) * 100) / IDLE_SECONDS / cluster.urls.length;
+}
+
+/** The memory of the largest node, a while after all history was compacted. */
+export async function compactedMiB(cluster: ServerCluster): Promise<number> {
+  const post = async (path: string, body: object) => {
+    const text = await cluster.request(0, path, { body, timeoutMs: 60_000 });
+    if (text === null) throw new Error(`${path} failed on ${cluster.kind.name}`);
+    return JSON.parse(text) as { readonly header: { readonly revision: string } };
+  };
+  const { header } = await post("/v3/kv/range", { key: btoa(KEY) });
+  await post("/v3/kv/compaction", { revision: header.revision, physical: true });
+  await sleep(COMPACTED_SECONDS * 1_000);
+  return cluster.residentMiB;
 }
 
 /** The time from kill -9 of the leader to the next write that is acknowledged, in milliseconds. */

@@ -15,13 +15,14 @@ import (
 
 const (
 	objectPrefix = "/registry/bench/"
-	objectBytes  = 4096
 	pageLength   = 500
 )
 
 var (
-	objects = flag.Int("objects", 20000, "the number of Kubernetes objects")
-	ctx     = context.Background()
+	objects     = flag.Int("objects", 20000, "the number of Kubernetes objects")
+	objectBytes = flag.Int("object-bytes", 4096, "the size of an object")
+	updates     = flag.Int("updates", 5000, "the number of watched updates")
+	ctx         = context.Background()
 )
 
 // connect returns one client per endpoint, as if each node had its own Kubernetes API server.
@@ -44,7 +45,7 @@ type registry struct {
 }
 
 func newRegistry() *registry {
-	value := make([]byte, objectBytes)
+	value := make([]byte, *objectBytes)
 	rand.Read(value)
 	return &registry{servers: connect(), value: string(value)}
 }
@@ -107,6 +108,8 @@ func (r *registry) readRevisions() int64 {
 type audience struct {
 	watches int
 	events  atomic.Int64
+	// If set, it is called before an event is counted.
+	onEvent func(*etcd.Event)
 }
 
 func (a *audience) watch(server *etcd.Client, key string, options ...etcd.OpOption) {
@@ -116,6 +119,11 @@ func (a *audience) watch(server *etcd.Client, key string, options ...etcd.OpOpti
 	go func() {
 		for response := range responses {
 			check(response.Err())
+			if a.onEvent != nil {
+				for _, event := range response.Events {
+					a.onEvent(event)
+				}
+			}
 			a.events.Add(int64(len(response.Events)))
 		}
 	}()
@@ -134,11 +142,7 @@ func (a *audience) await(each int) {
 
 func createObjects() {
 	store, run := newRegistry(), newRun()
-	parallel(*clients, func(client int) {
-		for index := client; index < *objects; index += *clients {
-			run.measure(func() { store.writeNext(client) })
-		}
-	})
+	run.repeat(*objects, store.writeNext)
 	run.print(1)
 }
 
@@ -149,7 +153,7 @@ func updateWatched() {
 		caches.watch(server, objectPrefix, etcd.WithPrefix(), etcd.WithPrevKV(), next)
 	}
 	run := newRun()
-	run.loop(*clients, 0, store.writeNext)
+	run.repeat(*updates, store.writeNext)
 	caches.await(len(run.latencies))
 	run.print(1)
 }

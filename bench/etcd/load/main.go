@@ -14,11 +14,13 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	etcd "go.etcd.io/etcd/client/v3"
 )
 
 var (
 	urls     = flag.String("endpoints", "", "client URLs, separated by commas")
-	clients  = flag.Int("clients", 64, "requests in progress at once, or watchers")
+	clients  = flag.Int("clients", 64, "requests in progress at once or per second, or watchers")
 	duration = flag.Duration("duration", 2*time.Second, "how long requests are started")
 	caFile   = flag.String("cacert", "", "the authority of the servers")
 	certFile = flag.String("cert", "", "the client certificate")
@@ -28,6 +30,9 @@ var (
 var loads = map[string]func(){
 	"create": createObjects, "update": updateWatched, "list": listPages, "mixed": updateBesideLists,
 	"fan-out": fanOut, "write": writeByHTTP, "read": readByHTTP, "guess": guessPasswords,
+	"watch-delay": watchDelay,
+	"paced-put":   pacedRequests(etcd.OpPut("paced", smallValue)),
+	"paced-range": pacedRequests(etcd.OpGet("paced")),
 }
 
 func main() {
@@ -73,7 +78,10 @@ func newRun() *run { return &run{start: time.Now()} }
 func (r *run) measure(request func()) {
 	sent := time.Now()
 	request()
-	latency := time.Since(sent)
+	r.record(time.Since(sent))
+}
+
+func (r *run) record(latency time.Duration) {
 	r.lock.Lock()
 	r.latencies = append(r.latencies, latency)
 	r.lock.Unlock()
@@ -92,13 +100,23 @@ func (r *run) loop(clients int, pause time.Duration, request func(client int)) {
 	})
 }
 
+// repeat sends a fixed number of requests, so that both servers end up with the same data.
+func (r *run) repeat(count int, request func(client int)) {
+	parallel(*clients, func(client int) {
+		for index := client; index < count; index += *clients {
+			r.measure(func() { request(client) })
+		}
+	})
+}
+
 // print outputs the results, counting each request as the given number of operations.
 func (r *run) print(operations int) {
 	count := operations * len(r.latencies)
 	rate := float64(count) / time.Since(r.start).Seconds()
 	slices.Sort(r.latencies)
-	p99 := r.latencies[len(r.latencies)*99/100].Seconds() * 1000
-	check(json.NewEncoder(os.Stdout).Encode(map[string]any{"count": count, "rate": rate, "p99": p99}))
+	ms := func(percent int) float64 { return r.latencies[len(r.latencies)*percent/100].Seconds() * 1000 }
+	figures := map[string]any{"count": count, "rate": rate, "p50": ms(50), "p99": ms(99)}
+	check(json.NewEncoder(os.Stdout).Encode(figures))
 }
 
 func parallel(count int, work func(index int)) {
