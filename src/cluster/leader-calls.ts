@@ -3,7 +3,7 @@ import { assert, must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Guard } from "../lib/guard.ts";
 import { TransientSet } from "../lib/transient-map.ts";
-import type { ReadProof } from "../node/node.ts";
+import type { ReadProof } from "../node/read-batches.ts";
 import type { ProposalRefusal } from "../raft/message.ts";
 import type { Index, NodeId, Position } from "../raft/types.ts";
 import type { PeerCalls } from "../transport/peer-calls.ts";
@@ -24,6 +24,8 @@ export interface LeaderCallsDeps {
 interface BatchPolicy<Request, Reply> {
   /** The limit on concurrent calls to one leader. Further requests wait for the next call. */
   readonly callsMax: number;
+  /** Beyond this many calls, another starts only `OVERLAP_MS` after the last. */
+  readonly immediateCalls: number;
   /** A call that has reached this size takes no more requests. */
   readonly sizeMax: number;
   sizeOf(request: Request): number;
@@ -32,6 +34,12 @@ interface BatchPolicy<Request, Reply> {
   /** The reply to use when there is no remote leader. */
   readonly notLeader: Reply;
 }
+
+/**
+ * On a fast network, a call ends within this time, and the waiting requests share the next one. On
+ * a slow network, calls overlap, so that a request does not wait for an earlier round trip.
+ */
+const OVERLAP_MS = 2;
 
 interface QueuedRequest<Request, Reply> {
   readonly request: Request;
@@ -45,6 +53,8 @@ export class LeaderCalls<Request, Reply> {
   readonly #waiting = new TransientSet<QueuedRequest<Request, Reply>>();
   readonly #calls = new Map<NodeId, number>();
   #isDeferred = false;
+  #lastCallAt = 0;
+  #hasTimer = false;
 
   constructor(deps: LeaderCallsDeps, kind: BatchPolicy<Request, Reply>) {
     this.#deps = deps;
@@ -83,10 +93,24 @@ export class LeaderCalls<Request, Reply> {
       return;
     }
     while (this.#waiting.size > 0 && this.#callsTo(leader) < this.#policy.callsMax) {
+      const now = this.#deps.clock.now();
+      const waitMs = this.#lastCallAt + OVERLAP_MS - now;
+      const isImmediate = this.#callsTo(leader) < this.#policy.immediateCalls;
+      if (!isImmediate && waitMs > 0) return this.#sendAfter(waitMs);
+      this.#lastCallAt = now;
       this.#call(leader, this.#takeBatch()).catch(
         this.#deps.guard.reporter("a call to the leader"),
       );
     }
+  }
+
+  #sendAfter(ms: number): void {
+    if (this.#hasTimer) return;
+    this.#hasTimer = true;
+    this.#deps.clock.after(ms, () => {
+      this.#hasTimer = false;
+      this.#send();
+    });
   }
 
   #takeBatch(): readonly QueuedRequest<Request, Reply>[] {
@@ -128,7 +152,8 @@ export type ForwardResult = Position | ProposalRefusal | PeerCallError;
 /** Forwards commands. Two calls run at once under load, so that the leader always has work. */
 export function forwardCalls(deps: LeaderCallsDeps): LeaderCalls<Uint8Array, ForwardResult> {
   return new LeaderCalls<Uint8Array, ForwardResult>(deps, {
-    callsMax: 2,
+    callsMax: 8,
+    immediateCalls: 2,
     sizeMax: 4 * 1024 * 1024,
     sizeOf: (command) => command.length,
     notLeader: "not_leader",
@@ -150,7 +175,8 @@ export interface ReadIndex {
 /** Fetches read indexes. Each request names the weakest proof of leadership that it accepts. */
 export function readIndexCalls(deps: LeaderCallsDeps): LeaderCalls<ReadProof, ReadIndex> {
   return new LeaderCalls<ReadProof, ReadIndex>(deps, {
-    callsMax: 1,
+    callsMax: 16,
+    immediateCalls: 1,
     sizeMax: Number.POSITIVE_INFINITY,
     sizeOf: () => 0,
     notLeader: { index: null, proof: "quorum" },

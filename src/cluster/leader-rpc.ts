@@ -1,6 +1,7 @@
 /** The leader's handlers for client requests that other nodes forward to it. */
 import { validateForwardedCommand } from "../kv/commands/command.ts";
-import type { RaftNode, ReadProof } from "../node/node.ts";
+import type { RaftNode } from "../node/node.ts";
+import type { ReadProof } from "../node/read-batches.ts";
 import { isMemberAfterChange } from "../raft/membership.ts";
 import type { ProposalRefusal } from "../raft/message.ts";
 import { asIndex, type NodeId } from "../raft/types.ts";

@@ -2,7 +2,8 @@
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
-import type { RaftNode, ReadProof } from "../node/node.ts";
+import type { RaftNode } from "../node/node.ts";
+import type { ReadProof } from "../node/read-batches.ts";
 import type { Index, NodeId } from "../raft/types.ts";
 import type { Call, Consistency, ReadCall } from "../request/call.ts";
 import { asServiceError, NotLeaderError, ServiceError } from "../request/errors.ts";

@@ -160,6 +160,8 @@ export function raftOptions(config: Config, bootstrap: Configuration): Omit<Raft
     leaseMs: leaseMs(config),
     // If a follower stalls, a ReadIndex round asks the other followers after this delay.
     readHedgeMs: 5,
+    // On a fast network, a round ends sooner, and all waiting reads share the next one.
+    readOverlapMs: 2,
     // Ticks are infrequent to let an idle node sleep. The extra millisecond keeps a tick from
     // firing just before a heartbeat is due.
     tickMs: config.heartbeatMs + 1,

@@ -11,14 +11,13 @@ import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { ClusterTime, Configuration, Index, NodeId, Position } from "../raft/types.ts";
 import type { Millis, Runtime } from "../lib/clock.ts";
-import { TransientMap } from "../lib/transient-map.ts";
 import type { FrozenState, StateMachine, Transport } from "./interfaces.ts";
 import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
 import { toApplyError } from "./apply-error.ts";
 import { CommitRecorder } from "./commit-recorder.ts";
 import type { SnapshotChunk } from "./incoming-snapshot.ts";
-import { SuspendDetector } from "./suspend-detector.ts";
+import { ReadBatches, type ReadDone, type ReadProof } from "./read-batches.ts";
 import type { ChunkResponse, SavedSnapshot, Snapshots } from "./snapshots.ts";
 import { type Waiter, Waiters } from "./waiters.ts";
 
@@ -30,6 +29,8 @@ const APPLY_MS = 10;
  * began, so a slow disk or network adds no extra round trip.
  */
 const BATCH_DELAY_MS = 5;
+/** The delay grows with each entry after the first, as a small batch shows that load is light. */
+const DELAY_PER_ENTRY_MS = 1;
 
 export interface NodeDeps<Result> {
   readonly raft: Raft;
@@ -69,18 +70,6 @@ export interface CurrentConfiguration {
 export type EntryStatus = "committed" | "lost" | "unknown";
 
 /**
- * How a read is proven linearizable: by a quorum that responded after the read arrived, or by the
- * leader's lease, which is safe while clock drift stays within its bound.
- */
-export type ReadProof = "quorum" | "lease";
-
-/** Receives the read index and its proof, or null if this node is not the leader. */
-type ReadDone = (index: Index | null, proof: ReadProof) => void;
-
-/** Reads queued for the next turn, grouped by the weakest proof that they accept. */
-type QueuedReads = Readonly<Record<ReadProof, ReadDone[]>>;
-
-/**
  * Drives one Raft core. Inputs only queue; all the work happens in `turn`, once per event-loop
  * iteration, so everything that arrived together shares one log write and one message per peer.
  */
@@ -90,15 +79,13 @@ export class RaftNode<Result> {
   private readonly waiters: Waiters<Result>;
   private inbox: Input[] = [];
   private requests: ((now: Millis) => void)[] = [];
-  private reads: QueuedReads = { quorum: [], lease: [] };
-  private readonly pendingReads = new TransientMap<number, ReadDone>();
-  private readToken = 0;
+  private readonly reads: ReadBatches;
   private writesInFlight = 0;
   private batchUntil = 0;
   private stopBatchTimer: (() => void) | null = null;
-  private readonly suspend: SuspendDetector;
   private isTurnScheduled = false;
-  private isTickScheduled = false;
+  /** The earliest extra tick that was requested. */
+  private tick: { readonly time: Millis; readonly cancel: () => void } | null = null;
   private isRetired = false;
   /** The last applied command, for error reports if its deferred work fails. */
   private lastCommand: Entry | null = null;
@@ -110,7 +97,7 @@ export class RaftNode<Result> {
     this.commitRecorder = new CommitRecorder(deps.raft.core, deps.log);
     this.waiters = new Waiters((result) => deps.machine.resultBytes(result), deps.guard);
     this.lastStatus = deps.raft.status(deps.runtime.now());
-    this.suspend = new SuspendDetector(deps.runtime, deps.raft.core.options.electionMs);
+    this.reads = new ReadBatches(deps);
     deps.snapshots.attach((input) => this.enqueue(input));
   }
 
@@ -131,7 +118,7 @@ export class RaftNode<Result> {
       const { messages, readsLost, committed } = raft.drain();
       if (committed[0] !== undefined) raft.core.log.rewindAppliedFrom(committed[0].index);
       this.send(messages);
-      for (const token of readsLost) this.completeRead(token, null, "quorum");
+      this.reads.complete({ reads: [], readsLost });
       this.isRetired = true;
       this.flushAll();
       this.notifyChange();
@@ -251,9 +238,15 @@ export class RaftNode<Result> {
    * With the proof `lease`, a quorum is contacted only if the leader holds no valid lease.
    */
   readIndex(done: ReadDone, proof: ReadProof = "quorum"): void {
-    this.reads[proof].push(done);
-    // While a read round is in flight, its completion triggers the next turn.
-    if (this.pendingReads.size === 0) this.wake();
+    const { reads, deps } = this;
+    const isFirst = !reads.hasQueued;
+    reads.add(done, proof);
+    if (!reads.hasPending) return this.wake();
+    // The next round starts when the one in flight is confirmed, or may be overlapped.
+    const roundAt = isFirst ? deps.raft.nextReadRoundAt : null;
+    if (roundAt === null) return;
+    if (roundAt <= deps.runtime.now()) this.enqueue({ type: "tick" });
+    else this.tickAt(roundAt);
   }
 
   /** Calls `done` once this node has applied up to `index`. Returns a cancel function. */
@@ -320,7 +313,7 @@ export class RaftNode<Result> {
     const now = runtime.now();
     for (const input of inputs) raft.step(input, now);
     if (this.requests.length > 0 && !this.isBatching) this.flushRequests();
-    this.beginReads();
+    this.reads.begin();
     this.handleReady(raft.drain());
     if (this.requests.length > 0 && !this.isBatching) this.wake();
     this.commitRecorder.afterTurn(now);
@@ -333,7 +326,7 @@ export class RaftNode<Result> {
 
   private flushAll(): void {
     this.flushRequests();
-    this.beginReads();
+    this.reads.begin();
   }
 
   /**
@@ -343,32 +336,13 @@ export class RaftNode<Result> {
     const { requests } = this;
     this.requests = [];
     const now = this.deps.runtime.now();
-    this.batchUntil = now + BATCH_DELAY_MS;
+    const { log } = this.deps.raft.core;
+    const firstIndex = log.lastIndex + 1;
     this.stopBatchTimer?.();
     this.stopBatchTimer = null;
     for (const request of requests) request(now);
-  }
-
-  private beginReads(): void {
-    const { reads } = this;
-    if (reads.quorum.length + reads.lease.length === 0) return;
-    this.reads = { quorum: [], lease: [] };
-    this.startReadBatch(reads.quorum, "quorum");
-    this.startReadBatch(reads.lease, "lease");
-  }
-
-  /** The reads arrived together, so one confirmation by a quorum serves all of them. */
-  private startReadBatch(reads: readonly ReadDone[], wanted: ReadProof): void {
-    if (reads.length === 0) return;
-    const { raft, runtime, guard } = this.deps;
-    const token = ++this.readToken;
-    const respond: ReadDone = (index, proof) => {
-      for (const done of reads) guard.contained("a read", () => done(index, proof));
-    };
-    const now = runtime.now();
-    const lease = wanted === "lease" && !this.suspend.mayHaveSuspended(now) ? { now } : null;
-    if (raft.read(token, lease)) this.pendingReads.set(token, respond);
-    else respond(null, wanted);
+    const delayMs = (log.lastIndex - firstIndex) * DELAY_PER_ENTRY_MS;
+    this.batchUntil = now + Math.min(delayMs, BATCH_DELAY_MS);
   }
 
   /** The order of these steps matters. */
@@ -380,10 +354,7 @@ export class RaftNode<Result> {
       this.waiters.skipped(ready.restore.index);
     }
     this.apply(ready);
-    for (const { token, index, byLease } of ready.reads) {
-      this.completeRead(token, index, byLease ? "lease" : "quorum");
-    }
-    for (const token of ready.readsLost) this.completeRead(token, null, "quorum");
+    this.reads.complete(ready);
     const { term } = this.deps.raft.core;
     for (const transfer of ready.snapshotsTo) this.deps.snapshots.sendTo(transfer, term);
     if (ready.moreCommitted) this.wake();
@@ -392,13 +363,14 @@ export class RaftNode<Result> {
 
   /** The Raft core has no clock, so it needs a tick input at the time that it requested. */
   private tickAt(time: Millis): void {
-    if (this.isTickScheduled) return;
-    this.isTickScheduled = true;
+    if (this.tick !== null && this.tick.time <= time) return;
+    this.tick?.cancel();
     const { runtime } = this.deps;
-    runtime.after(time - runtime.now(), () => {
-      this.isTickScheduled = false;
+    const cancel = runtime.after(time - runtime.now(), () => {
+      this.tick = null;
       this.enqueue({ type: "tick" });
     });
+    this.tick = { time, cancel };
   }
 
   private write(ready: Ready): void {
@@ -456,12 +428,6 @@ export class RaftNode<Result> {
     } catch (error) {
       throw toApplyError(error, this.lastCommand, this.deps.machine);
     }
-  }
-
-  private completeRead(token: number, index: Index | null, proof: ReadProof): void {
-    const respond = this.pendingReads.get(token);
-    this.pendingReads.delete(token);
-    respond?.(index, proof);
   }
 
   /** Makes one call for each peer, with all messages to it. */

@@ -52,11 +52,12 @@ export function gcFlags(version: string, heap: Heap): readonly string[] {
 }
 
 /**
- * Raises the threshold for TurboFan. Most code runs once per batch, and gains less from TurboFan
- * than the compilation costs. This applies only to versions in which Maglev is enabled.
+ * Optimizes hot code earlier than V8 does by default. Most code runs once per batch, so at light
+ * load it would stay slow for thousands of requests. Versions before 13.6 run without Maglev.
  */
 export function compilerFlags(version: string): readonly string[] {
-  return isAtLeast(version, 13, 6) ? ["--invocation-count-for-turbofan=20000"] : [];
+  const turbofan = "--invocation-count-for-turbofan=1500";
+  return isAtLeast(version, 13, 6) ? ["--invocation-count-for-maglev=100", turbofan] : [turbofan];
 }
 
 function isAtLeast(version: string, major: number, minor: number): boolean {

@@ -372,6 +372,11 @@ export class Core {
 
   // ---- time
 
+  /** Asks the driver for a tick at `time`, unless an earlier one was requested. */
+  requestTick(time: number): void {
+    this.tickAt = Math.min(this.tickAt ?? time, time) as Millis;
+  }
+
   /**
    * Records a tick, and returns how long the process was paused before it. A paused node receives
    * nothing even if its peers are alive. So deadlines are extended by the pause, but never beyond a

@@ -196,5 +196,6 @@ function conflicts(log: RaftLog, index: Index, term: Term): boolean {
 function acknowledge(core: Core, leader: NodeId, matchIndex: Index): void {
   core.verified = asIndex(Math.max(core.verified, matchIndex));
   const type = core.recovering === null && core.hasJoined ? "appended" : "appendedNonVoting";
-  core.sendAfterPersist(leader, { type, matchIndex });
+  const watched = core.options.hasWatchers?.() === true && { hasWatchers: true };
+  core.sendAfterPersist(leader, { type, matchIndex, ...watched });
 }

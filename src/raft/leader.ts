@@ -15,6 +15,11 @@ import { asIndex, type ClusterTime, type Index, type NodeId, type Position } fro
 const NO_DATA = new Uint8Array(0);
 /** How long a commit notification is delayed, so that an append can carry it instead. */
 const COMMIT_DELAY_MS = 20;
+/**
+ * A follower with watchers is notified at once, unless it learned of a commit this recently. Then
+ * writes are frequent, and a message for each of them would slow them down.
+ */
+const WATCHED_COMMIT_INTERVAL_MS = 5;
 /** How much a new leader may append to a full log: many deletes plus one large write. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024;
 
@@ -125,6 +130,7 @@ export function onAppended(
     if (m.matchIndex < core.log.base.index) return;
     progress.probeFrom(m.matchIndex + 1);
   }
+  progress.hasWatchers = m.type === "appended" && m.hasWatchers === true;
   if (m.type === "appended") progress.noteAck(m.matchIndex);
   else progress.noteMatch(m.matchIndex);
   if (advanced) progress.retryAt = nextHeartbeatAt(core);
@@ -191,6 +197,14 @@ export function onUnreachable(leader: Leader, peer: NodeId): void {
   if (progress?.mode === "replicate") progress.probeFrom(progress.matchIndex + 1);
 }
 
+/** Contacts a peer that is reachable again, without waiting for the next heartbeat. */
+export function onReachable(core: Core, leader: Leader, peer: NodeId): void {
+  const progress = leader.progress.get(peer);
+  if (progress === undefined) return;
+  progress.stopWaiting();
+  sendHeartbeat(core, peer, progress);
+}
+
 export function onSnapshotSent(core: Core, leader: Leader, result: SnapshotResult): void {
   const progress = leader.progress.get(result.peer);
   if (progress?.mode !== "snapshot" || progress.transfer !== result.transfer) return;
@@ -230,18 +244,19 @@ export function advanceLeader(core: Core, leader: Leader): void {
   for (const [peer, progress] of leader.progress) replicate(core, peer, progress);
   if (leader.hedgeAt === null) return;
   if (core.now >= leader.hedgeAt) broadcastHeartbeat(core, leader);
-  else core.tickAt = Math.min(core.tickAt ?? leader.hedgeAt, leader.hedgeAt) as Millis;
+  else core.requestTick(leader.hedgeAt);
 }
 
 /** Confirms waiting reads by the lease or in one round. Later reads wait for the next round. */
 function startReads(core: Core, leader: Leader): void {
   const { reads, log } = core;
   if (core.now < leader.leaseUntil) core.confirmedReads.push(...reads.takeLeased(log.committed));
-  if (reads.hasWaiting && !reads.hasReadsInFlight) {
-    reads.startRound(core.now, log.committed);
-    if (!sendToFastFollowers(core, leader)) broadcastHeartbeat(core, leader);
-    confirmReads(core, leader);
-  }
+  const roundAt = reads.hasWaiting ? reads.nextRoundAt(core.options.readOverlapMs) : null;
+  if (roundAt === null) return;
+  if (core.now < roundAt) return core.requestTick(roundAt);
+  reads.startRound(core.now, log.committed);
+  if (!sendToFastFollowers(core, leader)) broadcastHeartbeat(core, leader);
+  confirmReads(core, leader);
 }
 
 /**
@@ -260,7 +275,7 @@ function sendToFastFollowers(core: Core, leader: Leader): boolean {
     if (!progress.isFast && commitFor(core, progress) <= progress.commitSent) continue;
     sendHeartbeat(core, peer, progress);
   }
-  leader.hedgeAt = (core.now + readHedgeMs) as Millis;
+  leader.hedgeAt ??= (core.now + readHedgeMs) as Millis;
   return true;
 }
 
@@ -294,12 +309,14 @@ function sendCommit(core: Core, peer: NodeId, progress: Progress): void {
   const { tickMs } = core.options;
   progress.commitDueAt ??= (core.now + Math.min(tickMs, COMMIT_DELAY_MS)) as Millis;
   const isAwaited = progress.commitAwaited > progress.commitSent;
-  if (!isAwaited && core.now < progress.commitDueAt) {
-    if (progress.commitDueAt < core.lastTickAt + tickMs) core.tickAt = progress.commitDueAt;
+  const dueAt = progress.hasWatchers
+    ? Math.min(progress.commitDueAt, progress.commitSentAt + WATCHED_COMMIT_INTERVAL_MS)
+    : progress.commitDueAt;
+  if (!isAwaited && core.now < dueAt) {
+    if (dueAt < core.lastTickAt + tickMs) core.requestTick(dueAt);
     return;
   }
-  progress.commitDueAt = null;
-  progress.commitSent = commit;
+  progress.noteCommitSent(commit, core.now);
   core.send(peer, { type: "commit", commit });
 }
 
@@ -325,7 +342,7 @@ function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
   const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
   if (!progress.hasUnacked) progress.retryAt = nextHeartbeatAt(core);
   progress.sent(last, bytes);
-  progress.commitSent = asIndex(Math.min(log.committed, Math.max(last, progress.commitSent)));
+  progress.noteCommitSent(asIndex(Math.min(log.committed, last)), core.now);
   return true;
 }
 
@@ -386,7 +403,7 @@ function confirmReads(core: Core, leader: Leader): void {
   const { reads: served, sentAt } = reads.confirm(confirmed);
   core.confirmedReads.push(...served);
   if (served.length > 0) {
-    leader.hedgeAt = null;
+    if (!reads.hasReadsInFlight) leader.hedgeAt = null;
     for (const progress of leader.progress.values())
       progress.isFast = progress.readAcked >= confirmed;
   }

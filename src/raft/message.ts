@@ -42,7 +42,12 @@ export type MessageBody =
       readonly commit: Index;
     }
   /** The follower's log matches the leader's up to `matchIndex`, and is durable. */
-  | { readonly type: "appended"; readonly matchIndex: Index }
+  | {
+      readonly type: "appended";
+      readonly matchIndex: Index;
+      /** See `RaftOptions.hasWatchers`. */
+      readonly hasWatchers?: boolean | undefined;
+    }
   /**
    * Like `appended`, but from a node that is recovering or has not joined. It does not count toward
    * a quorum.
@@ -81,6 +86,8 @@ export type Input =
   | { readonly type: "persisted"; readonly write: number }
   /** The peer could not be reached, so messages to it are probably lost. */
   | { readonly type: "unreachable"; readonly peer: NodeId }
+  /** A peer that was unreachable has contacted this node. */
+  | { readonly type: "reachable"; readonly peer: NodeId }
   /** A snapshot transfer has ended. */
   | ({ readonly type: "snapshotSent"; readonly ok: boolean } & SnapshotTransfer)
   /**

@@ -24,6 +24,16 @@ export interface RaftOptions {
    * followers after this delay. If omitted, it goes to all followers at once.
    */
   readonly readHedgeMs?: number;
+  /**
+   * A read round may start this long after the previous one, even if that is still in flight. If
+   * omitted, rounds never overlap.
+   */
+  readonly readOverlapMs?: number;
+  /**
+   * Whether to tell the leader that clients watch this node, so that it announces commits promptly.
+   * It must return false while the leader may run a release before 0.3.0, which rejects the flag.
+   */
+  readonly hasWatchers?: () => boolean;
   /** The interval between `tick` inputs. A much longer gap means that the process was paused. */
   readonly tickMs: number;
   /** Limits of one append message. It always holds at least one entry, however large. */

@@ -44,6 +44,10 @@ export class Progress {
   isFast = false;
   /** The last commit index that was sent to the follower. */
   commitSent: Index = asIndex(0);
+  /** When `commitSent` last advanced. */
+  commitSentAt = Number.NEGATIVE_INFINITY;
+  /** Whether the follower's last acknowledgement said that it has watchers. */
+  hasWatchers = false;
   /** The highest index whose commit the follower's clients are waiting for. */
   commitAwaited: Index = asIndex(0);
   /** When to send the commit index if no append has carried it. */
@@ -105,6 +109,13 @@ export class Progress {
       case "snapshot":
         return false;
     }
+  }
+
+  noteCommitSent(commit: Index, now: Millis): void {
+    if (commit <= this.commitSent) return;
+    this.commitSent = commit;
+    this.commitSentAt = now;
+    this.commitDueAt = null;
   }
 
   /** Whether an append has no response yet. */

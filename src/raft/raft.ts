@@ -27,6 +27,7 @@ import {
   onHeartbeatResponse,
   onLeaderTick,
   onAppendRejected,
+  onReachable,
   onRecoveryRequest,
   onSnapshotSent,
   onUnreachable,
@@ -90,6 +91,9 @@ export class Raft {
         return countOwnVote(core);
       case "unreachable":
         if (core.role.kind === "leader") onUnreachable(core.role, input.peer);
+        return;
+      case "reachable":
+        if (core.role.kind === "leader") onReachable(core, core.role, input.peer);
         return;
       case "snapshotSent":
         if (core.role.kind === "leader") onSnapshotSent(core, core.role, input);
@@ -156,6 +160,11 @@ export class Raft {
     if (this.core.role.kind !== "leader") return false;
     this.core.reads.add(token, lease !== null);
     return true;
+  }
+
+  /** See `ReadQueue.nextRoundAt`. */
+  get nextReadRoundAt(): Millis | null {
+    return this.core.reads.nextRoundAt(this.core.options.readOverlapMs);
   }
 
   /** Returns the outputs that have accumulated since the last call. */

@@ -31,6 +31,9 @@ export interface ConfirmedRounds {
   readonly sentAt: Millis | null;
 }
 
+/** Limits the rounds that overlap, and so the heartbeats to a quorum that does not respond. */
+const ROUNDS_MAX = 32;
+
 export class ReadQueue {
   /** The number of the newest round. */
   seq = 0;
@@ -53,6 +56,14 @@ export class ReadQueue {
   /** Whether a round with reads is in flight. */
   get hasReadsInFlight(): boolean {
     return this.rounds.some(({ tokens }) => tokens.length > 0);
+  }
+
+  /** When the next round may start. Null if it must wait until an earlier one is confirmed. */
+  nextRoundAt(overlapMs: number | undefined): Millis | null {
+    const last = this.rounds.findLast(({ tokens }) => tokens.length > 0);
+    if (last === undefined) return 0 as Millis;
+    if (overlapMs === undefined || this.rounds.length >= ROUNDS_MAX) return null;
+    return (last.sentAt + overlapMs) as Millis;
   }
 
   /**

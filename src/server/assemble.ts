@@ -71,10 +71,12 @@ export async function openNode(
   const leaders = new LeaderWatch(config.name, guard);
   const store = new KvStore(undefined, guard);
   const raftEvents: RaftEvents = new EventEmitter();
+  // Raft calls this only in its turns, when the service exists.
+  const hasWatchers = (): boolean => store.format >= FORMAT_4 && service.watches.count > 0;
   const { opened, identity, damage } = await open({
     identity: self.identity,
     newIncarnation,
-    raft: raftOptions(config, self.bootstrap),
+    raft: { ...raftOptions(config, self.bootstrap), hasWatchers },
     random,
     snapshots: snapshotLimits(config),
     segmentBytesMax: segmentBytes(config),

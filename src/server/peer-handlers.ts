@@ -86,7 +86,7 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
 }
 
 async function helloReply(
-  { self, peerRegistry, peers, opened: { node } }: NodeComponents,
+  { self, peerRegistry, peers, transport, opened: { node } }: NodeComponents,
   target: PeerTarget,
   sender: Sender,
 ) {
@@ -100,6 +100,9 @@ async function helloReply(
   // recorded.
   if (isProven && memberOf(node.currentMembers().configuration, from) !== undefined) {
     await new Promise<void>((resolve) => peerRegistry.record(from, sender, resolve));
+    // A node sends a hello to all members as soon as it has started.
+    const hasReturned = transport.retryNow(from);
+    if (hasReturned && target.isRunning()) node.enqueue({ type: "reachable", peer: from });
   }
   return {
     name: self.id,

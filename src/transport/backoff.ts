@@ -1,5 +1,4 @@
 /** Exponential backoff between attempts to reach an unresponsive peer. */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../lib/random.ts";
 
 export interface BackoffOptions {
@@ -13,13 +12,21 @@ export interface BackoffOptions {
 export class Backoff {
   readonly #options: BackoffOptions;
   #failures = 0;
+  #endWait: (() => void) | null = null;
 
   constructor(options: BackoffOptions) {
     this.#options = options;
   }
 
+  /** Whether the last attempt has failed. */
+  get hasFailed(): boolean {
+    return this.#failures > 0;
+  }
+
+  /** Returns to the shortest delay, and ends a wait that is in progress. */
   reset(): void {
     this.#failures = 0;
+    this.#endWait?.();
   }
 
   /** Resolves after the next delay, or when `signal` fires. */
@@ -28,6 +35,15 @@ export class Backoff {
     const ceiling = Math.ceil(Math.min(maxMs, minMs * 2 ** this.#failures));
     this.#failures += 1;
     const ms = ceiling / 2 + random.below(Math.ceil(ceiling / 2) + 1);
-    await sleep(ms, undefined, { signal }).catch(() => {});
+    if (signal.aborted) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const end = () => resolve();
+    const timer = setTimeout(end, ms);
+    signal.addEventListener("abort", end);
+    this.#endWait = end;
+    await promise;
+    this.#endWait = null;
+    signal.removeEventListener("abort", end);
+    clearTimeout(timer);
   }
 }

@@ -27,6 +27,7 @@ type WireMessage = Exclude<Message, { readonly type: "snapshot" }>;
 const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntryCopy);
 const entries = wire.list(entry, Number.POSITIVE_INFINITY);
 const append = fields({ term, prevIndex: index, prevTerm: term, commit: index, entries });
+const appended = fields({ term, matchIndex: index, hasWatchers: wire.optionalLast(bool) });
 
 const message = wire.variants({
   preVote: fields({ term, round: uint, lastIndex: index, lastTerm: term }),
@@ -34,7 +35,7 @@ const message = wire.variants({
   vote: fields({ term, lastIndex: index, lastTerm: term, isTransfer: bool }),
   voteResponse: fields({ term, granted: bool }),
   append: checked(append, isLog, "entries are not a log"),
-  appended: fields({ term, matchIndex: index }),
+  appended: appended as wire.WireCodec<Omit<MessageOf<"appended">, "type" | keyof Envelope>>,
   appendRejected: fields({ term, prevIndex: index, hint: index, hintTerm: term }),
   heartbeat: fields({ term, commit: index, readSeq: uint }),
   heartbeatResponse: fields({ term, readSeq: uint }),

@@ -125,6 +125,11 @@ export class HttpTransport {
     this.#peers.get(to)?.messages.send(messages);
   }
 
+  /** Ends the backoff for a peer that has shown that it runs. Returns false if there was none. */
+  retryNow(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.messages.retryNow() ?? false;
+  }
+
   /** Sends a snapshot file, and cancels any other to this peer. Calls `done` once. */
   sendSnapshot(to: NodeId, snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
     const peer = this.#peers.get(to);

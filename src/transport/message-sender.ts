@@ -69,6 +69,13 @@ export class MessageSender {
     void (full ?? Promise.resolve()).then(() => this.#drain());
   }
 
+  /** Ends the backoff. Returns false if there was none. */
+  retryNow(): boolean {
+    const { hasFailed } = this.#backoff;
+    this.#backoff.reset();
+    return hasFailed;
+  }
+
   stats(): MessageStats {
     return {
       batches: this.#batches,

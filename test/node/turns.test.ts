@@ -163,9 +163,9 @@ function submitted(node: RaftNode<KvResult>, count: number): { taken: number } {
 test("requests are batched while a log write is in flight", () => {
   const single = new SingleNode();
   const node = single.lead();
-  const first = submitted(node, 1);
+  const first = submitted(node, 2);
   single.turn();
-  expect(first.taken).toBe(1);
+  expect(first.taken).toBe(2);
   const others = submitted(node, 5);
   single.turn(false);
   expect(others.taken).toBe(0);
@@ -174,10 +174,20 @@ test("requests are batched while a log write is in flight", () => {
   expect(others.taken).toBe(5);
 });
 
-test("batching does not wait for a slow disk", () => {
+test("a lone request does not delay the next one", () => {
   const single = new SingleNode();
   const node = single.lead();
   submitted(node, 1);
+  single.turn();
+  const next = submitted(node, 1);
+  single.turn(false);
+  expect(next.taken).toBe(1);
+});
+
+test("batching does not wait for a slow disk", () => {
+  const single = new SingleNode();
+  const node = single.lead();
+  submitted(node, 20);
   single.turn();
   single.now += 6;
   const others = submitted(node, 5);
@@ -188,7 +198,7 @@ test("batching does not wait for a slow disk", () => {
 test("later turns do not extend the batching delay", () => {
   const single = new SingleNode();
   const node = single.lead();
-  submitted(node, 1);
+  submitted(node, 20);
   single.turn();
   single.now += 6;
   node.enqueue({ type: "tick" });

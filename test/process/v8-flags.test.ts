@@ -50,7 +50,7 @@ describe("V8 flags", () => {
   });
 });
 
-test("TurboFan is delayed only on versions that enable Maglev", () => {
-  expect(compilerFlags("12.4.254.21-node.33")).toEqual([]);
-  expect(compilerFlags("13.6.233.10-node.28")).toHaveLength(1);
+test("all versions optimize early, with Maglev only where it is enabled", () => {
+  expect(compilerFlags("12.4.254.21-node.33")).toEqual([expect.stringContaining("turbofan")]);
+  expect(compilerFlags("13.6.233.10-node.28")).toHaveLength(2);
 });

@@ -38,3 +38,38 @@ test("a follower with waiting clients is sent the commit index at once", () => {
   expect(commitsIn(leader.receive(PEER, { type: "appended", matchIndex: index }))).toEqual([index]);
   expect(commitsIn(leader.tick())).toEqual([]);
 });
+
+/** Commits one entry, which the follower acknowledges. Returns the leader's output. */
+function commitOne(leader: TestLeader, hasWatchers: boolean): Ready {
+  const matchIndex = leader.propose();
+  leader.drain();
+  return leader.receive(PEER, { type: "appended", matchIndex, hasWatchers });
+}
+
+test("a follower is sent the commit index at once for as long as it has watchers", () => {
+  const leader = new TestLeader("n1,n2");
+  leader.tick();
+  expect(commitsIn(commitOne(leader, true))).toEqual([2]);
+  leader.tick();
+  expect(commitsIn(commitOne(leader, false))).toEqual([]);
+});
+
+test("watchers add no message to back-to-back writes, and the last commit follows soon", () => {
+  const leader = new TestLeader("n1,n2");
+  leader.tick();
+  commitOne(leader, true);
+  for (let count = 0; count < 20; count++) {
+    expect([leader.tick(1), commitOne(leader, true)].flatMap(commitsIn)).toEqual([]);
+  }
+  expect(leader.drain().tickAt).toBe(leader.now + 5);
+  expect(commitsIn(leader.tick(5))).toEqual([22]);
+});
+
+test("a follower that returns is contacted before the next heartbeat", () => {
+  const leader = new TestLeader("n1,n2");
+  leader.propose();
+  leader.raft.step({ type: "unreachable", peer: PEER }, leader.now);
+  leader.drain();
+  leader.raft.step({ type: "reachable", peer: PEER }, leader.now);
+  expect(leader.drain().messages.map(({ type }) => type)).toEqual(["heartbeat", "append"]);
+});

@@ -47,8 +47,8 @@ export class TestLeader {
     return this.drain();
   }
 
-  tick(): Ready {
-    this.now += TICK_MS;
+  tick(ms = TICK_MS): Ready {
+    this.now += ms;
     this.raft.step({ type: "tick" }, this.now as Millis);
     return this.drain();
   }

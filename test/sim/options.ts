@@ -169,5 +169,6 @@ export function raftOptions(options: SimOptions) {
     unappliedBytesMax: 1_000_000,
     // Hedged reads are enabled in a quarter of the runs.
     ...(options.windowMessages === 5 && { readHedgeMs: 5 }),
+    ...(options.windowMessages >= 5 && { readOverlapMs: 2, hasWatchers: () => true }),
   };
 }

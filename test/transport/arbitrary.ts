@@ -90,7 +90,7 @@ export const byType: Record<Exclude<Message["type"], "snapshot">, fc.Arbitrary<M
   vote: of("vote", { lastIndex: index, lastTerm: term, isTransfer: fc.boolean() }),
   voteResponse: of("voteResponse", { granted: fc.boolean() }),
   append,
-  appended: of("appended", { matchIndex: index }),
+  appended: of("appended", { matchIndex: index, hasWatchers: fc.constantFrom(true, undefined) }),
   appendRejected: of("appendRejected", { prevIndex: index, hint: index, hintTerm: term }),
   heartbeat: of("heartbeat", { commit: index, readSeq: number }),
   heartbeatResponse: of("heartbeatResponse", { readSeq: number }),

@@ -44,7 +44,7 @@ export const CALL_EXAMPLES = {
       message({ type: "preVoteResponse", round: 1, granted: true }),
       message({ type: "vote", lastIndex: 70_000, lastTerm: 6, isTransfer: true }),
       message({ type: "voteResponse", granted: false }),
-      message({ type: "appended", matchIndex: 2 ** 32 }),
+      message({ type: "appended", matchIndex: 2 ** 32, hasWatchers: undefined }),
       message({ type: "appendRejected", prevIndex: 9, hint: 5, hintTerm: 3 }),
       message({ type: "heartbeatResponse", readSeq: large }),
       message({ type: "commit", commit: 200 }),

@@ -176,6 +176,20 @@ describe("a failing peer", () => {
     expect(second.received.map(prevOf)).toEqual([3]);
   });
 
+  test("is retried without backoff when it has returned", async () => {
+    const url = await lab.deadUrl();
+    const limits = { backoffMinMs: 1e9, backoffMaxMs: 1e9 };
+    const { transport, onUnreachable } = lab.transport({ limits });
+    transport.setPeers(new Map([[n2, url]]));
+    transport.send(n2, [append(1)]);
+    await until(() => onUnreachable.mock.calls.length === 1, "the batch is lost");
+    transport.send(n2, [append(2)]);
+    const server = await lab.server({ port: Number(new URL(url).port) });
+    expect(transport.retryNow(n2)).toBe(true);
+    await until(() => server.received.length === 1, "the queued batch arrives");
+    expect(transport.retryNow(n2)).toBe(false);
+  });
+
   test("has its backoff reset after a success", async () => {
     const waits: number[] = [];
     const below = (bound: number) => {

@@ -247,7 +247,7 @@ export const clients: readonly Mutation[] = [
     breaks: "Reads that were pending when leadership was lost are served from local state.",
     edits: [
       {
-        file: node,
+        file: "src/node/read-batches.ts",
         from: 'for (const token of ready.readsLost) this.completeRead(token, null, "quorum");',
         to: `const { committed } = this.deps.raft.core.log;
     for (const token of ready.readsLost) this.completeRead(token, committed, "quorum");`,

@@ -41,7 +41,7 @@ export const leadership: readonly Mutation[] = [
     breaks: "A leader uses a lease that expired while its machine was suspended.",
     edits: [
       {
-        file: "src/node/node.ts",
+        file: "src/node/read-batches.ts",
         from: " && !this.suspend.mayHaveSuspended(now) ?",
         to: " ?",
       },

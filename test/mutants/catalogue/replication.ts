@@ -136,8 +136,8 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "core.sendAfterPersist(leader, { type, matchIndex });",
-        to: "core.send(leader, { type, matchIndex });",
+        from: "core.sendAfterPersist(leader, { type, matchIndex, ...watched });",
+        to: "core.send(leader, { type, matchIndex, ...watched });",
       },
     ],
   },
@@ -224,6 +224,18 @@ export const replication: readonly Mutation[] = [
         to: "reads.seq",
       },
     ],
+  },
+  {
+    id: "R1-earlier-round-confirms-later",
+    breaks: "The response to one round also confirms the rounds that overlap it.",
+    edits: [
+      {
+        file: readIndex,
+        from: "this.rounds[0].seq <= seq",
+        to: "(this.rounds[0].seq <= seq || reads.length > 0)",
+      },
+    ],
+    tests: ["test/raft/read-overlap.test.ts"],
   },
   {
     id: "R1-read-joins-a-sent-round",

@@ -41,7 +41,9 @@ export const streams: readonly Mutation[] = [
   {
     id: "E14-slow-disk-holds-up-requests",
     breaks: "Requests wait for the disk of the leader, however long it takes.",
-    edits: [{ file: "src/node/node.ts", from: "BATCH_DELAY_MS = 5;", to: "GATHER_MS = 20_000;" }],
+    edits: [
+      { file: "src/node/node.ts", from: "BATCH_DELAY_MS = 5;", to: "BATCH_DELAY_MS = 20_000;" },
+    ],
     tests: ["test/node/turns.test.ts"],
   },
 ];
