@@ -5,7 +5,7 @@ import { integerParser } from "./argument-parsers.ts";
 import { checkArguments } from "./input.ts";
 import { runOffline } from "./offline-command.ts";
 import { displayValue, type Output } from "./output.ts";
-import { type CommonOptions, warn, withExamples, withSession } from "./session.ts";
+import { type CommonOptions, warn, warnIfEmpty, withExamples, withSession } from "./session.ts";
 import { pluralize, formatSize } from "./units.ts";
 
 const DEPTH_MAX = 16;
@@ -59,6 +59,7 @@ function printUsage({ children, omitted }: Usage, output: Output): void {
       };
     }),
   );
+  warnIfEmpty(output, "there are no keys");
   if (omitted > 0)
     warn(`${pluralize(omitted, "smaller child is", "smaller children are")} omitted`);
 }

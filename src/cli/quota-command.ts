@@ -6,7 +6,7 @@ import { integerParser } from "./argument-parsers.ts";
 import { displayPrefix, prefixToJson } from "./du-command.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import type { ListItem } from "./output.ts";
-import { addSubcommand, sessionAction, type Session } from "./session.ts";
+import { addSubcommand, sessionAction, type Session, warnIfEmpty } from "./session.ts";
 import { pluralize, formatSize } from "./units.ts";
 
 interface SetFlags {
@@ -29,6 +29,7 @@ export function addQuotaCommands(program: Command): void {
   addSubcommand(group, "list", ["List the quotas and their use.", "list"]).action(
     sessionAction("read", async ({ client, output }) => {
       output.lines((await client.quotas.list()).map(toListItem));
+      warnIfEmpty(output, "there are no quotas");
     }),
   );
   addSubcommand(group, "delete <prefix>", [

@@ -20,14 +20,21 @@ afterAll(() => fixture.end());
 
 const call = (line: string, given = {}) => fixture.call(line.split(" "), given);
 
-test.each(["list", "list app/", "export", "lease list", "lock list", "user list", "role list"])(
-  "%s explains an empty result at a terminal, and only there",
-  async (line) => {
-    const stderr = expect.stringMatching(/^quorate: there are no .*\n$/);
-    expect(await call(line, { terminal: true })).toEqual({ code: 0, stdout: "", stderr });
-    expect(await call(line)).toEqual({ code: 0, stdout: "", stderr: "" });
-  },
-);
+test.each([
+  "list",
+  "list app/",
+  "export",
+  "lease list",
+  "lock list",
+  "user list",
+  "role list",
+  "quota list",
+  "du app/",
+])("%s explains an empty result at a terminal, and only there", async (line) => {
+  const stderr = expect.stringMatching(/^quorate: there are no .*\n$/);
+  expect(await call(line, { terminal: true })).toEqual({ code: 0, stdout: "", stderr });
+  expect(await call(line)).toEqual({ code: 0, stdout: "", stderr: "" });
+});
 
 describe("an option without its value", () => {
   test("never takes the next option as its value, in any command", async () => {
