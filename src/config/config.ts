@@ -9,6 +9,7 @@ import { withScheme } from "../client/endpoint.ts";
 import { normalizeUrl } from "../lib/node-url.ts";
 import { nearestName } from "../lib/parse.ts";
 import type { NodeId } from "../raft/types.ts";
+import { PASSWORD_CHARS_MAX } from "../service/auth/node-secrets.ts";
 import {
   type Address,
   formatAddress,
@@ -245,6 +246,7 @@ export function formatAsFlags(config: Config): string {
     peerUrl: config.peerUrls,
     initialCluster: [...(initialCluster ?? [])].map(([name, url]) => `${name}=${url}`),
     joinToken: config.joinToken && "…",
+    rootPassword: config.rootPassword && "…",
     autoCompaction:
       policy && `${policy.mode}:${policy.keep}${policy.mode === "periodic" ? "ms" : ""}`,
   };
@@ -273,6 +275,10 @@ function checkCombinations(config: Config): void {
       "--join and --initial-cluster cannot be used together: a node either joins a cluster or " +
         "creates one",
     );
+  }
+  // Checked here, because the error for an invalid value would print the password.
+  if ((config.rootPassword?.length ?? 0) > PASSWORD_CHARS_MAX) {
+    throw new ConfigError(`--root-password has more than ${PASSWORD_CHARS_MAX} characters`);
   }
   checkPorts(config);
 }

@@ -369,6 +369,13 @@ export const settings = {
     byDefault: "300",
     parse: durationInUnit("s", 1, 366 * 86_400),
   },
+  rootPassword: {
+    value: "password",
+    help: "If authentication is disabled at startup, enable it with this password for root.",
+    byDefault: "none",
+    parse: z.string().min(1, "give a password"),
+    unset: null,
+  },
   auditLog: {
     value: "path",
     help: "The file to write the audit log to as JSON lines, or - for standard output.",

@@ -4,9 +4,11 @@
  * before. If it can do neither, it serves only its status.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Config } from "../config/config.ts";
+import { timeoutsFor } from "../lib/timeouts.ts";
 import { hasRestoredState, isReplaying, unappliedCommands } from "../node/restart.ts";
 import type { Jobs } from "../process/jobs.ts";
-import { internalCall } from "../request/call.ts";
+import { callWithTimeout, internalCall } from "../request/call.ts";
 import { asServiceError, ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
@@ -14,7 +16,7 @@ import type { NodeComponents } from "./components.ts";
 import { canReachQuorum } from "./quorum-probe.ts";
 
 interface Options {
-  readonly config: { readonly electionMs: number };
+  readonly config: Pick<Config, "electionMs" | "rootPassword">;
   readonly jobs: Jobs;
 }
 
@@ -44,6 +46,7 @@ export function openGate(gate: Gate, parts: NodeComponents, options: Options): v
       // A quarantined or removed node never catches up. The gate lets only status requests pass.
       const isRetired = gate.quarantined !== null || gate.removed !== null;
       if (isCaughtUp || !(isAlone || isRetired) || mayLackPermissions(parts)) return;
+      if (passwordToSet(parts, options) !== null) return;
     }
     // Probing continues after the gate opens, because a peer may reveal a rollback later. After a
     // rollback, the gate reopens only once the node has caught up with a leader.
@@ -56,7 +59,7 @@ export function openGate(gate: Gate, parts: NodeComponents, options: Options): v
   service.whenCaughtUp(() => {
     isCaughtUp = true;
     probe.cancel();
-    void settleClusterId(parts, options).then((isSettled) => isSettled && open());
+    void initializeCluster(parts, options).then((isDone) => isDone && open());
   });
 }
 
@@ -78,18 +81,27 @@ function mayLackPermissions({ opened, store }: NodeComponents): boolean {
   return unappliedCommands(opened.raft).some((command) => store.typeOf(command) === "auth");
 }
 
-/**
- * Makes sure that a new cluster has its id, which the first command sets. The leader may have
- * failed before proposing one, so this node proposes a no-op command. Resolves to false if the node
- * stops first.
- */
-async function settleClusterId(parts: NodeComponents, { config, jobs }: Options): Promise<boolean> {
+/** `--root-password`, as long as authentication is disabled. */
+function passwordToSet({ store }: Parts, { config }: Options): string | null {
+  return store.users.isEnabled ? null : config.rootPassword;
+}
+
+/** Proposes what must precede the first client. Resolves to false if the node stops first. */
+async function initializeCluster(parts: Parts, options: Options): Promise<boolean> {
   const { service, leaders } = parts;
-  while (publicClusterId(parts) === null) {
+  const { config, jobs } = options;
+  const timeoutMs = timeoutsFor(config.electionMs).requestMs;
+  while (publicClusterId(parts) === null || passwordToSet(parts, options) !== null) {
     if (jobs.signal.aborted || leaders.isRemoved) return false;
-    const call = internalCall(QUEUE_ELECTIONS * config.electionMs);
-    const result = await service.write({ type: "clock" }, call).catch(asServiceError);
-    if (result instanceof ServiceError) await sleep(config.electionMs);
+    // The first command sets the cluster id, and the leader may have failed before proposing one.
+    // Authentication is enabled anonymously, so that only the first of several nodes succeeds.
+    const proposal =
+      publicClusterId(parts) === null
+        ? service.write({ type: "clock" }, internalCall(timeoutMs))
+        : service.users.enable(config.rootPassword, callWithTimeout(timeoutMs));
+    if ((await proposal.catch(asServiceError)) instanceof ServiceError) {
+      await sleep(config.electionMs);
+    }
   }
   return true;
 }

@@ -44,6 +44,7 @@ test("the defaults configure a single node on loopback", () => {
     initialCluster: null,
     join: [],
     joinToken: null,
+    rootPassword: null,
     certFile: null,
     keyFile: null,
     trustedCaFile: null,

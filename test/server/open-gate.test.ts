@@ -31,7 +31,8 @@ afterEach(() => {
 const waitLong = () => vi.advanceTimersByTimeAsync(20 * ELECTION_MS);
 
 /** Starts one of three voters. It has applied entry 1, and `tail` is the command in entry 2. */
-function start({ commit = CRASHED, tail = clock, peers = "down", isNew = false } = {}) {
+function start(options = {}) {
+  const { commit = CRASHED, tail = clock, peers = "down", isNew = false } = options;
   const configuration = configurationOf({ voters: ["n1", "n2", "n3"] });
   const entryAt = () => ({ kind: "command", data: encodeCommand(tail) });
   const log = { applied: 1, lastIndex: 2, entryAt };
@@ -61,7 +62,8 @@ function start({ commit = CRASHED, tail = clock, peers = "down", isNew = false }
     service,
   };
   const gate = new Gate();
-  openGate(gate, parts, { config: { electionMs: ELECTION_MS }, jobs });
+  const config = { electionMs: ELECTION_MS, rootPassword: options.rootPassword ?? null };
+  openGate(gate, parts, { config, jobs });
   return { gate, core, parts, commitRecorder, catchUp: () => caughtUp[0]() };
 }
 
@@ -172,4 +174,13 @@ test("a new cluster has no id and serves nothing until its first command is appl
   applied.resolve({});
   await eventually(() => expect(gate.isOpen).toBe(true));
   expect(publicClusterId(parts)).toBe("drawn");
+});
+
+test("with --root-password, a node without a quorum never serves unauthenticated", async () => {
+  const { gate, parts } = start({ commit: { index: 1, isFinal: true }, rootPassword: "secret" });
+  await waitLong();
+  expect(gate.isOpen).toBe(false);
+  parts.store.apply(encodeCommand(enable), 0);
+  await waitLong();
+  expect(gate.isOpen).toBe(true);
 });

@@ -1,0 +1,36 @@
+/** `--root-password` on real nodes. */
+import { expect, onTestFinished, test } from "vitest";
+import { basic, call } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+
+test("a new cluster never serves an anonymous client, and a restart keeps a new password", async () => {
+  const cluster = await Cluster.start({ settings: { "root-password": "canary" }, stopped: true });
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
+  for (const member of cluster.members) member.start();
+  const put = async (member, headers = {}) => {
+    const request = call(`${member.url}/keys/a/`, { method: "PUT", body: { value: "1" }, headers });
+    return (await request.catch(() => null))?.status ?? 503;
+  };
+  const firstResponses = cluster.members.map((member) =>
+    until(`${member.name} serves`, async () => {
+      const status = await put(member);
+      return status === 503 ? null : status;
+    }),
+  );
+  expect(await Promise.all(firstResponses)).toEqual([401, 401, 401]);
+
+  const node = cluster.member("n1");
+  const headers = basic("root", "canary");
+  expect(await put(node, headers)).toBeLessThan(300);
+  const started = await node.process.waitForLog(/ starts: /);
+  expect(JSON.stringify(started)).toContain("--root-password …");
+  const body = { password: "changed" };
+  await call(`${node.url}/v1/users/root`, { method: "PUT", headers, body });
+
+  await node.stop();
+  node.start();
+  await cluster.ready();
+  expect(await put(node, headers)).toBe(401);
+  expect(await put(node, basic("root", "changed"))).toBeLessThan(300);
+});
