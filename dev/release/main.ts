@@ -35,6 +35,10 @@ const etcdPackage = writeEtcdPackage(join(RELEASE, "etcd"));
 run("npm", "pack", etcdPackage, "--loglevel=error", "--pack-destination", RELEASE);
 rmSync(etcdPackage, { recursive: true });
 buildEtcdDebian(RELEASE, time);
+const sameBytes = ["--owner=0", "--group=0", "--numeric-owner", "--sort=name", `--mtime=@${time}`];
+// A Helm package is an archive of the chart's folder. npm's package has the name that Helm prefers.
+const chart = join(RELEASE, `quorate-chart-${about.version}.tgz`);
+run("tar", "-czf", chart, ...sameBytes, "-C", "deploy/helm", "quorate");
 for (const arch of ARCHITECTURES) {
   const folder = join(RELEASE, arch);
   const node = fetchNode(join(folder, "node"), arch);
@@ -47,7 +51,6 @@ for (const arch of ARCHITECTURES) {
   mkdirSync(join(folder, "as-etcd"));
   symlinkSync("../quorate", join(folder, "as-etcd", "etcd"));
   const archive = join(RELEASE, `quorate-${about.version}-linux-${arch}.tar.gz`);
-  const sameBytes = ["--owner=0", "--group=0", "--numeric-owner", `--mtime=@${time}`];
   run("tar", "-czf", archive, ...sameBytes, "-C", folder, "quorate", "as-etcd", "LICENSES");
   rmSync(folder, { recursive: true });
 }

@@ -1,0 +1,52 @@
+{{- /* Refuses values that contradict each other, and changes that would lose data. */ -}}
+{{- $name := include "quorate.name" . -}}
+
+{{- if and .Values.tls.existingSecret (not .Values.tls.enabled) -}}
+{{- fail "tls.existingSecret needs tls.enabled=true" -}}
+{{- end -}}
+{{- if and .Values.auth.rootPassword .Values.auth.existingSecret -}}
+{{- fail "set either auth.rootPassword or auth.existingSecret" -}}
+{{- end -}}
+{{- with .Values.backup -}}
+{{- if and .to .existingClaim -}}
+{{- fail "set either backup.to or backup.existingClaim" -}}
+{{- end -}}
+{{- if and (or .recipient .existingSecret) (not (or .to .existingClaim)) -}}
+{{- fail "backups need backup.to or backup.existingClaim" -}}
+{{- end -}}
+{{- end -}}
+{{- $managed := keys (include "quorate.settings" . | fromYaml) -}}
+{{- $managed = concat $managed (list "name" "join" "peer-url" "initial-cluster-token" "root-password") -}}
+{{- range $flag, $_ := .Values.settings -}}
+{{- if has $flag $managed -}}
+{{- fail (printf "settings.%s cannot be set, because the chart's other values decide it" $flag) -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* The claims outlive `helm uninstall`, so this also checks a reinstallation. */ -}}
+{{- $replicas := toString .Values.replicaCount -}}
+{{- $tls := toString .Values.tls.enabled -}}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items -}}
+{{- $was := .metadata.annotations | default dict -}}
+{{- $isOurs := eq (dig "labels" "app.kubernetes.io/instance" "" .metadata) $.Release.Name -}}
+{{- if and $isOurs (hasKey $was "quorate/replicas") -}}
+{{- $claim := printf "The claim %s has this cluster's data" .metadata.name -}}
+{{- if ne (get $was "quorate/name") $name -}}
+{{- fail (printf "the name cannot change from %s to %s: the new pods would start empty. %s" (get $was "quorate/name") $name $claim) -}}
+{{- end -}}
+{{- if ne (get $was "quorate/replicas") $replicas -}}
+{{- fail (printf "replicaCount cannot change from %s to %s: fewer pods can lose the quorum, and more would not become members. %s. Install another release, and copy the data with quorate import etcd" (get $was "quorate/replicas") $replicas $claim) -}}
+{{- end -}}
+{{- if ne (get $was "quorate/tls") $tls -}}
+{{- fail (printf "tls.enabled cannot change to %s: the members could not reach each other. %s. Install another release, and copy the data with quorate import etcd" $tls $claim) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- range (dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) -}}
+{{- $size := dig "metadata" "annotations" "quorate/size" "" . -}}
+{{- $class := dig "spec" "storageClassName" "" . -}}
+{{- if or (ne $size $.Values.persistence.size) (ne $class $.Values.persistence.storageClass) -}}
+{{- fail (printf "persistence cannot change from size %q and storageClass %q: that would replace the volumes. To enlarge them, edit their claims" $size $class) -}}
+{{- end -}}
+{{- end -}}

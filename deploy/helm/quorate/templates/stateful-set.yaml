@@ -1,0 +1,143 @@
+{{- $name := include "quorate.name" . -}}
+{{- $settings := include "quorate.settings" . | fromYaml -}}
+{{- /* Names that end with .svc or .local are always allowed. */ -}}
+{{- $hosts := list (printf "%s.%s" $name .Release.Namespace) (printf "$(QUORATE_NAME).%s-nodes" $name) -}}
+{{- $_ := set $settings "allow-host" (append $hosts (get .Values.settings "allow-host") | compact | join ",") -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  replicas: {{ .Values.replicaCount }}
+  serviceName: {{ $name }}-nodes
+  # A node is not ready without a quorum, so the pods must start in parallel.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "quorate.labels" . | nindent 8 }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      # Kubernetes would add service variables that look like settings.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 15
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      affinity: {{ toJson .Values.affinity }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets:
+        {{- range . }}
+        - name: {{ quote . }}
+        {{- end }}
+      {{- end }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "quorate.selector" . | nindent 14 }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: quorate
+          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args: [serve]
+          {{- with .Values.backup.existingSecret }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
+          env:
+            - name: QUORATE_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            {{- range $flag, $value := merge $settings .Values.settings }}
+            - name: QUORATE_{{ $flag | upper | replace "-" "_" }}
+              {{- /* JSON prints a large number without an exponent. */}}
+              value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+            {{- end }}
+            {{- with .Values.auth }}
+            {{- if or .rootPassword .existingSecret }}
+            - name: QUORATE_ROOT_PASSWORD
+              valueFrom:
+                secretKeyRef:
+                  name: {{ .existingSecret | default (print $name "-root") | quote }}
+                  key: {{ quote .existingSecretPasswordKey }}
+            {{- end }}
+            {{- end }}
+            # For the command line in `kubectl exec`.
+            - name: QUORATE_ENDPOINTS
+              value: {{ include "quorate.scheme" . }}://localhost:2379
+            {{- if .Values.tls.enabled }}
+            - name: QUORATE_CACERT
+              value: /tls/ca.crt
+            {{- end }}
+          ports:
+            - { name: client, containerPort: 2379 }
+            - { name: peer, containerPort: 2380 }
+            - { name: metrics, containerPort: 2381 }
+          # Allow up to five minutes for a node to load its data.
+          startupProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 150
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          # Restarting a busy node would only add to its load, so tolerate slow responses.
+          livenessProbe:
+            httpGet: { path: /livez, port: metrics }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            {{- if .Values.tls.enabled }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+            {{- if .Values.backup.existingClaim }}
+            - { name: backups, mountPath: /backups }
+            {{- end }}
+      {{- if or .Values.tls.enabled .Values.backup.existingClaim }}
+      volumes:
+        {{- if .Values.tls.enabled }}
+        - name: tls
+          secret: { secretName: {{ include "quorate.tlsSecret" . | quote }} }
+        {{- end }}
+        {{- with .Values.backup.existingClaim }}
+        - name: backups
+          persistentVolumeClaim: { claimName: {{ quote . }} }
+        {{- end }}
+      {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        # checks.yaml compares these with the values. Kubernetes also refuses to change them,
+        # which protects a release that is deployed with `helm template`.
+        annotations:
+          quorate/name: {{ quote $name }}
+          quorate/replicas: {{ quote .Values.replicaCount }}
+          quorate/tls: {{ quote .Values.tls.enabled }}
+          quorate/size: {{ quote .Values.persistence.size }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.persistence.size }} }

@@ -1,0 +1,124 @@
+/** The Helm chart, rendered by Helm and read with the server's own settings parser. */
+import { spawnSync } from "node:child_process";
+import { X509Certificate } from "node:crypto";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { parse, parseAllDocuments } from "yaml";
+import about from "../../package.json" with { type: "json" };
+import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
+import { configWith } from "../config/configuration.ts";
+
+const CHART = join(import.meta.dirname, "../../deploy/helm/quorate");
+const EVERYTHING = {
+  replicaCount: 5,
+  tls: { enabled: true },
+  auth: { rootPassword: `a "b": $(c) {{ d }} ü` },
+  backup: { to: "s3://bucket/kv", existingSecret: "aws", every: "1h", keep: 7 },
+  serviceMonitor: { enabled: true, labels: { release: "prometheus" } },
+  settings: { "quota-bytes": 100_000_000, "allow-host": "kv.example.org" },
+};
+
+function helm(args, values = {}) {
+  const input = JSON.stringify(values);
+  return spawnSync("helm", [...args, "--values", "-"], { input, encoding: "utf8" });
+}
+
+const template = (values) => helm(["template", "kv", CHART, "--namespace", "shop"], values);
+
+/** Returns a function that finds a rendered object by its kind and name. */
+function render(values) {
+  const { status, stdout, stderr } = template(values);
+  expect(status, stderr).toBe(0);
+  const objects = parseAllDocuments(stdout).map((document) => document.toJS());
+  return (kind, name = "kv-quorate") =>
+    objects.find((each) => each?.kind === kind && each.metadata.name === name);
+}
+
+/** The environment of a pod, as the kubelet builds it. */
+function environmentOf(find, pod) {
+  const env = {};
+  for (const { name, value, valueFrom } of find("StatefulSet").spec.template.spec.containers[0]
+    .env) {
+    const secret = valueFrom?.secretKeyRef;
+    if (secret) env[name] = decode(find("Secret", secret.name).data[secret.key]);
+    else env[name] = value?.replace(/\$\((\w+)\)/g, (_, other) => env[other]) ?? pod;
+  }
+  return env;
+}
+
+const decode = (base64) => Buffer.from(base64, "base64").toString();
+
+describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
+  test.each([{}, EVERYTHING])("passes helm lint with values %#", (values) => {
+    const { status, stdout } = helm(["lint", "--strict", CHART], values);
+    expect(status, stdout).toBe(0);
+  });
+
+  test("has the version of the server", () => {
+    const chart = parse(spawnSync("helm", ["show", "chart", CHART], { encoding: "utf8" }).stdout);
+    expect(chart).toMatchObject({ version: about.version, appVersion: about.version });
+  });
+
+  test("by default founds a cluster of three that serves clients on port 2379", () => {
+    const find = render({});
+    const config = configWith({}, environmentOf(find, "kv-quorate-2"));
+    expect(config.clientUrl).toBe("http://kv-quorate-2.kv-quorate-nodes.shop.svc:2379");
+    expect(config.initialCluster?.size).toBe(3);
+    expect(config.rootPassword).toBe(null);
+    expect(find("Service").spec.ports).toMatchObject([{ port: 2379 }]);
+  });
+
+  test("passes every value to the server, with a certificate for every address", () => {
+    const find = render(EVERYTHING);
+    const env = environmentOf(find, "kv-quorate-4");
+    const config = configWith({}, env);
+    expect(config).toMatchObject({
+      rootPassword: EVERYTHING.auth.rootPassword,
+      quotaBytes: 100_000_000,
+      backupKeep: 7,
+      insecure: false,
+      allowHost: expect.arrayContaining(["kv-quorate.shop", "kv.example.org"]),
+    });
+    const known = new Set([...settingsByFlag.keys()].map(variableOf));
+    const others = Object.keys(env).filter((name) => !known.has(name));
+    expect(others).toEqual(["QUORATE_ENDPOINTS", "QUORATE_CACERT"]);
+
+    const { data } = find("Secret", "kv-quorate-tls");
+    const certificate = new X509Certificate(decode(data["tls.crt"]));
+    expect(certificate.verify(new X509Certificate(decode(data["ca.crt"])).publicKey)).toBe(true);
+    const urls = [...config.initialCluster.values(), env.QUORATE_ENDPOINTS];
+    const hosts = [...urls.map((url) => new URL(url).hostname), "kv-quorate.shop.svc"];
+    expect(hosts.filter((host) => !certificate.checkHost(host))).toEqual([]);
+
+    const { matchLabels } = find("ServiceMonitor").spec.selector;
+    expect(find("Service", "kv-quorate-nodes").metadata.labels).toMatchObject(matchLabels);
+  });
+
+  test("uses no hooks and no scripts", () => {
+    expect(template(EVERYTHING).stdout).not.toMatch(/helm\.sh\/hook|command:|initContainers|exec:/);
+  });
+
+  test.each([{ replicaCount: 5 }, { tls: { enabled: true } }])(
+    "changes a field that Kubernetes keeps immutable for %j",
+    (values) => {
+      const claims = (each) => render(each)("StatefulSet").spec.volumeClaimTemplates;
+      expect(claims(values)).not.toEqual(claims({}));
+      expect(claims({ image: { tag: "9.9.9" } })).toEqual(claims({}));
+    },
+  );
+
+  test.each([
+    [{ replicaCount: 2 }, "replicaCount"],
+    [{ replicas: 5 }, "replicas"],
+    [{ persistence: { enabled: false } }, "enabled"],
+    [{ backup: { to: "/tmp/backups" } }, "s3://"],
+    [{ backup: { recipient: "age1" } }, "backups need backup.to"],
+    [{ tls: { existingSecret: "mine" } }, "needs tls.enabled"],
+    [{ auth: { rootPassword: "a", existingSecret: "b" } }, "set either"],
+    [{ settings: { "data-dir": "/tmp" } }, "settings.data-dir cannot be set"],
+  ])("refuses %j", (values, reason) => {
+    const { status, stderr } = template(values);
+    expect(status).toBe(1);
+    expect(stderr).toContain(reason);
+  });
+});
