@@ -82,12 +82,12 @@ function mayLackPermissions({ opened, store }: NodeComponents): boolean {
 }
 
 /** `--root-password`, as long as authentication is disabled. */
-function passwordToSet({ store }: Parts, { config }: Options): string | null {
+function passwordToSet({ store }: NodeComponents, { config }: Options): string | null {
   return store.users.isEnabled ? null : config.rootPassword;
 }
 
 /** Proposes what must precede the first client. Resolves to false if the node stops first. */
-async function initializeCluster(parts: Parts, options: Options): Promise<boolean> {
+async function initializeCluster(parts: NodeComponents, options: Options): Promise<boolean> {
   const { service, leaders } = parts;
   const { config, jobs } = options;
   const timeoutMs = timeoutsFor(config.electionMs).requestMs;
