@@ -4,7 +4,7 @@ import { basic, call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 
-test("a new cluster never serves an anonymous client, and a restart keeps a new password", async () => {
+test("no anonymous client is ever served, and a restart keeps a changed password", async () => {
   const cluster = await Cluster.start({ settings: { "root-password": "canary" }, stopped: true });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   for (const member of cluster.members) member.start();
