@@ -13,9 +13,9 @@ import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Pool } from "undici";
 import { SnapshotScanner } from "../src/storage/snapshot-format.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";
+import { fill, VALUE } from "./fill.ts";
 import { load, putRequest } from "./load.ts";
 import { type LoopDelay, loopDelayOf, withLoopDelay } from "./loop-delay.ts";
 
@@ -29,15 +29,7 @@ const RESTORED_PORT = PORT + 6;
 const READY_MS = 120_000;
 const POLL_MS = 50;
 const MAIN = join(import.meta.dirname, "..", "src", "main.ts");
-const VALUE = "x".repeat(1_000);
 const KEYS_PER_MEGABYTE = 1_000;
-/** Just under the limit of operations in a transaction. */
-const KEYS_PER_TXN = 125;
-const FILLERS = 4;
-/** Retries for about a minute, because a busy machine causes occasional elections. */
-const FILL_ATTEMPTS = 600;
-/** The retry delay. The leader refuses writes while its disk is behind. */
-const FILL_PAUSE_MS = 100;
 const WRITERS = 64;
 
 /** One row of the table. Times in milliseconds. */
@@ -47,32 +39,6 @@ interface Row extends LoopDelay {
   readonly writesPerSecond: number;
   readonly writeP99: number;
   readonly memoryMiB: number;
-}
-
-/** Writes the initial state. Failed transactions are retried, as the puts are idempotent. */
-async function fill(url: string): Promise<void> {
-  const pool = new Pool(url, { connections: FILLERS });
-  const total = MEGABYTES * KEYS_PER_MEGABYTE;
-  let next = 0;
-  const filler = async () => {
-    while (next < total) {
-      const from = next;
-      next += KEYS_PER_TXN;
-      const keys = Array.from({ length: KEYS_PER_TXN }, (_, at) => `fill/${from + at}`);
-      const success = keys.map((key) => ({ put: { key, value: VALUE } }));
-      const body = JSON.stringify({ success });
-      const headers = { "content-type": "application/json" };
-      for (let left = FILL_ATTEMPTS; ; left--) {
-        const answer = await pool.request({ method: "POST", path: "/v1/txn", headers, body });
-        const text = await answer.body.text();
-        if (answer.statusCode === 200) break;
-        if (left === 1) throw new Error(text);
-        await sleep(FILL_PAUSE_MS);
-      }
-    }
-  };
-  await Promise.all(Array.from({ length: FILLERS }, filler));
-  await pool.close();
 }
 
 interface Copy {
@@ -201,7 +167,7 @@ Object.assign(process.env, withLoopDelay(folder));
 const cluster = await startCluster(PORT, NODES);
 try {
   console.log(`filling ${MEGABYTES} MB`);
-  await fill(cluster.urls[0] ?? "");
+  await fill(cluster.urls[0] ?? "", MEGABYTES * KEYS_PER_MEGABYTE);
   const file = join(folder, "backup");
   await measure(cluster, file);
   // Take a new backup without load, as the revisions of the earlier ones may be compacted.

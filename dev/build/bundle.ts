@@ -2,7 +2,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build, type Plugin } from "rolldown";
-import { PACKAGE_FILES, readAsset, UI_FOLDER } from "../../src/http/asset-files.ts";
+import { PACKAGE_FILES, readAsset, SHARED_FILES, UI_FOLDER } from "../../src/http/asset-files.ts";
 import { bcryptSource } from "../../src/service/auth/node-bcrypt-source.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
@@ -22,7 +22,7 @@ const embedAssets: Plugin = {
       return { code, moduleType: "js" };
     }
     if (!id.endsWith("/src/http/asset-files.ts")) return null;
-    const names = [...PACKAGE_FILES.keys(), ...readdirSync(UI_FOLDER)];
+    const names = [...PACKAGE_FILES.keys(), ...SHARED_FILES.keys(), ...readdirSync(UI_FOLDER)];
     const cases = names.map((name) => `${JSON.stringify(name)}: () => import("${ASSET}${name}"),`);
     return `const files = new Map(Object.entries({ ${cases.join("\n")} }));
       export async function readAsset(name) {

@@ -2,6 +2,7 @@
 
 export const PARAMETERS: Readonly<Record<string, string>> = {
   all: "delete all keys",
+  at: "read at the last revision in or before this second; not with revision",
   consistency:
     "linearizable (default): sees every write acknowledged before the read; lease: the same " +
     "while clock drift stays within the leader's configured bound, and linearizable if none is " +
@@ -29,6 +30,7 @@ export const PARAMETERS: Readonly<Record<string, string>> = {
   raw: "return only the bytes of the value",
   reverse: "list in descending key order",
   revision: "read at this revision of the store",
+  revisions: "comma-separated revisions whose times are wanted",
   since: "only changes after this revision of the store",
   start: "the start of the range (inclusive)",
   strict: "return 404 if the key does not exist",

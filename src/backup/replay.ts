@@ -3,7 +3,7 @@ import { buffer } from "node:stream/consumers";
 import { KvStore } from "../kv/store.ts";
 import { AssertionError, must } from "../lib/assert.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
-import { formatTime } from "../lib/time.ts";
+import { formatTime } from "../lib/node-time.ts";
 import { StartError } from "../process/lifetime.ts";
 import {
   archiveFolder,

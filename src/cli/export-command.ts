@@ -12,6 +12,7 @@ import {
 } from "./etcd-gateway.ts";
 import { EXIT_CODES, interruptible } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
+import { historyAt } from "./history.ts";
 import { truncate, type ListItem, Output, valueToJson } from "./output.ts";
 import { writeStandardOutput } from "./output-file.ts";
 import { Progress } from "./progress.ts";
@@ -22,6 +23,7 @@ import {
   withCommonOptions,
   withSession,
 } from "./session.ts";
+import { atOption } from "./times.ts";
 import { pluralize } from "./units.ts";
 
 /** The maximum number of keys per request. Pages have fewer keys if the values are large. */
@@ -32,7 +34,8 @@ const FIRST_KEY_BYTES = 1024 * 1024;
 
 const NOTES = `
 Each line is a JSON object with a key and its value. A key with a TTL or a lease is exported with
-its remaining time, without the lease. To keep versions, leases and users, use quorate backup.
+its remaining time, without the lease, and left out if that has ended. To keep versions, leases and
+users, use quorate backup.
 
 Examples:
   quorate export > keys.jsonl
@@ -43,24 +46,26 @@ export function addExportCommand(program: Command): void {
   const command = program
     .command("export")
     .description("Export keys and values as JSON lines, for quorate import.")
-    .argument("[prefix]", "only keys with this prefix", "");
+    .argument("[prefix]", "only keys with this prefix", "")
+    .addOption(atOption());
   withCommonOptions(command, outputOption("json, which quorate import reads"))
     .addHelpText("after", NOTES)
-    .action((prefix: string, flags: CommonOptions) => {
+    .action((prefix: string, { at, ...flags }: CommonOptions & { readonly at?: Date }) => {
       return withSession({ output: "json", ...flags }, "copy", (session) => {
-        return interruptible((signal) => exportKeys(session, prefix, signal));
+        return interruptible((signal) => exportKeys(session, { prefix, at }, signal));
       });
     });
 }
 
 /** Prints the keys with a prefix. Rejects with CommandError or QuorateError. */
 async function exportKeys(
-  { access, client, output }: Session,
-  prefix: string,
+  { access, caller, client, output }: Session,
+  { prefix, at }: { readonly prefix: string; readonly at: Date | undefined },
   signal: AbortSignal,
 ): Promise<void> {
+  const revision = at === undefined ? 0 : (await historyAt(caller, { at })).revision;
   // Uses the etcd gateway, because only its range responses include each key's lease.
-  const pages = pagesOf(createGatewayClient(access), prefix, signal);
+  const pages = pagesOf(createGatewayClient(access), { prefix, revision }, signal);
   const progress = new Progress(new Output(process.stderr));
   let leases: ReadonlyMap<string, number> | null = null;
   let count = 0;
@@ -81,14 +86,14 @@ async function exportKeys(
   if (count === 0) warnIfEmpty(output, "there are no keys to export");
 }
 
-/** Yields all keys with a prefix at one revision, in pages of about `PAGE_BYTES`. */
+/** Yields all keys with a prefix at one revision, in pages of about `PAGE_BYTES`. 0 means now. */
 async function* pagesOf(
   gateway: EtcdGateway,
-  prefix: string,
+  { prefix, revision: wantedRevision }: { readonly prefix: string; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<readonly GatewayKey[]> {
   const range = gatewayPrefixRange(prefix);
-  let revision = 0;
+  let revision = wantedRevision;
   let count = 1;
   let bytes = FIRST_KEY_BYTES;
   for (let { key } = range; ; ) {

@@ -3,7 +3,7 @@ import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { readStore } from "../backup/read-store.ts";
 import { isDamage, timeOf } from "../backup/replay.ts";
 import { reasonOf } from "../backup/target.ts";
-import { formatTime } from "../lib/time.ts";
+import { formatTime } from "../lib/node-time.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { oneLine, type Output } from "./output.ts";
 import { formatLocalTime } from "./times.ts";

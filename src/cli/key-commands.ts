@@ -12,9 +12,11 @@ import {
   withExamples,
   withSession,
 } from "./session.ts";
+import { atOption, formatLocalTime } from "./times.ts";
 
 interface GetFlags extends CommonOptions {
   readonly revision?: number;
+  readonly at?: Date;
   readonly consistency?: NonNullable<ReadOptions["consistency"]>;
   readonly ttl?: boolean;
 }
@@ -37,6 +39,7 @@ function addGet(program: Command): void {
     .description("Print the value of a key.")
     .addArgument(keyArgument())
     .option("--revision <n>", "read at this revision", integerParser(1))
+    .addOption(atOption())
     .addOption(
       new Option(
         "--consistency <mode>",
@@ -110,11 +113,12 @@ function addIncrement(program: Command): void {
 async function get(
   { client, output }: Session,
   key: string,
-  { revision, consistency, ttl = false }: GetFlags,
+  { revision, at, consistency, ttl = false }: GetFlags,
 ): Promise<void> {
-  const found = await client.get(key, { revision, consistency });
+  const found = await client.get(key, { revision, at, consistency });
   if (found === null) {
-    const when = revision === undefined ? "" : ` at revision ${revision}`;
+    const past = at === undefined ? revision && `revision ${revision}` : formatLocalTime(at);
+    const when = past === undefined ? "" : ` at ${past}`;
     throw new CommandError(`there is no key ${key}${when}`, EXIT.no);
   }
   if (ttl) output.lines([entryToListItem(found, { ttl })]);

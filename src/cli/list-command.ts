@@ -11,6 +11,7 @@ import {
   warnIfEmpty,
   withExamples,
 } from "./session.ts";
+import { atOption } from "./times.ts";
 
 interface ListFlags extends CommonOptions {
   readonly limit?: number;
@@ -20,6 +21,7 @@ interface ListFlags extends CommonOptions {
   readonly count?: boolean;
   readonly delimiter?: string;
   readonly revision?: number;
+  readonly at?: Date;
 }
 
 /** The largest page of the HTTP API. */
@@ -45,7 +47,8 @@ export function addListCommand(program: Command): void {
       ]),
     )
     .option("--delimiter <text>", "group keys that have this text after the prefix", readName)
-    .option("--revision <n>", "read at this revision", integerParser(1));
+    .option("--revision <n>", "read at this revision", integerParser(1))
+    .addOption(atOption());
   withExamples(
     command,
     "quorate list",
@@ -61,12 +64,12 @@ async function list(
   prefix: string | undefined,
   { limit = Number.POSITIVE_INFINITY, ...flags }: ListFlags,
 ): Promise<void> {
-  const { reverse = false, keysOnly = false, ttl = false, delimiter, revision } = flags;
+  const { reverse = false, keysOnly = false, ttl = false, delimiter, revision, at } = flags;
   if (flags.count === true) {
-    const count = await client.count({ prefix, revision });
+    const count = await client.count({ prefix, revision, at });
     return output.print(String(count), { count });
   }
-  const options: ListOptions = { prefix, reverse, keysOnly, delimiter, revision };
+  const options: ListOptions = { prefix, reverse, keysOnly, delimiter, revision, at };
   let cursor: string | undefined;
   let left = limit;
   do {

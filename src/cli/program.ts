@@ -28,6 +28,7 @@ import { addStatusCommand } from "./status-command.ts";
 import { addTokenCommands } from "./token-command.ts";
 import { addTopCommand } from "./top-command.ts";
 import { addTxnCommand } from "./txn-command.ts";
+import { addUndoCommand } from "./undo/command.ts";
 import { addUserCommands } from "./user-commands.ts";
 import { normalizeVariables, variableWarnings } from "./variables.ts";
 import { addWatchCommand } from "./watch-command.ts";
@@ -44,6 +45,7 @@ const COMMANDS = [
   addEtcdCommand,
   addKeyCommands,
   addDeleteCommand,
+  addUndoCommand,
   addListCommand,
   addWatchCommand,
   addTxnCommand,

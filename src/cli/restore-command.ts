@@ -9,7 +9,7 @@ import { formatSize } from "./units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
 import { runOffline } from "./offline-command.ts";
 import type { RestorePoint } from "../backup/backup-content.ts";
-import { formatTime } from "../lib/time.ts";
+import { formatTime } from "../lib/node-time.ts";
 import type { RestoreOptions } from "../bootstrap/restore.ts";
 
 const NOTES = `

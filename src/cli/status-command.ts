@@ -4,6 +4,7 @@ import type { EndpointStatus, NodeStatus } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import type { Row } from "./output.ts";
 import { sessionAction, type Session, messageWithHint, withCommonOptions } from "./session.ts";
+import { formatLocalTime } from "./times.ts";
 
 export function addStatusCommand(program: Command): void {
   const command = program.command("status").description("Show the status of each endpoint.");
@@ -46,6 +47,7 @@ function rowOf({ endpoint, status: found }: EndpointStatus): Row {
     revision: found?.revision ?? null,
     keys: found?.keys ?? null,
     space: found === null ? null : spaceOf(found.space),
+    history_since: found?.historySince ? formatLocalTime(Date.parse(found.historySince)) : null,
     ...(found?.alarms?.length && { alarms: found.alarms.join(",") }),
   };
 }

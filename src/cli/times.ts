@@ -1,7 +1,7 @@
 /** Parsers for the TIME and TIME|REVISION arguments. They throw InvalidArgumentError. */
-import { InvalidArgumentError } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 import { parseDuration, UNIT_MS } from "../lib/parse.ts";
-import { formatTime, parseTime } from "../lib/time.ts";
+import { formatTime, parseTime } from "../lib/node-time.ts";
 import { integerParser } from "./argument-parsers.ts";
 
 /** A state in the past. A time means the last revision in or before its second. */
@@ -10,6 +10,13 @@ export type PointInTime = { readonly revision: number } | { readonly at: Date };
 const CLOCK = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/;
 const WITHOUT_ZONE = /^\d{4}-\d\d-\d\d(?:[T ][\d:.]+)?$/i;
 const FORMS = "Use a time such as 14:05, 10m (ten minutes ago) or 2026-05-04T14:05:00+02:00.";
+
+/** The `--at` option of reads. */
+export function atOption(): Option {
+  return new Option("--at <time>", "read at this time: RFC 3339, 14:05, or 10m for 10 minutes ago")
+    .argParser(readTime)
+    .conflicts("revision");
+}
 
 /** Parses a revision, which is a whole number, or a time. */
 export function readPoint(text: string): PointInTime {

@@ -15,6 +15,7 @@ import {
   buildQueryString,
   durationToSeconds,
   validateString,
+  timeToString,
   type Value,
   validateInteger,
 } from "./values.ts";
@@ -33,6 +34,11 @@ export interface ReadOptions extends CallOptions {
   readonly minRevision?: number | undefined;
   /** Reads at this revision. Rejects with REVISION_COMPACTED if it has been compacted. */
   readonly revision?: number | undefined;
+  /**
+   * Reads at the last revision in or before this second, given as a Date or in RFC 3339. Rejects
+   * with REVISION_COMPACTED or REVISION_IN_FUTURE if the history does not cover it.
+   */
+  readonly at?: Date | string | undefined;
 }
 
 /** Conditions of a write. All must hold, or nothing is changed. */
@@ -96,6 +102,7 @@ export function readQuery(options: ReadOptions) {
     max_stale: maxStaleMs === undefined ? undefined : `${Math.ceil(maxStaleMs)}ms`,
     min_revision: validateInteger("minRevision", options.minRevision),
     revision: validateInteger("revision", options.revision),
+    at: timeToString("at", options.at),
   };
 }
 

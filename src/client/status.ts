@@ -23,6 +23,8 @@ export interface NodeStatus {
   readonly keys: number;
   readonly keyBytes: number;
   readonly historyBytes: number;
+  /** The earliest time that can be read, in RFC 3339. Null until all members record times. */
+  readonly historySince: string | null;
   /** The cluster's quota for keys and leases. Writes that do not fit are refused. */
   readonly space: {
     readonly used: number;

@@ -134,6 +134,13 @@ export function durationToSeconds(name: string, ms: number | undefined): number 
   throw new TypeError(`${name} must be a number of milliseconds, not ${ms}`);
 }
 
+/** Converts a Date to RFC 3339. The server checks strings. Throws TypeError for anything else. */
+export function timeToString(name: string, time: Date | string | undefined): string | undefined {
+  if (time === undefined || typeof time === "string") return time;
+  if (time instanceof Date && !Number.isNaN(time.getTime())) return time.toISOString();
+  throw new TypeError(`${name} must be a valid Date or an RFC 3339 string`);
+}
+
 /** Returns `value`. Throws TypeError unless it is a well-formed Unicode string. */
 export function validateString(name: string, value: unknown): string {
   if (typeof value === "string" && value.isWellFormed()) return value;

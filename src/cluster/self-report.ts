@@ -20,6 +20,8 @@ export interface StoreTotals extends QuotaUsage {
   readonly keys: number;
   readonly keyBytes: number;
   readonly historyBytes: number;
+  /** The earliest time that can be read, in Unix milliseconds; null if there are no times. */
+  readonly historySince: number | null;
   readonly leases: number;
 }
 

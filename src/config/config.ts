@@ -71,6 +71,8 @@ export type Config = Omit<SettingValues, keyof Derived> &
   EtcdMode & {
     /** Whether the operator has changed `snapshotEntries` or `snapshotBytes`. */
     readonly hasSnapshotLimits: boolean;
+    /** Whether `historySeconds` is the default, under which small history is kept longer. */
+    readonly keepsSmallHistory: boolean;
   };
 
 /** The configuration cannot be used. The message is one line that says what to do. */
@@ -164,6 +166,7 @@ function readSettings(given: (key: SettingKey) => RawSetting | null, mode: EtcdM
     ...addressesOf(values),
     heartbeatMs: heartbeatMs || usualMs,
     historySeconds: isReplaced ? 0 : historySeconds,
+    keepsSmallHistory: given("historySeconds") === null,
     hasSnapshotLimits: SNAPSHOT_LIMITS.some((key) => values[key] !== valueOf(key, null)),
   });
 }
@@ -247,6 +250,7 @@ export function formatAsFlags(config: Config): string {
     initialCluster: [...(initialCluster ?? [])].map(([name, url]) => `${name}=${url}`),
     joinToken: config.joinToken && "…",
     rootPassword: config.rootPassword && "…",
+    historySeconds: config.keepsSmallHistory ? null : config.historySeconds,
     autoCompaction:
       policy && `${policy.mode}:${policy.keep}${policy.mode === "periodic" ? "ms" : ""}`,
   };

@@ -287,7 +287,7 @@ export const settings = {
   },
   historySeconds: {
     value: "seconds",
-    help: "How long old revisions are kept, or 0 to keep them until they are compacted.",
+    help: "How long history is kept; 0: until compacted. If unset, small history is kept a day.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
     parse: durationInUnit("s", 0, 366 * 86_400),

@@ -120,13 +120,13 @@ export function fitToResources(config: Config, { total }: DiskSpace): Config {
 
 /** Derives the settings of the KV service. History is capped to leave disk space for the data. */
 export function serviceSettings(config: Config) {
-  const { diskQuotaBytes, historySeconds, valueBytes, clientRequests } = config;
+  const { diskQuotaBytes, historySeconds, keepsSmallHistory, valueBytes, clientRequests } = config;
   const diskBytes = diskQuotaBytes ?? UNLIMITED;
   const bytesMax = Math.floor(diskBytes * HISTORY_DISK_SHARE);
   const scarceBytesMax = Math.min(SCARCE_HISTORY_BYTES_MAX, Math.floor(diskBytes * DISK_SHARE));
   const ageMs = historySeconds * 1_000;
   return {
-    retention: ageMs === 0 ? null : { ageMs, bytesMax, scarceBytesMax },
+    retention: ageMs === 0 ? null : { ageMs, bytesMax, scarceBytesMax, keepsSmallHistory },
     autoCompaction: config.autoCompaction,
     isQuotaSet: config.quotaBytes !== null,
     quotaCountsLikeEtcd: config.quotaCountsLikeEtcd,

@@ -3,6 +3,7 @@
  * that embeds the files, so the bundle needs no packages or folders at run time.
  */
 import { readFile } from "node:fs/promises";
+import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -46,6 +47,11 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, P
   ...MODULES.map((name) => [`lib/${fileNameOf(name)}`, [name]] as const),
 ]);
 
+/** TypeScript files without imports that the console shares with the command line. */
+export const SHARED_FILES: ReadonlyMap<string, string> = new Map([
+  ["undo.js", join(import.meta.dirname, "..", "client", "undo.ts")],
+]);
+
 /** The folder with the console's own files. */
 export const UI_FOLDER = join(import.meta.dirname, "..", "ui");
 /** The name's length is limited, because an ENAMETOOLONG error would reveal the folder's path. */
@@ -59,6 +65,9 @@ export async function readAsset(name: string): Promise<Uint8Array | null> {
     const bytes = await readFile(fileURLToPath(new URL(file, import.meta.resolve(anchor))));
     return MODULES.includes(anchor) ? withRelativeImports(bytes) : bytes;
   }
+  const shared = SHARED_FILES.get(name);
+  if (shared !== undefined)
+    return Buffer.from(stripTypeScriptTypes(await readFile(shared, "utf8")));
   if (!UI_FILE.test(name)) return null;
   try {
     return await readFile(join(UI_FOLDER, name));

@@ -58,6 +58,10 @@ export const HEADER_BYTES_MAX = 16 * 1024;
  * each of its bytes as `\u0000`.
  */
 export const JSON_BODY_BYTES_MAX = 8 * MIB;
+/** A transaction can always hold one value in base64, also if the value limit is raised. */
+export function bodyBytesMax(valueBytesMax: number): number {
+  return Math.max(JSON_BODY_BYTES_MAX, Math.ceil((valueBytesMax * 4) / 3) + 64 * 1024);
+}
 /** The longest error message. */
 export const ERROR_CHARS_MAX = 500;
 /** Keys and common prefixes in a page of a list. */

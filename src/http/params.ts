@@ -3,6 +3,7 @@ import { z } from "zod";
 import { keyFromBytes } from "../kv/mvcc/key.ts";
 import { uint64Of } from "../lib/bytes.ts";
 import { parseBoolean, parseDuration } from "../lib/parse.ts";
+import { parseTime } from "../lib/node-time.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 import { LIST_ENTRIES_MAX, WAIT_MAX_MS } from "./limits.ts";
 
@@ -97,6 +98,19 @@ export const readParams = {
     .optional(),
   max_stale: duration({ minMs: 0, maxMs: 86_400_000 }).optional(),
   min_revision: wholeNumber().optional(),
+};
+
+const TIME_MESSAGE = "use an RFC 3339 time with its zone, such as 2026-05-04T14:05:00Z";
+
+/** Parameters of a read of the past. `at` is parsed to Unix milliseconds. */
+export const pastParams = {
+  revision: wholeNumber().optional(),
+  at: z
+    .string()
+    .transform((text) => parseTime(text) ?? Number.NaN)
+    .refine((time) => !Number.isNaN(time), TIME_MESSAGE)
+    .describe("an RFC 3339 time")
+    .optional(),
 };
 
 /** Parameters of a read that may wait for a change. */

@@ -20,7 +20,7 @@ import {
   TIMEOUT_CHECK_INTERVAL_MS,
   type ClientServerLimits,
   HEADER_BYTES_MAX,
-  JSON_BODY_BYTES_MAX,
+  bodyBytesMax,
   PIPELINE_LIMITS,
   URL_CHARS_MAX,
 } from "./limits.ts";
@@ -36,6 +36,7 @@ import {
 import { adminRoutes } from "./routes/admin.ts";
 import { clusterRoutes } from "./routes/cluster.ts";
 import { docsRoutes } from "./routes/docs.ts";
+import { historyRoute } from "./routes/history.ts";
 import { importRoutes } from "./routes/import.ts";
 import { keyRoutes } from "./routes/keys.ts";
 import { kvRoutes } from "./routes/kv.ts";
@@ -68,6 +69,8 @@ export interface ClientServerOptions {
   /** Provides the service to routes. Requests fail with NOT_READY until the node has started. */
   readonly gate: Gate;
   readonly limits: ClientServerLimits;
+  /** The size limit of a value. */
+  readonly valueBytesMax?: number;
   readonly requests: RequestLayer;
   readonly access: AccessRules;
   /** gRPC shares the port. All other HTTP/2 requests go to this server. */
@@ -121,7 +124,7 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
   // Node.js would reject unknown `Expect` headers itself, bypassing limits and without a body.
   app.server.on("checkExpectation", (...exchange) => app.server.emit("request", ...exchange));
   const receiveBody = bodyReceiver(
-    JSON_BODY_BYTES_MAX,
+    bodyBytesMax(options.valueBytesMax ?? 0),
     limitReading(app.server, requests.scheduler),
   );
   runHandlers(app, options, { gate, responder, receiveBody });
@@ -159,7 +162,7 @@ function listenerOf(
 const SERVICE_ROUTES = {
   values: keyRoutes,
   keys: kvRoutes,
-  "many keys": [...multiKeyRoutes, ...txnRoutes, ...watchRoutes],
+  "many keys": [...multiKeyRoutes, historyRoute, ...txnRoutes, ...watchRoutes],
   leases: leaseRoutes,
   locks: lockRoutes,
   "the cluster": clusterRoutes,

@@ -45,7 +45,7 @@ import { type KeyRange, type PageQuery, type Query, spanOf } from "./mvcc/query.
 import { readUsage, type UsageQuery, type UsageReport } from "./mvcc/usage.ts";
 import { measureQuotas, type QuotaUse } from "./prefix-growth.ts";
 import { NO_PREFIX_QUOTAS, type PrefixQuota } from "./prefix-quotas.ts";
-import { type Retention, Timeline } from "./mvcc/retention.ts";
+import { type Retention, revisionBySize, smallHistoryStart, Timeline } from "./mvcc/retention.ts";
 import { RevisionTimes } from "./mvcc/revision-times.ts";
 import { FIXED_RULES } from "./rules.ts";
 import { TxnReader } from "./commands/txn-reader.ts";
@@ -346,9 +346,10 @@ export class KvStore {
     const isScarce = this.quota.isDiskLow || this.quota === NO_QUOTA;
     const bytesMax = isScarce ? scarceBytesMax : retention.bytesMax;
     const byAge = this.timeline.revisionBefore(now - ageMs) ?? 0;
-    const isLarge = this.historyBytes > bytesMax;
-    const bySize = isLarge ? (this.keyspace.compactionRevisionFor(bytesMax) ?? 0) : 0;
-    const revision = Math.max(byAge, bySize);
+    const kept = retention.keepsSmallHistory
+      ? smallHistoryStart(this.state, this.timeline, now)
+      : byAge;
+    const revision = Math.max(Math.min(byAge, kept), revisionBySize(this.keyspace, bytesMax));
     return revision > Math.max(this.compactRevision, 1) ? revision : null;
   }
 

@@ -133,6 +133,7 @@ function httpServer(
   });
   const { version } = packageJson;
   const server = createClientServer({
+    valueBytesMax: config.valueBytes,
     about: {
       name,
       clientUrl,

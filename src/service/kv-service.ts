@@ -37,6 +37,7 @@ import { Reads, type WithExpiry } from "./reads.ts";
 import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
 import type { StoreTotals } from "../cluster/self-report.ts";
 import { type Check, serviceChecks } from "./health.ts";
+import { History } from "./history.ts";
 import { RequestRateLimit } from "./request-rate-limit.ts";
 import { Space } from "./space.ts";
 import { Top } from "./top.ts";
@@ -116,6 +117,7 @@ export class KvService {
   readonly scheduler: Scheduler;
   readonly timeouts: Timeouts;
   readonly reads: Reads;
+  readonly history: History;
   readonly locks: Locks;
   readonly members: Members;
   readonly backups: Backups;
@@ -182,6 +184,7 @@ export class KvService {
     const { sessionMs } = limits;
     const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
+    this.history = new History({ ...deps, reads: this.reads });
     this.locks = new Locks({ ...shared, renewals: this.#renewals });
     this.members = new Members({ ...deps, callTimeoutMs, readBarrier, permissions });
     this.backups = new Backups(shared);
@@ -382,6 +385,7 @@ export class KvService {
       revision: store.revision,
       compactRevision: store.compactRevision,
       compactedBefore: store.compactedBefore,
+      historySince: store.times.oldest,
       keys: store.liveKeys,
       keyBytes: store.liveBytes,
       historyBytes: store.historyBytes,

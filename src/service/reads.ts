@@ -58,8 +58,8 @@ export interface Expiry {
   readonly ttlMs: number;
 }
 
-/** A key with its `expiry`. Without one, the key does not expire. */
-export type WithExpiry<Found> = Found & { readonly expiry?: Expiry };
+/** A key with its `expiry`. Without one, it does not expire, or its lease has ended. */
+export type WithExpiry<Found> = Found & { readonly expiry?: Expiry; readonly hasLeaseEnded?: true };
 
 export interface PageWithExpiry extends Page {
   readonly items: readonly WithExpiry<KeyValue>[];
@@ -290,7 +290,9 @@ export class Reads {
 
   /** Adds the `expiry` of a key that expires. */
   withExpiry<Found extends Metadata>(found: Found): WithExpiry<Found> {
-    return found.lease === undefined ? found : { ...found, ...this.expiryOf(found.lease) };
+    if (found.lease === undefined) return found;
+    const { expiry } = this.expiryOf(found.lease);
+    return expiry === undefined ? { ...found, hasLeaseEnded: true } : { ...found, expiry };
   }
 
   /** The `expiry` of keys that are attached to this lease. */

@@ -18,9 +18,13 @@ export function inProcess(args: readonly string[], given: RunOptions = {}): Prom
 
 async function run(args: readonly string[], given: RunOptions): Promise<Result> {
   const printed = { stdout: "", stderr: "" };
+  const keyboard = Object.assign(new PassThrough(), { isTTY: true });
   const sink = (name: keyof typeof printed, isTTY = false) => {
     const write = (part: string | Uint8Array, done?: () => void) => {
       printed[name] += Buffer.from(part).toString();
+      if (String(part).endsWith("[y/N] ")) {
+        void given.answer?.().then((text) => keyboard.write(`${text}\n`));
+      }
       done?.();
       return true;
     };
@@ -29,7 +33,7 @@ async function run(args: readonly string[], given: RunOptions): Promise<Result> 
   const replaced = {
     argv: [process.execPath, "quorate", ...args],
     env: { ...cleanEnv(), ...given.env },
-    stdin: Readable.from([Buffer.from(given.input ?? "")]),
+    stdin: given.answer ? keyboard : Readable.from([Buffer.from(given.input ?? "")]),
     stdout: sink("stdout", given.terminal),
     stderr: sink("stderr"),
   };

@@ -19,6 +19,8 @@ export interface RunOptions {
   readonly input?: string | Uint8Array;
   /** Extra environment variables. The test's own `QUORATE_*` variables are not inherited. */
   readonly env?: Readonly<Record<string, string>>;
+  /** In process only: standard input is a terminal, and this answers the question there. */
+  readonly answer?: () => Promise<string>;
   /** Whether standard output looks like a terminal. */
   readonly terminal?: boolean;
   /** Whether the process runs without a controlling terminal, even if the tests have one. */

@@ -139,6 +139,7 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
       before: [put("/v1/kv/h")],
     },
   ],
+  getHistory: [{ url: "/v1/history?revision=1&revisions=1,2", status: 200 }],
   listLeases: [
     { url: "/v1/leases", status: 200, before: [lease(75), lease(76)] },
     { url: "/v1/leases?limit=1", status: 200 },
@@ -322,6 +323,7 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
     { url: "/v1/watch", status: 400 },
     { url: `/v1/watch?key=${"x".repeat(4_097)}`, status: 414 },
   ],
+  getHistory: [{ url: "/v1/history?at=14:05", status: 400 }],
   listLeases: [{ url: "/v1/leases?cursor=x", status: 400 }],
   listLocks: [
     { url: "/v1/locks?limit=0", status: 400 },

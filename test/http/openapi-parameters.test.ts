@@ -27,6 +27,7 @@ afterAll(async () => {
 /** A valid value for each parameter. */
 const VALUES: Readonly<Record<string, string>> = {
   all: "true",
+  at: "2026-05-04T14:05:00Z",
   consistency: "stale",
   count_only: "true",
   cursor: "none",
@@ -47,6 +48,7 @@ const VALUES: Readonly<Record<string, string>> = {
   raw: "true",
   reverse: "true",
   revision: "1",
+  revisions: "1,2",
   since: "1",
   start: "a",
   strict: "true",

@@ -61,6 +61,7 @@ export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
     [READERS, "/v1/kv?prefix=s/&since=1&wait=1ms"],
     [ROOT, "/v1/kv?prefix="],
   ],
+  getHistory: [[ALL, "/v1/history?revisions=2"]],
   getKeys: [
     [READERS, "/v1/batch/get", { keys: [KEY] }],
     [ROOT, "/v1/batch/get", { keys: [KEY, "other"] }],

@@ -21,6 +21,7 @@ const leaseId = z
 const expiry = {
   lease: leaseId.optional(),
   ttl_ms: z.int().nonnegative().optional().describe("the remaining TTL"),
+  lease_ended: z.literal(true).optional().describe("this past version's lease or TTL has ended"),
 };
 const cursor = z
   .string()
@@ -85,6 +86,22 @@ export const list = component("List", "Keys in bytewise order, at one revision."
 export const batch = component("Batch", "Keys in request order; null if a key does not exist.", {
   items: z.array(keyValue.nullable()),
   revision,
+});
+
+const time = z.iso.datetime().nullable().describe("null if the revision has no known time");
+
+export const historySince = z.iso
+  .datetime()
+  .nullable()
+  .describe("the earliest time that `at` accepts; null until all members record times");
+
+export const history = component("History", "A revision with its time, and the history's reach.", {
+  revision: revision.describe("the revision that `at` or `revision` selects, or the current one"),
+  time,
+  current_revision: revision,
+  oldest_revision: revision.describe("the oldest revision that can be read"),
+  history_since: historySince,
+  times: z.array(z.strictObject({ revision, time }).meta({ id: "RevisionTime" })),
 });
 
 /** Each object has a name: some client generators fail on nested objects without one. */

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { type Code, STATUS_CODES } from "../errors.ts";
 import { component } from "./common.ts";
+import { historySince } from "./responses.ts";
 
 /** All codes, in the order of their statuses. */
 const CODES = Object.keys(STATUS_CODES) as [Code, ...Code[]];
@@ -42,6 +43,7 @@ export const status = component("Status", "The status of the node.", {
   keys: count,
   key_bytes: count,
   history_bytes: count,
+  history_since: historySince,
   space: z.strictObject({
     used: count.describe("used by keys, history, leases and idempotency keys"),
     quota: count.nullable().describe("the quota; null if not yet known"),

@@ -4,7 +4,7 @@ import type { SuccessResult } from "../../kv/commands/result.ts";
 import { parseValue } from "../body.ts";
 import type { Headers } from "../errors.ts";
 import { serializeJson } from "../incremental-json.ts";
-import { deleteParams, flag, readParams, waitParams, wholeNumber, writeParams } from "../params.ts";
+import { deleteParams, flag, pastParams, readParams, waitParams, writeParams } from "../params.ts";
 import {
   component,
   DELETE_RESPONSE_HEADERS,
@@ -28,6 +28,7 @@ import {
 import { route } from "../route.ts";
 import { counter, deleteResult, keyValue, putResult } from "../openapi/responses.ts";
 import { serializeItem, serializeExpiry, serializeMetadata, keyToText } from "./serializers.ts";
+import { revisionOf } from "./history.ts";
 import { readOrWait } from "./long-poll.ts";
 import {
   buildDeleteCommand,
@@ -58,7 +59,7 @@ export const kvRoutes = [
     path: PATH,
     summary: "Read a key with its metadata",
     description: KEY_SLASHES_NOTE,
-    query: { ...readParams, ...waitParams, raw: flag(), revision: wholeNumber().optional() },
+    query: { ...readParams, ...waitParams, raw: flag(), ...pastParams },
     watch: keyWatchHandler(PREFIX),
     successes: {
       200: {
@@ -81,7 +82,9 @@ export const kvRoutes = [
     example: { url: "/v1/kv/app/color" },
     async handle(context) {
       const { path, query, request } = context;
-      const read = await readOrWait(context, keyFromPath(path, PREFIX), query.revision ?? null);
+      const key = keyFromPath(path, PREFIX);
+      const revision = query.at === undefined ? query.revision : await revisionOf(context);
+      const read = await readOrWait(context, key, revision ?? null);
       const { found, headers, isNotModified } = read;
       if (isNotModified) return { status: 304, headers, body: null };
       if (found === null) throw noSuchKey(read);

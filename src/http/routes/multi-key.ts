@@ -13,7 +13,7 @@ import {
   LIST_BYTES_MAX,
   LIST_ENTRIES_DEFAULT,
 } from "../limits.ts";
-import { flag, keyText, pageParams, readParams, waitParams, wholeNumber } from "../params.ts";
+import { flag, keyText, pageParams, pastParams, readParams, waitParams } from "../params.ts";
 import {
   component,
   json,
@@ -26,6 +26,7 @@ import { invalidParam, preferredWaitMs } from "../request.ts";
 import { type HttpResponse, jsonResponse, readHeaders } from "../responses.ts";
 import { type RouteContext, route, type QueryValues } from "../route.ts";
 import { batch, list } from "../openapi/responses.ts";
+import { revisionOf } from "./history.ts";
 import { encodeCursor, decodeCursor } from "./cursor.ts";
 import { serializeItem, estimateJsonBytes, serializeExpiry, serializeKey } from "./serializers.ts";
 import { waitForChange, createReadCall, withNewDeadline } from "./long-poll.ts";
@@ -40,7 +41,7 @@ const listParams = {
   end: keyText({ bytesMin: 1 }).optional(),
   delimiter: keyText({ bytesMin: 1 }).optional(),
   key_encoding: encoding.optional(),
-  revision: wholeNumber().optional(),
+  ...pastParams,
   ...pageParams,
   reverse: flag(),
   keys_only: flag(),
@@ -74,7 +75,11 @@ export const multiKeyRoutes = [
     example: { url: "/v1/kv?prefix=app/&limit=10" },
     async handle(context) {
       const { service } = context;
-      const query = decoded(context.query);
+      const { at, ...query } = decoded(context.query);
+      // A cursor keeps its revision, even if the second of `at` has had more revisions since.
+      if (at !== undefined && query.cursor === undefined) {
+        query.revision = (await revisionOf(context)) ?? undefined;
+      }
       const first = parseListRequest(query, createReadCall(context));
       const timeoutMs = first.call.deadline - performance.now();
       const unchanged = await waitForListChange({ ...context, query }, first);
@@ -90,7 +95,7 @@ export const multiKeyRoutes = [
     methods: ["post"],
     path: "/v1/batch/get",
     summary: "Read several keys at one revision",
-    query: { ...readParams, revision: wholeNumber().optional() },
+    query: { ...readParams, ...pastParams },
     headers: COMMON_REQUEST_HEADERS,
     body: component("BatchRequest", "The keys to read.", {
       keys: z
@@ -104,11 +109,11 @@ export const multiKeyRoutes = [
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG"],
     example: { url: "/v1/batch/get", body: { keys: ["app/color", "app/visits"] } },
     async handle(context) {
-      const { service, query, body } = context;
+      const { service, body } = context;
       const keys = body.keys.map((named) => {
         return typeof named === "string" ? parseKey(named) : parseKey(named.key, named.encoding);
       });
-      const wanted = { keys, revision: query.revision ?? null, bytesMax: BATCH_BYTES_MAX };
+      const wanted = { keys, revision: await revisionOf(context), bytesMax: BATCH_BYTES_MAX };
       const reading = await service.reads.getMany(wanted, createReadCall(context));
       const { found, revision } = reading;
       const result = () => ({

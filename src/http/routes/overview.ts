@@ -3,6 +3,8 @@ import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
 import type { Overview, MemberOverview } from "../../cluster/overview.ts";
 import { COMMON_ERRORS, AUTH_ERRORS, component, json } from "../openapi/common.ts";
+import { historySince } from "../openapi/responses.ts";
+import { serializeTime } from "./history.ts";
 import { jsonResponse } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 import type { NodeInfo } from "./status.ts";
@@ -60,6 +62,7 @@ const overview = component("Overview", "The cluster, as seen by this node. Null 
     keys: count,
     key_bytes: count,
     history_bytes: count,
+    history_since: historySince,
     leases: count,
     watchers: count.describe("the total of all nodes"),
     last_backup: z.iso.datetime().nullable(),
@@ -119,6 +122,7 @@ function serializeOverview(found: Overview, clusterId: string | null): z.input<t
       keys: store.keys,
       key_bytes: store.keyBytes,
       history_bytes: store.historyBytes,
+      history_since: serializeTime(store.historySince),
       leases: store.leases,
       watchers: sum(reports.map(({ watchers }) => watchers)),
       last_backup: backups.toSorted().at(-1) ?? null,

@@ -2,7 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import type { Key } from "../../kv/mvcc/key.ts";
 import { bufferOf } from "../../lib/node-text.ts";
-import type { Expiry } from "../../service/reads.ts";
+import type { WithExpiry } from "../../service/reads.ts";
 import {
   storedValueBytes,
   type KeyValue,
@@ -35,8 +35,8 @@ export function estimateJsonBytes(
 }
 
 /** Serializes the lease and remaining TTL of a key that expires. */
-export function serializeExpiry({ expiry }: { readonly expiry?: Expiry }) {
-  if (expiry === undefined) return {};
+export function serializeExpiry({ expiry, hasLeaseEnded }: WithExpiry<object>) {
+  if (expiry === undefined) return hasLeaseEnded ? { lease_ended: true } : {};
   const { lease, ttlMs } = expiry;
   return { ...(lease !== null && { lease: serializeLeaseId(lease) }), ttl_ms: Math.ceil(ttlMs) };
 }

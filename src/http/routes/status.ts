@@ -8,6 +8,7 @@ import { COMMON_ERRORS, AUTH_ERRORS, json } from "../openapi/common.ts";
 import { jsonResponse } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 import { status, version } from "../openapi/status-responses.ts";
+import { serializeTime } from "./history.ts";
 import { probeRoutes } from "./probes.ts";
 import type { Histogram } from "../../lib/histogram.ts";
 
@@ -95,6 +96,7 @@ function statusOf(service: KvService, about: NodeInfo) {
     keys: store.keys,
     key_bytes: store.keyBytes,
     history_bytes: store.historyBytes,
+    history_since: serializeTime(store.historySince),
     space: {
       used: store.usedBytes,
       quota: store.quota === NO_QUOTA ? null : store.quota.bytes,

@@ -1,4 +1,6 @@
-/** Maps cluster time to revisions, for compaction by age. */
+/** Finds the revision to compact at, by the age or the size of the history. */
+import type { ReplicatedState } from "../quota.ts";
+import type { Keyspace } from "./keyspace.ts";
 
 export interface Retention {
   /** Younger history is kept, unless there is more than `bytesMax`. */
@@ -6,6 +8,33 @@ export interface Retention {
   readonly bytesMax: number;
   /** Replaces `bytesMax` while the disk of a member is nearly full, or there is no quota yet. */
   readonly scarceBytesMax?: number;
+  /** Whether older history is kept too, within the limits of `SMALL_HISTORY`. */
+  readonly keepsSmallHistory?: boolean;
+}
+
+/** Long enough to notice a mistake, and small enough to cost little. */
+const SMALL_HISTORY = { ageMs: 86_400_000, quotaShare: 1 / 16, bytesMax: 256 * 1024 * 1024 };
+
+/** The oldest revision that `SMALL_HISTORY` keeps. With times, its age counts across restarts. */
+export function smallHistoryStart(
+  state: ReplicatedState,
+  timeline: Timeline,
+  clusterTime: number,
+): number {
+  const { keyspace, times, quota } = state;
+  const { ageMs, quotaShare, bytesMax } = SMALL_HISTORY;
+  const now = times.timeOfNext(clusterTime);
+  const byAge =
+    now === null
+      ? timeline.revisionBefore(clusterTime - ageMs)
+      : times.revisionAt(now - ageMs, keyspace.revision);
+  const bySize = revisionBySize(keyspace, Math.min(bytesMax, quota.bytes * quotaShare));
+  return Math.max(byAge ?? 0, bySize);
+}
+
+/** The revision that leaves at most `bytesMax` of history, or 0 if there is no more than that. */
+export function revisionBySize(keyspace: Keyspace, bytesMax: number): number {
+  return keyspace.historyBytes > bytesMax ? (keyspace.compactionRevisionFor(bytesMax) ?? 0) : 0;
 }
 
 /** The minimum sample interval. It can be coarse, because history is kept for minutes. */

@@ -80,3 +80,30 @@ test("compacting all history discards the times from a clock that was years ahea
   run(store, [5, compact(3)], [1_003, write]);
   expect(secondsOf(store)).toEqual([null, null, 6]);
 });
+
+const HOUR = 3_600_000;
+const RETENTION = { ageMs: 300_000, bytesMax: 1e9, keepsSmallHistory: true };
+
+function writtenHourly(hours: number): KvStore {
+  const store = started();
+  for (let hour = 1; hour <= hours; hour++) run(store, [hour * HOUR, write]);
+  return store;
+}
+
+test("small history is kept for a day, unless the operator has set an age", () => {
+  expect(writtenHourly(24).compactionDue(24 * HOUR, RETENTION)).toBe(null);
+  const store = writtenHourly(30);
+  expect(store.compactionDue(30 * HOUR, RETENTION)).toBe(store.revision - 24);
+  const explicit = { ...RETENTION, keepsSmallHistory: false };
+  expect(store.compactionDue(30 * HOUR, explicit)).toBe(store.revision - 1);
+});
+
+test("history above a sixteenth of the quota is cut to that, unless it is recent", () => {
+  const store = writtenHourly(20);
+  const bytes = 16 * Math.floor(store.historyBytes / 2);
+  run(store, [20 * HOUR, { type: "quota", bytes, isDiskLow: false }]);
+  expect(store.compactionDue(20 * HOUR, { ...RETENTION, ageMs: 30 * HOUR })).toBe(null);
+  run(store, [20 * HOUR, compact(store.compactionDue(20 * HOUR, RETENTION))]);
+  expect(store.historyBytes).toBeLessThanOrEqual(bytes / 16);
+  expect(store.historyBytes).toBeGreaterThan(bytes / 24);
+});

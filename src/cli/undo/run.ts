@@ -1,0 +1,176 @@
+/** The stages of `quorate undo`: compare, confirm, write and report. */
+import { Buffer } from "node:buffer";
+import { QuorateError } from "../../client/error.ts";
+import {
+  applySteps,
+  keysAt,
+  type Send,
+  type Step,
+  type StepResult,
+  stepsBetween,
+} from "../../client/undo.ts";
+import { CommandError, EXIT, interruptible } from "../exit.ts";
+import { historyAt } from "../history.ts";
+import { isConfirmed } from "../input.ts";
+import { displayValue, Output, oneLine, valueToJson } from "../output.ts";
+import { Progress } from "../progress.ts";
+import type { Session } from "../session.ts";
+import { pluralize } from "../units.ts";
+import { saveSteps } from "./saved-steps.ts";
+import { openSource, type Source, type SourceFlags } from "./sources.ts";
+
+export interface UndoFlags extends SourceFlags {
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+/** The number of keys for each action. */
+type Counts = Record<Step["action"], number>;
+
+interface Undo {
+  readonly session: Session;
+  readonly send: Send;
+  readonly prefix: string;
+  readonly source: Source;
+  /** The revision that was compared with the source. An undo to it reverts this one. */
+  readonly before: number;
+  /** The arguments that continue this undo. A time such as `10m` would have moved. */
+  readonly again: string;
+}
+
+/** The number of keys that are shown before the question. */
+const PREVIEW_KEYS = 20;
+const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
+  changed: "it has changed meanwhile",
+  lease_ended: "its lease or TTL has ended",
+  too_large: "its value is too large for this cluster",
+};
+
+/** Returns the exit code. Rejects with CommandError, Interrupted or QuorateError. */
+export async function undo(session: Session, prefix: string, flags: UndoFlags): Promise<number> {
+  const { caller, output } = session;
+  const send: Send = (method, path, json) =>
+    caller.call({ kind: method === "GET" ? "read" : "write", method, path, ...(json && { json }) });
+  const source = await openSource(session, send, flags);
+  const { revision: before } = await historyAt(caller);
+  const again = flags.to === undefined ? "" : ` with --to ${source.revision}`;
+  const job = { session, send, prefix, source, before, again };
+  if (flags.dryRun === true) {
+    const counts = await preview(stepsOf(job), output, Number.POSITIVE_INFINITY);
+    output.print(planText(job, counts), { ...summaryOf(job, counts), dry_run: true });
+    return EXIT.done;
+  }
+  const saved = await saveSteps(stepsOf(job));
+  try {
+    if (flags.yes !== true) await confirm(job, saved ?? stepsOf(job));
+    return await interruptible((signal) => write(job, saved ?? stepsOf(job), signal));
+  } finally {
+    saved?.close();
+  }
+}
+
+function stepsOf({ send, prefix, source, before }: Undo): AsyncIterable<Step> {
+  const bytes = Buffer.from(prefix).toString("latin1");
+  return stepsBetween(source.keys(bytes), keysAt(send, { prefix: bytes, revision: before }));
+}
+
+type Steps = AsyncIterable<Step> | Iterable<Step>;
+
+/** Prints up to `limit` steps, and counts all. */
+async function preview(steps: Steps, output: Output, limit: number): Promise<Counts> {
+  const counts = noCounts();
+  let total = 0;
+  for await (const step of steps) {
+    counts[step.action]++;
+    if (++total <= limit) printStep(output, step, step.action === "skip" ? "lease_ended" : "done");
+  }
+  if (total > limit) output.print(`… and ${total - limit} more, which --dry-run lists`, {});
+  return counts;
+}
+
+/** Rejects with CommandError unless the user says yes, or there is nothing to write. */
+async function confirm(job: Undo, steps: Steps): Promise<void> {
+  const screen = new Output(process.stderr, "table");
+  const counts = await preview(steps, screen, PREVIEW_KEYS);
+  if (writesOf(counts) === 0) return;
+  screen.print(planText(job, counts), {});
+  if (await isConfirmed("Continue?", { input: process.stdin, output: process.stderr })) return;
+  throw new CommandError("nothing was changed", EXIT.failed);
+}
+
+async function write(job: Undo, steps: Steps, signal: AbortSignal): Promise<number> {
+  const { output, warn } = job.session;
+  const progress = new Progress(new Output(process.stderr));
+  const counts = noCounts();
+  let isPartial = false;
+  // Checked between requests, so that every write that was sent is counted.
+  const send: Send = (...request) => {
+    signal.throwIfAborted();
+    return job.send(...request);
+  };
+  try {
+    for await (const { step, result } of applySteps(send, steps)) {
+      counts[result === "done" ? step.action : "skip"]++;
+      isPartial ||= result === "changed" || result === "too_large";
+      if (result === "done") progress.show(pluralize(writesOf(counts), "key"));
+      else {
+        progress.end();
+        printStep(output, step, result);
+      }
+    }
+  } catch (error) {
+    progress.end();
+    const isUnknown = error instanceof QuorateError && error.outcome === "unknown";
+    if (writesOf(counts) === 0 && !isUnknown) throw error;
+    const written = pluralize(writesOf(counts), "key");
+    warn(`stopped after ${written}: run it again${job.again}, or revert it: ${revertCommand(job)}`);
+    if (!(error instanceof QuorateError) || isUnknown) throw error;
+    throw new CommandError(error.message, EXIT.partly);
+  }
+  progress.end();
+  output.print(resultText(job, counts), summaryOf(job, counts));
+  return isPartial ? EXIT.partly : EXIT.done;
+}
+
+function printStep(output: Output, { key, action }: Step, result: StepResult): void {
+  const bytes = Buffer.from(key, "latin1");
+  const { value, encoding } = valueToJson(bytes);
+  const named = { key: value, ...(encoding && { key_encoding: encoding }) };
+  const name = oneLine(displayValue(bytes));
+  if (result === "done")
+    return output.print(`${action} ${name}`, { ...named, action }, [action, name]);
+  const data = { ...named, action: "skip", reason: result };
+  output.print(`skip   ${name}: ${REASONS[result]}`, data, ["skip", name, result]);
+}
+
+function planText({ source }: Undo, counts: Counts): string {
+  const { create, update, skip } = counts;
+  const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip} keys`;
+  return `To return to ${source.label}: ${plan}.`;
+}
+
+function resultText(job: Undo, counts: Counts): string {
+  const { create, update, skip } = counts;
+  const done = `${create} created, ${update} updated, ${counts.delete} deleted, ${skip} skipped`;
+  const text = `Undo to ${job.source.label}: ${done}.`;
+  return writesOf(counts) === 0 ? text : `${text}\nTo revert it: ${revertCommand(job)}`;
+}
+
+function revertCommand({ prefix, before }: Undo): string {
+  const quoted = /^[\w/.:-]+$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
+  return `quorate undo ${quoted} --to ${before}`;
+}
+
+function summaryOf({ prefix, source, before }: Undo, counts: Counts) {
+  const { create: created, update: updated, delete: deleted, skip: skipped } = counts;
+  const revisions = { to_revision: source.revision, previous_revision: before };
+  return { prefix, ...revisions, created, updated, deleted, skipped };
+}
+
+function noCounts(): Counts {
+  return { create: 0, update: 0, delete: 0, skip: 0 };
+}
+
+function writesOf(counts: Counts): number {
+  return counts.create + counts.update + counts.delete;
+}

@@ -1,0 +1,47 @@
+/**
+ * Keeps the steps of an undo in a temporary file. The history may be compacted while the user reads
+ * the preview, or because of the undo's own writes, and the steps may not fit into memory.
+ */
+import { Buffer } from "node:buffer";
+import type { Step } from "../../client/undo.ts";
+import { type OpenFile, spoolToTempFile } from "../../etcd-data/files.ts";
+
+export interface SavedSteps extends Iterable<Step> {
+  close(): void;
+}
+
+const LENGTH_BYTES = 4;
+/** The errors of a temporary directory that is missing, read-only or full. */
+const UNUSABLE = new Set(["ENOENT", "ENOTDIR", "EACCES", "EPERM", "EROFS", "ENOSPC", "EDQUOT"]);
+
+/** Resolves to null if there is no room for the file, as in a container without /tmp. */
+export async function saveSteps(steps: AsyncIterable<Step>): Promise<SavedSteps | null> {
+  try {
+    const file = await spoolToTempFile(encoded(steps));
+    return { [Symbol.iterator]: () => decoded(file), close: () => file.close() };
+  } catch (error) {
+    if (UNUSABLE.has((error as NodeJS.ErrnoException).code ?? "")) return null;
+    throw error;
+  }
+}
+
+async function* encoded(steps: AsyncIterable<Step>): AsyncGenerator<Uint8Array> {
+  for await (const { value, ...step } of steps) {
+    const head = JSON.stringify(step);
+    const record = Buffer.from(`${"\0".repeat(2 * LENGTH_BYTES)}${head}${value}`, "latin1");
+    record.writeUInt32BE(head.length, 0);
+    record.writeUInt32BE(value.length, LENGTH_BYTES);
+    yield record;
+  }
+}
+
+function* decoded(file: OpenFile): Generator<Step> {
+  for (let at = 0; at < file.size; ) {
+    const lengths = file.read(at, 2 * LENGTH_BYTES);
+    const [head, value] = [lengths.readUInt32BE(0), lengths.readUInt32BE(LENGTH_BYTES)];
+    const bytes = file.read(at + lengths.length, head + value);
+    const step = JSON.parse(bytes.toString("latin1", 0, head)) as Omit<Step, "value">;
+    yield { ...step, value: bytes.toString("latin1", head) };
+    at += lengths.length + bytes.length;
+  }
+}

@@ -1,0 +1,112 @@
+/** Where an undo reads the earlier state: the cluster's history, or a backup. */
+import { type PastState, readStore } from "../../backup/read-store.ts";
+import { QuorateError } from "../../client/error.ts";
+import { type KeyLease, type KeyState, keysAt, type Send } from "../../client/undo.ts";
+import { validateLeaseId } from "../../client/values.ts";
+import { type Key, prefixEnd } from "../../kv/mvcc/key.ts";
+import type { IncrementalRead, Page } from "../../kv/mvcc/range.ts";
+import type { KeyValue, LeaseId } from "../../kv/mvcc/version.ts";
+import { byteString } from "../../lib/bytes.ts";
+import { StartError } from "../../process/lifetime.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import { historyAt } from "../history.ts";
+import type { Session } from "../session.ts";
+import { formatLocalTime, type PointInTime } from "../times.ts";
+
+export interface SourceFlags {
+  readonly to?: PointInTime;
+  readonly from?: string;
+  readonly identity?: string;
+}
+
+/** An earlier state. */
+export interface Source {
+  readonly revision: number;
+  /** For the user, such as "revision 7 (2026-05-04T14:05:00Z)". */
+  readonly label: string;
+  /** The keys with a prefix, which is a byte string. */
+  keys(prefix: string): AsyncIterator<KeyState, void>;
+}
+
+/** The number of leases whose existence is cached. */
+const CACHED_LEASES_MAX = 10_000;
+const PAGE_KEYS = 1_000;
+const PAGE_BYTES = 2 * 1024 * 1024;
+
+/** Rejects with CommandError or QuorateError. */
+export async function openSource(
+  { caller, warn }: Pick<Session, "caller" | "warn">,
+  send: Send,
+  { from, to, identity }: SourceFlags,
+): Promise<Source> {
+  if (from === undefined) {
+    const { revision, time } = await historyAt(caller, to).catch(suggestBackup);
+    const label = labelOf(revision, time === null ? null : Date.parse(time));
+    return { revision, label, keys: (prefix) => keysAt(send, { prefix, revision }) };
+  }
+  try {
+    // A location may have the backups of several clusters.
+    const { cluster_id: cluster } = (await send("GET", "/v1/cluster")) as { cluster_id: string };
+    const past = await readStore(from, to, { identityFile: identity, cluster, onWarning: warn });
+    const { revision, store, file } = past;
+    const label = `${labelOf(revision, store.times.timeOf(revision))} from ${file}`;
+    return { revision, label, keys: (prefix) => keysOf(past, prefix, send) };
+  } catch (error) {
+    throw error instanceof StartError ? new CommandError(error.message, EXIT.failed) : error;
+  }
+}
+
+function suggestBackup(error: unknown): never {
+  if (!(error instanceof QuorateError) || error.code !== "REVISION_COMPACTED") throw error;
+  throw new CommandError(`${error.message}; use a backup with --from`, EXIT.failed);
+}
+
+function labelOf(revision: number, time: number | null): string {
+  return `revision ${revision}${time === null ? "" : ` (${formatLocalTime(time)})`}`;
+}
+
+async function* keysOf(
+  past: PastState,
+  prefix: string,
+  send: Send,
+): AsyncGenerator<KeyState, void> {
+  const known = new Map<LeaseId, KeyLease>();
+  const leaseOf = async (id: LeaseId): Promise<KeyLease> => {
+    if (known.size === CACHED_LEASES_MAX) known.clear();
+    const lease = known.get(id) ?? (await currentLease(send, id));
+    known.set(id, lease);
+    return lease;
+  };
+  for (const { key, value, modRevision, lease } of storedKeys(past, prefix as Key)) {
+    const now = lease === undefined ? null : await leaseOf(lease);
+    yield { key, value: byteString(value), modRevision, lease: now };
+  }
+}
+
+function* storedKeys({ store, revision }: PastState, prefix: Key): Generator<KeyValue> {
+  const order = { by: "key", isReverse: false } as const;
+  const query = {
+    end: prefixEnd(prefix),
+    limit: PAGE_KEYS,
+    keysOnly: false,
+    countOnly: false,
+    order,
+  };
+  for (let key: Key | null = prefix; key !== null; ) {
+    const slices: IncrementalRead<Page> = store.readPage({ ...query, key }, revision, PAGE_BYTES);
+    let slice = slices.next();
+    while (slice.done !== true) slice = slices.next();
+    yield* slice.value.items;
+    key = slice.value.next;
+  }
+}
+
+async function currentLease(send: Send, id: LeaseId): Promise<KeyLease> {
+  try {
+    await send("GET", `/v1/leases/${id}`);
+    return { id: validateLeaseId("a lease", String(id)) };
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === "LEASE_NOT_FOUND") return "ended";
+    throw error;
+  }
+}

@@ -1,0 +1,239 @@
+/** `quorate undo` and `--at`, against real nodes. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { QuorateClient } from "../../src/client/index.ts";
+import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
+import { until } from "../support/until.ts";
+import { CliFixture } from "./fixture.ts";
+
+const MIB = 1024 * 1024;
+const folder = mkdtempSync(join(tmpdir(), "undo-"));
+let cli: CliFixture;
+let client: QuorateClient;
+
+beforeAll(async () => {
+  cli = await CliFixture.start({ size: 1, settings: { ...LONG_TIMEOUTS, "value-bytes": "8MiB" } });
+  client = new QuorateClient({ endpoints: [cli.endpoints], timeoutMs: 60_000 });
+});
+
+afterAll(async () => {
+  await client.close();
+  await cli.end();
+  rmSync(folder, { recursive: true });
+});
+
+const undo = (...args: string[]) => cli.call(["undo", ...args, "--timeout", "60s"]);
+const linesOf = ({ stdout }) => stdout.trim().split("\n").map(JSON.parse);
+const revision = async () => String((await client.list({ limit: 1 })).revision);
+
+async function contents(prefix: string): Promise<string[]> {
+  const entries = await Array.fromAsync(client.listAll({ prefix }));
+  return entries.map(({ key, value }) => `${key}=${value}`);
+}
+
+/** A time with a whole second before the next write. */
+async function quietTime(): Promise<Date> {
+  await sleep(200);
+  const time = new Date();
+  await sleep(1_200);
+  return time;
+}
+
+test("reads and undoes to a time, and the undo can be undone", async () => {
+  for (const key of ["a/1", "a/2", "a/3"]) await client.put(key, "good");
+  const at = await quietTime();
+  const time = at.toISOString();
+  await client.delete("a/1");
+  for (const key of ["a/2", "a/4", "b"]) await client.put(key, "wrong");
+  const wrong = await contents("a/");
+  expect((await client.get("a/1", { at }))?.value).toBe("good");
+  expect((await client.getMany(["a/2"], { at }))[0]?.value).toBe("good");
+  expect((await cli.call(["get", "a/2", "--at", time, "--raw"])).stdout).toBe("good");
+  for (const command of ["list", "export"]) {
+    const listed = linesOf(await cli.call([command, "a/", "--at", time]));
+    expect(listed.map(({ key }) => key)).toEqual(["a/1", "a/2", "a/3"]);
+  }
+
+  expect(linesOf(await undo("a/", "--to", time, "--dry-run"))).toMatchObject([
+    { key: "a/1", action: "create" },
+    { key: "a/2", action: "update" },
+    { key: "a/4", action: "delete" },
+    { dry_run: true },
+  ]);
+  expect(await undo("a/", "--to", time)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("--yes"),
+  });
+  expect(await contents("a/")).toEqual(wrong);
+
+  const [summary] = linesOf(await undo("a/", "--to", time, "--yes"));
+  expect(summary).toMatchObject({ created: 1, updated: 1, deleted: 1, skipped: 0 });
+  expect(await contents("")).toEqual(["a/1=good", "a/2=good", "a/3=good", "b=wrong"]);
+  await undo("a/", "--to", String(summary.previous_revision), "--yes");
+  expect(await contents("a/")).toEqual(wrong);
+});
+
+test.each([
+  [["get", "a", "--at", "2999-01-01T00:00:00Z"], 3, "is in the future"],
+  [["list", "--at", "2020-01-01T00:00:00Z"], 3, "before the history, which reaches back to 20"],
+  [["list", "--at", "1m", "--revision", "2"], 2, "cannot be used with"],
+  [["undo", "a", "--to", "30d", "--yes"], 3, "use a backup with --from"],
+  [["undo", "a", "--to", "99999999", "--yes"], 3, "was never at 99999999"],
+  [["undo", "a", "--from", join(folder, "none"), "--yes"], 3, "none"],
+  [["undo", "a", "--yes"], 2, "--to, --from or both"],
+])("%j fails", async (args, code, message) => {
+  expect(await cli.call(args)).toMatchObject({ code, stderr: expect.stringContaining(message) });
+});
+
+test("asks first, and keeps its plan through a compaction and a concurrent write", async () => {
+  for (const key of ["q/1", "q/2"]) await client.put(key, "good");
+  const good = await revision();
+  await client.deletePrefix("q/");
+  const ask = (answer: () => Promise<string>) => cli.call(["undo", "q/", "--to", good], { answer });
+  expect(await ask(async () => "n")).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining("create q/1"),
+  });
+  expect(await contents("q/")).toEqual([]);
+  const result = await ask(async () => {
+    await client.compact((await client.put("q/2", "newer")).revision);
+    return "y";
+  });
+  expect(result.code).toBe(6);
+  expect(linesOf(result)[0]).toEqual({ key: "q/2", action: "skip", reason: "changed" });
+  expect(await contents("q/")).toEqual(["q/1=good", "q/2=newer"]);
+});
+
+test("restores the largest value, also without a temporary directory", async () => {
+  const value = Buffer.alloc(8 * MIB, 0xfe);
+  await client.put("large", value);
+  const good = await revision();
+  await client.delete("large");
+  const env = { TMPDIR: join(folder, "none") };
+  const args = ["undo", "large", "--to", good, "--yes", "--timeout", "60s"];
+  expect(await cli.run(args, { env })).toMatchObject({ code: 0, stderr: "" });
+  expect(value.equals((await client.get("large")).bytes)).toBe(true);
+  await client.compact((await client.delete("large")).revision);
+});
+
+test("an interrupted undo says how to continue", async () => {
+  for (let from = 0; from < 20_000; from += 125) {
+    const keys = Array.from({ length: 125 }, (_, at) => `i/${from + at}`);
+    await client.txn({ success: keys.map((key) => ({ put: { key, value: "v" } })) });
+  }
+  const good = await revision();
+  await client.deletePrefix("i/");
+  const running = cli.start(["undo", "i/", "--to", good, "--yes", "--timeout", "60s"]);
+  await client
+    .watch({ prefix: "i/", since: Number(good) + 1 })
+    [Symbol.asyncIterator]()
+    .next();
+  running.signal("SIGINT");
+  const { code, stderr } = await running.ended;
+  // On a loaded machine, it may finish before the signal is sent.
+  if (code === 130 && stderr !== "") expect(stderr).toContain(`run it again with --to ${good}`);
+  const left = 20_000 - (await client.count({ prefix: "i/" }));
+  expect(linesOf(await undo("i/", "--to", good, "--yes"))).toMatchObject([{ created: left }]);
+  expect(await client.count({ prefix: "i/" })).toBe(20_000);
+  await client.compact((await client.deletePrefix("i/")).revision);
+});
+
+test("takes a prefix from a backup, with the leases that still exist", async () => {
+  const grant = async () => {
+    const init = { method: "POST", headers: { "content-type": "application/json" } };
+    return (
+      await (await fetch(`${cli.endpoints}/v1/leases`, { ...init, body: '{"ttl":600}' })).json()
+    ).id;
+  };
+  const [alive, ended] = [await grant(), await grant()];
+  await client.put("f/alive", "v", { lease: alive });
+  await client.put("f/ended", "v", { lease: ended });
+  await client.put("f/plain", "v");
+  const file = join(folder, "backup");
+  await cli.call(["backup", file]);
+  await fetch(`${cli.endpoints}/v1/leases/${ended}`, { method: "DELETE" });
+  await client.compact((await client.deletePrefix("f/")).revision);
+  const result = await undo("f/", "--from", file, "--yes");
+  expect(result.code).toBe(0);
+  expect(linesOf(result)).toMatchObject([
+    { key: "f/ended", reason: "lease_ended" },
+    { created: 2 },
+  ]);
+  expect(await contents("f/")).toEqual(["f/alive=v", "f/plain=v"]);
+  expect((await client.get("f/alive"))?.lease).toBe(alive);
+});
+
+test("needs the rights to read and to write the prefix", async () => {
+  const own = await CliFixture.start();
+  onTestFinished(() => own.end());
+  const call = async (path: string, body: object) => {
+    const init = { method: "PUT", headers: { "content-type": "application/json" } };
+    const response = await fetch(own.endpoints + path, { ...init, body: JSON.stringify(body) });
+    expect(response.ok, await response.text()).toBe(true);
+  };
+  for (const value of ["good", "wrong"]) await call("/v1/kv/p/1", { value });
+  for (const right of ["read", "write", "readwrite"]) {
+    await call(`/v1/roles/${right}`, { permissions: [{ right, prefix: "p/" }] });
+    await call(`/v1/users/${right}`, { password: "p", roles: [right] });
+  }
+  await call("/v1/users/root", { password: "p", roles: ["root"] });
+  await call("/v1/auth", { enabled: true });
+  const as = async (user: string, prefix = "p/") =>
+    (await own.call(["undo", prefix, "--to", "2", "--yes", "-u", `${user}:p`])).code;
+  expect([await as("read"), await as("write"), await as("readwrite", "")]).toEqual([3, 3, 3]);
+  const value = async () => (await own.call(["get", "p/1", "--raw", "-u", "read:p"])).stdout;
+  expect(await value()).toBe("wrong");
+  expect([await as("readwrite"), await value()]).toEqual([0, "good"]);
+});
+
+test("times are equal on all nodes, and right after a pause, a restart and a restore", async () => {
+  const own = await CliFixture.start({ size: 3 });
+  onTestFinished(() => own.end());
+  const { cluster } = own;
+  const writer = new QuorateClient({ endpoints: own.endpoints.split(","), timeoutMs: 60_000 });
+  onTestFinished(() => writer.close());
+  const writes = [];
+  const write = async () => {
+    const from = Date.now();
+    writes.push({ from, ...(await writer.put("k", "v")), until: Date.now() });
+  };
+  await write();
+  for (const member of cluster.members) member.process.signal("SIGSTOP");
+  await sleep(2_500);
+  for (const member of cluster.members) member.process.signal("SIGCONT");
+  await write();
+  await Promise.all(cluster.members.map((member) => member.kill()));
+  await sleep(1_500);
+  for (const member of cluster.members) member.start();
+  await cluster.ready();
+  await write();
+
+  const timesOn = async ({ url }) => {
+    const wanted = writes.map((each) => each.revision).join();
+    const response = await fetch(`${url}/v1/history?revisions=${wanted}&timeout=60s`);
+    return (await response.json()).times.map(({ time }) => Date.parse(time));
+  };
+  const [first] = cluster.members;
+  const times = await timesOn(first);
+  for (const [at, { from, until: end }] of writes.entries()) {
+    expect(times[at]).toBeGreaterThan(from - 1_200);
+    expect(times[at]).toBeLessThan(end + 200);
+  }
+  for (const member of cluster.members) expect(await timesOn(member)).toEqual(times);
+  const [status] = linesOf(await own.call(["status"]));
+  expect(Date.parse(status.history_since)).toBeLessThanOrEqual(times[0]);
+
+  const file = join(folder, "timed");
+  await own.call(["backup", file, "--timeout", "60s"]);
+  await Promise.all(cluster.members.map((member) => member.kill()));
+  first.wipe();
+  const alone = `${first.name}=${first.peerUrl}`;
+  const flags = ["--name", first.name, "--data-dir", first.dataDir, "--initial-cluster", alone];
+  expect((await own.call(["restore", file, "--keep-revisions", ...flags])).code).toBe(0);
+  first.start({ "initial-cluster": alone });
+  await until("the restored node is ready", () => first.isReady());
+  expect(await timesOn(first)).toEqual(times);
+});

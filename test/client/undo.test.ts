@@ -1,0 +1,134 @@
+/** The steps of an undo, against a real node, while other clients interfere. */
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { applySteps, keysAt, stepsBetween } from "../../src/client/undo.ts";
+import { Prng } from "../../src/lib/random.ts";
+import { Site } from "../http/site.ts";
+
+let started: Awaited<ReturnType<typeof Site.singleNode>>;
+
+beforeAll(async () => {
+  started = await Site.singleNode();
+});
+
+afterAll(async () => {
+  await started.site.close();
+  await started.lab.close();
+});
+
+async function send(method, path: string, body?: object) {
+  const { status, text } = await started.site.send(path, { method, ...(body && { body }) });
+  const json = JSON.parse(text);
+  if (status >= 300) throw Object.assign(new Error(json.error), { code: json.code, status });
+  return json;
+}
+
+const now = () => started.node.store.revision;
+const put = (key: string, value: string, more = {}) =>
+  send("PUT", `/v1/kv/${key}`, { value, ...more });
+const named = (key: string) => ({ key: btoa(key), key_encoding: "base64" });
+
+function plan(prefix: string, revision: number) {
+  const at = (each: number) => keysAt(send, { prefix, revision: each });
+  return Array.fromAsync(stepsBetween(at(revision), at(now())));
+}
+
+async function apply(steps) {
+  const outcomes = await Array.fromAsync(applySteps(send, steps));
+  return outcomes.map(({ step, result }) => `${step.key} ${result}`);
+}
+
+async function contents(prefix: string, revision = now()) {
+  const keys = await Array.fromAsync(keysAt(send, { prefix, revision }));
+  return keys.map(({ key, value, lease }) => ({ key, value, lease }));
+}
+
+async function fill(prefix: string, count: number): Promise<void> {
+  for (let from = 0; from < count; from += 100) {
+    const keys = Array.from({ length: 100 }, (_, at) => `${prefix}${from + at}`);
+    await send("POST", "/v1/txn", { success: keys.map((key) => ({ put: { key, value: key } })) });
+  }
+}
+
+test("any earlier state returns, with binary keys and values, and across undos", async () => {
+  const random = new Prng("undo");
+  const pick = (items) => items[random.below(items.length)];
+  const parts = ["", "a", "/", "\0", "\xff", "\xc3\xa9", "\xf0\x9f\x98\x80", "\xef\xbb\xbf", "+"];
+  const text = () => pick(parts) + pick(parts);
+  const revisions = [now()];
+  for (let round = 0; round < 60; round++) {
+    const key = named(`r\xfe${text()}`);
+    const written = { put: { ...key, value: btoa(text()), encoding: "base64" } };
+    await send("POST", "/v1/txn", { success: [pick([written, written, { delete: key }])] });
+    revisions.push(now());
+    if (round % 5 !== 4) continue;
+    const target = pick(revisions);
+    await apply(await plan("r\xfe", target));
+    expect(await contents("r\xfe")).toEqual(await contents("r\xfe", target));
+    expect(await plan("r\xfe", target)).toEqual([]);
+  }
+});
+
+test("keys that change after the comparison are reported, and the others are written", async () => {
+  await fill("c/", 200);
+  const good = now();
+  await send("DELETE", "/v1/kv?prefix=c/1");
+  await put("c/2", "wrong");
+  await put("c/new", "wrong");
+  const steps = await plan("c/", good);
+  for (const key of ["c/150", "c/2", "c/new"]) await put(key, "newer");
+  const outcomes = await apply(steps);
+  const notDone = outcomes.filter((line) => !line.endsWith("done"));
+  expect(notDone).toEqual(["c/150 changed", "c/2 changed", "c/new changed"]);
+  const newer = (await contents("c/")).filter(({ key, value }) => key !== value);
+  expect(newer.map(({ value }) => value)).toEqual(["newer", "newer", "newer"]);
+  expect(await contents("c/")).toHaveLength(201);
+});
+
+test("after a lost response, the next run writes only what remains", async () => {
+  await fill("i/", 1_100);
+  const good = now();
+  await send("DELETE", "/v1/kv?prefix=i/");
+  const lossy = (...request) => send(...request).then(() => Promise.reject(new Error("lost")));
+  await expect(Array.fromAsync(applySteps(lossy, await plan("i/", good)))).rejects.toThrow("lost");
+  expect(await apply(await plan("i/", good))).toHaveLength(1_100 - 128);
+  expect(await contents("i/")).toEqual(await contents("i/", good));
+});
+
+test("keys return to a live lease, and are left out if it has ended", async () => {
+  const ids = { alive: "18446744073709551000", before: 2, during: 3 };
+  for (const [name, id] of Object.entries(ids)) {
+    await send("POST", "/v1/leases", { id, ttl: 600 });
+    await put(`l/${name}`, "v", { lease: id });
+  }
+  for (const key of ["l/ttl-deleted", "l/ttl-kept"]) await put(key, "v", { ttl: 600 });
+  await put("l/plain", "v");
+  const good = now();
+  for (const name of ["alive", "during", "ttl-deleted"]) await send("DELETE", `/v1/kv/l/${name}`);
+  await send("DELETE", "/v1/leases/2");
+  await put("l/ttl-kept", "wrong", { ttl: "keep" });
+  await put("l/plain", "v", { ttl: 600 });
+  const steps = await plan("l/", good);
+  await send("DELETE", "/v1/leases/3");
+  const skipped = (await apply(steps)).filter((line) => !line.endsWith("done")).toSorted();
+  expect(skipped).toEqual(["before", "during", "ttl-deleted"].map((n) => `l/${n} lease_ended`));
+  expect(await contents("l/")).toEqual([
+    { key: "l/alive", value: "v", lease: { id: ids.alive } },
+    { key: "l/plain", value: "v", lease: null },
+    { key: "l/ttl-kept", value: "v", lease: { id: expect.any(Number) } },
+  ]);
+});
+
+test("a value above the node's limit is reported, and does not stop the others", async () => {
+  const step = { action: "create", modRevision: 0, lease: null };
+  const steps = [
+    { ...step, key: "t/large", value: "x".repeat(1024 * 1024 + 1) },
+    { ...step, key: "t/small", value: "x" },
+  ];
+  expect(await apply(steps)).toEqual(["t/large too_large", "t/small done"]);
+});
+
+test("the console can load the same code", async () => {
+  const { text } = await started.site.send("/ui/undo.js");
+  expect(text).toContain("export async function* applySteps");
+  expect(text).not.toMatch(/^import |^export (type|interface) /m);
+});
