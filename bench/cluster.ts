@@ -19,7 +19,11 @@ export interface BenchCluster {
 }
 
 /** Starts a cluster, and waits until every node is ready. Uses `2 * size` ports from `port`. */
-export async function startCluster(port: number, size = 3): Promise<BenchCluster> {
+export async function startCluster(
+  port: number,
+  size = 3,
+  flags: readonly string[] = [],
+): Promise<BenchCluster> {
   const folder = mkdtempSync(join(ROOT, ".bench-"));
   const names = Array.from({ length: size }, (_, at) => `n${at + 1}`);
   const peers = names.map((name, at) => `${name}=http://127.0.0.1:${port + size + at}`).join(",");
@@ -27,7 +31,7 @@ export async function startCluster(port: number, size = 3): Promise<BenchCluster
     const args = ["serve", "--name", name, "--data-dir", join(folder, name)];
     args.push("--client-listen", `127.0.0.1:${port + at}`);
     args.push("--peer-listen", `127.0.0.1:${port + size + at}`, "--initial-cluster", peers);
-    args.push("--log-level", "warn");
+    args.push("--log-level", "warn", ...flags);
     return spawn(process.execPath, [join(ROOT, "src", "main.ts"), ...args], { stdio: "inherit" });
   });
   const urls = names.map((_, at) => `http://127.0.0.1:${port + at}`);

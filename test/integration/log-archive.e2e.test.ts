@@ -32,7 +32,7 @@ async function hashOf({ url }: Member, query = ""): Promise<unknown> {
 }
 
 /** Writes while nodes are killed, wiped and cut off. Returns the hashes at random revisions. */
-async function runUnderFaults(random: Prng, settings: Settings) {
+async function runUnderFaults(random: Prng, settings: Settings, identityFile?: string) {
   await using cluster = await Cluster.start({
     partitionable: true,
     settings: { "backup-log-every": "1s", "snapshot-entries": 20, ...settings },
@@ -51,12 +51,15 @@ async function runUnderFaults(random: Prng, settings: Settings) {
     const { headers } = await eventually(async () => put(await cluster.leader(), "mark", "secret"));
     return Number(headers["quorate-revision"]);
   };
+  const location = String(settings["backup-to"]);
   const archived = async () => {
-    const leader = await cluster.leader();
-    await until("the archive is complete", async () => (await lagOf(leader)) === 0);
+    const revision = await mark();
+    const read = () => readStore(location, { revision }, { identityFile }).catch(() => false);
+    await until("the archive has the last write", read);
+    return revision;
   };
   await until("there is a backup", async () => {
-    return (await (await openTarget(String(settings["backup-to"]))).list()).length > 0;
+    return (await (await openTarget(location)).list()).length > 0;
   });
   const first = await mark();
   for (let round = 0; round < sized(3, 12); round++) {
@@ -70,11 +73,10 @@ async function runUnderFaults(random: Prng, settings: Settings) {
     cluster.heal();
     if (!victim.isRunning) victim.start();
     await cluster.ready();
-    await mark();
     await archived();
   }
-  const last = await mark();
-  await archived();
+  const last = await archived();
+  for (const member of cluster.members) await expect.poll(() => lagOf(member)).toBe(0);
   const hashes = new Map<number, unknown>();
   for (const revision of [last, ...Array.from({ length: 12 }, () => random.between(first, last))]) {
     hashes.set(revision, await hashOf(await cluster.leader(), `?revision=${revision}`));
@@ -120,7 +122,11 @@ test.skipIf(s3Missing ?? ageMissing)(
     const [recipient = ""] = /age1\w+/.exec(readFileSync(identityFile, "utf8")) ?? [];
     const location = `s3://${BUCKET}/archived?endpoint=${s3.url}`;
     const settings = { "backup-to": location, "backup-recipient": recipient };
-    await expectRestores(location, await runUnderFaults(new Prng("S3"), settings), identityFile);
+    await expectRestores(
+      location,
+      await runUnderFaults(new Prng("S3"), settings, identityFile),
+      identityFile,
+    );
 
     const target = await openTarget(location);
     const [{ name }] = await target.list();
