@@ -211,6 +211,10 @@ test.each([
     `--backup-to cannot be "${text}": name a directory, or s3://bucket/prefix`,
   ]),
   [{ "backup-every": "0h" }, '--backup-every cannot be "0h": use a duration such as 30m, 6h or 1d'],
+  [
+    { "backup-log-every": "5" },
+    '--backup-log-every cannot be "5": use a duration from 1s to 1d, or 0 for never',
+  ],
   [{ "backup-keep": "0" }, '--backup-keep cannot be "0": use a whole number from 1 to 10000'],
   [{ "log-level": "loud" }, '--log-level cannot be "loud": use one of debug, info, warn, error'],
 ])("%j is refused", (flags, expected) => {
