@@ -53,7 +53,10 @@ async function start(
       };
     }
     const source = {
-      ...{ node, core, store, backups: service.backups },
+      node,
+      core,
+      store,
+      backups: service.backups,
       rank: () => ranks.get(id),
       voters: () => names.length,
       clusterId: () => "abcd",
@@ -81,6 +84,11 @@ async function start(
     }
     return revision;
   };
+  const writeArchived = async (times = 1, value = "v") => {
+    const revision = await write(times, value);
+    await archived();
+    return revision;
+  };
   const expectRestorable = async (revision: number) => {
     const { store } = await readStore(folder, { revision });
     expect([store.revision, store.digest]).toEqual([revision, digests.get(revision)]);
@@ -98,6 +106,7 @@ async function start(
     lags,
     archived,
     write,
+    writeArchived,
     expectRestorable,
     listing,
     backups,
@@ -156,7 +165,7 @@ test.for(["refused", "hanging"])(
     cluster.faults.clear();
     await cluster.archived();
     expect(cluster.lines).toContain("making a full backup, because the log archive has a gap");
-    await cluster.expectRestorable(await cluster.write().finally(cluster.archived));
+    await cluster.expectRestorable(await cluster.writeArchived());
     await cluster.expectRestorable(short);
     await expect(cluster.expectRestorable(lost)).rejects.toThrow(/lacks the log entries \d+ to/);
   },
@@ -201,19 +210,19 @@ test("a long archive leads to a full backup, which does not push out older ones"
   const made = () => cluster.lines.filter((line) => line.startsWith("backup to"));
   await until("there is a second backup", () => made().length === 2);
   expect(cluster.lines).toContain("making a full backup, because the log archive has grown large");
-  await cluster.expectRestorable(await cluster.write().finally(cluster.archived));
+  await cluster.expectRestorable(await cluster.writeArchived());
   await cluster.expectRestorable(early);
 });
 
 test("old parts are pruned with their backups, and the rest stays restorable", async () => {
   const cluster = await start(["n1"], { config: { backupEvery: "1s", backupKeep: 2 } });
-  await cluster.write().finally(cluster.archived);
+  await cluster.writeArchived();
   const [oldest] = cluster.listing().parts;
   await until("the first part is gone", async () => {
-    await cluster.write().finally(cluster.archived);
+    await cluster.writeArchived();
     return cluster.listing().parts[0]?.name !== oldest.name;
   });
-  const last = await cluster.write().finally(cluster.archived);
+  const last = await cluster.writeArchived();
   await cluster.stop();
   const { revision: first } = await readStore(
     join(cluster.folder, cluster.backups().toSorted()[0]),
@@ -224,10 +233,10 @@ test("old parts are pruned with their backups, and the rest stays restorable", a
 
 test("a cluster with the same id and another log begins a new generation", async () => {
   const earlier = await start(["n1"]);
-  await earlier.write(20).finally(earlier.archived);
+  await earlier.writeArchived(20);
   await earlier.stop();
   const later = await start(["n1"], { folder: earlier.folder });
-  const last = await later.write(3, "other").finally(later.archived);
+  const last = await later.writeArchived(3, "other");
   expect(later.listing().labels.map(({ generation }) => generation)).toEqual([1, 2]);
   expect((await readStore(later.folder, "latest")).revision).toBe(last);
   await later.expectRestorable(last);
