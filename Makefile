@@ -14,7 +14,7 @@ PEER_PORT ?= 5001
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-usage screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -136,6 +136,9 @@ bench-protected: $(stamp) ## Measure the cost of TLS and authentication in Quora
 
 bench-archive: $(stamp) ## Measure what the log archive costs in write rate
 	@node_modules/.bin/node bench/archive.ts
+
+bench-usage: $(stamp) ## Measure what du, the traffic counters and prefix quotas cost
+	@node_modules/.bin/node bench/usage.ts
 
 bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
 	@node_modules/.bin/node bench/capacity/main.ts

@@ -59,7 +59,7 @@ function printUsage({ children, omitted }: Usage, output: Output): void {
       };
     }),
   );
-  warnIfEmpty(output, "there are no keys");
+  warnIfEmpty(output, "no key has this prefix");
   if (omitted > 0)
     warn(`${pluralize(omitted, "smaller child is", "smaller children are")} omitted`);
 }

@@ -29,7 +29,7 @@ test("a refusal on a follower names the child, and raises no alarm", async () =>
   await expect(service.write(putOf("t/\u001b\n/2", "v"), within())).rejects.toMatchObject({
     code: "NO_SPACE",
     outcome: "not_applied",
-    message: expect.stringContaining('quota of 1 keys for the prefix "t/\\u{1b}\\u{a}/"'),
+    message: expect.stringContaining('quota of 1 keys for the prefix "t/\\u001b\\n/"'),
     details: { prefix: "t/\u001b\n/" },
   });
   expect(await service.alarms.list(within())).toEqual([]);

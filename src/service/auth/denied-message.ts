@@ -1,11 +1,9 @@
 /** Says which permission a user lacks. */
 import type { AccessRequirement } from "../../kv/auth/users.ts";
-import { type Key, prefixEnd } from "../../kv/mvcc/key.ts";
+import { prefixEnd } from "../../kv/mvcc/key.ts";
 import type { KeyRange } from "../../kv/mvcc/query.ts";
-import { nameFromByteString } from "./names.ts";
+import { quotedName } from "./names.ts";
 
-/** Longer keys are truncated. */
-const KEY_BYTES_MAX = 200;
 const DENIED = "this user does not have permission";
 const ADVICE = "root can grant it to one of the user's roles";
 
@@ -22,13 +20,8 @@ export function deniedMessage(need: AccessRequirement): string | null {
 }
 
 function describeRange({ key, end }: KeyRange): string {
-  if (end === undefined) return `the key ${quote(key)}`;
-  if (end === null) return key <= "\0" ? "all keys" : `all keys from ${quote(key)}`;
-  if (end === prefixEnd(key)) return `all keys with the prefix ${quote(key)}`;
-  return `all keys from ${quote(key)} up to ${quote(end)}`;
-}
-
-function quote(key: Key): string {
-  const rest = key.length > KEY_BYTES_MAX ? "…" : "";
-  return JSON.stringify(nameFromByteString(key.slice(0, KEY_BYTES_MAX)) + rest);
+  if (end === undefined) return `the key ${quotedName(key)}`;
+  if (end === null) return key <= "\0" ? "all keys" : `all keys from ${quotedName(key)}`;
+  if (end === prefixEnd(key)) return `all keys with the prefix ${quotedName(key)}`;
+  return `all keys from ${quotedName(key)} up to ${quotedName(end)}`;
 }

@@ -9,15 +9,16 @@ export function nameFromByteString(name: string): string {
   return Buffer.from(name, "latin1").toString("utf8");
 }
 
-const QUOTED_BYTES_MAX = 256;
+const QUOTED_BYTES_MAX = 200;
 
 /** Quotes and truncates a name or a key for a message, and escapes its control characters. */
 export function quotedName(name: string): string {
-  const text = nameFromByteString(name.slice(0, QUOTED_BYTES_MAX)).replace(
-    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,
-    (control) => `\\u{${control.codePointAt(0)?.toString(16)}}`,
+  const rest = name.length > QUOTED_BYTES_MAX ? "…" : "";
+  // JSON leaves these control characters unescaped.
+  return JSON.stringify(nameFromByteString(name.slice(0, QUOTED_BYTES_MAX)) + rest).replace(
+    /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu,
+    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
-  return `"${text}${name.length > QUOTED_BYTES_MAX ? "..." : ""}"`;
 }
 
 /** A prefix of the hash is enough to tell tokens apart. */
