@@ -35,13 +35,18 @@ export function exceededQuota(
   quotas: PrefixQuotas,
   { puts, deletes }: NetWrites,
 ): ExceededQuota | null {
-  const { index } = keyspace;
+  const { index, bounds } = keyspace;
+  const addedBytes = keyspace.liveBytes + keyspace.replacedBytes;
   let deleted: DeletedSpans | null = null;
   for (const [quota, scopes] of growthOf(keyspace, quotas, puts)) {
-    for (const { scope, ...growth } of scopes.values()) {
+    for (const growth of scopes.values()) {
+      const { scope } = growth;
       if (growth.keys <= 0 && growth.bytes <= 0) continue;
+      const bound = scope.isKey ? null : bounds.get(scope.prefix, addedBytes);
+      if (bound !== null && exceededUnit(quota, bound, growth) === null) continue;
       const span = { start: scope.prefix, end: endOf(scope) };
       const used = index.liveSumsOf(span.start, span.end);
+      if (!scope.isKey) bounds.set(scope.prefix, used, addedBytes);
       if (exceededUnit(quota, used, growth) === null) continue;
       deleted ??= new DeletedSpans(deletes);
       deleted.subtract(index, span, growth);

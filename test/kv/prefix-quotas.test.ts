@@ -1,5 +1,5 @@
 /** Prefix quotas and usage in the store. usage-model.test.ts covers the decisions in general. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { validateCommand } from "../../src/kv/commands/validate.ts";
 import { formatOf } from "../../src/kv/format.ts";
@@ -44,6 +44,15 @@ test("overlapping deletes free each key once", () => {
   const deletes = [remove("a/1"), remove("a/", "a/2"), remove("", "a/11")];
   expect(apply(store, txn(...deletes, write("a/2"), write("a/3"))).code).toBe("NO_SPACE");
   expect(apply(store, txn(...deletes, write("a/2"))).ok).toBe(true);
+});
+
+test("writes far below a limit do not sum their prefix, and the limit is still exact", () => {
+  const store = storeAfter(set("a/", { keysMax: 1_000 }));
+  const sums = vi.spyOn(store.state.keyspace.index, "liveSumsOf");
+  for (let n = 0; n < 500; n++) apply(store, put(`a/${n}`, "v"));
+  expect(sums).toHaveBeenCalledOnce();
+  for (let n = 500; n < 1_010; n++) apply(store, put(`a/${n}`, "v"));
+  expect(store.liveKeys).toBe(1_000);
 });
 
 test("a failed condition takes precedence over the quota", () => {

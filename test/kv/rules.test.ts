@@ -115,6 +115,7 @@ const OTHER_NUMBERS = {
   ],
   "they change the use of memory and time, but no result": [
     "commands/command.ts: SMALL_BYTES",
+    "mvcc/prefix-bounds.ts: PREFIXES_MAX",
     "mvcc/history.ts: BLOCK",
     "mvcc/key-index.ts: WAYPOINT_INTERVAL",
     "mvcc/keyspace.ts: BULK_DELETE_THRESHOLD PAUSE_KEYS",

@@ -4,6 +4,7 @@ import { type Change, DeletedRange, type DeleteOptions, expandChanges } from "./
 import { History } from "./history.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import { KeyIndex } from "./key-index.ts";
+import { PrefixBounds } from "./prefix-bounds.ts";
 import type { KeyRange } from "./query.ts";
 import type { IncrementalRead } from "./range.ts";
 import type { Aggregates } from "./tree-node.ts";
@@ -60,6 +61,7 @@ export class Keyspace {
   readonly index = new KeyIndex();
   /** Allocates the stored values that `put` and `load` take. */
   readonly values = new ValueStore();
+  readonly bounds = new PrefixBounds();
   private readonly history = new History();
   /** The part of the history's total bytes that is compacted. */
   private compactedBytes = 0;

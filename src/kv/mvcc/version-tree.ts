@@ -107,7 +107,7 @@ export class VersionTree<V extends Version> {
   /** The totals of the keys in `[start, end)`. A null `end` is unbounded. */
   sumsOf(start: Key, end: Key | null): Readonly<Aggregates> {
     const sums = new Aggregates();
-    if (end === null || start < end) addUp(this.root, { start, end, sums });
+    if (end === null || start < end) addUp(this.root, { start, end }, sums);
     return sums;
   }
 
@@ -348,11 +348,9 @@ function collapseRoot<V extends Version>(root: Node<V>): Node<V> {
   return node;
 }
 
-function addUp<V extends Version>(
-  node: Node<V>,
-  about: Span & { readonly sums: Aggregates },
-): void {
-  const { start, end, sums } = about;
+/** Descends only along the two bounds. Every subtree between them adds its own totals. */
+function addUp<V extends Version>(node: Node<V>, { start, end }: Span, sums: Aggregates): void {
+  if (start === FIRST_KEY && end === null) return sums.changeAll(node, 1);
   if (node.isLeaf) {
     const to = countBefore(node, end);
     for (let at = lowerBound(node.keys, start); at < to; at++) {
@@ -362,10 +360,9 @@ function addUp<V extends Version>(
   }
   const first = node.childWith(start);
   const last = Math.max(first, countBefore(node, end) - 1);
-  for (let at = first; at <= last; at++) {
-    if (at === first || at === last) addUp(node.child(at), about);
-    else sums.changeAll(node.child(at), 1);
-  }
+  addUp(node.child(first), { start, end: first === last ? end : null }, sums);
+  for (let at = first + 1; at < last; at++) sums.changeAll(node.child(at), 1);
+  if (first < last) addUp(node.child(last), { start: FIRST_KEY, end }, sums);
 }
 
 function* leasedBelow<V extends Version>(node: Node<V>): Generator<V, void> {
