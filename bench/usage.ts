@@ -18,13 +18,15 @@ import { median } from "./median.ts";
 const KEYS = Number(process.env["KEYS"] ?? 1_000_000);
 const ROUNDS = Number(process.env["ROUNDS"] ?? 10);
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
+const DU_ROUNDS = Number(process.env["DU_ROUNDS"] ?? 2);
 const PORT = 24_001;
 const QUOTAS = 100;
 const KEYS_PER_TXN = 125;
 const TXNS_IN_FLIGHT = 8;
-const DU_ROUNDS = 2;
-const STEPS = 200_000;
-const LIMIT = 2 ** 40;
+const STEPS = 50_000;
+/** The quotas are about half used. */
+const KEYS_MAX = (2 * KEYS) / QUOTAS + 2_000;
+const BYTES_MAX = 400 * KEYS_MAX;
 const VALUE = "x".repeat(256);
 const PREFIXES = Array.from({ length: QUOTAS }, (_, at) => `bench/${at}/`);
 
@@ -96,7 +98,7 @@ async function createKeys({ urls, pids }: BenchCluster) {
 /** Alternates the order within each pair of runs. Returns the CPU time of a put, in microseconds. */
 async function measurePuts(cluster: BenchCluster, { quotas }: QuorateClient): Promise<number> {
   const run = async (hasQuotas: boolean) => {
-    const limits = { maxBytes: LIMIT, maxKeys: LIMIT };
+    const limits = { maxBytes: BYTES_MAX, maxKeys: KEYS_MAX };
     await Promise.all(
       PREFIXES.map(
         async (each) => await (hasQuotas ? quotas.set(each, limits) : quotas.delete(each)),
@@ -140,22 +142,27 @@ function microsPerStep(step: (key: Key) => unknown): number {
 function measureAddedWork(putMicros: number): void {
   const keyspace = new Keyspace();
   for (let at = 0; at < KEYS; at++) keyspace.put(keyAt(at), "x", { revision: 2, lease: undefined });
-  const limits = { isPerChild: false, bytesMax: LIMIT, keysMax: LIMIT };
+  const limits = { isPerChild: false, bytesMax: BYTES_MAX, keysMax: KEYS_MAX };
   const quotas = new PrefixQuotas(PREFIXES.map((each) => ({ prefix: each as Key, ...limits })));
   const traffic = new Traffic(nodeClock);
   const [actor, value] = [{ client: "127.0.0.1", author: null }, Buffer.from(VALUE)];
   const counting = microsPerStep((key) => {
     traffic.onWrite(actor, { type: "put", key, value, conditions: [], returnPrevious: false });
   });
-  // A put looks its key up anyway.
-  const lookup = microsPerStep((key) => keyspace.get(key));
+  // The write makes cached bounds age as they do in a node. Its own time is subtracted.
+  const write = (key: Key) => {
+    keyspace.get(key);
+    keyspace.put("other" as Key, VALUE, { revision: 2, lease: undefined });
+  };
+  const writing = microsPerStep(write);
   const checking = microsPerStep((key) => {
     exceededQuota(keyspace, quotas, { puts: [{ key, valueBytes: value.length }], deletes: [] });
+    write(key);
   });
-  const added = counting + 3 * (checking - lookup);
+  const added = counting + 3 * (checking - writing);
   console.table({
     "counting a put, µs": counting.toFixed(2),
-    "checking it on one node, µs": (checking - lookup).toFixed(2),
+    "checking it on one node, µs": (checking - writing).toFixed(2),
     "added to the CPU of a put, % (target: 3)": ((100 * added) / putMicros).toFixed(1),
   });
 }
@@ -166,7 +173,7 @@ async function measureCluster(): Promise<number> {
   const client = new QuorateClient({ endpoints: [leader], timeoutMs: 60_000 });
   try {
     await fill(client);
-    await measureDu(leader, client);
+    if (DU_ROUNDS > 0) await measureDu(leader, client);
     return await measurePuts(cluster, client);
   } finally {
     await client.close();
