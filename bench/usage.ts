@@ -95,7 +95,7 @@ async function createKeys({ urls, pids }: BenchCluster) {
   return { perSecond, cpuMicros: (1e6 * (cpu() - cpuBefore)) / (written - writtenBefore) };
 }
 
-/** Alternates the order within each pair of runs. Returns the CPU time of a put, in microseconds. */
+/** Alternates the order within each pair of runs. Returns the CPU time of a put, in µs. */
 async function measurePuts(cluster: BenchCluster, { quotas }: QuorateClient): Promise<number> {
   const run = async (hasQuotas: boolean) => {
     const limits = { maxBytes: BYTES_MAX, maxKeys: KEYS_MAX };
