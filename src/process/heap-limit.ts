@@ -25,8 +25,6 @@ const ALLOCATOR = {
   MALLOC_MMAP_THRESHOLD_: String(MIB),
   MALLOC_TRIM_THRESHOLD_: String(16 * MIB),
   MALLOC_ARENA_MAX: "2",
-  // Huge pages for large buffers, such as the files read at startup, save most page faults.
-  GLIBC_TUNABLES: "glibc.malloc.hugetlb=1",
 };
 
 /**
