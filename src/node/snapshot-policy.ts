@@ -1,10 +1,14 @@
-/** Decides when a snapshot is worth writing. */
+/** Decides when a snapshot is worth writing, and how much of the log stays in memory after it. */
+import type { RaftLog } from "../raft/log.ts";
+import { asIndex, type Index } from "../raft/types.ts";
 
 export interface SnapshotThresholds {
   /** A snapshot is due after this number of applied entries. */
   readonly entries: number;
   /** A snapshot is also due when the log in memory is larger than this. */
   readonly logBytes: number;
+  /** The log keeps this number of entries before a snapshot, for followers that lag a little. */
+  readonly trailingEntries: number;
   /** Whether a snapshot also waits until it saves space or restart time. */
   readonly isAdaptive?: boolean;
 }
@@ -32,6 +36,8 @@ const CHANGE_SHARE = 1 / 4;
 const GAIN_FACTOR = 1.5;
 /** Replaying an entry takes at least as long as loading this many bytes of a snapshot. */
 const ENTRY_COST_BYTES = 2 * 1024;
+/** The trailing entries may take this share of `logBytes`. */
+const TRAILING_SHARE = 1 / 4;
 
 /**
  * A log that is mostly live data is as small as a snapshot, and about as quick to read. A snapshot
@@ -47,4 +53,15 @@ export function isSnapshotDue(limits: SnapshotThresholds, inputs: SnapshotInputs
   const hasShrunk = savedStateBytes - stateBytes >= Math.max(limits.logBytes, changeMin);
   const logCost = logBytes - inputs.unappliedBytes + entries * ENTRY_COST_BYTES;
   return (hasGrown || hasShrunk) && savedStateBytes + logCost >= stateBytes * GAIN_FACTOR;
+}
+
+/** The last entry that the log in memory may drop once the snapshot at `index` is saved. */
+export function compactionIndex(log: RaftLog, index: Index, limits: SnapshotThresholds): Index {
+  const lowest = Math.max(0, index - limits.trailingEntries);
+  let bytes = 0;
+  for (let at = index; at > Math.max(lowest, log.base.index); at--) {
+    bytes += log.entryAt(at).bytes.length;
+    if (bytes > limits.logBytes * TRAILING_SHARE) return at;
+  }
+  return asIndex(lowest);
 }

@@ -16,11 +16,9 @@ import type { SnapshotStore } from "../storage/snapshots.ts";
 import type { Wal } from "../storage/wal.ts";
 import { IncomingSnapshot, type SnapshotChunk } from "./incoming-snapshot.ts";
 import type { FrozenState, Restorer, StateMachine, Transport } from "./interfaces.ts";
-import { isSnapshotDue, type SnapshotThresholds } from "./snapshot-policy.ts";
+import { compactionIndex, isSnapshotDue, type SnapshotThresholds } from "./snapshot-policy.ts";
 
 export interface SnapshotLimits extends SnapshotThresholds {
-  /** The log keeps this number of entries before a snapshot, for followers that lag a little. */
-  readonly trailingEntries: number;
   /**
    * A state up to this size stays in use while a received snapshot is loaded alongside it. A larger
    * state is freed first, and the node pauses until the snapshot is loaded. Unlimited if omitted.
@@ -166,7 +164,7 @@ export class Snapshots {
       for (const done of this.requests.splice(0, count)) done({ index: meta.index, bytes });
     };
     const meta = raft.snapshotMeta();
-    if (meta !== null) this.save(meta, respond);
+    if (meta !== null) this.save(raft, meta, respond);
     else if (store.newest !== null) respond();
   }
 
@@ -202,7 +200,7 @@ export class Snapshots {
     if (snapshot !== null && log.durable < snapshot.index) return;
     if (!this.deps.headroom.shouldSave && !this.isDue(raft)) return;
     const meta = raft.snapshotMeta();
-    if (meta !== null) this.save(meta, () => {});
+    if (meta !== null) this.save(raft, meta, () => {});
   }
 
   private isDue({ core }: Raft): boolean {
@@ -337,10 +335,11 @@ export class Snapshots {
   }
 
   /** Calls `done` once the snapshot is durable, unless a received snapshot is installed first. */
-  private save(meta: SnapshotMeta, done: () => void): void {
+  private save({ core }: Raft, meta: SnapshotMeta, done: () => void): void {
     const { store, machine, limits, now, onEvent, wal } = this.deps;
     const startedAt = now();
     const { heldBytes } = machine;
+    const compactTo = compactionIndex(core.log, meta.index, limits);
     let frozen: FrozenState | null = machine.freeze();
     const thaw = () => {
       frozen?.release();
@@ -358,7 +357,6 @@ export class Snapshots {
       if (isWanted) this.savedStateBytes = heldBytes;
       wal.release(store.releasable);
       onEvent({ type: "saved", index: meta.index, bytes, ms: now() - startedAt });
-      const compactTo = Math.max(0, meta.index - limits.trailingEntries) as Index;
       this.enqueue({ type: "snapshotSaved", meta, compactTo, isUrgent: false });
       if (isWanted) done();
     });
@@ -381,7 +379,7 @@ export class Snapshots {
       onEvent({ type: "healed", file: damage.name });
       done();
     };
-    this.save(meta, () => {
+    this.save(raft, meta, () => {
       this.healing = null;
       if (damage.of === "snapshot") {
         if (damage.name !== snapshotName(meta)) store.discard(damage.name);

@@ -1,6 +1,9 @@
 /** Snapshots are written when they save space or restart time, and the log stays bounded. */
 import { expect, test } from "vitest";
-import { isSnapshotDue } from "../../src/node/snapshot-policy.ts";
+import { compactionIndex, isSnapshotDue } from "../../src/node/snapshot-policy.ts";
+import { RaftLog } from "../../src/raft/log.ts";
+import { emptySavedState } from "../raft/defaults.ts";
+import { entry } from "../storage/fixtures.ts";
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;
@@ -89,4 +92,13 @@ test("the replay of a log at startup causes no snapshot", () => {
 test("snapshot limits that the operator sets also apply to a log of live data", () => {
   const node = new Node({ ...DEFAULTS, entries: 10, isAdaptive: false });
   expect(node.apply(30, 15_150, 15_170).snapshots).toBe(3);
+});
+
+test("the entries that stay in memory after a snapshot are limited by number and by size", () => {
+  const entries = Array.from({ length: 100 }, (_, at) => entry(at + 1, 1, new Uint8Array(967)));
+  const log = new RaftLog({ ...emptySavedState, entries });
+  const limits = { ...DEFAULTS, trailingEntries: 50 };
+  expect(compactionIndex(log, 90, limits)).toBe(40);
+  expect(compactionIndex(log, 20, limits)).toBe(0);
+  expect(compactionIndex(log, 90, { ...limits, logBytes: 40_000 })).toBe(80);
 });
