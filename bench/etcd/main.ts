@@ -40,7 +40,10 @@ async function runOn(
   await until("a write is acknowledged", () => cluster.write(0));
   const samples: Sample[] = [];
   for (const scenario of scenarios) {
-    samples.push({ cluster, scenario, figures: await scenario.measure(cluster) });
+    const figures = await scenario.measure(cluster);
+    samples.push({ cluster, scenario, figures });
+    const values = Object.entries(figures).map(([name, value]) => `${name} ${value.toFixed(1)}`);
+    progress(`  ${cluster.kind.name}, ${scenario.name}: ${values.join(", ")}`);
   }
   return samples;
 }
