@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { syncDirectory } from "../lib/node-files.ts";
-import { type BackupTarget, type StoredBackup, parseBackupName } from "./target.ts";
+import { type BackupTarget, CLUSTER_PREFIX, type StoredBackup, parseBackupName } from "./target.ts";
 
 const TEMPORARY_SUFFIX = ".tmp";
 /** A temporary file that is unchanged for this long is abandoned. Stalled backups abort sooner. */
@@ -82,7 +82,7 @@ export class FolderTarget implements BackupTarget {
 
   /** Removes temporary files left by nodes of this cluster that crashed during a backup. */
   async #removeUnfinished(next: string): Promise<void> {
-    const clusterPrefix = /^quorate-[0-9a-f]+/.exec(next)?.[0] ?? next;
+    const clusterPrefix = CLUSTER_PREFIX.exec(next)?.[0] ?? next;
     const names = await readdir(this.text);
     const left = names.filter(
       (name) => name.startsWith(clusterPrefix) && name.endsWith(TEMPORARY_SUFFIX),

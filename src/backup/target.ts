@@ -29,7 +29,10 @@ export function reasonOf(error: unknown): string {
   return message || String(code);
 }
 
-const NAME = /^quorate-([0-9a-f]+)-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/;
+/** The start of the names of one cluster's files. Under `quorate etcd`, its id includes etcd's. */
+export const CLUSTER_PREFIX = /^quorate-((?:etcd-[0-9a-f]+-)?[0-9a-f]+)/;
+const SUFFIX = /-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/;
+const NAME = new RegExp(CLUSTER_PREFIX.source + SUFFIX.source);
 
 /** The name includes the cluster id, so that several clusters can share a target. */
 export function backupName(cluster: string, at: number): string {

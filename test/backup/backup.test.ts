@@ -1,7 +1,8 @@
 /** The order in which nodes make backups, and the names of backups. */
 import { expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
-import { backupName, parseBackupName } from "../../src/backup/target.ts";
+import { clusterIdFromEtcdId } from "../../src/cluster/node-member-ids.ts";
+import { backupName, clusterIdOfBackup, parseBackupName } from "../../src/backup/target.ts";
 import { backupPriorityOf } from "../../src/backup/schedule.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as NodeId[] as [NodeId, NodeId, NodeId];
@@ -25,4 +26,11 @@ test("a backup name encodes the cluster and the time, and other names are ignore
   expect(parseBackupName(name, 7)).toEqual({ name, at, bytes: 7 });
   const others = ["monday.backup", `${name}.tmp`, name.replace("1223T", "9923T")];
   expect(others.map((other) => parseBackupName(other, 7))).toEqual([null, null, null]);
+});
+
+test("the backups of a cluster with etcd's id are recognized", () => {
+  const cluster = clusterIdFromEtcdId(7n, "origin");
+  const backup = parseBackupName(backupName(cluster, 5_000), 7);
+  expect(backup?.at).toBe(5_000);
+  expect(clusterIdOfBackup(backup)).toBe(cluster);
 });
