@@ -3,6 +3,7 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorCodes } from "./error-codes.ts";
 import { ignoredEtcdFlags, mappedEtcdFlags, refusedEtcdFlags } from "./etcd-flags.ts";
+import { exampleBlock } from "./examples.ts";
 import { metrics } from "./metrics.ts";
 import { settingsTable } from "./settings.ts";
 
@@ -15,6 +16,9 @@ export const GENERATORS: Readonly<Record<string, () => string | Promise<string>>
   "etcd-flags-ignored": ignoredEtcdFlags,
   "etcd-flags-refused": refusedEtcdFlags,
   metrics,
+  "example-go": () => exampleBlock("go/main.go", "go"),
+  "example-python": () => exampleBlock("python/register.py", "python"),
+  "example-typescript": () => exampleBlock("leader-election.ts", "ts"),
 };
 
 const START = /<!--generated:(.*?)-->/;

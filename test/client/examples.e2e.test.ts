@@ -1,12 +1,10 @@
-/** Runs each program in examples/ against real nodes. */
-import { type ChildProcessByStdio, spawn } from "node:child_process";
-import { once } from "node:events";
+/** Runs each TypeScript program in examples/ against real nodes. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Readable } from "node:stream";
 import { pathToFileURL } from "node:url";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { sized } from "../support/sized.ts";
+import { ExampleProcess } from "./example-process.ts";
 import { clusterAndClient, urlsOf } from "./fixtures.ts";
 import { until } from "../support/until.ts";
 
@@ -20,57 +18,17 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.end());
 
-/** A running example, and the lines that it has printed. */
-class Example {
-  lines: readonly string[] = [];
-  readonly #child: ChildProcessByStdio<null, Readable, null>;
-
-  /** Starts the example, which is killed when the test ends. */
-  constructor(name: string, args: readonly string[] = [], imports: readonly string[] = []) {
-    const file = join(ROOT, "examples", `${name}.ts`);
-    const env = { ...process.env, QUORATE_ENDPOINTS: urlsOf(fixture.cluster).join(",") };
-    const stdio = ["ignore", "pipe", "inherit"] as const;
-    const flags = [HOOK, ...imports].flatMap((url) => ["--import", url]);
-    this.#child = spawn(process.execPath, [...flags, file, ...args], {
-      env,
-      stdio: [...stdio],
-    });
-    let text = "";
-    this.#child.stdout.setEncoding("utf8").on("data", (part: string) => {
-      text += part;
-      this.lines = text.split("\n").slice(0, -1);
-    });
-    onTestFinished(() => this.end("SIGKILL").then(() => {}));
-  }
-
-  async printed(line: string): Promise<void> {
-    await until(`the example prints: ${line}`, () => this.lines.includes(line));
-  }
-
-  /** Waits until this is the latest line of output. Earlier matching lines do not count. */
-  async shows(line: string): Promise<void> {
-    await until(`the last line is: ${line}`, () => this.lines.at(-1) === line);
-  }
-
-  signal(name: NodeJS.Signals): void {
-    this.#child.kill(name);
-  }
-
-  /** Resolves with the exit code. */
-  async end(signal?: NodeJS.Signals): Promise<number | null> {
-    const { exitCode, signalCode } = this.#child;
-    if (exitCode !== null || signalCode !== null) return exitCode;
-    const exited = once(this.#child, "exit");
-    if (signal !== undefined) this.signal(signal);
-    const [code] = (await exited) as [number | null];
-    return code;
-  }
+/** Starts a TypeScript example, with the client from the source. */
+function start(name: string, args: readonly string[] = [], imports: readonly string[] = []) {
+  const flags = [HOOK, ...imports].flatMap((url) => ["--import", url]);
+  const command = [process.execPath, ...flags, join(ROOT, "examples", `${name}.ts`), ...args];
+  return new ExampleProcess(command, urlsOf(fixture.cluster));
 }
 
 test("leader-election: another process leads after the leader was killed", async () => {
-  const alice = new Example("leader-election", ["alice"]);
+  const alice = start("leader-election", ["alice"]);
   await alice.printed("alice leads");
-  const bob = new Example("leader-election", ["bob"]);
+  const bob = start("leader-election", ["bob"]);
   await until("bob waits", async () => {
     for await (const { waiting } of fixture.client.locks()) if (waiting > 0) return true;
     return false;
@@ -81,8 +39,8 @@ test("leader-election: another process leads after the leader was killed", async
 });
 
 test("service-discovery: instances see each other join, leave and fail", async () => {
-  const [a, b, c] = ["http://a", "http://b", "http://c"].map(
-    (address) => new Example("service-discovery", [address]),
+  const [a, b, c] = ["http://a", "http://b", "http://c"].map((address) =>
+    start("service-discovery", [address]),
   );
   await a?.shows("instances: http://a http://b http://c");
   expect(await b?.end("SIGTERM")).toBe(0);
@@ -92,9 +50,9 @@ test("service-discovery: instances see each other join, leave and fail", async (
 });
 
 test("fenced-lock: the write of a process that was paused for too long is refused", async () => {
-  const late = new Example("fenced-lock", ["0"], [STOP]);
+  const late = start("fenced-lock", ["0"], [STOP]);
   await until("the example has the lock", () => late.lines.length === 1);
-  const next = new Example("fenced-lock", ["0"]);
+  const next = start("fenced-lock", ["0"]);
   await next.printed("written");
   expect(await next.end()).toBe(0);
   late.signal("SIGCONT");
@@ -108,7 +66,7 @@ test("fenced-lock: the write of a process that was paused for too long is refuse
 test("configuration-reload: a valid configuration is applied, an invalid one ignored", async () => {
   const key = "examples/configuration";
   await fixture.client.put(key, '{"workers":8}');
-  const example = new Example("configuration-reload");
+  const example = start("configuration-reload");
   await example.shows('configuration: {"logLevel":"info","workers":8}');
   await fixture.client.put(key, "{");
   await until(
@@ -121,8 +79,8 @@ test("configuration-reload: a valid configuration is applied, an invalid one ign
   await example.shows('configuration: {"logLevel":"info","workers":4}');
 });
 
-test("every example is listed in docs/GETTING-STARTED.md", () => {
-  const steps = readFileSync(join(ROOT, "docs/GETTING-STARTED.md"), "utf8");
+test("every example is listed in docs/EXAMPLES.md", () => {
+  const steps = readFileSync(join(ROOT, "docs/EXAMPLES.md"), "utf8");
   const names = readdirSync(join(ROOT, "examples"));
   expect(names.filter((name) => !steps.includes(`examples/${name}`))).toEqual([]);
 });
