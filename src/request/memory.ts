@@ -4,7 +4,14 @@
  *
  * An allocation of any size succeeds while its pool has room, so a pool can be exceeded by one
  * allocation. No address can use a whole pool. When a pool is full, requests whose clients have
- * stopped sending or reading are evicted.
+ * stopped sending or reading are evicted, except from `kept`. The oldest waiting request proceeds
+ * when no other is working, so requests of any permitted size are served without deadlock.
+ *
+ * - `work`: large bodies, results and responses. When it is full, requests wait.
+ * - `buffers`: medium-sized data and waiting input. When it is full, requests are refused.
+ * - `unread`: stream messages that clients have not read. When it is full, watches pause.
+ * - `kept`: watches, open streams, lock waiters and large headers. When it is full, new ones are
+ *   refused.
  */
 import { must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";

@@ -1,4 +1,16 @@
-/** Starts a node in named stages, and stops it. */
+/**
+ * Starts a node in named stages, and stops it.
+ *
+ * - `createContext`: certificates, metrics, the request layer and the job runner.
+ * - `prepareDataDirectory`: `decideStartup` chooses to create, open, join, convert or refuse.
+ * - `openClientPort`: probes respond, and the gate holds back other requests.
+ * - `prepareData`: a swap from etcd completes.
+ * - `openDisk`: the data directory is locked.
+ * - `resolveIdentity`: the node learns its cluster and its id. A new node joins here.
+ * - `openNode`: the snapshot and the log are loaded.
+ * - `openPeerPort`, `confirmFirstStart`: peers can identify the node, and check a new directory.
+ * - `startServing`: Raft and the background jobs run.
+ */
 import { prepareDataDirectory } from "../bootstrap/directory/data-directory.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "../bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../cluster/rollback-detection.ts";

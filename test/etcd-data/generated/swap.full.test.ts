@@ -1,6 +1,14 @@
 /**
  * Random histories in real etcd, each followed by a swap under load and the way back. A seed fixes
- * the choices, but not the timing. docs/TESTING.md describes the variables.
+ * the choices, but not the timing. Every acknowledged write must survive.
+ *
+ * Unpack etcd's release archives of 3.4, 3.5 and 3.7, and list their directories:
+ *
+ *   ETCD_DIRS=/opt/etcd-3.4:/opt/etcd-3.5:/opt/etcd-3.7 SWAP_SEEDS=1-100 SWAP_JOBS=2 \
+ *     npx vitest run test/etcd-data/generated
+ *
+ * The defaults are PATH, three seeds and one job. A failure prints its steps, and keeps the
+ * members' files and logs.
  */
 import { describe, expect, test, vi } from "vitest";
 import { findReleases, type Release } from "./releases.ts";
