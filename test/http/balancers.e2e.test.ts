@@ -1,4 +1,4 @@
-/** Real proxies in front of a real node, set up as docs/CONFIGURATION.md says. */
+/** Real proxies in front of a real node, with the examples in deploy/proxy. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -7,18 +7,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
-import { must } from "../../src/lib/assert.ts";
 import { freePorts } from "../support/ports.ts";
 import type { Lab } from "../service/lab.ts";
 import { Site } from "./site.ts";
 import { eventually } from "../support/eventually.ts";
 
-const GUIDE = join(import.meta.dirname, "..", "..", "docs", "CONFIGURATION.md");
-const guide = readFileSync(GUIDE, "utf8");
+const EXAMPLES = join(import.meta.dirname, "..", "..", "deploy", "proxy");
 
 /** How to run each proxy in the foreground with a configuration file. */
 const PROXIES = {
   nginx: {
+    example: "nginx.conf",
     args: (file: string) => ["-e", "stderr", "-c", file],
     settings: (text: string, folder: string) => {
       const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => {
@@ -29,7 +28,11 @@ const PROXIES = {
       return `${main} events {} http { ${http} }`;
     },
   },
-  haproxy: { args: (file: string) => ["-db", "-f", file], settings: (text: string) => text },
+  haproxy: {
+    example: "haproxy.cfg",
+    args: (file: string) => ["-db", "-f", file],
+    settings: (text: string) => text,
+  },
 } as const;
 
 type Name = keyof typeof PROXIES;
@@ -72,7 +75,7 @@ afterAll(async () => {
 
 /** Starts the documented example. All backends point at the test node, except for `others`. */
 async function start(name: Name, others: Readonly<Record<string, number>> = {}): Promise<string> {
-  const [, example = ""] = must(new RegExp(`\`\`\`${name}\n([^]*?)\`\`\``).exec(guide), name);
+  const example = readFileSync(join(EXAMPLES, PROXIES[name].example), "utf8");
   const [own = 0] = await freePorts(1);
   const text = example
     .replace(/10\.0\.0\.\d:4001/g, (address) => `127.0.0.1:${others[address] ?? port}`)

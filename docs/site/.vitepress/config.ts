@@ -64,7 +64,7 @@ export default defineConfig({
   rewrites: { "README.md": "index.md" },
   outDir: "dist",
   head: [["link", { rel: "icon", href: logo }]],
-  markdown: { config: linkPages, languageAlias: { haproxy: "nginx" } },
+  markdown: { config: linkPages },
   vite: { plugins: [vueFromHere] },
   themeConfig: {
     logo,
