@@ -1,6 +1,8 @@
 /**
  * Encodes responses that can be large. Lists are encoded directly from the stored items while the
  * response is sent, so they need memory only for references.
+ *
+ * Requests use the library's decoders, which take too little time to justify replacing them.
  */
 import { ByteWriter, type Uint64 } from "../lib/bytes.ts";
 import {

@@ -33,7 +33,10 @@ const FRAGMENT_FLAG = encodeMessage(WatchResponseSchema, { fragment: true });
 const NO_BYTES = new Uint8Array(0);
 const EVENTS_FIELD = 11;
 const MIB = 1024 * 1024;
-/** Many clients refuse messages above 4 MiB. */
+/**
+ * Many clients refuse messages above 4 MiB. A message holds whole revisions, so a larger revision
+ * is split only for clients that ask for fragments.
+ */
 const MESSAGE_BYTES = 3 * MIB;
 /** As in etcd, for clients that ask for fragments. */
 const FRAGMENT_BYTES = 2 * MIB;

@@ -21,7 +21,8 @@ import { compactionIndex, isSnapshotDue, type SnapshotThresholds } from "./snaps
 export interface SnapshotLimits extends SnapshotThresholds {
   /**
    * A state up to this size stays in use while a received snapshot is loaded alongside it. A larger
-   * state is freed first, and the node pauses until the snapshot is loaded. Unlimited if omitted.
+   * state is freed first, because holding both would double the memory. The node then pauses until
+   * the snapshot is loaded. Unlimited if omitted.
    */
   readonly liveLoadBytesMax?: number;
 }
