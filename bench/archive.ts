@@ -14,7 +14,6 @@ import { median, percentile } from "./median.ts";
 
 const ROUNDS = Number(process.env["ROUNDS"] ?? 7);
 const SECONDS = Number(process.env["SECONDS"] ?? 3);
-const PORT = 24_201;
 const WRITERS = 64;
 /** The last part of a load is written within this time, and counts toward its CPU. */
 const DRAIN_MS = 1_100;
@@ -35,17 +34,17 @@ async function measure({ urls, pids }: BenchCluster): Promise<Run> {
 }
 
 const folder = mkdtempSync(join(import.meta.dirname, "..", ".bench-"));
-const archiveTo = (name: string) => ["--backup-to", join(folder, name), "--backup-log-every", "1s"];
+const archiveTo = (name: string) => ({ "backup-to": join(folder, name), "backup-log-every": "1s" });
 const recipient = await identityToRecipient(await generateIdentity());
 const setups = Object.entries({
-  none: [],
+  none: {},
   plain: archiveTo("plain"),
-  encrypted: [...archiveTo("encrypted"), "--backup-recipient", recipient],
+  encrypted: { ...archiveTo("encrypted"), "backup-recipient": recipient },
 });
 const clusters: { name: string; cluster: BenchCluster; runs: Run[] }[] = [];
 try {
-  for (const [at, [name, flags]] of setups.entries()) {
-    clusters.push({ name, cluster: await startCluster(PORT + 10 * at, 3, flags), runs: [] });
+  for (const [name, settings] of setups) {
+    clusters.push({ name, cluster: await startCluster({ settings }), runs: [] });
   }
   for (const { cluster } of clusters) await measure(cluster);
   for (let round = 0; round < ROUNDS; round++) {

@@ -6,14 +6,14 @@
  * `MEGABYTES` is the size of the state (default 1000, in values of 1 KB), `SECONDS` the duration of
  * the baseline, and `NODES` the size of the cluster (default 3).
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SnapshotScanner } from "../src/storage/snapshot-format.ts";
+import { Cluster } from "../test/support/cluster.ts";
+import { NodeProcess } from "../test/support/node-process.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";
 import { fill, VALUE } from "./fill.ts";
 import { load, putRequest } from "./load.ts";
@@ -22,13 +22,6 @@ import { type LoopDelay, loopDelayOf, withLoopDelay } from "./loop-delay.ts";
 const MEGABYTES = Number(process.env["MEGABYTES"] ?? 1_000);
 const SECONDS = Number(process.env["SECONDS"] ?? 10);
 const NODES = Number(process.env["NODES"] ?? 3);
-const PORT = 24_101;
-/** The port of the restored node. The cluster uses the six ports before it. */
-const RESTORED_PORT = PORT + 6;
-/** Long enough to load gigabytes of state on a busy machine. */
-const READY_MS = 120_000;
-const POLL_MS = 50;
-const MAIN = join(import.meta.dirname, "..", "src", "main.ts");
 const KEYS_PER_MEGABYTE = 1_000;
 const WRITERS = 64;
 
@@ -75,39 +68,16 @@ async function hashAt(url: string, revision: string): Promise<string> {
 }
 
 /** Restores a single node from the file, and returns its hash at the revision. */
-async function hashRestored(file: string, folder: string, revision: string): Promise<string> {
-  const peerUrl = `http://127.0.0.1:${RESTORED_PORT + 1}`;
-  const flags = ["--name", "n1", "--data-dir", join(folder, "restored")];
-  flags.push("--initial-cluster", `n1=${peerUrl}`);
-  const restore = spawn(process.execPath, [MAIN, "restore", file, ...flags], { stdio: "inherit" });
-  const [code] = (await once(restore, "exit")) as [number | null];
+async function hashRestored(file: string, revision: string): Promise<string> {
+  await using restored = await Cluster.start({ size: 1, standalone: true, stopped: true });
+  const node = restored.member("n1");
+  const flags = ["--name", node.name, "--data-dir", node.dataDir];
+  flags.push("--initial-cluster", restored.initialCluster);
+  const { code } = await new NodeProcess(["restore", file, ...flags], { standalone: true }).exited;
   if (code !== 0) throw new Error(`restore ended with ${code}`);
-  const listen = ["--client-listen", `127.0.0.1:${RESTORED_PORT}`, "--log-level", "warn"];
-  listen.push("--peer-listen", `127.0.0.1:${RESTORED_PORT + 1}`);
-  const node = spawn(process.execPath, [MAIN, "serve", ...flags, ...listen], { stdio: "inherit" });
-  try {
-    const url = `http://127.0.0.1:${RESTORED_PORT}`;
-    const end = performance.now() + READY_MS;
-    while (!(await isReady(url))) {
-      if (performance.now() > end) throw new Error("the restored node did not become ready");
-      await sleep(POLL_MS);
-    }
-    return await hashAt(url, revision);
-  } finally {
-    const ended = once(node, "exit");
-    if (node.kill("SIGKILL")) await ended;
-  }
-}
-
-async function isReady(url: string): Promise<boolean> {
-  try {
-    const response = await fetch(`${url}/readyz`);
-    await response.text();
-    return response.ok;
-  } catch {
-    // Not listening yet.
-    return false;
-  }
+  node.start({ "log-level": "warn" });
+  await restored.ready();
+  return await hashAt(node.url, revision);
 }
 
 /** Writes to the leader in rounds of one second, until `during` settles. */
@@ -164,7 +134,7 @@ async function measure(cluster: BenchCluster, file: string): Promise<void> {
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-bench-"));
 Object.assign(process.env, withLoopDelay(folder));
-const cluster = await startCluster(PORT, NODES);
+const cluster = await startCluster({ size: NODES });
 try {
   console.log(`filling ${MEGABYTES} MB`);
   await fill(cluster.urls[0] ?? "", MEGABYTES * KEYS_PER_MEGABYTE);
@@ -175,7 +145,7 @@ try {
   const { revision } = await backUp(leader, file);
   const expected = await hashAt(leader, revision);
   await cluster.stop();
-  const found = await hashRestored(file, folder, revision);
+  const found = await hashRestored(file, revision);
   if (found !== expected) throw new Error(`restored: hash ${found}, and ${expected} before`);
   console.log(`restored at revision ${revision}: the hash is equal, ${found}`);
 } finally {

@@ -5,10 +5,10 @@ import { median } from "./median.ts";
 const WRITE_TIMEOUT_MS = 200;
 
 /** The median of `rounds` failovers, and the longest, in milliseconds. */
-export async function failover(port: number, rounds: number): Promise<Record<string, number>> {
+export async function failover(rounds: number): Promise<Record<string, number>> {
   const times: number[] = [];
   for (let round = 0; round < rounds; round++) {
-    const cluster = await startCluster(port);
+    const cluster = await startCluster();
     const survivor = cluster.urls[1] as string;
     await accepted(survivor);
     await cluster.killLeader();

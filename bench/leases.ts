@@ -37,8 +37,8 @@ export interface LeaseResult {
 }
 
 /** Measures on a cluster of its own. Uses `port` to `port + 5`. */
-export async function leases(port: number): Promise<LeaseResult> {
-  const cluster = await startCluster(port);
+export async function leases(): Promise<LeaseResult> {
+  const cluster = await startCluster();
   const [url = ""] = cluster.urls;
   const pool = new Pool(url, { connections: CONNECTIONS });
   try {

@@ -19,7 +19,6 @@ import { fanOut, type FanOutRun, fanOutTable } from "./watch.ts";
 
 const ROUNDS = Number(process.env["ROUNDS"] ?? 3);
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
-const PORT = 24_001;
 const ONE_CLIENT_WRITES = 1_000;
 const FAILOVERS = 5;
 /** The baseline scenario for the column "of writes". */
@@ -113,7 +112,7 @@ async function measureMany(cluster: BenchCluster, echo: string): Promise<void> {
 console.info(
   `${cpus().length} cores, load ${loadavg()[0]?.toFixed(2)}, fsync ${syncMs().toFixed(2)} ms`,
 );
-const cluster = await startCluster(PORT);
+const cluster = await startCluster();
 const echo = await startServer("echo.ts");
 try {
   const one = await writeLatency(cluster.urls[0] as string, ONE_CLIENT_WRITES);
@@ -126,7 +125,7 @@ try {
   echo.child.kill();
   await cluster.stop();
 }
-const { median: typical, longest } = await failover(PORT, FAILOVERS);
+const { median: typical, longest } = await failover(FAILOVERS);
 console.info(`failover: median ${typical?.toFixed(0)} ms, longest ${longest?.toFixed(0)} ms`);
-for (const line of leaseLines(await leases(PORT))) console.info(line);
+for (const line of leaseLines(await leases())) console.info(line);
 await reportTargets();

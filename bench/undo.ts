@@ -11,12 +11,11 @@ import { startCluster } from "./cluster.ts";
 import { fill } from "./fill.ts";
 
 const KEYS = Number(process.env["KEYS"] ?? 100_000);
-const PORT = 24_201;
 const MAIN = join(import.meta.dirname, "..", "src", "main.ts");
 const PRINT_PEAK =
   "data:text/javascript,process.on('exit',()=>console.error(process.resourceUsage().maxRSS))";
 
-const cluster = await startCluster(PORT);
+const cluster = await startCluster();
 const client = new QuorateClient({ endpoints: cluster.urls, timeoutMs: 60_000 });
 try {
   await fill(cluster.urls[0] as string, KEYS);

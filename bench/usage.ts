@@ -19,7 +19,6 @@ const KEYS = Number(process.env["KEYS"] ?? 1_000_000);
 const ROUNDS = Number(process.env["ROUNDS"] ?? 10);
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const DU_ROUNDS = Number(process.env["DU_ROUNDS"] ?? 2);
-const PORT = 24_001;
 const QUOTAS = 100;
 const KEYS_PER_TXN = 125;
 const TXNS_IN_FLIGHT = 8;
@@ -168,7 +167,7 @@ function measureAddedWork(putMicros: number): void {
 }
 
 async function measureCluster(): Promise<number> {
-  const cluster = await startCluster(PORT);
+  const cluster = await startCluster();
   const [leader = ""] = cluster.urls;
   const client = new QuorateClient({ endpoints: [leader], timeoutMs: 60_000 });
   try {

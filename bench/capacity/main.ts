@@ -11,9 +11,10 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { bundle } from "../../dev/build/bundle.ts";
+import { until } from "../../test/support/until.ts";
 import { generateState } from "./generate.ts";
 import { fill, OBJECT_BYTES, overwrite } from "./load.ts";
-import { Node, until } from "./node.ts";
+import { Node, TIMEOUT_MS } from "./node.ts";
 
 const MIB = 1024 * 1024;
 const MEMORY_RATIO_MAX = 1.5;
@@ -40,7 +41,8 @@ function check(holds: boolean, what: string): void {
 /** Compares peak memory with the size of the live values, which excludes history. */
 async function reportMemory(nodes: readonly Node[], objects: number): Promise<void> {
   for (const node of nodes) {
-    await until(async () => (await node.status()).keys === objects);
+    const hasAllKeys = async () => (await node.status()).keys === objects;
+    await until(`${node.name} has all keys`, hasAllKeys, TIMEOUT_MS);
     const { history_bytes: history } = await node.status();
     const peak = node.peakBytes();
     const ratio = peak / (objects * OBJECT_BYTES);
@@ -65,7 +67,7 @@ async function cluster(program: string, objects: number): Promise<void> {
       folder,
       name,
       port: PORT + at,
-      flags: ["--initial-cluster", peers],
+      settings: { "initial-cluster": peers },
     });
   });
   running.push(...nodes);
@@ -80,7 +82,8 @@ async function cluster(program: string, objects: number): Promise<void> {
     const stop = overwrite(leader.url, objects);
     await follower.start();
     const { log } = await leader.status();
-    await until(async () => (await follower.status()).log.applied >= log.committed);
+    const hasCaughtUp = async () => (await follower.status()).log.applied >= log.committed;
+    await until("the follower has caught up", hasCaughtUp, TIMEOUT_MS);
     console.log(`    meanwhile: ${await stop()}`);
   };
 
@@ -108,8 +111,8 @@ async function cluster(program: string, objects: number): Promise<void> {
 
 /** One node with a raised quota. */
 async function single(program: string, objects: number): Promise<void> {
-  const flags = ["--quota-bytes", String(Math.ceil(objects * OBJECT_BYTES * 1.125))];
-  const node = new Node({ program, folder, name: "single", port: PORT, flags });
+  const settings = { "quota-bytes": Math.ceil(objects * OBJECT_BYTES * 1.125) };
+  const node = new Node({ program, folder, name: "single", port: PORT, settings });
   running.push(node);
   const written = Math.floor(objects / 64);
   await timed("generate the data", () => generateState([node], objects - written));

@@ -1,12 +1,12 @@
 /** A node as an operator starts it: the built program, without options for Node.js. */
-import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { end } from "../cluster.ts";
+import { type Settings, serve } from "../../test/support/cluster.ts";
+import type { NodeProcess } from "../../test/support/node-process.ts";
+import { until } from "../../test/support/until.ts";
 
-const POLL_MS = 50;
-const TIMEOUT_MS = 600_000;
+/** Long enough to load or transfer gigabytes. */
+export const TIMEOUT_MS = 600_000;
 
 interface NodeOptions {
   readonly program: string;
@@ -14,7 +14,7 @@ interface NodeOptions {
   readonly name: string;
   /** The client port. The peer port is 5 higher. */
   readonly port: number;
-  readonly flags: readonly string[];
+  readonly settings: Settings;
 }
 
 export class Node {
@@ -22,7 +22,7 @@ export class Node {
   readonly url: string;
   readonly dataDir: string;
   readonly #options: NodeOptions;
-  #child: ChildProcess | null = null;
+  #process: NodeProcess | null = null;
 
   constructor(options: NodeOptions) {
     this.#options = options;
@@ -33,23 +33,27 @@ export class Node {
 
   /** Resolves when the node is ready. */
   async start(): Promise<void> {
-    const { program, port, flags } = this.#options;
-    const args = [program, "serve", "--name", this.name, "--data-dir", this.dataDir, ...flags];
-    args.push("--client-listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${port + 5}`);
-    args.push("--log-level", process.env["LOG_LEVEL"] || "error");
-    const child = spawn(process.execPath, args, { stdio: "inherit" });
-    this.#child = child;
-    await until(async () => {
-      if (child.exitCode !== null || child.signalCode !== null)
-        throw new Error(`${this.name} exited`);
+    const { program, port, settings } = this.#options;
+    const own = {
+      name: this.name,
+      "data-dir": this.dataDir,
+      "client-listen": `127.0.0.1:${port}`,
+      "peer-listen": `127.0.0.1:${port + 5}`,
+      "log-level": process.env["LOG_LEVEL"] || "error",
+    };
+    const started = serve({ ...own, ...settings }, { program, standalone: true });
+    this.#process = started;
+    const isReady = async () => {
+      if (started.exit !== null) throw new Error(`${this.name} exited`);
       const response = await fetch(`${this.url}/readyz`).catch(() => null);
       await response?.text();
       return response?.ok === true;
-    });
+    };
+    await until(`${this.name} is ready`, isReady, TIMEOUT_MS);
   }
 
   async kill(): Promise<void> {
-    if (this.#child !== null) await end(this.#child, "SIGKILL");
+    await this.#process?.kill();
   }
 
   wipe(): void {
@@ -66,20 +70,13 @@ export class Node {
   async saveSnapshot(): Promise<void> {
     const { applied } = (await this.status()).log;
     await (await fetch(`${this.url}/v1/admin/snapshot`, { method: "POST" })).text();
-    await until(async () => (await this.status()).log.snapshot >= applied);
+    const isSaved = async () => (await this.status()).log.snapshot >= applied;
+    await until("the snapshot is saved", isSaved, TIMEOUT_MS);
   }
 
   /** The peak resident memory of the process. */
   peakBytes(): number {
-    const status = readFileSync(`/proc/${this.#child?.pid}/status`, "utf8");
+    const status = readFileSync(`/proc/${this.#process?.pid}/status`, "utf8");
     return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024;
-  }
-}
-
-export async function until(holds: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + TIMEOUT_MS;
-  while (!(await holds())) {
-    if (performance.now() > deadline) throw new Error("a node has not caught up in time");
-    await sleep(POLL_MS);
   }
 }

@@ -2,13 +2,13 @@
  * Records how a release behaves at its limits: `node test/golden/make-limits.ts COMMIT CHECKOUT`.
  * The commit is one of releases.ts, and the checkout has its sources and packages.
  */
-import { execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import type { KvStore } from "../../src/kv/store.ts";
 import { must } from "../../src/lib/assert.ts";
+import { NodeProcess } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 import { logsOf, outcomeOf } from "./limit-commands.ts";
 import { commonLimits, quotaLimits, Requests } from "./limit-requests.ts";
@@ -29,10 +29,9 @@ const node = new Requests(`http://${CLIENT}`);
 async function serve(flags: readonly string[], work: () => Promise<void>) {
   const own = ["--name", "n1", "--data-dir", folder, "--client-listen", CLIENT];
   const cluster = ["--peer-listen", PEER, "--initial-cluster", `n1=http://${PEER}`];
-  const main = join(checkout, "src", "main.ts");
-  const args = [main, "serve", ...own, ...cluster, ...flags];
-  const child = spawn(process.execPath, args, { stdio: "inherit" });
-  const exited = once(child, "exit");
+  const program = join(checkout, "src", "main.ts");
+  const args = ["serve", ...own, ...cluster, ...flags];
+  const started = new NodeProcess(args, { program, standalone: true });
   try {
     const isReady = async () =>
       (await node.get("/v1/status").catch(() => null))?.["ready"] === true;
@@ -40,8 +39,7 @@ async function serve(flags: readonly string[], work: () => Promise<void>) {
     await work();
     return await stateOfNode();
   } finally {
-    child.kill("SIGKILL");
-    await exited;
+    await started.kill();
   }
 }
 

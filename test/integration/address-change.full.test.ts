@@ -38,7 +38,7 @@ function withAddress(name: string, clientListen: string, settings: Settings): Me
   };
   const { dataDir } = cluster.member(name);
   const url = `http://${clientListen}`;
-  const place = new Member({ name, url, dataDir, proxy: null, settings: all, imports: [] });
+  const place = new Member({ name, url, dataDir, proxy: null, settings: all });
   cluster.members.push(place);
   return place;
 }

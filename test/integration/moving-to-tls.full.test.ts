@@ -1,10 +1,10 @@
 /** Enables and then disables TLS and authentication by rolling restarts, under write load. */
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { Certificates } from "../support/certificates.ts";
 import { call } from "../support/client.ts";
+import { ClientWriters } from "../support/client-writers.ts";
 import { Cluster, type Member, type Settings } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 
@@ -23,41 +23,10 @@ function secured(url: string): string {
   return url.replace("http://127.0.0.1", "https://localhost");
 }
 
-/** The delay between writes, which leaves CPU time for starting nodes. */
-const PACE_MS = 10;
-
-/** Writes continuously, and counts the writes. Any failure fails the test. */
-class Load {
-  written = 0;
-  readonly #client: QuorateClient;
-  readonly #key: string;
-  readonly #ended: Promise<void>;
-  #isStopping = false;
-
-  constructor(scheme: "http" | "https") {
-    const endpoints = cluster.members.map(({ url }) => (scheme === "http" ? url : secured(url)));
-    const files = scheme === "https" ? certificates.identity("alice") : {};
-    // Uses a long timeout, because a busy machine may be slow and no write may fail.
-    this.#client = new QuorateClient({ endpoints, timeoutMs: 60_000, ...files });
-    this.#key = scheme;
-    this.#ended = this.#run();
-    this.#ended.catch(() => {}); // `stop` rethrows the error.
-  }
-
-  async stop(): Promise<void> {
-    this.#isStopping = true;
-    await this.#ended;
-    expect((await this.#client.get(this.#key))?.value).toBe(String(this.written));
-    await this.#client.close();
-  }
-
-  async #run(): Promise<void> {
-    while (!this.#isStopping) {
-      await this.#client.put(this.#key, String(this.written + 1));
-      this.written += 1;
-      await sleep(PACE_MS);
-    }
-  }
+function startWriter(scheme: "http" | "https"): ClientWriters {
+  const endpoints = cluster.members.map(({ url }) => (scheme === "http" ? url : secured(url)));
+  const files = scheme === "https" ? certificates.identity("alice") : {};
+  return new ClientWriters({ endpoints, ...files }, { keys: [scheme], pauseMs: 10 });
 }
 
 const ALLOW_PLAIN: Settings = { "allow-plain": "true" };
@@ -112,9 +81,9 @@ async function asRoot(work: (client: QuorateClient) => Promise<unknown>): Promis
 }
 
 test("no request fails while TLS and authentication are enabled and disabled", async () => {
-  const plain = new Load("http");
+  const plain = startWriter("http");
   await rollingRestart((node) => ({ ...withFiles(node), ...ALLOW_PLAIN }));
-  const secure = new Load("https");
+  const secure = startWriter("https");
   await rollingRestart((node) => ({
     ...withFiles(node),
     ...ALLOW_PLAIN,
@@ -142,7 +111,7 @@ test("no request fails while TLS and authentication are enabled and disabled", a
     ...initialClusterFlag("http"),
   }));
   await secure.stop();
-  const again = new Load("http");
+  const again = startWriter("http");
   await rollingRestart(() => ({}));
   await again.stop();
   for (const { written } of [plain, secure, again]) expect(written).toBeGreaterThan(10);

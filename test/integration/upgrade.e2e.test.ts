@@ -1,49 +1,17 @@
 /** A rolling upgrade from version 0.1 under write load, as in docs/OPERATIONS.md. */
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { QuorateClient } from "../../src/client/client.ts";
 import { unpackOldVersion } from "../golden/old-version.ts";
 import { sized } from "../support/sized.ts";
 import { call, keyUrl } from "../support/client.ts";
+import { ClientWriters } from "../support/client-writers.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { PROGRAM } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 
-const WRITERS = 4;
-/** The delay between a writer's requests, which leaves CPU time for starting nodes. */
-const PAUSE_MS = sized(50, 0);
+const WORKLOAD = { keys: ["a", "b", "c", "d"], pauseMs: sized(50, 0) };
 /** More than version 0.1 can read. */
 const LARGE = "x".repeat(1.2 * 1024 * 1024);
-
-/** Each writer increments its own key. Any failed write fails the test. */
-class Load {
-  readonly counts = Array.from({ length: WRITERS }, () => 0);
-  readonly client: QuorateClient;
-  readonly #running: Promise<unknown>;
-  #isStopping = false;
-
-  constructor(client: QuorateClient) {
-    this.client = client;
-    this.#running = Promise.all(this.counts.map((_, at) => this.#write(at)));
-    // `stop` rethrows the error.
-    this.#running.catch(() => {});
-  }
-
-  stop(): Promise<unknown> {
-    this.#isStopping = true;
-    return this.#running;
-  }
-
-  async #write(at: number): Promise<void> {
-    while (!this.#isStopping) {
-      const next = (this.counts[at] ?? 0) + 1;
-      await this.client.put(`count/${at}`, String(next));
-      this.counts[at] = next;
-      await sleep(PAUSE_MS);
-    }
-  }
-}
 
 test("three version 0.1 nodes are upgraded under load, and no request fails", async () => {
   const old = unpackOldVersion();
@@ -57,7 +25,7 @@ test("three version 0.1 nodes are upgraded under load, and no request fails", as
   }
   await cluster.ready();
   const endpoints = cluster.members.map(({ url }) => url);
-  const load = new Load(new QuorateClient({ endpoints, timeoutMs: 60_000 }));
+  const load = new ClientWriters({ endpoints }, WORKLOAD);
   const putLarge = async (member: Member) => {
     const reply = await call(keyUrl(member, "large"), { method: "POST", body: { value: LARGE } });
     return reply.status;
@@ -68,18 +36,12 @@ test("three version 0.1 nodes are upgraded under load, and no request fails", as
     member.program = PROGRAM;
     member.start();
     await cluster.ready();
-    const before = [...load.counts];
-    await until("all writers make progress", () =>
-      load.counts.every((n, i) => n > (before[i] ?? 0)),
-    );
+    await load.progress();
     if (at < 2) expect(await putLarge(member)).toBe(503);
   }
   const [first] = cluster.members as [Member];
   await until("all members can read large values", async () => (await putLarge(first)) === 200);
   await load.stop();
-  for (const [at, count] of load.counts.entries()) {
-    expect((await load.client.get(`count/${at}`))?.value).toBe(String(count));
-  }
 
   // From now on, version 0.1 cannot read the members' data directories.
   expect((await call(`${first.url}/v1/admin/snapshot`, { method: "POST" })).status).toBe(200);

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Exit, NodeProcess, PROGRAM } from "./node-process.ts";
+import { type Exit, type LaunchOptions, NodeProcess, PROGRAM } from "./node-process.ts";
 import { PeerProxy } from "./peer-proxy.ts";
 import { freePorts } from "./ports.ts";
 import { until } from "./until.ts";
@@ -10,7 +10,7 @@ import { until } from "./until.ts";
 /** Flags for every node, without their dashes. */
 export type Settings = Readonly<Record<string, string | number>>;
 
-export interface ClusterOptions {
+export interface ClusterOptions extends LaunchOptions {
   /** The number of nodes. Default: 3. */
   readonly size?: number;
   readonly settings?: Settings;
@@ -18,8 +18,8 @@ export interface ClusterOptions {
   readonly partitionable?: boolean;
   /** Creates the members without starting them. */
   readonly stopped?: boolean;
-  /** Modules to preload into each node, as paths relative to the repository root. */
-  readonly imports?: readonly string[];
+  /** Where to create the data directories. Default: the directory for temporary files. */
+  readonly parent?: string;
 }
 
 /** The election timeout in tests. It is long enough for a busy machine with two cores. */
@@ -43,25 +43,27 @@ export class Member {
   readonly dataDir: string;
   readonly proxy: PeerProxy | null;
   /** The program for the next start. Upgrade tests set another version. */
-  program = PROGRAM;
+  program: string;
   #process: NodeProcess | null = null;
   readonly #settings: Settings;
-  readonly #imports: readonly string[];
+  readonly #launch: LaunchOptions;
 
-  constructor(about: {
-    name: string;
-    url: string;
-    dataDir: string;
-    proxy: PeerProxy | null;
-    settings: Settings;
-    imports: readonly string[];
-  }) {
+  constructor(
+    about: LaunchOptions & {
+      name: string;
+      url: string;
+      dataDir: string;
+      proxy: PeerProxy | null;
+      settings: Settings;
+    },
+  ) {
     this.name = about.name;
     this.url = about.url;
     this.dataDir = about.dataDir;
     this.proxy = about.proxy;
     this.#settings = about.settings;
-    this.#imports = about.imports;
+    this.#launch = about;
+    this.program = about.program ?? PROGRAM;
   }
 
   /** The process that was started last. */
@@ -84,7 +86,7 @@ export class Member {
     if (this.isRunning) throw new Error(`${this.name} is running`);
     const all = Object.entries({ ...this.#settings, ...settings });
     const given = all.filter(([flag]) => !without.includes(flag));
-    this.#process = serve(Object.fromEntries(given), this.#imports, this.program);
+    this.#process = serve(Object.fromEntries(given), { ...this.#launch, program: this.program });
     return this.#process;
   }
 
@@ -125,14 +127,10 @@ export class Member {
 }
 
 /** Starts `quorate serve` with these flags and a JSON log. */
-export function serve(
-  settings: Settings,
-  imports: readonly string[] = [],
-  program = PROGRAM,
-): NodeProcess {
+export function serve(settings: Settings, options: LaunchOptions = {}): NodeProcess {
   const flags = Object.entries({ "log-format": "json", ...settings });
   const args = flags.flatMap(([flag, value]) => [`--${flag}`, `${value}`]);
-  return new NodeProcess(["serve", ...args], imports, program);
+  return new NodeProcess(["serve", ...args], options);
 }
 
 /** Creates a temporary directory, which the caller must remove. */
@@ -174,8 +172,9 @@ export class Cluster {
   }
 
   private static async make(options: ClusterOptions): Promise<Cluster> {
-    const { size = 3, settings = {}, partitionable = false, imports = [] } = options;
-    const folder = temporaryDirectory();
+    const { size = 3, settings = {}, partitionable = false, parent, ...launch } = options;
+    const folder =
+      parent === undefined ? temporaryDirectory() : mkdtempSync(join(parent, "nodes-"));
     const ports = await freePorts(2 * size);
     const seats = Array.from({ length: size }, (_, at) => ({
       name: `n${at + 1}`,
@@ -202,7 +201,7 @@ export class Cluster {
       const url = `http://127.0.0.1:${clientPort}`;
       const proxy = proxies[at] ?? null;
       const all = { ...own, ...settings };
-      return new Member({ name, url, dataDir, proxy, settings: all, imports });
+      return new Member({ ...launch, name, url, dataDir, proxy, settings: all });
     });
     return new Cluster(members, { folder, initialCluster, settings });
   }
@@ -221,7 +220,7 @@ export class Cluster {
     };
     const url = `http://127.0.0.1:${clientPort}`;
     const all = { ...own, ...this.#settings, ...settings };
-    const member = new Member({ name, url, dataDir, proxy: null, settings: all, imports: [] });
+    const member = new Member({ name, url, dataDir, proxy: null, settings: all });
     this.members.push(member);
     return member;
   }

@@ -43,7 +43,23 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A running `quorate serve`. It exits when the test process exits, at the latest. */
+/** How to start a node. */
+export interface LaunchOptions {
+  /**
+   * Modules to preload, relative to the repository root. They may patch source modules, so the node
+   * then runs from source instead of from the bundle.
+   */
+  readonly imports?: readonly string[];
+  readonly program?: string;
+  /**
+   * Starts the node as an operator does, for benchmarks. It inherits the environment and the
+   * output, so no log is captured. It gets no IPC channel, with which it could not raise its heap
+   * limit.
+   */
+  readonly standalone?: boolean;
+}
+
+/** A running node. Unless it is standalone, it exits when the test process exits, at the latest. */
 export class NodeProcess {
   readonly lines: LogLine[] = [];
   /** The standard error output, which is normally empty. */
@@ -52,26 +68,23 @@ export class NodeProcess {
   exit: Exit | null = null;
   readonly #child: ChildProcess;
 
-  /**
-   * `imports` lists modules to preload, relative to the repository root. They may patch source
-   * modules, so the node then runs from source instead of from the bundle.
-   */
-  constructor(args: readonly string[], imports: readonly string[] = [], program = PROGRAM) {
-    const before = ["dev/local-cluster/exit-with-parent.ts", ...imports];
+  constructor(args: readonly string[], options: LaunchOptions = {}) {
+    const { imports = [], program = PROGRAM, standalone = false } = options;
+    const before = standalone ? imports : ["dev/local-cluster/exit-with-parent.ts", ...imports];
     const file = imports.length > 0 ? SOURCE : program;
     const flags = before.flatMap((file) => ["--import", join(ROOT, file)]);
-    const child = spawn(process.execPath, [...flags, file, ...args], {
-      env: cleanEnv(),
-      stdio: ["ignore", "pipe", "pipe", "ipc"],
+    const child: ChildProcess = spawn(process.execPath, [...flags, file, ...args], {
+      env: standalone ? process.env : cleanEnv(),
+      stdio: standalone ? "inherit" : ["ignore", "pipe", "pipe", "ipc"],
     });
     this.#child = child;
-    if (child.stdout === null || child.stderr === null) throw new Error("no pipes");
-    createInterface(child.stdout).on("line", (line) => {
-      const parsed = JSON.parse(line) as LogLine;
-      this.lines.push(parsed);
-      throwOnInternalError(line);
-    });
-    child.stderr.setEncoding("utf8").on("data", (text: string) => {
+    if (child.stdout !== null) {
+      createInterface(child.stdout).on("line", (line) => {
+        this.lines.push(JSON.parse(line) as LogLine);
+        throwOnInternalError(line);
+      });
+    }
+    child.stderr?.setEncoding("utf8").on("data", (text: string) => {
       this.stderr += text;
     });
     this.exited = once(child, "close").then(([code, signal]) => {

@@ -15,11 +15,12 @@ export async function until<T>(
   check: () => Promise<T | null | false> | T | null | false,
   timeoutMs = DEFAULT_TIMEOUT_MS,
 ): Promise<T> {
-  const startedAt = performance.now();
+  // Some tests replace `performance.now`.
+  const startedAt = process.uptime();
   for (;;) {
     const found = await check();
     if (found !== null && found !== false) return found;
-    const waitedMs = performance.now() - startedAt;
+    const waitedMs = (process.uptime() - startedAt) * 1_000;
     if (waitedMs > timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${what}`);
     await sleep(Math.min(POLL.maxMs, Math.max(POLL.minMs, waitedMs * POLL.shareOfWait)));
   }

@@ -8,7 +8,8 @@ import type { HttpTransport } from "../../src/transport/http-transport.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { FORWARD_COUNT_MAX } from "../../src/transport/protocol.ts";
 import { n1, n2, n3 } from "./arbitrary.ts";
-import { Lab, LONG_TIMEOUT_MS, until } from "./peers.ts";
+import { until } from "../support/until.ts";
+import { Lab, LONG_TIMEOUT_MS } from "./peers.ts";
 import { REPORT } from "./report-example.ts";
 
 const lab = new Lab();
@@ -238,7 +239,7 @@ describe("a call fails with sent: false when", () => {
     });
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 1 } });
     const first = calls.readIndex(n2, false, 10_000);
-    await until(() => asked === 1, "the first is under way");
+    await until("the first is under way", () => asked === 1);
     expect(await failure(calls.forward(n2, put, 20))).toMatchObject({ sent: false });
     answer();
     expect(await first).toMatchObject({ type: "confirmed" });
@@ -279,7 +280,7 @@ describe("a call fails with sent: true when", () => {
     onTestFinished(() => timers.mockRestore());
     const error = failure(connected(server.url).calls.forward(n2, put, 50_000));
     // A short timeout could expire before the request is sent.
-    await until(() => (server.sockets[0]?.bytesRead ?? 0) > 0, "it is sent");
+    await until("it is sent", () => (server.sockets[0]?.bytesRead ?? 0) > 0);
     const [expire] = must(
       timers.mock.calls.find(([, ms]) => ms === 50_000),
       "a deadline",
@@ -306,7 +307,7 @@ describe("a call fails with sent: true when", () => {
     const server = await lab.hung();
     const transport = connected(server.url);
     const call = failure(transport.calls.forward(n2, put, 10_000));
-    await until(() => (server.sockets[0]?.bytesRead ?? 0) > 0, "it is sent");
+    await until("it is sent", () => (server.sockets[0]?.bytesRead ?? 0) > 0);
     await transport.close();
     expect(await call).toMatchObject({ sent: true });
   });

@@ -7,7 +7,8 @@ import type { Index, NodeId, Term } from "../../src/raft/types.ts";
 import { transportLimits } from "../../src/transport/http-transport.ts";
 import { isPeerUrl } from "../../src/lib/node-url.ts";
 import { appendOf, heartbeatOf, n2, n3 } from "./arbitrary.ts";
-import { Lab, until } from "./peers.ts";
+import { until } from "../support/until.ts";
+import { Lab } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -31,7 +32,7 @@ test("all messages arrive in order, in batches", async () => {
     );
     await new Promise(setImmediate);
   }
-  await until(() => server.received.length === 500, "all received");
+  await until("all received", () => server.received.length === 500);
   expect(server.received.map(prevOf)).toEqual(Array.from({ length: 500 }, (_, i) => i));
   expect(transport.stats().get(n2)?.batches).toBeLessThan(150);
   expect(transport.stats().get(n2)).toMatchObject({ messages: 500, dropped: 0, failures: 0 });
@@ -44,7 +45,7 @@ test("messages sent in one turn form one batch", async () => {
   transport.setPeers(new Map([[n2, server.url]]));
   transport.send(n2, [append(1)]);
   transport.send(n2, [append(2), heartbeatOf(0, 1)]);
-  await until(() => server.received.length === 3, "all received");
+  await until("all received", () => server.received.length === 3);
   expect(transport.stats().get(n2)?.batches).toBe(1);
 });
 
@@ -71,7 +72,7 @@ test("a peer of version 0.1 gets sequential requests", async () => {
     transport.send(n2, [append(i)]);
     await new Promise(setImmediate);
   }
-  await until(() => stats()?.queued === 0 && count.inFlight === 0, "all answered");
+  await until("all answered", () => stats()?.queued === 0 && count.inFlight === 0);
   expect(count.most).toBe(1);
   expect(stats()?.failures).toBe(0);
 });
@@ -87,11 +88,11 @@ test("a batch does not wait for the response to the previous one", async () => {
   const { transport } = lab.transport({ limits: { messageTimeoutMs: 3_600_000 } });
   transport.setPeers(new Map([[n2, proxy.url]]));
   transport.send(n2, [append(0)]);
-  await until(() => server.received.length === 1, "the stream is open");
+  await until("the stream is open", () => server.received.length === 1);
   link.isMuted = true;
   for (let i = 1; i <= 20; i++) {
     transport.send(n2, [append(i)]);
-    await until(() => server.received.length === i + 1, "it arrives without any response");
+    await until("it arrives without any response", () => server.received.length === i + 1);
   }
   expect(server.received.map(prevOf)).toEqual(Array.from({ length: 21 }, (_, i) => i));
 });
@@ -101,7 +102,7 @@ test("a large entry is sent in a batch of its own", async () => {
   const { transport } = lab.transport({ limits: { batchBytesMax: 1000 } });
   transport.setPeers(new Map([[n2, server.url]]));
   transport.send(n2, [append(1), append(2, 16 * 1024 * 1024), append(3)]);
-  await until(() => server.received.length === 3, "all received");
+  await until("all received", () => server.received.length === 3);
   expect(server.received.map(prevOf)).toEqual([1, 2, 3]);
   expect(transport.stats().get(n2)?.batches).toBe(3);
 });
@@ -123,7 +124,7 @@ describe("a failing peer", () => {
       transport.send(n3, [{ ...append(i, 1000), to: n3 }]);
       await new Promise(setImmediate);
     }
-    await until(() => server.received.length === 500, "the healthy peer has all");
+    await until("the healthy peer has all", () => server.received.length === 500);
     const { batches, queued, messages, dropped, failures } = transport.stats().get(n2) ?? {};
     expect({ batches, queued, failures }).toEqual({ batches: 1, queued: 50, failures: 0 });
     expect((messages ?? 0) + (queued ?? 0) + (dropped ?? 0)).toBe(500);
@@ -152,11 +153,11 @@ describe("a failing peer", () => {
     const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 1_000 } });
     transport.setPeers(new Map([[n2, hung.url]]));
     transport.send(n2, [append(1)]);
-    await until(() => hung.sockets.length > 0, "the first batch is under way");
+    await until("the first batch is under way", () => hung.sockets.length > 0);
     transport.send(n2, [append(2)]);
-    await until(() => onUnreachable.mock.calls.length === 2, "each batch is given up by itself");
+    await until("each batch is given up by itself", () => onUnreachable.mock.calls.length === 2);
     // The connection is not reused, because the old response may still arrive on it.
-    await until(() => hung.sockets.length >= 2, "the second batch went over another connection");
+    await until("the second batch went over another connection", () => hung.sockets.length >= 2);
     expect(transport.stats().get(n2)).toMatchObject({ batches: 2, messages: 2, failures: 2 });
   });
 
@@ -165,14 +166,14 @@ describe("a failing peer", () => {
     const { transport, onUnreachable } = lab.transport();
     transport.setPeers(new Map([[n2, first.url]]));
     transport.send(n2, [append(1)]);
-    await until(() => first.received.length === 1, "it is up");
+    await until("it is up", () => first.received.length === 1);
     await first.app.close();
-    await until(() => onUnreachable.mock.calls.length === 1, "the stream is lost");
+    await until("the stream is lost", () => onUnreachable.mock.calls.length === 1);
     transport.send(n2, [append(2)]);
-    await until(() => onUnreachable.mock.calls.length === 2, "the batch is lost");
+    await until("the batch is lost", () => onUnreachable.mock.calls.length === 2);
     const second = await lab.server({ port: first.port });
     transport.send(n2, [append(3)]);
-    await until(() => second.received.length > 0, "it is back");
+    await until("it is back", () => second.received.length > 0);
     expect(second.received.map(prevOf)).toEqual([3]);
   });
 
@@ -203,16 +204,16 @@ describe("a failing peer", () => {
       onUnreachable.mockClear();
       for (let i = 1; i <= times; i++) {
         transport.send(n2, [append(i)]);
-        await until(() => onUnreachable.mock.calls.length === i, "one more failure");
+        await until("one more failure", () => onUnreachable.mock.calls.length === i);
       }
     };
     await fail(3);
     const server = await lab.server({ port: Number(new URL(url).port) });
     transport.send(n2, [append(9)]);
-    await until(() => server.received.length === 1, "well in between");
+    await until("well in between", () => server.received.length === 1);
     onUnreachable.mockClear();
     await server.app.close();
-    await until(() => onUnreachable.mock.calls.length === 1, "the stream is lost");
+    await until("the stream is lost", () => onUnreachable.mock.calls.length === 1);
     await fail(2);
     const [first, second, third] = waits;
     expect(third).toBeGreaterThan(second ?? 0);
@@ -235,7 +236,7 @@ describe("a failing peer", () => {
     const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 60_000 } });
     transport.setPeers(new Map([[n2, chatty.url]]));
     transport.send(n2, [append(1)]);
-    await until(() => onUnreachable.mock.calls.length === 1, "the answer is cut off");
+    await until("the answer is cut off", () => onUnreachable.mock.calls.length === 1);
   });
 
   test("with an unresolvable name does not delay other peers", async () => {
@@ -250,7 +251,7 @@ describe("a failing peer", () => {
     for (let i = 0; i < 20; i++) {
       transport.send(n2, [append(i)]);
       transport.send(n3, [{ ...append(i), to: n3 }]);
-      await until(() => server.received.length === i + 1, "received");
+      await until("received", () => server.received.length === i + 1);
     }
   });
 });
@@ -262,11 +263,11 @@ describe("addresses", () => {
     const { transport } = lab.transport({ limits: { messageTimeoutMs: 60_000 } });
     transport.setPeers(new Map([[n2, before.url]]));
     transport.send(n2, [append(1)]);
-    await until(() => before.sockets.length === 1, "the old address was tried");
+    await until("the old address was tried", () => before.sockets.length === 1);
     const cut = once(before.sockets[0] ?? after.app.server, "close");
     transport.setPeers(new Map([[n2, after.url]]));
     transport.send(n2, [append(2)]);
-    await until(() => after.received.length === 1, "received");
+    await until("received", () => after.received.length === 1);
     await cut;
     expect(after.received.map(prevOf)).toEqual([2]);
   });
@@ -276,7 +277,7 @@ describe("addresses", () => {
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
     transport.send(n2, [append(1)]);
-    await until(() => server.received.length === 1, "received");
+    await until("received", () => server.received.length === 1);
     const connections = () => Promise.resolve(server.listener.connectionCount);
     expect(await connections()).toBe(1);
     transport.setPeers(
@@ -286,7 +287,7 @@ describe("addresses", () => {
       ]),
     );
     transport.send(n2, [append(2)]);
-    await until(() => server.received.length === 2, "received");
+    await until("received", () => server.received.length === 2);
     expect(await connections()).toBe(1);
     transport.setPeers(new Map());
     transport.send(n2, [append(3)]);
@@ -315,7 +316,7 @@ describe("addresses", () => {
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
     const called = transport.calls.readIndex(n2, false, 10_000);
-    await until(() => isAsked.mock.calls.length === 1, "asked");
+    await until("asked", () => isAsked.mock.calls.length === 1);
     transport.setPeers(next());
     answer();
     expect(await called).toMatchObject({ type: "confirmed", index: 12 });
@@ -328,7 +329,7 @@ describe("addresses", () => {
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, hung.url]]));
     const called = transport.calls.readIndex(n2, false, 60_000).catch((error: unknown) => error);
-    await until(() => hung.sockets.length === 1, "asked");
+    await until("asked", () => hung.sockets.length === 1);
     transport.setPeers(new Map());
     await transport.close();
     expect(await called).toMatchObject({ name: "PeerCallError", sent: true });
@@ -364,7 +365,7 @@ test("close ends all connections, and later messages are dropped", async () => {
   const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 60_000 } });
   transport.setPeers(new Map([[n2, hung.url]]));
   transport.send(n2, [append(1)]);
-  await until(() => hung.sockets.length === 1, "under way");
+  await until("under way", () => hung.sockets.length === 1);
   await transport.close();
   await transport.close();
   transport.setPeers(new Map([[n2, hung.url]]));

@@ -4,7 +4,8 @@ import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import { testLayer } from "../request/layer.ts";
 import { heartbeatOf, n2 } from "./arbitrary.ts";
 import { CALL_EXAMPLES } from "./call-examples.ts";
-import { Lab, until } from "./peers.ts";
+import { until } from "../support/until.ts";
+import { Lab } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -33,7 +34,7 @@ describe.each(ALL_CALLS)("%s", (name, { path, frame }) => {
     });
     if (way === "stream") {
       transport.send(n2, [heartbeatOf(1, 1)]);
-      await until(() => server.received.length + handler.mock.calls.length > 0, "a stream is open");
+      await until("a stream is open", () => server.received.length + handler.mock.calls.length > 0);
     }
     const { request, reply } = CALL_EXAMPLES[name];
     const call = () => transport.calls[name](n2, request[0], 10_000).catch((error) => error);
@@ -56,10 +57,10 @@ test("an exception in the admission check fails the request, or closes the strea
   const { server, transport, onError, onUnreachable } = await connected({ admission: { admit } });
   await expect(transport.calls.readIndex(n2, false, 10_000)).rejects.toThrow("500");
   transport.send(n2, [heartbeatOf(1, 1)]);
-  await until(() => server.received.length === 1, "a stream is open");
+  await until("a stream is open", () => server.received.length === 1);
   admit.mockImplementationOnce(throwing);
   transport.send(n2, [heartbeatOf(2, 2)]);
-  await until(() => onUnreachable.mock.calls.length > 0, "the stream is closed");
+  await until("the stream is closed", () => onUnreachable.mock.calls.length > 0);
   expect(await transport.calls.readIndex(n2, false, 10_000)).toMatchObject({ type: "confirmed" });
   expect(onError.mock.calls.map(([error]) => error)).toEqual([bug, bug]);
 });

@@ -5,7 +5,8 @@ import { MalformedError } from "../../src/lib/bytes.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 import { heartbeatOf, n1 } from "./arbitrary.ts";
-import { IDENTITY_LINES as identity, Lab, type RunningServer, until } from "./peers.ts";
+import { until } from "../support/until.ts";
+import { IDENTITY_LINES as identity, Lab, type RunningServer } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -47,7 +48,7 @@ class Wire {
 
   /** Waits until the server responds or closes the connection. */
   async answered(): Promise<this> {
-    await until(() => this.closed || this.answer.includes("\r\n\r\n"), "an answer");
+    await until("an answer", () => this.closed || this.answer.includes("\r\n\r\n"));
     this.socket.destroy();
     return this;
   }
@@ -114,7 +115,7 @@ describe("bodies", () => {
     const server = await lab.server();
     const headers = [...identity, msgpack, `content-length: ${body.length}`];
     const wire = new Wire(server).head(path, headers).bytes(body.subarray(0, 10));
-    await until(() => server.posts === 1, "the request has begun");
+    await until("the request has begun", () => server.posts === 1);
     wire.socket.destroy();
     expect((await post(server, [msgpack], body)).status).toBe(204);
     expect(server.received).toHaveLength(1);
@@ -147,14 +148,14 @@ describe("connections", () => {
 
   test("an idle connection is closed", async () => {
     const wire = new Wire(await lab.server({ limits }));
-    await until(() => wire.closed, "closed");
+    await until("closed", () => wire.closed);
   });
 
   test("a connection that trickles its headers is closed", async () => {
     const wire = new Wire(await lab.server({ limits }));
     wire.socket.write(`POST ${path} HTTP/1.1\r\nhost: n2\r\n`);
     const drip = setInterval(() => wire.socket.write("x-a: b\r\n"), 20);
-    await until(() => wire.closed, "closed").finally(() => clearInterval(drip));
+    await until("closed", () => wire.closed).finally(() => clearInterval(drip));
     expect(wire.status).toBe(408);
   });
 
@@ -163,7 +164,7 @@ describe("connections", () => {
     const headers = [...identity, msgpack, "content-length: 100000"];
     const wire = new Wire(server).head(path, headers);
     const drip = setInterval(() => wire.bytes(Uint8Array.of(0x90)), 20);
-    await until(() => wire.closed, "closed").finally(() => clearInterval(drip));
+    await until("closed", () => wire.closed).finally(() => clearInterval(drip));
     expect(wire.status).toBe(408);
     expect(server.received).toEqual([]);
   });
@@ -180,12 +181,12 @@ describe("connections", () => {
     const server = await lab.server({ limits: { connectionsMax: 2 } });
     const accepted = () => Promise.resolve(server.listener.connectionCount);
     const peer = new Wire(server).head(path, [...identity, msgpack, "content-length: 100000"]);
-    await until(() => server.posts === 1, "the request has begun");
+    await until("the request has begun", () => server.posts === 1);
     let silent = new Wire(server);
     for (let round = 0; round < 5; round++) {
       await expect.poll(accepted).toBe(2);
       const next = new Wire(server);
-      await until(() => silent.closed, "the oldest silent one is closed");
+      await until("the oldest silent one is closed", () => silent.closed);
       expect([peer.closed, next.closed]).toEqual([false, false]);
       silent = next;
     }
@@ -198,9 +199,9 @@ describe("connections", () => {
     const question = PEER_CALLS.vouch.request.encode({ id: n1, incarnation: "made-up" });
     const headers = [...identity, msgpack, `content-length: ${question.length}`];
     const stranger = new Wire(server).head(PEER_CALLS.vouch.path, headers).bytes(question);
-    await until(() => stranger.status === 200, "the stranger has its answer");
+    await until("the stranger has its answer", () => stranger.status === 200);
     const next = new Wire(server);
-    await until(() => stranger.closed, "the stranger's is closed");
+    await until("the stranger's is closed", () => stranger.closed);
     expect(next.closed).toBe(false);
     next.socket.destroy();
   });
@@ -209,9 +210,9 @@ describe("connections", () => {
     const server = await lab.server();
     const headers = [...identity, msgpack, "content-length: 100000"];
     const wire = new Wire(server).head(path, headers);
-    await until(() => server.posts === 1, "the request has begun");
+    await until("the request has begun", () => server.posts === 1);
     await server.app.close();
-    await until(() => wire.closed, "closed");
+    await until("closed", () => wire.closed);
   });
 });
 

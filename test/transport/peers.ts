@@ -25,7 +25,6 @@ import type { RequestLayer } from "../../src/request/scope.ts";
 import { testLayer } from "../request/layer.ts";
 import { freePorts } from "../support/ports.ts";
 import { n1, n2 } from "./arbitrary.ts";
-import { eventually } from "../support/eventually.ts";
 import { REPORT } from "./report-example.ts";
 
 /** A timeout that must not expire, however long the machine stalls. */
@@ -226,11 +225,4 @@ async function closeRaw(server: Server, sockets: readonly Socket[]): Promise<voi
   if (!server.listening) return;
   server.close();
   await once(server, "close");
-}
-
-/** Waits until `condition` holds. */
-export function until(condition: () => boolean, what: string): Promise<void> {
-  return eventually(() => {
-    if (!condition()) throw new Error(`not yet: ${what}`);
-  });
 }

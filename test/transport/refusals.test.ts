@@ -4,7 +4,8 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { isRefusalCode, REFUSALS } from "../../src/transport/identity.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
-import { identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer, until } from "./peers.ts";
+import { until } from "../support/until.ts";
+import { identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -112,7 +113,7 @@ describe("the transport", () => {
     transport.setPeers(new Map([[n2, server.url]]));
     const sendUntil = async (condition: () => boolean, what: string) => {
       const timer = setInterval(() => transport.send(n2, [appendOf(1, [])]), 1);
-      await until(condition, what).finally(() => clearInterval(timer));
+      await until(what, condition).finally(() => clearInterval(timer));
     };
     const codes = () => onRefused.mock.calls.map(([, code]) => code);
 
@@ -138,7 +139,7 @@ describe("the transport", () => {
     transport.setPeers(new Map([[n2, server.url]]));
     transport.send(n2, [appendOf(1, [])]);
     transport.send(n2, [appendOf(2, [])]);
-    await until(() => server.received.length === 2, "all is there");
+    await until("all is there", () => server.received.length === 2);
     expect(server.received).toMatchObject([{ prevIndex: 1 }, { prevIndex: 2 }]);
     expect(onUnreachable).not.toHaveBeenCalled();
   });
@@ -178,7 +179,7 @@ describe("the transport", () => {
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
     transport.send(n2, [appendOf(1, [])]);
-    await until(() => onRefused.mock.calls.length === 1, "refused");
+    await until("refused", () => onRefused.mock.calls.length === 1);
     expect(onRefused.mock.calls[0]?.[2]).toBe(`n2 at ${server.url} ${text}`);
   });
 
@@ -187,7 +188,7 @@ describe("the transport", () => {
     const { transport, onRefused } = lab.transport({ self: identityOf(n2) });
     transport.setPeers(new Map([[n2, server.url]]));
     transport.send(n2, [appendOf(1, [])]);
-    await until(() => onRefused.mock.calls.length === 1, "refused");
+    await until("refused", () => onRefused.mock.calls.length === 1);
     expect(onRefused.mock.calls[0]?.[2]).toBe(`n2 at ${server.url} is also named n2`);
   });
 
@@ -200,7 +201,7 @@ describe("the transport", () => {
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, evil.url]]));
     transport.send(n2, [appendOf(1, [])]);
-    await until(() => onRefused.mock.calls.length === 1, "refused");
+    await until("refused", () => onRefused.mock.calls.length === 1);
     expect(onRefused.mock.calls[0]?.[2]).toMatch(/^[\x20-\x7e]{1,500}$/);
   });
 
@@ -219,7 +220,7 @@ describe("the transport", () => {
     const { transport, onRefused, onUnreachable } = lab.transport();
     transport.setPeers(new Map([[n2, strange.url]]));
     transport.send(n2, [appendOf(1, [])]);
-    await until(() => onUnreachable.mock.calls.length === 1, "failed");
+    await until("failed", () => onUnreachable.mock.calls.length === 1);
     expect(onRefused).not.toHaveBeenCalled();
   });
 });

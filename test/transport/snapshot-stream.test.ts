@@ -6,7 +6,8 @@ import type { ChunkReply } from "../../src/transport/call-schemas.ts";
 import type { SnapshotChunk } from "../../src/node/incoming-snapshot.ts";
 import { PeerLink } from "../../src/transport/peer-link.ts";
 import { n2 } from "./arbitrary.ts";
-import { Lab, LONG_TIMEOUT_MS, type RawServer, type RunningServer, until } from "./peers.ts";
+import { until } from "../support/until.ts";
+import { Lab, LONG_TIMEOUT_MS, type RawServer, type RunningServer } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -50,7 +51,7 @@ function sender(url: string, limits = {}) {
 }
 
 async function ended(done: ReturnType<ReturnType<typeof sender>["send"]>): Promise<unknown> {
-  await until(() => done.mock.calls.length > 0, "the transfer has ended");
+  await until("the transfer has ended", () => done.mock.calls.length > 0);
   return done.mock.calls;
 }
 
@@ -185,9 +186,9 @@ describe("a transfer without progress", () => {
     const call = vi.spyOn(PeerLink.prototype, "call");
     onTestFinished(() => call.mockRestore());
     const done = sender(hung.url, { snapshotProgressTimeoutMs: 300 }).send();
-    await until(() => call.mock.calls.length > 0, "the first attempt has begun");
+    await until("the first attempt has begun", () => call.mock.calls.length > 0);
     advance(250);
-    await until(() => hung.sockets.length > 1, "another connection is tried");
+    await until("another connection is tried", () => hung.sockets.length > 1);
     expect(done).not.toHaveBeenCalled();
     // One attempt uses only part of the progress timeout.
     expect(call.mock.calls[0]?.[1].timeoutMs).toBeLessThanOrEqual(150);
@@ -241,10 +242,10 @@ describe("a transfer ends early", () => {
     const hung = await lab.hung();
     const { send, transport } = sender(hung.url);
     const first = send();
-    await until(() => hung.sockets.length > 0, "the first is under way");
+    await until("the first is under way", () => hung.sockets.length > 0);
     const second = send();
     expect(first.mock.calls).toEqual([[false]]);
-    await until(() => hung.sockets.length > 1, "the second is under way");
+    await until("the second is under way", () => hung.sockets.length > 1);
     transport.setPeers(new Map([[n2, server.url]]));
     expect(second.mock.calls).toEqual([[false]]);
     const third = send();
@@ -276,7 +277,7 @@ test("calls succeed while a transfer hangs", async () => {
   });
   const { transport, send } = sender(server.url);
   const done = send();
-  await until(() => server.posts === 1, "a chunk is under way");
+  await until("a chunk is under way", () => server.posts === 1);
   expect(await transport.calls.readIndex(n2, false, LONG_TIMEOUT_MS)).toMatchObject({
     type: "confirmed",
   });

@@ -7,14 +7,8 @@ import type { Term } from "../../src/raft/types.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { type Admission, identityHeaders } from "../../src/transport/identity.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
-import {
-  IDENTITY_LINES,
-  identityOf,
-  Lab,
-  LONG_TIMEOUT_MS,
-  type RunningServer,
-  until,
-} from "./peers.ts";
+import { until } from "../support/until.ts";
+import { IDENTITY_LINES, identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -28,7 +22,7 @@ async function streaming(server: RunningServer, self = identityOf(n1)) {
   const made = lab.transport({ self });
   made.transport.setPeers(new Map([[n2, server.url]]));
   made.transport.send(n2, [heartbeatOf(0, 1)]);
-  await until(() => server.received.length === 1, "the stream is open");
+  await until("the stream is open", () => server.received.length === 1);
   return made;
 }
 
@@ -67,7 +61,7 @@ describe("a stream carries", () => {
     const { transport, onUnreachable } = await streaming(server);
     const large = new Uint8Array(1_500_000);
     for (let i = 0; i < 6; i++) transport.send(n2, [appendOf(i, [large])]);
-    await until(() => server.received.length === 7, "all received");
+    await until("all received", () => server.received.length === 7);
     expect(onUnreachable).not.toHaveBeenCalled();
   });
 });
@@ -83,9 +77,9 @@ describe("a stream ends", () => {
     const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 100 } });
     transport.setPeers(new Map([[n2, hung.url]]));
     transport.send(n2, [heartbeatOf(0, 1)]);
-    await until(() => onUnreachable.mock.calls.length === 1, "reported");
+    await until("reported", () => onUnreachable.mock.calls.length === 1);
     transport.send(n2, [heartbeatOf(0, 1)]);
-    await until(() => hung.sockets.length === 2, "another connection is tried");
+    await until("another connection is tried", () => hung.sockets.length === 2);
   });
 
   test("when the peer closes it, and in-flight calls have an unknown outcome", async () => {
@@ -101,7 +95,7 @@ describe("a stream ends", () => {
     });
     const { transport, onUnreachable } = await streaming(server);
     const call = failure(transport.calls.forward(n2, put, 10_000));
-    await until(() => isAsked.mock.calls.length === 1, "asked");
+    await until("asked", () => isAsked.mock.calls.length === 1);
     await server.app.close();
     expect(await call).toMatchObject({ sent: true });
     expect(onUnreachable).toHaveBeenCalledTimes(1);
@@ -113,7 +107,7 @@ describe("a stream ends", () => {
     const server = await lab.server({ handlers: { forward: onForward } });
     const { transport } = await streaming(server);
     const earlier = transport.calls.forward(n2, put, 10_000);
-    await until(() => onForward.mock.calls.length === 1, "asked");
+    await until("asked", () => onForward.mock.calls.length === 1);
     const closed = server.app.close();
     // The peer refuses calls once it has begun to close.
     const refusal = (): Promise<unknown> =>
@@ -135,7 +129,7 @@ describe("a stream ends", () => {
       sent: false,
     });
     transport.send(n2, [heartbeatOf(0, 1)]);
-    await until(() => onRefused.mock.calls.length === 1, "the refusal is reported");
+    await until("the refusal is reported", () => onRefused.mock.calls.length === 1);
     expect(onRefused.mock.calls[0]?.[1]).toBe("REMOVED");
     expect(server.received).toHaveLength(1);
   });
@@ -147,7 +141,7 @@ describe("a stream ends", () => {
     const server = await lab.server({ admission: { admit }, handlers: { forward: onForward } });
     const { transport } = await streaming(server);
     const earlier = transport.calls.forward(n2, put, 10_000);
-    await until(() => onForward.mock.calls.length === 1, "asked");
+    await until("asked", () => onForward.mock.calls.length === 1);
     admit.mockReturnValue("removed");
     expect(await failure(transport.calls.forward(n2, put, LONG_TIMEOUT_MS))).toMatchObject({
       sent: false,
@@ -164,7 +158,7 @@ describe("a stream ends", () => {
     const { transport } = await streaming(server, self);
     self.since = 12;
     transport.send(n2, [heartbeatOf(0, 1)]);
-    await until(() => server.received.length === 2, "received");
+    await until("received", () => server.received.length === 2);
     expect(admit.mock.calls.map(([{ since }]) => since)).toEqual([null, null, 12, 12]);
   });
 
