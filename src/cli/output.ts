@@ -130,7 +130,7 @@ function rawField(value: unknown): string {
 }
 
 /** Escapes control characters like `oneLine`, but keeps line feeds and tabs. */
-export function escapeForTerminal(text: string): string {
+function escapeForTerminal(text: string): string {
   return text.replace(/[^\n\t]+/g, oneLine);
 }
 

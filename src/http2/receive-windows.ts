@@ -12,7 +12,7 @@ import { Setting, WINDOW_BYTES } from "./protocol.ts";
 import type { StreamState } from "./stream.ts";
 
 const MIB = 1024 * 1024;
-export const CONNECTION_WINDOW_BYTES = 4 * MIB;
+const CONNECTION_WINDOW_BYTES = 4 * MIB;
 /** Enough for the largest request that etcd accepts by default. */
 export const WIDE_WINDOW_BYTES = 2 * MIB + WINDOW_BYTES;
 /** The initial window is narrowed at this overdraft. */

@@ -31,7 +31,7 @@ export function hasAlarm(alarms: readonly Alarm[], kind: Alarm["kind"]): boolean
 }
 
 /** Whether nodes, not operators, raise this kind. At most one alarm of such a kind exists. */
-export function isRaisedByNode(kind: Alarm["kind"]): boolean {
+function isRaisedByNode(kind: Alarm["kind"]): boolean {
   return kind === "refused" || kind === "import";
 }
 

@@ -6,7 +6,7 @@ const SESSION = "quorate-session";
 const SESSION_SECONDS = 12 * 3_600;
 
 /** A failed request. `code` is the API's error code, or `NO_RESPONSE`. */
-export class ApiError extends Error {
+class ApiError extends Error {
   constructor(status, { code, error, details = {} }) {
     super(error);
     this.status = status;

@@ -2,7 +2,7 @@
 import { bytes, count } from "./format.js";
 
 /** The limits of `POST /v1/txn`. */
-export const OPERATIONS_MAX = 128;
+const OPERATIONS_MAX = 128;
 export const BODY_BYTES_MAX = 8 * 1024 * 1024;
 
 function named(key) {
