@@ -72,7 +72,7 @@ async function hashRestored(file: string, revision: string): Promise<string> {
   await using restored = await Cluster.start({ size: 1, standalone: true, stopped: true });
   const node = restored.member("n1");
   const flags = ["--name", node.name, "--data-dir", node.dataDir];
-  flags.push("--initial-cluster", restored.initialCluster);
+  flags.push("--initial-cluster", restored.initialCluster, "--keep-revisions");
   const { code } = await new NodeProcess(["restore", file, ...flags], { standalone: true }).exited;
   if (code !== 0) throw new Error(`restore ended with ${code}`);
   node.start({ "log-level": "warn" });
