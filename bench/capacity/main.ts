@@ -71,7 +71,7 @@ async function cluster(program: string, objects: number): Promise<void> {
     });
   });
   running.push(...nodes);
-  // Writing the last quarter is enough to trigger a snapshot.
+  // The last quarter is written through the log, which a wiped follower then needs too.
   const generated = (objects * 3) / 4;
   await timed("generate three quarters of the data", () => generateState(nodes, generated));
   await timed("start", () => Promise.all(nodes.map((node) => node.start())));
