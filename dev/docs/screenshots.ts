@@ -1,6 +1,7 @@
 /**
  * Takes the screenshots in `docs/images` from a real cluster under a small load. With a folder as
- * its argument, it writes every view there instead: wide and narrow, light and dark.
+ * its argument, it writes every view there instead: wide and narrow, light and dark. A second
+ * argument is a regular expression that selects among these files.
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -9,10 +10,10 @@ import type { Page } from "playwright-core";
 import { browserPath, launchBrowser } from "../../test/support/browser.ts";
 import { call } from "../../test/support/client.ts";
 import { Cluster } from "../../test/support/cluster.ts";
-import { POD } from "../../test/ui/pod.ts";
 import { bundle } from "../build/bundle.ts";
+import { fill, POD_KEY, work } from "./sample-cluster.ts";
 
-const [, , reviewFolder] = process.argv;
+const [, , reviewFolder, wanted = ""] = process.argv;
 const FOLDER = reviewFolder ?? join(import.meta.dirname, "..", "..", "docs", "images");
 const SIZES = { desktop: { width: 1366, height: 768 }, phone: { width: 390, height: 844 } };
 /** Long enough to fill the charts. */
@@ -21,71 +22,21 @@ const FILL_MS = reviewFolder === undefined ? 60_000 : 0;
 const PUBLISHED: Readonly<Record<string, string>> = {
   "cluster-desktop-light": "healthy",
   "editor-desktop-light": "editor",
-  "restore-desktop-dark": "dark",
+  "usage-desktop-light": "usage",
+  "undo-desktop-dark": "dark",
   "election-desktop-light": "leader-killed",
 };
-const POD_KEY = "/registry/pods/shop/web-7d9f";
-
-/** Fills the store. Returns the revision before `app/` was last changed. */
-async function fill(url: string): Promise<number> {
-  const send = async (method: "PUT" | "POST", path: string, body: unknown) => {
-    return (await call(url + path, { method, body })).body;
-  };
-  const put = (key: string, value: unknown, terms = {}) => {
-    const text = typeof value === "string" ? value : JSON.stringify(value, null, 2);
-    return send("PUT", `/v1/kv/${encodeURIComponent(key)}`, { value: text, ...terms });
-  };
-  const config = { color: "green", limit: 5, features: { search: true, beta: false } };
-  await put(POD_KEY, btoa(POD), { encoding: "base64" });
-  await put("app/config", config);
-  await put("app/flags/checkout", "on");
-  await put("app/database/url", "postgres://db.internal:5432/shop");
-  await put("billing/eu/rate", "0.21");
-  const { mod_revision: revision } = await put("app/greeting", "Welcome back");
-  await put("app/config", { ...config, color: "blue", limit: 8 });
-  await put("app/flags/dark-mode", "off", { ttl: 3_600 });
-  for (const [id, name] of ["api", "web", "worker"].entries()) {
-    await send("POST", "/v1/leases", { id: id + 1, ttl: 300 * (id + 1) });
-    await put(`services/${name}/10.0.0.${id + 7}`, { port: 8080 }, { lease: id + 1 });
-  }
-  await send("POST", "/v1/locks/deploy", { owner: "ci-runner-2", ttl: 600 });
-  await send("POST", "/v1/locks/nightly-report", { owner: "worker-3", ttl: 900 });
-  const permissions = [
-    { prefix: "app/", right: "readwrite" },
-    { key: "billing/eu/rate", right: "read" },
-  ];
-  await send("PUT", "/v1/roles/app", { permissions });
-  await send("PUT", "/v1/roles/ops", {
-    permissions: [{ prefix: "", right: "read" }],
-    operator: true,
-  });
-  await send("PUT", "/v1/users/shop", { password: "a long password", roles: ["app"] });
-  await send("PUT", "/v1/users/deploy", { roles: ["app", "ops"] });
-  await send("POST", "/v1/tokens", { user: "deploy", purpose: "release pipeline" });
-  return Number(revision);
-}
-
-/** Writes and reads in waves until the signal is aborted. */
-async function work(url: string, signal: AbortSignal): Promise<void> {
-  for (let turn = 0; !signal.aborted; turn += 1) {
-    const wave = 1 + Math.sin(turn / 15) / 2 + Math.random() / 3;
-    const requests = Array.from({ length: Math.round(6 * wave) }, (_, at) => {
-      const write = { method: "PUT", body: { value: `${turn}` } } as const;
-      return call(`${url}/v1/kv/sensors/room-${(turn + at) % 40}`, at % 3 === 0 ? write : {});
-    });
-    await Promise.allSettled([...requests, sleep(200)]);
-  }
-}
 
 async function take(page: Page, view: string): Promise<void> {
   for (const [size, viewport] of Object.entries(SIZES)) {
     for (const colorScheme of ["light", "dark"] as const) {
       const variant = `${view}-${size}-${colorScheme}`;
       const name = reviewFolder === undefined ? PUBLISHED[variant] : variant;
-      if (name === undefined) continue;
+      if (name === undefined || !RegExp(wanted).test(name)) continue;
       await page.setViewportSize(viewport);
       await page.emulateMedia({ colorScheme });
-      const fullPage = reviewFolder !== undefined && !(await page.isVisible("dialog"));
+      const isWhole = reviewFolder !== undefined || view === "usage";
+      const fullPage = isWhole && !(await page.isVisible("dialog"));
       await page.screenshot({ path: join(FOLDER, `${name}.png`), fullPage });
     }
   }
@@ -122,23 +73,37 @@ async function takeAll(page: Page, cluster: Cluster, revision: number): Promise<
   };
   const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
   await show("cluster", "#/cluster", ".health.green");
+  await show("usage", "#/usage", ".traffic .bar");
+  await show("usage-prefix", "#/usage?prefix=/registry/pods/", ".space .key:text-is('shop/')");
   await page.getByRole("switch").click();
   await show("keys", "#/keys?prefix=app/", ".listing table");
   await takeDialog(page, "delete-prefix", "Delete all…");
+  await click("Go to a time…");
+  await take(page, "time");
+  await click("Close");
   await page.getByLabel("Search keys").fill("flag");
   await show("search", "#/keys?prefix=app/", ".tree mark");
   await page.getByLabel("Search keys").fill("");
-  await show("kubernetes", `#/keys?key=${POD_KEY}`, ".kubernetes");
-  await show("hex", `#/keys?key=${POD_KEY}&view=hex`, ".hex");
   await show("history", "#/keys?key=app/config&view=history", ".view table");
   await show("key", "#/keys?key=app/config", ".json");
   await takeDialog(page, "delete-key", "Delete…");
   await click("Edit");
   await show("editor", "#/keys?key=app/config", ".cm-line");
   await show("earlier", `#/keys?prefix=app/&revision=${revision}`, ".listing table");
-  await show("restore", `#/keys?prefix=app/&revision=${revision}&view=compare`, ".comparison");
-  await takeDialog(page, "restore", "Restore…");
+  await show("undo", `#/keys?prefix=app/&revision=${revision}&view=compare`, ".comparison");
+  await takeDialog(page, "undo", "Undo…");
   await show("compare", `#/keys?key=app/config&revision=${revision}&view=compare`, ".facts");
+  await show("services", "#/keys?prefix=services/", ".listing :text('web/')");
+  await click("Delete all…");
+  await page.getByLabel("Type the prefix to confirm").fill("services/");
+  await click("Delete");
+  await show("deleted", "#/keys?prefix=services/", ".notice button");
+  await click("Undo");
+  await page.locator("dialog").getByRole("button", { name: "Undo" }).click();
+  await page.getByText("Review or revert").waitFor();
+  await click("Dismiss");
+  await show("kubernetes", `#/keys?key=${POD_KEY}`, ".kubernetes");
+  await show("hex", `#/keys?key=${POD_KEY}&view=hex`, ".hex");
   await show("lease", "#/leases?lease=1", ".lease table");
   await show("leases", "#/leases", "[aria-label=Locks] table");
   await takeDialog(page, "release-lock", "Release…");

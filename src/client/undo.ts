@@ -168,7 +168,8 @@ function operationOf({ key, action, value, lease }: Step) {
   return { put: { ...named, value: btoa(value), encoding: "base64", ...expiry } };
 }
 
-function stateOf(item: ItemJson): KeyState {
+/** Converts a key from a response of the API. */
+export function stateOf(item: ItemJson): KeyState {
   const hidden = item.lease_ended ? "ended" : item.ttl_ms === undefined ? null : "own";
   return {
     key: bytesOf(item.key, item.key_encoding),

@@ -1,8 +1,8 @@
 /** Signing in and out, and the switch between read-only and editing. */
 import { html, useState } from "./html.js";
 import { hasSession, signIn, signInWithToken, signOut } from "./api.js";
+import { nameLabel } from "./bytes.js";
 import { loadCodeEditor } from "./editor.js";
-import { revealInvisible } from "./exact-text.js";
 import { Problem } from "./components.js";
 import { poll } from "./poll.js";
 import { discardDraft } from "./router.js";
@@ -25,7 +25,7 @@ export function User() {
   const onError = ({ message }) => notify(`The token could not be revoked: ${message}`, true);
   const leave = () => discardDraft(() => void signOut().catch(onError));
   return html`
-    <span class="user">${revealInvisible(state.user)}</span>
+    <span class="user">${nameLabel(state.user)}</span>
     ${hasSession() && html`<button onClick=${leave}>Sign out</button>`}
   `;
 }

@@ -114,7 +114,7 @@ export async function signOut() {
     if (session?.id) await request(namePath("tokens", session.id), { method: "DELETE" });
   } finally {
     setSession(null);
-    change({ needsUser: true, user: null, isUnlocked: false, overview: null });
+    change({ needsUser: true, user: null, isUnlocked: false, overview: null, notice: null });
   }
 }
 

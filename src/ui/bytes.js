@@ -2,11 +2,12 @@
  * The console holds keys and values as byte strings, with one character per byte. They sort in the
  * same order as in the store, and are decoded only for display.
  */
-import { revealInvisible } from "./exact-text.js";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const NOT_ASCII = /[\u0080-\uffff]/;
+/** Characters that a page does not show, or shows like others. Joiners are part of some scripts. */
+const HIDDEN = /^[ \p{Cf}]|[ \p{Cf}]$| (?= )|(?![ \u200c\u200d])[\p{Cc}\p{Cf}\p{Z}]/gu;
 /** Bytes per `String.fromCharCode` call, below every browser's limit on arguments. */
 const CHUNK = 8_192;
 
@@ -89,12 +90,20 @@ export function unescapeBytes(text) {
 /** Whether the bytes are one line of text without invisible characters. */
 export function isPlain(bytes) {
   const text = decodeUtf8(bytes);
-  return text !== null && !/[\n\t]/.test(text) && revealInvisible(text) === text;
+  return text !== null && text.search(HIDDEN) === -1;
 }
 
 /** Formats a key or a part of one for display. */
 export function keyLabel(bytes) {
-  return isPlain(bytes) ? decodeUtf8(bytes) : escapeBytes(bytes);
+  const text = decodeUtf8(bytes);
+  return text === null ? escapeBytes(bytes) : nameLabel(text);
+}
+
+/** Formats the name of a user, role or lock, with its invisible characters as `\xNN`. */
+export function nameLabel(text) {
+  if (text.search(HIDDEN) === -1) return text;
+  const escaped = (found) => bytesOfText(found).replace(/[^]/g, (byte) => `\\x${hexOfByte(byte)}`);
+  return text.replaceAll("\\", escaped).replace(HIDDEN, escaped);
 }
 
 /** The first key after all keys with this prefix, which ends with a slash. */

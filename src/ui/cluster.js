@@ -5,8 +5,11 @@ import { Charts } from "./charts.js";
 import { Events } from "./events.js";
 import { bytes, count, duration } from "./format.js";
 import { Health } from "./health.js";
+import { periodically, useRead } from "./hooks.js";
 import { Members } from "./members.js";
 import { Card, Facts, saveFile } from "./components.js";
+import { ClusterQuota } from "./quotas.js";
+import { reachOf, readHistory, Time } from "./revision-times.js";
 import { Ring } from "./ring.js";
 import { change, notify, redrawSoon, state } from "./store.js";
 
@@ -24,18 +27,24 @@ let received = null;
 
 function Storage() {
   const store = state.overview?.store;
+  const history = useRead((signal) => readHistory({}, signal), [], periodically()).data;
   if (store === undefined) return null;
   const { last_backup: last } = store;
+  const revision = html`${history?.revision ?? store.revision}
+    ${history?.time && html` <small><${Time} at=${history.time} /></small>`}`;
+  const reach = history && html` <small>since ${reachOf(history)}</small>`;
   const facts = [
     ["Keys", count(store.keys)],
-    ["Revision", String(store.revision)],
+    ["Revision", revision],
     ["Data", bytes(store.key_bytes)],
-    ["History", bytes(store.history_bytes)],
+    ["History", html`${bytes(store.history_bytes)}${reach}`],
     ["Watches", count(store.watchers)],
     ["Scheduled backup", last === null ? "None" : `${duration(Date.now() - new Date(last))} ago`],
   ];
   return html`
-    <${Card} title="Storage" kind="storage">
+    <${Card} title="Storage" kind="storage"
+      actions=${html`<a href="#/usage">See usage</a>`}>
+      <${ClusterQuota} title="Quota" />
       <${Facts} facts=${facts} kind="rows" />
       <button aria-disabled=${received !== null} onClick=${downloadBackup}>
         ${received === null ? "Download backup" : `Downloading… ${bytes(received)}`}

@@ -23,8 +23,9 @@ export function Problem({ error }) {
   return error && html`<p class="problem" role="alert">${toSentence(error.message ?? error)}</p>`;
 }
 
-/** Shows a loading indicator or an error in place of a view's data. */
-export function Status({ data, error }) {
+/** Shows a loading indicator or an error. `denied` replaces the error for a missing permission. */
+export function Status({ data, error, denied }) {
+  if (denied && error?.code === "PERMISSION_DENIED") return html`<p class="empty">${denied}</p>`;
   if (error !== null) return html`<${Problem} error=${error} />`;
   return data === undefined && html`<p class="hint loading">Loading…</p>`;
 }
@@ -38,6 +39,13 @@ export function Facts({ facts, kind = "facts" }) {
       })}
     </dl>
   `;
+}
+
+/** `kinds` has the title of each kind of bar, by its CSS class. */
+export function Legend({ kinds }) {
+  return html`<ul class="legend" aria-hidden="true">
+    ${Object.entries(kinds).map(([kind, title]) => html`<li><span class=${kind} />${title}</li>`)}
+  </ul>`;
 }
 
 export function Card({ title, note, actions, kind = "", children }) {

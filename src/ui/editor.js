@@ -17,6 +17,7 @@ import { normalizeLineEndings, indentJson, jsonTree } from "./exact-text.js";
 import { bytes } from "./format.js";
 import { commit } from "./key-api.js";
 import { Problem, timeLeft, whenUnlocked } from "./components.js";
+import { withTime } from "./revision-times.js";
 import { discardDraft, navigate } from "./router.js";
 import { keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
@@ -103,7 +104,7 @@ async function save(draft) {
 }
 
 function Conflict({ item }) {
-  const what = item === null ? "was deleted" : `was changed at revision ${item.revision}`;
+  const what = item === null ? "was deleted" : `was changed at revision ${withTime(item.revision)}`;
   const accept = () => {
     const keepsExpiry = state.draft.keepsExpiry && Boolean(item?.expiresAt);
     update({ revision: item?.revision ?? 0, keepsExpiry });

@@ -2,6 +2,8 @@
 const plain = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const day = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
+const date = new Intl.DateTimeFormat("en", { dateStyle: "medium" });
 
 export const NONE = "–";
 
@@ -13,6 +15,11 @@ export function millis(value) {
   if (value === null || value === undefined) return NONE;
   if (value >= 999.5) return `${short.format(value / 1_000)} s`;
   return value < 10 ? `${short.format(value)} ms` : `${plain.format(value)} ms`;
+}
+
+/** Rounds down, so that only a full quota is 100%. */
+export function percent(share) {
+  return share > 0 && share < 0.01 ? "<1%" : `${plain.format(Math.floor(100 * share + 1e-9))}%`;
 }
 
 const SIZES = ["B", "kB", "MB", "GB", "TB"];
@@ -44,6 +51,29 @@ export function duration(ms) {
 
 export function timeOfDay(at) {
   return time.format(new Date(at));
+}
+
+/** Formats a local time, with as much of its date as differs from today's. */
+export function dateTime(at) {
+  const [then, now] = [new Date(at), new Date()];
+  if (then.toDateString() === now.toDateString()) return timeOfDay(at);
+  return `${(then.getFullYear() === now.getFullYear() ? day : date).format(then)} ${timeOfDay(at)}`;
+}
+
+/** Formats a time as the value of a `datetime-local` input, which omits zero seconds. */
+export function localInput(at) {
+  const then = new Date(at);
+  const shifted = new Date(then - then.getTimezoneOffset() * 60_000);
+  return shifted.toISOString().slice(0, 19).replace(/:00$/, "");
+}
+
+/** Parses such a value. Throws if a change of the clocks skips or repeats that time. */
+export function parseLocalInput(text) {
+  const at = new Date(text);
+  if (Number.isNaN(at.getTime())) throw new Error("Enter a date and a time.");
+  const isSame = (minutes) => localInput(+at + minutes * 60_000).startsWith(text.slice(0, 16));
+  if (isSame(0) && ![30, 60, 120].some(isSame)) return at;
+  throw new Error("The clocks changed then, so this time is ambiguous. Use the slider instead.");
 }
 
 /** Formats a count with its noun, such as `1 key` or `1,200 keys`. */

@@ -11,8 +11,8 @@ export function whenKeysChange() {
 }
 
 /** A trigger that changes after the console's own writes, and every few seconds. */
-export function periodically() {
-  return `${state.refreshes} ${Math.floor(state.heardAt / PERIOD_MS)}`;
+export function periodically(periodMs = PERIOD_MS) {
+  return `${state.refreshes} ${Math.floor(state.heardAt / periodMs)}`;
 }
 
 /**

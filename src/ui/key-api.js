@@ -100,14 +100,15 @@ export async function readKey(key, revision, signal) {
   return (await readKeys([key], revision, signal))[0];
 }
 
-/** Runs a transaction from transactions.js. Returns whether its guards held. */
+/** Runs a transaction from transactions.js. Returns its revision, or null if a guard failed. */
 export async function commit(body) {
-  return (await write("POST", "/v1/txn", { body })).succeeded;
+  const { succeeded, revision } = await write("POST", "/v1/txn", { body });
+  return succeeded ? revision : null;
 }
 
-/** Returns the number of deleted keys. */
-export async function deletePrefix(prefix) {
-  return (await write("DELETE", listPath(prefix, {}))).deleted;
+/** Returns `{ deleted, revision }`. */
+export function deletePrefix(prefix) {
+  return write("DELETE", listPath(prefix, {}));
 }
 
 /** Returns the prefixes and keys that the user may read, and the number of readable ranges. */

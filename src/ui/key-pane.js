@@ -10,10 +10,12 @@ import { periodically, usePages, useRead } from "./hooks.js";
 import { commit, readKey } from "./key-api.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
 import { EditButton, Facts, Pager, saveFile, Status, Table, timeLeft } from "./components.js";
-import { askToRestore } from "./restore.js";
+import { REVISION_COLUMNS, withTime } from "./revision-times.js";
 import { routeToHash, keysHash } from "./routes.js";
-import { change, notify, state } from "./store.js";
+import { change, state } from "./store.js";
+import { GoToTime } from "./time-bar.js";
 import { guardedTxn } from "./transactions.js";
+import { offerUndo, planAndAsk } from "./undo-dialog.js";
 import { previewOf, useViews } from "./values.js";
 import { Changes, changes, useWatch } from "./watch.js";
 
@@ -39,9 +41,10 @@ export function KeyPane() {
   if (state.draft !== null)
     return html`<${PaneHead} note="Editing" /><${Editor} item=${now.data} />`;
   const isPast = revision !== null && item !== undefined && now.data !== undefined;
-  const when = revision === null ? "" : ` at revision ${revision}`;
+  const when = revision === null ? "" : ` at revision ${withTime(revision)}`;
   return html`
     <${PaneHead} note=${revision !== null && `As it was${when}`}>
+      <${GoToTime} />
       <${CopyAsCurl} />
       ${item && html`<button onClick=${() => download(item)}>Download</button>`}
       ${revision === null && item && html`<${EditActions} item=${item} />`}
@@ -52,7 +55,7 @@ export function KeyPane() {
     ${
       isPast && view === "compare"
         ? html`<${Comparison} left=${item?.value ?? null} right=${now.data?.value ?? null}
-            titles=${[`Revision ${revision}`, "Current"]} />`
+            titles=${[`Revision ${withTime(revision)}`, "Current"]} />`
         : item
           ? html`<${Views} item=${item} />`
           : item === null && html`<p class="empty">This key does not exist${when}.</p>`
@@ -64,8 +67,8 @@ export function KeyPane() {
 function factsOf({ version, createRevision, revision, value, lease, expiresAt }, shownRevision) {
   return [
     ["Version", count(version)],
-    ["Created at", `revision ${createRevision}`],
-    ["Modified at", `revision ${revision}`],
+    ["Created at", `revision ${withTime(createRevision)}`],
+    ["Modified at", `revision ${withTime(revision)}`],
     ["Size", bytes(value.length)],
     shownRevision === null && [
       "Expires",
@@ -93,15 +96,12 @@ function EditActions({ item }) {
 function PastActions({ old, current }) {
   const { key, revision, view } = state.route;
   const isCompared = view === "compare";
-  const restore = () => askToRestore([{ key, old, current }], { key });
+  const undo = () => planAndAsk({ target: { key }, revision });
   return html`
     <a class="button" href=${keysHash({ key, revision, view: isCompared ? null : "compare" })}>
       ${isCompared ? "Show value" : "Compare with current"}
     </a>
-    ${
-      old?.value !== current?.value &&
-      html`<${EditButton} class="main" onClick=${restore}>Restore…<//>`
-    }
+    ${old?.value !== current?.value && html`<${EditButton} class="main" onClick=${undo}>Undo…<//>`}
   `;
 }
 
@@ -113,9 +113,11 @@ function askToDelete({ key, revision }) {
     action: "Delete",
     isDanger: true,
     async run() {
-      const isDone = await commit(guardedTxn([{ key, revision, value: null }]));
-      if (!isDone) throw new Error("Another client has changed this key, so it was not deleted.");
-      notify(`Deleted ${label}`);
+      const present = await commit(guardedTxn([{ key, revision, value: null }]));
+      if (present === null) {
+        throw new Error("Another client has changed this key, so it was not deleted.");
+      }
+      offerUndo(`Deleted ${label}`, { target: { key }, revision: present - 1, present });
     },
   });
 }
@@ -168,7 +170,7 @@ function History({ item }) {
   const columns = [
     ["Version", ({ version, revision }) => link(revision, null, `Version ${version}`)],
     ["Value", ({ preview }) => preview, "preview"],
-    ["Revision", ({ revision }) => String(revision), "number"],
+    ...REVISION_COLUMNS,
     ["", ({ revision }) => link(revision, "compare", "Compare"), "action"],
   ];
   return html`

@@ -1,12 +1,12 @@
-/** The tab for leases and locks. They are read through the leader, so they need a quorum. */
+/** The tab for locks and leases. They are read through the leader, so they need a quorum. */
 import { html } from "./html.js";
 import { namePath, request, write } from "./api.js";
-import { bytesOfText, decodeName } from "./bytes.js";
+import { bytesOfText, decodeName, nameLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { revealInvisible } from "./exact-text.js";
 import { count, NONE, plural, duration } from "./format.js";
 import { periodically, usePages } from "./hooks.js";
 import { Card, EditButton, Facts, KeyLink, Pager, Status, Table, timeLeft } from "./components.js";
+import { Time } from "./revision-times.js";
 import { navigate } from "./router.js";
 import { routeToHash, keysHash, apiPath } from "./routes.js";
 import { notify, state } from "./store.js";
@@ -19,7 +19,7 @@ const TIMEOUT = "2s";
 export function Leases() {
   const { lease } = state.route;
   if (lease !== null) return html`<${Lease} key=${lease} id=${lease} />`;
-  return html`<${LeaseList} /><${LockList} />`;
+  return html`<${LockList} /><${LeaseList} />`;
 }
 
 async function readPage(path, parameters, signal) {
@@ -129,21 +129,27 @@ function RevokeButton({ id }) {
 const queueHash = (name) => keysHash({ prefix: bytesOfText(`locks/${encodeURIComponent(name)}/`) });
 
 /** The client library appends a UUID to make each owner unique. */
-const ownerOf = ({ owner }) => revealInvisible(owner.replace(/ [\da-f-]{36}$/, ""));
+const ownerOf = ({ owner }) => nameLabel(owner.replace(/ [\da-f-]{36}$/, ""));
 
 const LOCK_COLUMNS = [
-  ["Name", ({ name }) => html`<a class="key" href=${queueHash(name)}>${revealInvisible(name)}</a>`],
-  ["Holder", ({ holder }) => (holder === null ? NONE : ownerOf(holder)), "wrap"],
-  ["Since", ({ holder }) => (holder?.since ? new Date(holder.since).toLocaleString() : NONE)],
+  ["Name", ({ name }) => html`<a class="key" href=${queueHash(name)}>${nameLabel(name)}</a>`],
+  ["Owner", ({ holder }) => (holder === null ? NONE : ownerOf(holder)), "wrap"],
+  ["Held since", heldSince],
   ["Fencing token", ({ holder }) => String(holder?.token ?? NONE), "number"],
   ["Waiting", ({ waiting }) => count(waiting), "number"],
   ["", releaseButton, "action"],
 ];
 
+function heldSince({ holder }) {
+  if (!holder?.since) return NONE;
+  const age = duration(Date.now() - new Date(holder.since));
+  return html`<span><${Time} at=${holder.since} /> <span class="hint">(${age})</span></span>`;
+}
+
 function releaseButton({ name, holder }) {
   const ask = () => {
     openDialog({
-      title: `Release lock ${revealInvisible(name)}?`,
+      title: `Release lock ${nameLabel(name)}?`,
       text: `Its holder, ${ownerOf(holder)}, may still be working ` + "and is not notified.",
       action: "Release",
       isDanger: true,
@@ -151,7 +157,7 @@ function releaseButton({ name, holder }) {
         const path = apiPath(namePath("locks", name), { token: holder.token });
         const { released } = await write("DELETE", path);
         if (!released) throw new Error("This holder no longer has the lock.");
-        notify(`Released ${revealInvisible(name)}`);
+        notify(`Released ${nameLabel(name)}`);
       },
     });
   };

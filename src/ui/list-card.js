@@ -1,8 +1,8 @@
 /** Components and helpers shared by the lists of users, roles and tokens. */
 import { html } from "./html.js";
 import { namePath, write } from "./api.js";
+import { nameLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { revealInvisible } from "./exact-text.js";
 import { count } from "./format.js";
 import { useSlice } from "./hooks.js";
 import { Card, EditButton, Pager, Table } from "./components.js";
@@ -36,13 +36,13 @@ export function mustBeNew(name, existing) {
 
 export function askToDelete(noun, name, text) {
   openDialog({
-    title: `Delete ${noun} ${revealInvisible(name)}?`,
+    title: `Delete ${noun} ${nameLabel(name)}?`,
     text,
     action: "Delete",
     isDanger: true,
     async run() {
       await write("DELETE", namePath(`${noun}s`, name));
-      notify(`Deleted ${noun} ${revealInvisible(name)}`);
+      notify(`Deleted ${noun} ${nameLabel(name)}`);
     },
   });
 }

@@ -10,18 +10,20 @@ import { Leases } from "./leases.js";
 import { startPolling } from "./poll.js";
 import { navigate, startRouter } from "./router.js";
 import { routeToHash, TABS } from "./routes.js";
-import { onChange, state } from "./store.js";
+import { change, onChange, state } from "./store.js";
+import { Usage } from "./usage.js";
 import { Users } from "./users.js";
 
 const VIEWS = {
   cluster: { title: "Cluster", View: Cluster },
   keys: { title: "Keys", View: Keys },
-  leases: { title: "Leases and locks", View: Leases },
+  usage: { title: "Usage", View: Usage },
+  leases: { title: "Locks and leases", View: Leases },
   users: { title: "Users", View: Users },
 };
 
 function App() {
-  const { needsUser, notice, route, overview, problem } = state;
+  const { needsUser, route, overview, problem } = state;
   // The first overview shows whether a sign-in is needed.
   const isKnown = overview !== null || problem !== null;
   const View = needsUser ? SignIn : isKnown ? VIEWS[route.tab].View : null;
@@ -32,9 +34,21 @@ function App() {
       ${View && html`<${View} />`}
     </main>
     <${Footer} />
-    <div class="notice ${notice?.isError ? "error" : ""}" role="status">${notice?.text}</div>
+    <${Notice} />
     <${Dialog} />
   `;
+}
+
+function Notice() {
+  const { text, isError, action } = state.notice ?? {};
+  return html`<div class="notice ${isError ? "error" : ""}" role="status">
+    ${text}
+    ${
+      action &&
+      html`<button onClick=${action.run}>${action.title}</button>
+        <button aria-label="Dismiss" onClick=${() => change({ notice: null })}>×</button>`
+    }
+  </div>`;
 }
 
 function Header() {

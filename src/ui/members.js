@@ -48,7 +48,7 @@ function Name({ member }) {
     !reachable && heardMs !== null && `last seen ${duration(heardMs)} ago`,
   ];
   return html`
-    <span class="dot ${role}" aria-hidden="true"></span>
+    <span class="dot ${role} ${member.lag > FAR_BEHIND ? "behind" : ""}" aria-hidden="true"></span>
     ${origin === null || isConnected ? name : html`<a href="${origin}/ui">${name}</a>`}
     <small>${notes.filter(Boolean).join(", ")}</small>
   `;

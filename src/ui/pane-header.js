@@ -8,24 +8,29 @@ import { state } from "./store.js";
 
 export function PaneHead({ note, children }) {
   const { key, prefix, revision } = state.route;
-  const name = key ?? prefix;
-  const folders = parentFolders(name.slice(0, -1));
-  const last = name.slice(folders.at(-1)?.length ?? 0);
+  const hashOf = (folder) => keysHash({ prefix: folder, revision });
   return html`
     <header class="pane-head">
       <div>
-        <h1>
-          ${name !== "" && html`<a class="all" href=${keysHash({ revision })}>All keys</a>`}
-          ${folders.map((folder, at) => {
-            const text = keyLabel(folder.slice(folders[at - 1]?.length ?? 0));
-            return html`<a href=${keysHash({ prefix: folder, revision })}>${text}</a>`;
-          })}
-          <span>${keyLabel(last) || "All keys"}</span>
-        </h1>
+        <h1 class="path"><${Breadcrumbs} name=${key ?? prefix} hashOf=${hashOf} /></h1>
         <p class="hint">${note}</p>
       </div>
       <div class="actions">${children}</div>
     </header>
+  `;
+}
+
+/** A key or prefix, in which each folder links to `hashOf(folder)`. */
+export function Breadcrumbs({ name, hashOf }) {
+  const folders = parentFolders(name.slice(0, -1));
+  const last = name.slice(folders.at(-1)?.length ?? 0);
+  return html`
+    ${name !== "" && html`<a class="all" href=${hashOf("")}>All keys</a>`}
+    ${folders.map((folder, at) => {
+      const text = keyLabel(folder.slice(folders[at - 1]?.length ?? 0));
+      return html`<a href=${hashOf(folder)}>${text}</a>`;
+    })}
+    <span>${keyLabel(last) || "All keys"}</span>
   `;
 }
 

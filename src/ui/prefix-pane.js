@@ -9,9 +9,12 @@ import { usePages, useRead, whenKeysChange } from "./hooks.js";
 import { countKeys, deletePrefix, listKeys } from "./key-api.js";
 import { CopyAsCurl, PaneHead } from "./pane-header.js";
 import { EditButton, KeyLink, Pager, Status, Table, timeLeft } from "./components.js";
-import { Differences } from "./restore.js";
+import { Differences } from "./differences.js";
+import { REVISION_COLUMNS, withTime } from "./revision-times.js";
 import { keysHash } from "./routes.js";
 import { change, notify, state } from "./store.js";
+import { GoToTime } from "./time-bar.js";
+import { offerUndo } from "./undo-dialog.js";
 import { previewOf } from "./values.js";
 import { Changes, useWatch } from "./watch.js";
 
@@ -34,17 +37,18 @@ function Listing() {
   };
   const { data, error, pager } = usePages(read, wanted, whenKeysChange());
   useWatch(revision === null ? { prefix } : null);
-  const when = revision === null ? "" : ` at revision ${revision}`;
+  const when = revision === null ? "" : ` at revision ${withTime(revision)}`;
   const isHidden = prefix === "" && error?.code === "PERMISSION_DENIED";
   const columns = [
     ["Key", ({ key }) => html`<${KeyLink} name=${key} from=${prefix} revision=${revision} />`],
     ["Value", ({ preview }) => preview, "preview"],
     ["Size", ({ value }) => bytes(value.length), "number"],
-    ["Revision", (item) => String(item.revision), "number"],
+    ...REVISION_COLUMNS,
     ["Expires in", ({ expiresAt }) => (expiresAt === null ? NONE : timeLeft(expiresAt)), "number"],
-  ].slice(0, revision === null ? 5 : 4);
+  ].slice(0, revision === null ? 6 : 5);
   return html`
     <${PaneHead} note=${total === undefined ? "" : plural(total, "key") + when}>
+      <${GoToTime} />
       <${CopyAsCurl} />
       <${Actions} total=${total} />
     <//>
@@ -66,7 +70,7 @@ function Actions({ total }) {
   const { prefix, revision } = state.route;
   if (revision !== null) {
     const href = keysHash({ prefix, revision, view: "compare" });
-    return html`<a class="button main" href=${href}>Compare with current</a>`;
+    return html`<a class="button main" href=${href}>Compare and undo</a>`;
   }
   return html`
     ${
@@ -88,6 +92,11 @@ function askToDelete(prefix, total) {
     fields: [{ name: "name", label: "Type the prefix to confirm", mustBe: label }],
     action: "Delete",
     isDanger: true,
-    run: async () => notify(`Deleted ${plural(await deletePrefix(prefix), "key")}`),
+    async run() {
+      const { deleted, revision } = await deletePrefix(prefix);
+      const text = `Deleted ${plural(deleted, "key")}`;
+      if (deleted === 0) notify(text);
+      else offerUndo(text, { target: { prefix }, revision: revision - 1, present: revision });
+    },
   });
 }

@@ -126,8 +126,9 @@ function Node({ member, x, y }) {
   const isBehind = role === "follower" && lag > 100;
   const text = isBehind ? `${lag} behind` : role;
   const isNew = role === "leader" && isElecting();
+  const kinds = `${role} ${votes ? "" : "learner"} ${isBehind ? "behind" : ""}`;
   return html`
-    <g class="node ${role} ${votes ? "" : "learner"}" transform="translate(${x} ${y})">
+    <g class="node ${kinds}" transform="translate(${x} ${y})">
       ${isNew && html`<circle class="halo" r=${NODE + 9} />`}
       <circle r=${NODE} />
       <text class="name" text-anchor="middle" y="5">${name}</text>

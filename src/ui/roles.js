@@ -1,9 +1,8 @@
 /** Roles and their permissions. */
 import { html } from "./html.js";
 import { namePath, write } from "./api.js";
-import { decodeField, keyLabel } from "./bytes.js";
+import { decodeField, keyLabel, nameLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { revealInvisible } from "./exact-text.js";
 import { useSlice } from "./hooks.js";
 import { askToDelete, ListCard, mustBeNew, ROOT } from "./list-card.js";
 import { EditButton, Pager } from "./components.js";
@@ -24,7 +23,7 @@ export function Roles({ roles, isAdmin }) {
     </span>`;
   };
   const columns = [
-    ["Name", ({ name }) => revealInvisible(name)],
+    ["Name", ({ name }) => nameLabel(name)],
     ["Permissions", (role) => html`<${Permissions} ...${role} />`, "wrap"],
     ...(isAdmin ? [["", actions, "action"]] : []),
   ];
@@ -67,7 +66,7 @@ const NEW_ROW = { right: "read", scope: "prefix", text: "", end: "" };
 function editRole(role, roles) {
   const operates = "Operator: can change members and leadership, compact, and save snapshots";
   openDialog({
-    title: role ? `Edit role ${revealInvisible(role.name)}` : "New role",
+    title: role ? `Edit role ${nameLabel(role.name)}` : "New role",
     isWide: true,
     fields: [
       ...(role ? [] : [{ name: "name", label: "Name", isRequired: true }]),
@@ -79,7 +78,7 @@ function editRole(role, roles) {
       if (role === null) mustBeNew(name, roles);
       const body = { permissions: rows.map(permissionOf), operator };
       await write("PUT", namePath("roles", name), { body });
-      notify(`Saved role ${revealInvisible(name)}`);
+      notify(`Saved role ${nameLabel(name)}`);
     },
   });
 }

@@ -4,7 +4,7 @@
  */
 import { bytesOfText, hexOfByte } from "./bytes.js";
 
-export const TABS = ["cluster", "keys", "leases", "users"];
+export const TABS = ["cluster", "keys", "usage", "leases", "users"];
 const PARAMETERS = ["key", "prefix", "lease", "revision", "view"];
 
 /** Parses a fragment. Unknown and invalid parts are ignored. */
@@ -37,6 +37,11 @@ export function routeToHash(route) {
 /** The URL of a view of the Keys tab. */
 export function keysHash(route) {
   return routeToHash({ ...route, tab: "keys" });
+}
+
+/** The URL of a prefix in the Usage tab. */
+export function usageHash(prefix) {
+  return routeToHash({ tab: "usage", prefix });
 }
 
 /** Percent-encodes a byte string, and keeps slashes readable. */

@@ -4,6 +4,8 @@ import { bytesOfText, keyLabel } from "./bytes.js";
 import { count, plural } from "./format.js";
 import { listKeys, readableKeys, scanKeys } from "./key-api.js";
 import { Pager, Problem } from "./components.js";
+import { navigate } from "./router.js";
+import { keysHash } from "./routes.js";
 import { redrawSoon, state } from "./store.js";
 import { KeyRow } from "./tree.js";
 
@@ -73,7 +75,17 @@ function startSearch(text, revision) {
   return search;
 }
 
-export function Search({ text }) {
+/** Opens an only or exact result, or else focuses the first. Returns false if it is too early. */
+function enter({ found, isDone }, text) {
+  if (found[0] === bytesOfText(text) || (isDone && found.length === 1)) {
+    navigate(keysHash({ key: found[0], revision: state.route.revision }));
+  } else if (found.length > 1) document.querySelector(".tree .row")?.focus();
+  else return isDone;
+  return true;
+}
+
+/** `onEntered` is given while a press of Enter waits for the results. */
+export function Search({ text, onEntered }) {
   const { revision } = state.route;
   const [{ search, page }, setPlace] = useState({ search: null, page: 0 });
   const show = (current, wanted) => {
@@ -86,6 +98,9 @@ export function Search({ text }) {
     show(started, 0);
     return started.stop;
   }, [revision]);
+  useLayoutEffect(() => {
+    if (onEntered && search !== null && enter(search, text)) onEntered();
+  });
   if (search === null) return null;
   const { found, error } = search;
   const hasNext = found.length > (page + 1) * PAGE;

@@ -3,6 +3,7 @@
 /** Frequent updates are redrawn at most once per interval. */
 const DRAW_MS = 125;
 const NOTICE_MS = 6_000;
+const ACTION_NOTICE_MS = 60_000;
 
 export const state = {
   /** The current view: see routes.js. */
@@ -31,6 +32,8 @@ export const state = {
   refreshes: 0,
   /** Whether editing is enabled. */
   isUnlocked: false,
+  /** Whether the Keys tab shows its time bar for the current state too. */
+  isTimeBarOpen: false,
   /** The name of the user who is signed in, or null. */
   user: null,
   needsUser: false,
@@ -96,9 +99,9 @@ setInterval(() => {
 
 let noticeTimer = null;
 
-/** Shows a message for a few seconds. */
-export function notify(text, isError = false) {
+/** Shows a message for a few seconds, or longer with a button for `action`: `{ title, run }`. */
+export function notify(text, isError = false, action = null) {
   clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => change({ notice: null }), NOTICE_MS);
-  change({ notice: { text, isError } });
+  noticeTimer = setTimeout(() => change({ notice: null }), action ? ACTION_NOTICE_MS : NOTICE_MS);
+  change({ notice: { text, isError, action } });
 }

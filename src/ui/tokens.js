@@ -1,8 +1,8 @@
 /** The list of API tokens, with dialogs to create and revoke them. */
 import { html } from "./html.js";
 import { basic, hasSession, isOwnToken, namePath, write } from "./api.js";
+import { nameLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { revealInvisible } from "./exact-text.js";
 import { NONE, duration } from "./format.js";
 import { ListCard } from "./list-card.js";
 import { EditButton } from "./components.js";
@@ -15,8 +15,8 @@ const COLUMNS = [
     "ID",
     ({ id }) => html`<code>${id}</code>${isOwnToken(id) && html`<small>this session</small>`}`,
   ],
-  ["User", ({ user }) => revealInvisible(user), "wrap"],
-  ["Purpose", ({ purpose }) => revealInvisible(purpose) || NONE, "wrap"],
+  ["User", ({ user }) => nameLabel(user), "wrap"],
+  ["Purpose", ({ purpose }) => nameLabel(purpose) || NONE, "wrap"],
   ["Expires in", ({ expires_in_ms: ms }) => duration(ms), "number"],
   [
     "",
@@ -32,7 +32,7 @@ export function Tokens({ auth, tokens, users }) {
 
 function askToRevoke({ id, user }) {
   openDialog({
-    title: `Revoke this token of ${revealInvisible(user)}?`,
+    title: `Revoke this token of ${nameLabel(user)}?`,
     text: isOwnToken(id) ? "You will be signed out." : "Programs that use it will be refused.",
     action: "Revoke",
     isDanger: true,
@@ -76,7 +76,7 @@ function UserChoice({ users, value, set }) {
   return html`
     <label for="field-user">User</label>
     <select id="field-user" value=${value} onInput=${({ target }) => set(target.value)}>
-      ${users.map(({ name }) => html`<option value=${name}>${revealInvisible(name)}</option>`)}
+      ${users.map(({ name }) => html`<option value=${name}>${nameLabel(name)}</option>`)}
     </select>
   `;
 }

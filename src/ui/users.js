@@ -1,8 +1,8 @@
 /** The Users tab: whether authentication is enabled, and the users. */
 import { html } from "./html.js";
 import { namePath, request, signIn, write } from "./api.js";
+import { nameLabel } from "./bytes.js";
 import { openDialog } from "./dialog.js";
-import { revealInvisible } from "./exact-text.js";
 import { periodically, useRead } from "./hooks.js";
 import { askToDelete, ListCard, mustBeNew, ROOT } from "./list-card.js";
 import { EditButton, Status } from "./components.js";
@@ -102,14 +102,14 @@ function askToDisable() {
 
 function UserList({ users, roles, isAdmin }) {
   const badges = (names) =>
-    names.map((name) => html`<span class="badge">${revealInvisible(name)}</span>`);
+    names.map((name) => html`<span class="badge">${nameLabel(name)}</span>`);
   const remove = ({ name }) => askToDelete("user", name, "The user's tokens will be revoked.");
   const actions = (user) => html`<span class="actions">
     <${EditButton} onClick=${() => editUser(user, { users, roles })}>Edit<//>
     <${EditButton} class="danger" onClick=${() => remove(user)}>Delete…<//>
   </span>`;
   const columns = [
-    ["Name", ({ name }) => revealInvisible(name)],
+    ["Name", ({ name }) => nameLabel(name)],
     ["Roles", (user) => html`<span class="chips">${badges(user.roles)}</span>`, "wrap"],
     ["Password", ({ password }) => (password ? "Set" : "None")],
     ...(isAdmin ? [["", actions, "action"]] : []),
@@ -125,7 +125,7 @@ function editUser(user, { users, roles }) {
     : "Not needed to sign in with a token or a certificate.";
   const choices = [...new Set([ROOT, ...roles.map(({ name }) => name)])];
   openDialog({
-    title: user ? `Edit user ${revealInvisible(user.name)}` : "New user",
+    title: user ? `Edit user ${nameLabel(user.name)}` : "New user",
     fields: [
       ...(user ? [] : [{ name: "name", label: "Name", isRequired: true }]),
       { ...NEW_PASSWORD, name: "password", label: "Password", hint },
@@ -136,7 +136,7 @@ function editUser(user, { users, roles }) {
       if (user === null) mustBeNew(name, users);
       const body = { roles: chosen, ...(password !== "" && { password }) };
       await write("PUT", namePath("users", name), { body });
-      notify(`Saved user ${revealInvisible(name)}`);
+      notify(`Saved user ${nameLabel(name)}`);
     },
   });
 }
@@ -149,7 +149,7 @@ function RoleChoice({ choices, value, set }) {
         const isOn = value.includes(role);
         const toggle = () => set(isOn ? value.filter((each) => each !== role) : [...value, role]);
         return html`<label class="check">
-          <input type="checkbox" checked=${isOn} onChange=${toggle} />${revealInvisible(role)}
+          <input type="checkbox" checked=${isOn} onChange=${toggle} />${nameLabel(role)}
         </label>`;
       })}
     </fieldset>

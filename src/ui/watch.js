@@ -3,9 +3,10 @@ import { createParser } from "./lib/parse.js";
 import { html, useLayoutEffect } from "./html.js";
 import { send } from "./api.js";
 import { decodeField, decodeUtf8 } from "./bytes.js";
-import { timeOfDay, toSentence } from "./format.js";
+import { toSentence } from "./format.js";
 import { useSlice } from "./hooks.js";
 import { KeyLink, Pager } from "./components.js";
+import { Time, timeOfRevision } from "./revision-times.js";
 import { keysHash, apiPath } from "./routes.js";
 import { redrawSoon, state } from "./store.js";
 
@@ -101,7 +102,7 @@ function recordEvent(target, event, about) {
     const what = event === "put" ? (version === 1 ? "created" : "updated") : `${event}d`;
     if (changes.list.length === CHANGES_MAX) changes.hasGaps = true;
     changes.list = [
-      { key, what, revision, at: Date.now() },
+      { key, what, revision, at: new Date().toISOString() },
       ...changes.list.slice(0, CHANGES_MAX - 1),
     ];
     changes.count += 1;
@@ -124,7 +125,7 @@ export function Changes() {
         ${shown.map(({ key: name, what, revision, at }) => {
           return html`
             <li key=${`${revision} ${name}`}>
-              <time>${timeOfDay(at)}</time>
+              <${Time} at=${timeOfRevision(revision) ?? at} />
               <span>
                 ${key === null && html`<${KeyLink} name=${name} from=${prefix} /> `}${what}
               </span>

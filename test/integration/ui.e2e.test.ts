@@ -3,12 +3,14 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { dateTime, localInput } from "../../src/ui/format.js";
 import { POD } from "../ui/pod.ts";
 import { browserPath, launchBrowser } from "../support/browser.ts";
 import { basic, call, get, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { ConsolePage } from "./console-page.ts";
 import { PROGRAM } from "../support/node-process.ts";
+import { until } from "../support/until.ts";
 
 describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the console", () => {
   let browser: Browser;
@@ -53,18 +55,19 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
   test("opens at a node's address, and shows the cluster", async () => {
     await ui.shows("The cluster is healthy");
     await ui.shows("n1", ".ring .node.leader");
+    await ui.shows(/Quota.* of \d/, ".storage .meter");
     expect(page.url()).toBe(`${node.url}/ui`);
   });
 
   test("finds a key with the keyboard, and follows its changes", async () => {
     await page.keyboard.press("/");
     await page.keyboard.type("u/HOST");
-    await ui.shows("app/eu/host-7", ".tree .row");
-    await page.keyboard.press("ArrowDown");
     await page.keyboard.press("Enter");
     await ui.shows("ten", "pre.value");
     await put(node, "app/eu/host-7", "eleven");
     await ui.shows("eleven", "pre.value");
+    await page.keyboard.press("ArrowDown");
+    await ui.shows("app/eu/host-7", ".tree .row:focus");
     await ui.fill("Search keys", "");
   });
 
@@ -152,6 +155,9 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.fill("Type the key to confirm", "bin\\xff/\\x00k");
     await ui.confirm("Delete");
     expect((await read()).items).toEqual([]);
+    await ui.click("Undo", ".notice");
+    await ui.shows(/x00k.*lease or TTL ended/, "dialog");
+    await ui.confirm("Cancel");
   });
 
   test("decodes a Kubernetes object, and shows markup as text", async () => {
@@ -167,8 +173,11 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows(/Pod.*web-7d9f.*shop.*frontend/, ".kubernetes");
   });
 
-  test("browses an earlier revision, and restores it in one guarded transaction", async () => {
+  test("goes to a time, and undoes all changes except a concurrent one", async () => {
     const revision = await putAll(["a", "b", "same"].map((key) => [`cfg/${key}`, "old"]));
+    const timeOf = async (at: number) => (await api("GET", `/v1/history?revision=${at}`)).time;
+    const time = await timeOf(revision);
+    await until("the second has passed", () => Date.now() > Date.parse(time) + 2_000);
     await putAll([
       ["cfg/a", "new"],
       ["cfg/c", "new"],
@@ -176,39 +185,70 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     ]);
     await api("DELETE", "/v1/kv/cfg/b");
     await ui.go("#/keys?prefix=cfg/");
-    await ui.fill("Revision", String(revision));
-    await page.keyboard.press("Enter");
-    await ui.shows(`3 keys at revision ${revision}`);
-    await page.getByRole("link", { name: "Compare with current" }).click();
+    await ui.shows("History reaches back to");
+    expect(await page.getByRole("slider").count()).toBe(0);
+    await ui.click("Go to a time…");
+    await ui.fill("Time", "2001-01-01T00:00");
+    await ui.click("Show");
+    await ui.shows("The history reaches back only to", ".problem");
+    await ui.fill("Time", localInput(time));
+    await ui.click("Show");
+    await ui.shows(`3 keys at revision ${revision} (${dateTime(time)})`);
+    await ui.shows(dateTime(time), ".listing time");
+    await page.getByRole("link", { name: "Compare and undo" }).click();
     await ui.shows(/cfg\/achanged.*cfg\/bdeleted.*cfg\/ccreated/, ".differences");
     await ui.shows("3 of 3 keys selected");
-    await ui.click("Restore…");
-    const latest = await putAll([["cfg/c", "newer"]]);
-    await ui.click("Restore");
-    await ui.shows("Nothing was restored", "dialog");
-    await ui.confirm("Cancel");
-    await ui.click("Restore…");
-    await ui.confirm("Restore");
-    expect((await api("GET", "/v1/kv?prefix=cfg/")).items).toMatchObject([
-      { key: "cfg/a", value: "old", mod_revision: latest + 1 },
-      { key: "cfg/b", value: "old", mod_revision: latest + 1 },
-      { key: "cfg/same", value: "old" },
-    ]);
+    await ui.click("Undo…");
+    await putAll([["cfg/c", "newer"]]);
+    await ui.confirm("Undo");
+    await ui.shows(/Returned 2 keys.*cfg\/cchanged meanwhile/, "dialog");
+    await ui.confirm("Close");
+    const values = async () => (await api("GET", "/v1/kv?prefix=cfg/")).items.map((i) => i.value);
+    expect(await values()).toEqual(["old", "old", "newer", "old"]);
+    await ui.click("Review or revert");
+    await page.getByLabel("Undo cfg/c").uncheck();
+    await ui.click("Undo…");
+    await ui.confirm("Undo");
+    expect(await values()).toEqual(["new", "newer", "old"]);
+    await ui.click("Close");
   });
 
-  test("refuses to restore more keys than fit in a txn, and paginates the tree", async () => {
-    const first = await putAll(numbered("many/a", 100));
+  test("paginates the tree, and undoes a delete of more keys than fit in a txn", async () => {
+    await putAll(numbered("many/a", 100));
     await putAll(numbered("many/b", 29));
-    await ui.go(`#/keys?prefix=many/&revision=${first - 1}&view=compare`);
-    await ui.shows("129 keys are selected, but one transaction can change at most 128");
-    expect(await ui.button("Restore…").isDisabled()).toBe(true);
-    await ui.click("Back to current");
+    await putAll([["many/ttl ", "v"]], { ttl: 600 });
+    await ui.go("#/keys?prefix=many/");
     await ui.click("Next", "[aria-label='Pages of many/']");
     await ui.shows("a150", ".tree .row");
     await ui.click("Delete all…");
     await ui.fill("Type the prefix to confirm", "many/");
     await ui.confirm("Delete");
-    await ui.shows("Deleted 129 keys");
+    await ui.shows("Deleted 130 keys");
+    await putAll([["many/later", "v"]]);
+    await ui.click("Undo", ".notice");
+    await ui.shows("Create 129 keys again", "dialog");
+    await ui.confirm("Undo");
+    await ui.shows("many/ttl\\x20lease or TTL ended", "dialog");
+    await ui.confirm("Close");
+    await ui.click("Dismiss");
+    expect((await api("GET", "/v1/kv?prefix=many/&count_only")).count).toBe(130);
+  });
+
+  test("draws space, quotas and traffic, and goes down and back with the keyboard", async () => {
+    await api("PUT", "/v1/quotas", { prefix: "many/", max_keys: 150 });
+    await ui.go("#/usage");
+    await ui.shows(/many\/130 keys.*86%of 150 keys/, ".space .bar-row.amber");
+    await ui.shows("130 of 150 keys", ".quotas");
+    await ui.shows("cfg/", "[aria-label='Busiest prefixes'] .bar-row");
+    await ui.shows("127.0.0.1", "[aria-label='Busiest clients'] .bar-row");
+    await page.locator(".space .bar-row", { hasText: "/registry/" }).press("Enter");
+    await ui.shows("<img src=x", ".space .bar-row");
+    expect(await page.locator("img").count()).toBe(0);
+    await page.keyboard.press("Tab");
+    await page.keyboard.press("Enter");
+    await ui.shows("many/", ".space .bar-row");
+    await ui.go("#/usage?prefix=none/");
+    await ui.shows("There are no keys here", ".space");
   });
 
   test("paginates leases, their keys and locks, and can revoke and release them", async () => {
@@ -218,6 +258,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
       numbered("job-", 12).map(([name]) => api("POST", `/v1/locks/${name}`, { ttl: 600 })),
     );
     await ui.go("#/leases");
+    await page.locator("main > :first-child[aria-label=Locks] time").first().waitFor();
     await ui.click("Next", "[aria-label=Locks]");
     await ui.click("Release…", "[aria-label=Locks] tr:has-text('job-111')");
     await ui.confirm("Release");
@@ -282,9 +323,9 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
 
   test("has no horizontal scrolling at 390 pixels", async () => {
     await page.setViewportSize({ width: 390, height: 844 });
-    for (const hash of ["#/keys", "#/leases", "#/users", "#/cluster"]) {
+    for (const hash of ["#/keys", "#/usage", "#/leases", "#/users", "#/cluster"]) {
       await ui.go(hash);
-      await page.locator("main table").first().waitFor();
+      await page.locator("main table, .bar-row").first().waitFor();
       expect([hash, await page.evaluate("document.documentElement.scrollWidth")]).toEqual([
         hash,
         390,
@@ -303,6 +344,11 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     expect(await page.locator(".tree .row", { hasText: "app/" }).count()).toBe(0);
     await ui.fill("Search keys", "sam");
     await ui.shows("1 result in 3 keys");
+    await ui.go("#/usage");
+    await ui.shows("Only operators can see prefix quotas");
+    await ui.shows("This needs read permission for all keys");
+    await page.locator(".space").getByRole("link", { name: "cfg/" }).click();
+    await ui.shows("same", ".space .bar-row");
     await ui.go("#/users");
     await ui.shows("You can see your own account");
   });

@@ -125,6 +125,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows(`${leader} became the leader`, ".events");
     await cluster.running[0].kill();
     await ui.shows("No quorum", ".health");
+    await ui.shows("has lost the quorum", ".events");
     await cluster.running[0].kill();
     await ui.shows("is not responding", ".health");
   });

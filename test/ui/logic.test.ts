@@ -1,14 +1,16 @@
 /** The console's logic that needs no browser: URLs, bytes, drafts, decoding and transactions. */
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { keyFromPath } from "../../src/http/request.ts";
 import { txnBody, txnFromBody } from "../../src/http/routes/txn-body.ts";
-import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
+import { childOf } from "../../src/kv/mvcc/usage.ts";
 import { bytesOfText, escapeBytes, hexDump, keyLabel, unescapeBytes } from "../../src/ui/bytes.js";
 import { curlCommand } from "../../src/ui/curl.js";
 import * as drafts from "../../src/ui/draft.js";
+import { localInput, parseLocalInput } from "../../src/ui/format.js";
 import { kubernetesObject } from "../../src/ui/kubernetes.js";
+import { quotaOf } from "../../src/ui/quota-rules.js";
 import { keysHash, parseRoute } from "../../src/ui/routes.js";
 import * as transactions from "../../src/ui/transactions.js";
 import { POD } from "./pod.ts";
@@ -50,6 +52,16 @@ describe("URLs", () => {
 describe("bytes", () => {
   test("survive escaping", () => {
     fc.assert(fc.property(anyBytes, (bytes) => unescapeBytes(escapeBytes(bytes)) === bytes));
+  });
+
+  test.each([
+    [" a b ", "\\x20a b\\x20"],
+    ["ü  b", "ü\\x20 b"],
+    ["a\u00a0\u200bb", "a\\xc2\\xa0\\xe2\\x80\\x8bb"],
+    ["\\x41 ", "\\x5cx41\\x20"],
+  ])("show the spaces of %j in a form that can be typed", (text, label) => {
+    expect(keyLabel(bytesOfText(text))).toBe(label);
+    expect(unescapeBytes(label)).toBe(bytesOfText(text));
   });
 
   test("are shown as text only if every character is visible", () => {
@@ -116,15 +128,14 @@ describe("a Kubernetes object", () => {
   });
 });
 
-describe("a restore", () => {
-  async function* stream(revisions: Record<string, number>) {
-    for (const [key, revision] of Object.entries(revisions)) yield { key, revision, value: "old" };
-  }
-
-  test("guards every changed key in a transaction that the server accepts", async () => {
-    const [olds, currents] = [stream({ a: 1, b: 2, "\xff": 3 }), stream({ a: 1, b: 7, c: 8 })];
-    const differences = await Array.fromAsync(transactions.diffKeys(olds, currents));
-    const body = JSON.parse(JSON.stringify(transactions.restoreTxn(differences)));
+describe("a transaction", () => {
+  test("guards every key in a form that the server accepts", () => {
+    const changes = [
+      { key: "b", revision: 7, value: "new", ttl: "keep" },
+      { key: "c", revision: 8, value: null },
+      { key: "\xff", revision: 0, value: "new" },
+    ];
+    const body = JSON.parse(JSON.stringify(transactions.guardedTxn(changes)));
     expect(txnFromBody(txnBody.parse(body))).toMatchObject({
       compares: [
         { key: "b", target: "modRevision", relation: "=", number: 7 },
@@ -139,10 +150,44 @@ describe("a restore", () => {
     });
   });
 
-  test("is rejected beyond the server's limits", () => {
-    expect(transactions.countError(TXN_LENGTH_MAX)).toBeNull();
-    expect(transactions.countError(TXN_LENGTH_MAX + 1)).toMatch(/at most 128/);
+  test("is rejected beyond the server's limit", () => {
     expect(transactions.sizeError("x".repeat(JSON_BODY_BYTES_MAX - 2))).toBeNull();
     expect(transactions.sizeError("x".repeat(JSON_BODY_BYTES_MAX))).toMatch(/the limit is/);
   });
+});
+
+describe("a prefix quota", () => {
+  test("for each child is drawn for the children that the store limits", () => {
+    const name = fc.string({ unit: fc.constantFrom("a", "/"), maxLength: 4 });
+    fc.assert(
+      fc.property(name, name, (prefix, rest) => {
+        const child = childOf(prefix + rest, prefix.length);
+        const quotas = [{ prefix, each_child: true, max_bytes: 10, max_keys: null }];
+        const shareOf = (one) => quotaOf({ ...one, bytes: 5, keys: 1 }, quotas)?.share;
+        expect(shareOf(child)).toBe(0.5);
+        expect(shareOf({ prefix, isKey: false })).toBeUndefined();
+        expect(shareOf({ prefix: `${child.prefix}a/a/`, isKey: false })).toBeUndefined();
+      }),
+    );
+  });
+
+  test("is described by its tightest limit", () => {
+    const quotas = [
+      { prefix: "", each_child: true, max_bytes: 100, max_keys: null },
+      { prefix: "a/", each_child: false, max_bytes: 200, max_keys: 4 },
+    ];
+    const used = (bytes, keys) => quotaOf({ prefix: "a/", isKey: false, bytes, keys }, quotas);
+    expect(used(50, 1)).toEqual({ unit: "bytes", limit: 100, share: 0.5, maxBytes: 100 });
+    expect(used(50, 3)).toEqual({ unit: "keys", limit: 4, share: 0.75, maxBytes: 100 });
+  });
+});
+
+test("a local time is refused if a change of the clocks skips or repeats it", () => {
+  vi.stubEnv("TZ", "Europe/Berlin");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(parseLocalInput("2026-05-04T14:05").toISOString()).toBe("2026-05-04T12:05:00.000Z");
+  expect(localInput("2026-01-04T13:05:07Z")).toBe("2026-01-04T14:05:07");
+  expect(() => parseLocalInput("2026-03-29T02:30")).toThrow(/clocks changed/);
+  expect(() => parseLocalInput("2026-10-25T02:30:10")).toThrow(/clocks changed/);
+  expect(() => parseLocalInput("")).toThrow(/Enter a date/);
 });

@@ -44,6 +44,30 @@ export class SilentMembers {
   }
 }
 
+/** Detects a lost quorum: this node had a leader, and no election brings another. */
+export class QuorumLoss {
+  readonly #limitMs: number;
+  #hadLeader = false;
+  /** The first check since the last leader that found none. */
+  #noLeaderAt: number | null = null;
+  #isLost = false;
+
+  constructor(limitMs: number) {
+    this.#limitMs = limitMs;
+  }
+
+  /** Returns the text of an event, without its subject, or null if nothing has changed. */
+  update(hasLeader: boolean, now: number): string | null {
+    const wasLost = this.#isLost;
+    const seconds = Math.round((now - (this.#noLeaderAt ?? now)) / 1_000);
+    if (hasLeader) [this.#hadLeader, this.#noLeaderAt] = [true, null];
+    else if (this.#hadLeader) this.#noLeaderAt ??= now;
+    this.#isLost = now - (this.#noLeaderAt ?? now) > this.#limitMs;
+    if (this.#isLost === wasLost) return null;
+    return this.#isLost ? "has lost the quorum" : `has a quorum again after ${seconds} s`;
+  }
+}
+
 export function silentMemberWarning({ name, peerUrl }: MemberContact, silenceMs: number): string {
   return (
     `${name} has been silent for ${silenceMs / 1_000} s: is it running, and can it be reached ` +
@@ -51,16 +75,19 @@ export function silentMemberWarning({ name, peerUrl }: MemberContact, silenceMs:
   );
 }
 
-/** Reports unreachable members while this node is the leader. */
+/** Reports a lost quorum, and unreachable members while this node is the leader. */
 export function watchMembers(
-  { service }: NodeComponents,
+  { service, leaders }: NodeComponents,
   { log, config, monitoring, jobs }: WatchMembersOptions,
 ): void {
   const { eventLog } = monitoring;
   const quiet = new SilentMembers(QUIET_ELECTIONS * config.electionMs);
   const { silenceMs } = service.timeouts;
   const silent = new SilentMembers(silenceMs);
+  const quorum = new QuorumLoss(QUIET_ELECTIONS * config.electionMs);
   jobs.every("the reachability check", CHECK_INTERVAL_MS, () => {
+    const news = quorum.update(leaders.leader !== null, nodeClock.now());
+    if (news !== null) eventLog.add(`${leaders.self} ${news}`);
     const { members } = service.members.view();
     for (const member of silent.update(members).silent)
       log.warn(silentMemberWarning(member, silenceMs));

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import {
   silentMemberWarning,
+  QuorumLoss,
   SilentMembers,
   loopbackListenerWarning,
 } from "../../../src/server/members/reachability.ts";
@@ -64,4 +65,13 @@ test.each([
 ])("--peer-listen %s with --peer-url %s causes no warning", (listen, url) => {
   const flags = { "peer-listen": listen, "peer-url": url, insecure: "true" };
   expect(loopbackListenerWarning(configWith(flags))).toBeNull();
+});
+
+test("a lost quorum is reported once, unlike a slow start or an election", () => {
+  const quorum = new QuorumLoss(1_500);
+  const news = [..."---L--L-----LL"].map((seen, at) => quorum.update(seen === "L", 1_000 * at));
+  expect(Object.entries(news).filter(([, text]) => text !== null)).toEqual([
+    ["9", "has lost the quorum"],
+    ["12", "has a quorum again after 5 s"],
+  ]);
 });

@@ -1,0 +1,64 @@
+/** Plans and writes an undo with the logic of `quorate undo`, which is served as undo.js. */
+import { request } from "./api.js";
+import { applySteps, keysAt, stateOf, stepsBetween } from "./undo.js";
+import { readHistory } from "./revision-times.js";
+import { refresh, state } from "./store.js";
+
+/**
+ * A plan keeps this many bytes of earlier values, so that a compaction cannot interrupt its writes.
+ * A larger plan reads them again.
+ */
+const KEPT_BYTES_MAX = 256 * 1024 * 1024;
+
+/** Yields the keys of `{ key }` or `{ prefix }` at a revision, from the node's own state. */
+async function* keysOf({ key, prefix }, revision, signal) {
+  const send = (method, path, body) => {
+    return request(`${path}&consistency=stale`, { method, body, signal });
+  };
+  if (key === undefined) return yield* keysAt(send, { prefix, revision });
+  const keys = [{ key: btoa(key), encoding: "base64" }];
+  const { items } = await send("POST", `/v1/batch/get?revision=${revision}`, { keys });
+  if (items[0] !== null) yield stateOf(items[0]);
+}
+
+function stepsOf({ target, revision, present }, signal) {
+  return stepsBetween(keysOf(target, revision, signal), keysOf(target, present, signal));
+}
+
+/**
+ * Compares `target` at `revision` with its state at `present`, or else now. Returns the plan: these
+ * three, and the `steps` that undo the changes in between.
+ */
+export async function planUndo({ onStep = () => {}, ...wanted }, signal) {
+  wanted.present ??= (await readHistory({ min_revision: state.minRevision }, signal)).revision;
+  const steps = [];
+  let size = 0;
+  for await (const step of stepsOf(wanted, signal)) {
+    size += step.value.length;
+    steps.push(size <= KEPT_BYTES_MAX ? step : { ...step, value: null });
+    onStep();
+  }
+  return { ...wanted, steps, hasValues: size <= KEPT_BYTES_MAX };
+}
+
+async function* stepsWithValues(plan, signal) {
+  const keys = new Set(plan.steps.map(({ key }) => key));
+  for await (const step of stepsOf(plan, signal)) if (keys.has(step.key)) yield step;
+}
+
+/** Writes the plan's steps, and yields `{ step, result }` for each. Throws ApiError. */
+export async function* applyPlan(plan, signal) {
+  let revision;
+  const send = async (method, path, body) => {
+    // Checked between requests, so that every write that was sent is counted.
+    signal.throwIfAborted();
+    const response = await request(path, { method, body, isWrite: true });
+    revision = response.revision;
+    return response;
+  };
+  try {
+    yield* applySteps(send, plan.hasValues ? plan.steps : stepsWithValues(plan, signal));
+  } finally {
+    refresh(revision);
+  }
+}
