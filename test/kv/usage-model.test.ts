@@ -5,7 +5,7 @@ import { validateCommand } from "../../src/kv/commands/validate.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { sized } from "../support/sized.ts";
-import { apply, chunksOf, restore, run } from "./fixtures.ts";
+import { apply, chunksOf, put as putOf, restore, run } from "./fixtures.ts";
 import { UsageModel } from "./usage-model.ts";
 
 /** Every delete of three keys or more is a bulk deletion. */
@@ -118,4 +118,23 @@ test("usage and quota decisions match the model, also after a restore", () => {
   });
   fc.assert(property, { numRuns: sized(60, 2_000) });
   expect(Math.min(counts.refused, counts.passed)).toBeGreaterThan(100);
+});
+
+test("usage skips the keys that have no history, even if they are not compacted", () => {
+  const store = new KvStore();
+  const keyOf = (n) => `${n % 3}/${n}`;
+  for (let n = 0; n < 6_000; n++) apply(store, putOf(keyOf(n), "v"));
+  for (let n = 0; n < 6_000; n += 1_001) apply(store, putOf(keyOf(n), "w"));
+  const { done, value: report } = store.readUsage({ prefix: "", depth: 1, limit: 9 }).next();
+  expect(done).toBe(true);
+  expect(report).toMatchObject({ keys: 6_000, historyBytes: store.historyBytes });
+
+  for (let n = 0; n < 6_000; n += 7) apply(store, putOf(keyOf(n), "x"));
+  for (let n = 0; n < 6_000; n += 5) apply(store, putOf(keyOf(n + 6_000), "x"));
+  apply(store, { type: "compact", revision: store.revision - 1_500 });
+  const usageOf = (start) => run(store.readUsage({ prefix: start, depth: 1, limit: 9 }));
+  const parts = ["0/", "1/", "2/"].map((each) => usageOf(each).historyBytes);
+  expect(parts.reduce((sum, each) => sum + each)).toBe(store.historyBytes);
+  const children = usageOf("").children.map((each) => each.historyBytes);
+  expect(ascending(children)).toEqual(ascending(parts));
 });

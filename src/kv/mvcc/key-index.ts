@@ -115,12 +115,16 @@ export class KeyIndex {
   }
 
   /**
-   * The starts of the `prev` chains that hold every change from `revision` on, in key order. A key
-   * appears once more for each of its bulk deletions.
+   * The starts of the `prev` chains that hold every update and deletion from `revision` on, in key
+   * order. A key appears once more for each of its bulk deletions.
    */
   historyIn({ start, end }: Span, revision: number): Versions {
-    const trees = [this.live, this.deleted].map((tree) => tree.from(start, end, revision - 1));
-    const ranges = this.rangesAfter(revision - 1).map((range) => range.from(start, end));
+    const since = Math.max(0, revision - 1);
+    const trees = [
+      this.live.updatedIn({ start, end }, since),
+      this.deleted.from(start, end, since),
+    ];
+    const ranges = this.rangesAfter(since).map((range) => range.from(start, end));
     return merged([...trees, ...ranges], ascending);
   }
 

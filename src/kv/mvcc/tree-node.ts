@@ -12,6 +12,8 @@ export class Aggregates {
   leased = 0;
   /** An upper bound on `modRevision`. It does not decrease when a version is removed. */
   newest = 0;
+  /** Like `newest`, for the versions that have replaced another. */
+  newestUpdate = 0;
 
   /** Adds a version to the totals (`by` is 1), or removes it (-1). */
   change(version: Version, by: 1 | -1): void {
@@ -19,6 +21,9 @@ export class Aggregates {
     this.bytes += by * versionBytes(version);
     if (version.lease !== undefined) this.leased += by;
     if (by === 1 && version.modRevision > this.newest) this.newest = version.modRevision;
+    if (by === 1 && version.prev !== null && version.modRevision > this.newestUpdate) {
+      this.newestUpdate = version.modRevision;
+    }
   }
 
   changeAll(sums: Aggregates, by: 1 | -1): void {
@@ -26,6 +31,7 @@ export class Aggregates {
     this.bytes += by * sums.bytes;
     this.leased += by * sums.leased;
     if (by === 1 && sums.newest > this.newest) this.newest = sums.newest;
+    if (by === 1 && sums.newestUpdate > this.newestUpdate) this.newestUpdate = sums.newestUpdate;
   }
 }
 

@@ -69,7 +69,7 @@ interface Walk extends Omit<UsageQuery, "limit"> {
 
 /**
  * Visits the children in key order. Live figures come from the sums of the index, so they cost one
- * seek for each child. History costs one step for each change.
+ * seek for each child. History costs a few steps for each update or deletion.
  */
 export function* visitChildren(
   index: KeyIndex,
@@ -133,6 +133,7 @@ class HistoryCursor {
         if (this.#budget.spend(VERSION_STEPS)) yield;
       }
       this.#next = this.#versions.next().value ?? null;
+      if (this.#budget.spend(VERSION_STEPS)) yield;
     }
     return bytes;
   }

@@ -125,6 +125,14 @@ export class VersionTree<V extends Version> {
     return leasedBelow(this.root);
   }
 
+  /**
+   * The versions of a span that replaced another after revision `since`, in key order. The others
+   * in their leaves are included, so that each step does little work.
+   */
+  updatedIn(span: Span, since: number): Generator<V, void> {
+    return updatedBelow(this.root, span, since);
+  }
+
   /** The versions in `[start, end)` that were written after revision `since`, in key order. */
   *from(start: Key, end: Key | null = null, since = -1): Generator<V, void> {
     for (let next: Key | null = start; next !== null && (end === null || next < end); ) {
@@ -369,4 +377,18 @@ function* leasedBelow<V extends Version>(node: Node<V>): Generator<V, void> {
   if (node.leased === 0) return;
   for (const child of node.children) yield* leasedBelow(child);
   for (const version of node.versions) if (version.lease !== undefined) yield version;
+}
+
+function* updatedBelow<V extends Version>(
+  node: Node<V>,
+  span: Span,
+  since: number,
+): Generator<V, void> {
+  if (node.newestUpdate <= since) return;
+  const to = countBefore(node, span.end);
+  if (node.isLeaf) return yield* node.versions.slice(lowerBound(node.keys, span.start), to);
+  const first = node.childWith(span.start);
+  for (const child of node.children.slice(first, Math.max(first + 1, to))) {
+    yield* updatedBelow(child, span, since);
+  }
 }
