@@ -5,6 +5,7 @@
 import type { Index } from "../raft/types.ts";
 import { readSegmentStart } from "./batch.ts";
 import type { Disk } from "./disk.ts";
+import { isFiller } from "./filler.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
@@ -34,11 +35,22 @@ export function coveredSegments(
     const covered = sequences
       .filter((sequence, place) => place < at && first - sequence === at - place)
       .map((sequence) => {
-        const bytes = disk.size(segmentName(sequence));
+        const bytes = sizeWithoutFiller(disk, sequence);
         return { sequence, bytes, lastIndex: start.position.index };
       });
     const total = covered.reduce((sum, { bytes }) => sum + bytes, 0);
     return total >= COVERED_BYTES_MIN ? covered : [];
   }
   return [];
+}
+
+/** A segment ends in filler if a reset has begun the next one. The scrub expects only batches. */
+function sizeWithoutFiller(disk: Disk, sequence: number): number {
+  const name = segmentName(sequence);
+  let size = disk.size(name);
+  for (let offset = size - SECTOR_BYTES; offset > 0; offset -= SECTOR_BYTES) {
+    if (!isFiller(disk.read(name, { offset, length: SECTOR_BYTES }), sequence, offset)) break;
+    size = offset;
+  }
+  return size;
 }

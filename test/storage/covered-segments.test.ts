@@ -1,6 +1,7 @@
 /** Startup skips large log segments that the snapshot covers. */
 import { expect, test, vi } from "vitest";
 import { COVERED_BYTES_MIN } from "../../src/storage/covered-segments.ts";
+import { encodeFiller } from "../../src/storage/filler.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { segmentName } from "../../src/storage/segment.ts";
 import { snapshotName } from "../../src/storage/snapshot-files.ts";
@@ -67,4 +68,14 @@ test("startup does not skip to a segment whose first append may be torn", () => 
   const { saved, notes } = openRig(rig.disk).storage;
   expect(positionsOf(saved.entries)).toBe("4@1");
   expect(notes).toEqual([expect.stringContaining("an incomplete append")]);
+});
+
+test("filler at the end of a covered segment does not count as batches", () => {
+  const before = written(3);
+  const offset = before.disk.size(segmentName(3));
+  const bytes = encodeFiller(3, offset, offset + 1_024);
+  before.disk.writeAt(segmentName(3), { offset, bytes }, () => {});
+  before.scheduler.settle();
+  const sizesOf = ({ storage }: Rig) => storage.wal.durable.map((each) => each.bytes);
+  expect(sizesOf(openRig(before.disk))).toEqual(sizesOf(before));
 });
