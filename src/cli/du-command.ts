@@ -2,6 +2,7 @@
 import { type Command, Option } from "commander";
 import type { NamedPrefix, Usage } from "../client/index.ts";
 import { integerParser } from "./argument-parsers.ts";
+import { identityOption } from "./global-options.ts";
 import { checkArguments } from "./input.ts";
 import { runOffline } from "./offline-command.ts";
 import { displayValue, type Output } from "./output.ts";
@@ -14,6 +15,7 @@ const CHILDREN_MAX = 1_000;
 interface Flags extends CommonOptions {
   readonly depth: number;
   readonly file?: string;
+  readonly identity?: string;
 }
 
 export function addDuCommand(program: Command): void {
@@ -26,12 +28,13 @@ export function addDuCommand(program: Command): void {
         .default(1)
         .argParser(integerParser(1, DEPTH_MAX)),
     )
-    .option("--file <path>", "load a backup or an etcd snapshot into memory, without a server");
+    .option("--file <path>", "load a backup or an etcd snapshot into memory, without a server")
+    .addOption(identityOption());
   withExamples(
     command,
     "quorate du /registry/",
     "quorate du /registry/ --depth 2 --file etcd-snapshot.db",
-  ).action((given: string | undefined, { depth, file, ...flags }: Flags) => {
+  ).action((given: string | undefined, { depth, file, identity, ...flags }: Flags) => {
     const query = { prefix: given ?? "", depth, limit: CHILDREN_MAX };
     if (file === undefined) {
       return withSession(flags, "read", async ({ client, output }) => {
@@ -42,7 +45,7 @@ export function addDuCommand(program: Command): void {
       checkArguments();
       // Imported here, as the other commands start faster without it.
       const { usageOfFile } = await import("./du-file.ts");
-      printUsage(await usageOfFile(file, query), output);
+      printUsage(await usageOfFile(file, identity, query), output);
     });
   });
 }

@@ -1,6 +1,7 @@
 /** `quorate du`, `quorate quota` and `quorate top --by`, against a node that serves both APIs. */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
@@ -68,6 +69,19 @@ test("du reads a backup and an etcd snapshot without a server", async () => {
     const stderr = expect.stringContaining(file);
     expect(await inProcess(["du", "--file", file])).toMatchObject({ code: 3, stdout: "", stderr });
   }
+});
+
+test("du reads an encrypted backup with --identity", async () => {
+  const folder = temporaryFolder();
+  const [backup, keyFile] = [join(folder, "backup"), join(folder, "key.txt")];
+  const identity = await generateIdentity();
+  const encrypter = new Encrypter();
+  encrypter.addRecipient(await identityToRecipient(identity));
+  await rows("backup", backup);
+  writeFileSync(backup, await encrypter.encrypt(readFileSync(backup)));
+  writeFileSync(keyFile, identity);
+  const result = await inProcess(["du", "r/", "--file", backup, "--identity", keyFile]);
+  expect(parseJsonLines(result)).toEqual(CHILDREN);
 });
 
 test("top counts the requests of both APIs", async () => {
