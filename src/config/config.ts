@@ -143,7 +143,8 @@ function rawSettingsFrom(
     const text = command.getOptionValue(key) as string;
     const source = command.getOptionValueSource(key);
     if (source === "cli") return { text, where: `--${flag}` };
-    if (source === "env" && trimEnvValue(text) !== "") {
+    // An empty password is an error. As an unset one, it would leave the cluster open to everyone.
+    if (source === "env" && (trimEnvValue(text) !== "" || key === "rootPassword")) {
       // Keep a trailing carriage return if that directory exists, or the node would start empty.
       const isExact = key === "dataDir" && existsSync(text);
       return { text: isExact ? text : trimEnvValue(text), where: variableOf(flag) };

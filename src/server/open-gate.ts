@@ -59,7 +59,7 @@ export function openGate(gate: Gate, parts: NodeComponents, options: Options): v
   service.whenCaughtUp(() => {
     isCaughtUp = true;
     probe.cancel();
-    void initializeCluster(parts, options).then((isDone) => isDone && open());
+    void initializeCluster(gate, parts, options).then((isDone) => isDone && open());
   });
 }
 
@@ -87,7 +87,11 @@ function passwordToSet({ store }: NodeComponents, { config }: Options): string |
 }
 
 /** Proposes what must precede the first client. Resolves to false if the node stops first. */
-async function initializeCluster(parts: NodeComponents, options: Options): Promise<boolean> {
+async function initializeCluster(
+  gate: Gate,
+  parts: NodeComponents,
+  options: Options,
+): Promise<boolean> {
   const { service, leaders } = parts;
   const { config, jobs } = options;
   const timeoutMs = timeoutsFor(config.electionMs).requestMs;
@@ -99,9 +103,12 @@ async function initializeCluster(parts: NodeComponents, options: Options): Promi
       publicClusterId(parts) === null
         ? service.write({ type: "clock" }, internalCall(timeoutMs))
         : service.users.enable(config.rootPassword, callWithTimeout(timeoutMs));
-    if ((await proposal.catch(asServiceError)) instanceof ServiceError) {
-      await sleep(config.electionMs);
+    const result = await proposal.catch(asServiceError);
+    if (!(result instanceof ServiceError)) continue;
+    if (passwordToSet(parts, options) !== null) {
+      gate.waitsFor = `--root-password to take effect: ${result.message}`;
     }
+    await sleep(config.electionMs);
   }
   return true;
 }

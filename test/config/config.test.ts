@@ -127,6 +127,12 @@ test("an empty environment variable counts as unset", () => {
   expect(resolve({ env: { QUORATE_NAME: "" } }).name).toBe("n1");
 });
 
+test("an empty root password is refused, as it would leave authentication disabled", () => {
+  for (const QUORATE_ROOT_PASSWORD of ["", "\n"]) {
+    expect(errorMessage({ env: { QUORATE_ROOT_PASSWORD } })).toContain("give a password");
+  }
+});
+
 test("every setting has a unique environment variable", () => {
   const variables = [...settingsByFlag.keys()].map(variableOf);
   expect(variables).toContain("QUORATE_CLIENT_LISTEN");

@@ -184,3 +184,12 @@ test("with --root-password, a node without a quorum never serves unauthenticated
   await waitLong();
   expect(gate.isOpen).toBe(true);
 });
+
+test("a node that cannot apply --root-password says why", async () => {
+  const { gate, parts, catchUp } = start({ peers: "voting", rootPassword: "secret" });
+  const refusal = new ServiceError("NO_SPACE", "the quota is used up");
+  parts.service.users = { enable: () => Promise.reject(refusal) };
+  catchUp();
+  await waitLong();
+  expect(() => gate.open()).toThrow("--root-password to take effect: the quota is used up");
+});
