@@ -6,14 +6,17 @@ import { decodeEntryCopy, type Entry, entryLength } from "../raft/entry.ts";
 /** A log entry, or the last entry of a snapshot. */
 export type EntryId = Pick<Entry, "index" | "term" | "time">;
 
-/** A place in an archive. It is all in a file name, as nodes cannot read what they encrypt. */
+/**
+ * A position in an archive. All of its fields are stored in the file name, because nodes cannot
+ * decrypt the files that they write.
+ */
 export interface Point {
-  /** All files of one generation are from the same log. */
+  /** The number of an unbroken run of archived entries, all of which come from the same log. */
   readonly generation: number;
   readonly index: number;
-  /** The size of the generation's entries up to here. */
+  /** The total size of the generation's entries up to `index`. */
   readonly offset: number;
-  /** See `fingerprintOf`. */
+  /** Identifies the log that the entry at `index` belongs to. See `fingerprintOf`. */
   readonly fingerprint: string;
 }
 
@@ -23,7 +26,7 @@ export interface Part extends Point {
   readonly first: number;
 }
 
-/** An empty file that tells where the full backup of the time `at` is in the archive. */
+/** An empty file whose name records the archive position of the full backup taken at time `at`. */
 export interface Label extends Point {
   readonly name: string;
   readonly at: number;
@@ -48,8 +51,8 @@ export function archiveFolder(cluster: string): string {
 }
 
 /**
- * Tells apart the logs of clusters with the same id, as after two restores of one backup. It uses
- * only what a snapshot also knows of its last entry.
+ * Returns a hash that distinguishes the logs of clusters with the same id, as after two restores of
+ * one backup. It uses only fields that a snapshot also records for its last entry.
  */
 export function fingerprintOf({ term, time }: EntryId, bumpRevision: number): string {
   const hash = crc32c(Buffer.from(`${term} ${time} ${bumpRevision}`));
@@ -76,7 +79,7 @@ export function labelName(label: Omit<Label, "name">): string {
   return `backup-${sortKeyOf(label)}-${offset}-${fingerprint}-${revision}-${at / 1_000}.label`;
 }
 
-/** Ignores other names. */
+/** Parses the file names of an archive into parts and labels, and ignores any other names. */
 export function parseListing(names: readonly string[]): Listing {
   const [parts, labels]: [Part[], Label[]] = [[], []];
   for (const name of names) {
@@ -91,7 +94,7 @@ export function parseListing(names: readonly string[]): Listing {
   return { parts: parts.sort(comparePoints), labels: labels.sort(comparePoints) };
 }
 
-/** `digest` is that of the store after the last entry. */
+/** Encodes the entries of a part. `digest` is the store's digest after the last entry. */
 export function* encodePart(entries: readonly Entry[], digest: string): Generator<Buffer> {
   let piece: Uint8Array[] = [MAGIC, Uint8Array.of(VERSION), bytesOfHex(digest)];
   let length = 0;

@@ -2,7 +2,10 @@
 import { archiveFolder, comparePoints, parseListing } from "./archive-format.ts";
 import type { BackupTarget, StoredBackup } from "./target.ts";
 
-/** `kept` are all remaining backups of the cluster. Returns paths, with the labels last. */
+/**
+ * Returns the paths of the archive files that can be deleted, with the labels last. `kept` lists
+ * all remaining full backups of the cluster.
+ */
 export async function obsoleteFiles(
   target: BackupTarget,
   cluster: string,
@@ -12,7 +15,7 @@ export async function obsoleteFiles(
   const folder = archiveFolder(cluster);
   const { parts, labels } = parseListing(await target.names(folder, ""));
   const oldest = Math.min(...kept.map(({ at }) => at));
-  // A backup by an earlier release has no label, and relies on the one before it.
+  // A backup made by an earlier release has no label, so start at the closest earlier label.
   const from = Math.max(...labels.map(({ at }) => at).filter((at) => at <= oldest));
   const start = labels.find(({ at }) => at >= from);
   if (start === undefined) return [];

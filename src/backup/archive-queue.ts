@@ -1,4 +1,6 @@
-/** The applied entries that wait to be archived. Raft's log may drop them within a second. */
+/**
+ * Holds applied entries until they are archived, because Raft may drop them from its log sooner.
+ */
 import { nodeClock } from "../lib/node-clock.ts";
 import type { Entry } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
@@ -27,7 +29,7 @@ export class ArchiveQueue {
   /** The memory that the entries take. */
   bytes = 0;
 
-  /** Beyond `bytesMax`, the oldest entries are dropped. */
+  /** When the queue grows beyond `bytesMax`, it drops its oldest entries. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
@@ -64,7 +66,7 @@ export class ArchiveQueue {
     while (this.bytes > this.#bytesMax) this.#drop(Math.ceil(this.#entries.length / 4));
   }
 
-  /** Null if that entry has been dropped, or is not applied yet. */
+  /** Returns the id of the entry at `index`, or null if it was dropped or is not applied yet. */
   idAt(index: number): EntryId | null {
     return index === this.#base ? this.#baseId : (this.#entries[index - this.#base - 1] ?? null);
   }

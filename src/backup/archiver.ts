@@ -28,11 +28,11 @@ import { ArchiveQueue, type LogSource } from "./archive-queue.ts";
 import { type BackupTarget, clusterIdOfBackup, reasonOf, type StoredBackup } from "./target.ts";
 
 const MIB = 1024 * 1024;
-/** With this much in the queue, a part is written before the interval has passed. */
+/** Once the queue holds this many bytes, a part is written without waiting for the interval. */
 const PART_BYTES = 16 * MIB;
 /** A full backup is due after this much log, or twice its own size, to keep replays short. */
 const REPLAY_BYTES = 512 * MIB;
-/** How many intervals a node gives the rank before it to make a full backup. */
+/** How many intervals a node waits for the node ranked before it to make a full backup. */
 const BACKUP_INTERVALS = 30;
 
 /** What the archiver needs from its node. */
@@ -40,11 +40,11 @@ export interface ArchiveSource {
   readonly core: LogSource;
   readonly node: Pick<RaftNode<unknown>, "whenReached">;
   readonly store: Pick<KvStore, "digest" | "bumpRevision">;
-  /** See `backupPriorityOf`. */
+  /** This node's position in the order in which nodes make backups. See `backupPriorityOf`. */
   rank(): number | null;
   /** The number of voters. */
   voters(): number;
-  /** Null until the cluster's first command has set the id. */
+  /** The cluster id, or null until the cluster's first command has set it. */
   clusterId(): string | null;
 }
 
@@ -66,9 +66,12 @@ export class Archiver {
   /** The labels of that generation. */
   #labels: readonly Label[] = [];
   #backups: readonly StoredBackup[] = [];
-  /** Since when archived entries are of no use, as their generation has no full backup. */
+  /**
+   * Since when the newest generation has lacked a full backup, without which its entries cannot be
+   * restored. Null if it has one.
+   */
   #uselessSince: number | null = null;
-  /** Why a full backup is needed, and since when no other node has acted on it. */
+  /** The reason why a full backup is needed, and the time since which no node has made one. */
   #need: { readonly reason: string; readonly state: string; readonly since: number } | null = null;
   #isFailing = false;
 
@@ -144,8 +147,9 @@ export class Archiver {
   }
 
   /**
-   * Records where a full backup is in the archive, before it is uploaded. Call `refresh` before the
-   * backup's read barrier: if the end of the archive is still unknown here, it begins a generation.
+   * Writes the label that records a full backup's position in the archive, before the backup is
+   * uploaded. Call `refresh` before the backup's read barrier: if the end of the archive is still
+   * unknown here, the backup starts a new generation.
    */
   async label(cluster: string, backup: EntryId & Pick<Label, "at" | "revision">): Promise<void> {
     const { index, at, revision } = backup;
@@ -216,7 +220,10 @@ export class Archiver {
     return this.#target.write(path, source, this.#options.jobs.signal);
   }
 
-  /** Lists only from `known` on. Returns null if no part is left there. */
+  /**
+   * Finds the end of the archive and its labels, listing only the files from `known` on. Returns
+   * null if the listing has no parts.
+   */
   async #findEnd(cluster: string, known: Point | null): Promise<[Point | null, Label[]] | null> {
     const after = known === null ? "" : sortKeyOf(known);
     const listing = parseListing(await this.#target.names(archiveFolder(cluster), after));

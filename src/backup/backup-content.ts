@@ -22,7 +22,7 @@ export interface BackupContent {
   readonly close?: () => void;
 }
 
-/** A state in the past. A time includes its whole second. */
+/** The past state to restore. A time includes all changes within that second. */
 export type RestorePoint = { readonly revision: number } | { readonly at: Date } | "latest";
 
 export interface ReadBackupOptions {

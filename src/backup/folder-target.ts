@@ -24,7 +24,8 @@ export class FolderTarget implements BackupTarget {
     const names = await readdir(this.text);
     const found = names.flatMap((name) => parseBackupName(name, 0) ?? []);
     const stored: StoredBackup[] = [];
-    // One at a time: if the mount hangs, the log still needs a thread of the pool.
+    // Stat the files one at a time, so that a hung mount cannot block all of libuv's threads, which
+    // the WAL also needs.
     for (const one of found) {
       const stats = await this.#stat(one.name);
       if (stats !== null) stored.push({ ...one, bytes: stats.size });

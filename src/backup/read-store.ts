@@ -10,7 +10,10 @@ export interface PastState {
   /** The file that was read, or the full backup from which the log was replayed. */
   readonly file: string;
   readonly store: KvStore;
-  /** The readable revision that `to` selects. It is the store's own, unless `from` is one file. */
+  /**
+   * The revision that `to` selects. It equals `store.revision` after a replay, and may be older for
+   * a single backup file.
+   */
   readonly revision: number;
 }
 

@@ -28,7 +28,7 @@ export interface Replayed extends BackupContent {
   readonly time: number | null;
 }
 
-/** Rejects with StartError, which tells what can be restored instead. */
+/** Rebuilds the state at `to`. Rejects with a StartError that says what can be restored instead. */
 export async function replay(
   location: Location,
   to: RestorePoint,
@@ -59,10 +59,13 @@ class Replay {
   readonly #archive: Archive;
   readonly #options: ReadBackupOptions;
   readonly #identities: Identities;
-  /** The limits of the wanted state. At least one is infinite. */
+  /** The time and the revision at which the replay stops. At least one of them is infinite. */
   readonly #time: number;
   readonly #revision: number;
-  /** Names a damaged backup if no label tells whether the replay gets as far. */
+  /**
+   * Describes a damaged backup that has no label. Without the label, it is unknown whether the
+   * replay reaches that backup's state.
+   */
   #unlabeled: string | null = null;
 
   constructor(archive: Archive, to: RestorePoint, options: ReadBackupOptions) {
@@ -103,7 +106,8 @@ class Replay {
     };
     let damage: StartError | null = null;
     let oldest = "";
-    // The oldest backup is always tried: an idle cluster had its state earlier too.
+    // The oldest backup is tried even if it is newer than the requested time, because an idle
+    // cluster had the same state earlier.
     for (const backup of backups.filter((each, at) => at === 0 || mayFit(each)).reverse()) {
       const file = `${target.text}/${backup.name}`;
       try {
@@ -129,7 +133,10 @@ class Replay {
     );
   }
 
-  /** Returns "reached" at the wanted state. Otherwise the archive has ended, or has a problem. */
+  /**
+   * Applies archive parts, and returns "reached" at the requested state. Any other result means
+   * that the archive ended first, or has a problem.
+   */
   async #applyParts(state: State): Promise<"reached" | { readonly problem: string | null }> {
     const { listing, target, folder } = this.#archive;
     const generation = this.#generationOf(state);
@@ -141,7 +148,8 @@ class Replay {
     let bytes = 0;
     for (const [at, part] of parts.entries()) {
       if (state.store.revision >= this.#revision) break;
-      // Parts may overlap, so a later one can make up for this one.
+      // Skip parts that are already applied or would leave a gap. Parts may overlap, so a later one
+      // may still fit.
       if (part.first > state.meta.index + 1 || part.index <= state.meta.index) continue;
       const file = `${target.text}/${folder}/${part.name}`;
       let decoded: ReturnType<typeof decodePart>;
@@ -160,7 +168,7 @@ class Replay {
     return { problem: problem ?? this.#missing(state, generation) };
   }
 
-  /** Returns true at the wanted state. */
+  /** Applies the entries of one part. Returns true if the requested state was reached. */
   #applyPart(state: State, part: ReturnType<typeof decodePart>, file: string): boolean {
     const { store } = state;
     const advice = lastRestorable(state);
@@ -182,7 +190,10 @@ class Replay {
     throw new StartError(`${file} does not lead to the state that it records. ${advice}`);
   }
 
-  /** A backup by an earlier release has no label, and is in the generation of the one before. */
+  /**
+   * Returns the archive generation of the state's backup. A backup made by an earlier release has
+   * no label, and belongs to the generation of the previous backup.
+   */
   #generationOf({ backup, meta }: State): number {
     const labels = this.#archive.listing.labels.filter(({ at }) => at <= backup.at);
     const own = labels.findLast(({ at, index }) => at === backup.at && index === meta.index);
@@ -192,7 +203,10 @@ class Replay {
     return (own ?? labels.at(-1) ?? next)?.generation ?? 0;
   }
 
-  /** Names the entries that are missing, if anything in the archive comes after this state. */
+  /**
+   * Describes the gap between this state and the next archived entries. Returns null if the archive
+   * has nothing later.
+   */
   #missing({ meta }: State, generation: number): string | null {
     const { listing, target, folder } = this.#archive;
     const here = { generation, index: meta.index };
@@ -207,7 +221,10 @@ class Replay {
     return `${target.text}/${folder} lacks the log entries ${entries}, before ${next.name}`;
   }
 
-  /** Throws StartError, unless the last state that could be rebuilt will do. */
+  /**
+   * Handles an archive that ends before the requested state. Throws StartError, unless the last
+   * rebuilt state satisfies the request.
+   */
   #endEarly(state: State, problem: string | null): void {
     const { store } = state;
     const time = lastTimeOf(state);
@@ -220,7 +237,7 @@ class Replay {
     if (Number.isFinite(this.#time)) this.#options.onWarning?.(`${ends}: any later write is lost`);
   }
 
-  /** Returns a function that gets the plaintext of the part at a position of `parts`. */
+  /** Returns a function that downloads and decrypts `parts[at]`, and prefetches the next parts. */
   #downloader(parts: readonly Part[]): (at: number) => Promise<Buffer> {
     const { target, folder } = this.#archive;
     const started = new Map<number, Promise<Buffer>>();
@@ -237,7 +254,7 @@ class Replay {
         .map((part, more) => started.get(at + more) ?? read(part));
       for (const [more, download] of downloads.entries()) {
         started.set(at + more, download);
-        // Its error matters only once the replay gets there.
+        // A failed prefetch is reported only when the replay reaches that part.
         download.catch(() => {});
       }
       return must(downloads[0], "a part to download");
@@ -264,7 +281,10 @@ export function timeOf(store: KvStore): number | null {
   return store.times.timeOfNext(store.clusterTime);
 }
 
-/** The state of an idle cluster still held when its backup began. */
+/**
+ * The latest time at which this state is known to be current: that of its last command or, if the
+ * cluster was idle, the start of its backup.
+ */
 function lastTimeOf({ store, backup }: State): number | null {
   const time = timeOf(store);
   return time === null ? null : Math.max(time, backup.at);

@@ -6,11 +6,11 @@ import { StartError } from "../process/lifetime.ts";
 
 export interface S3Settings {
   readonly bucket: string;
-  /** Either empty, or ends with a slash. */
+  /** The prefix of the object keys. It is empty or ends with a slash. */
   readonly prefix: string;
-  /** Null means Amazon S3. */
+  /** The URL of the server, or null for Amazon S3. */
   readonly endpoint: string | null;
-  /** Null means the region of the AWS profile. */
+  /** The region, or null to use the one in the AWS configuration files. */
   readonly region: string | null;
   readonly attemptsMax: number;
 }

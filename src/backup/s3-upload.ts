@@ -13,7 +13,7 @@ interface Params {
   readonly Body: Readable;
 }
 
-/** `client` must not be used for anything else. */
+/** Uploads `params.Body`. This modifies `client`, so it must not be used for anything else. */
 export async function upload(client: S3Client, params: Params, signal: AbortSignal): Promise<void> {
   const source = addAbortSignal(signal, params.Body);
   adapt(client, signal);

@@ -180,7 +180,10 @@ class BackupSchedule {
     }
   }
 
-  /** Returns null if there is no archive or `work` has failed, which never stops a full backup. */
+  /**
+   * Runs `work` on the archiver, and returns the archiver. Returns null if there is none or `work`
+   * fails, because an archive failure must not stop a full backup.
+   */
   async #withArchive(work: (archiver: Archiver) => Promise<void>): Promise<Archiver | null> {
     try {
       if (this.#archiver !== null) await work(this.#archiver);

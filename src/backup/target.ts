@@ -29,7 +29,10 @@ export function reasonOf(error: unknown): string {
   return message || String(code);
 }
 
-/** The start of the names of one cluster's files. Under `quorate etcd`, its id includes etcd's. */
+/**
+ * Matches the start of a backup's name, and captures the cluster id. Under `quorate etcd`, that id
+ * includes etcd's cluster id.
+ */
 export const CLUSTER_PREFIX = /^quorate-((?:etcd-[0-9a-f]+-)?[0-9a-f]+)/;
 const SUFFIX = /-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/;
 const NAME = new RegExp(CLUSTER_PREFIX.source + SUFFIX.source);

@@ -39,7 +39,10 @@ import { profileOf, newIncarnation } from "./local-identity.ts";
 const RETRY_INTERVAL_MS = 200;
 
 const CLUSTER_ID_LENGTH = 16;
-/** Equivalent to no token, so that some members may pass it while others omit it. */
+/**
+ * etcd's default cluster token. It counts as no token, so that some members may pass it while
+ * others omit it.
+ */
 const ETCD_DEFAULT_TOKEN = "etcd-cluster";
 
 /**

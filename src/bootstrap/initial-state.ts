@@ -19,8 +19,9 @@ export interface InitialState {
 }
 
 /**
- * Writes the identity last, so that no node starts in an unfinished directory. Rejects with
- * StorageError if the disk is full, or with any error that `chunks` throws.
+ * Writes the snapshot, the log and the identity. The identity comes last, so that no node starts in
+ * an unfinished directory. Rejects with StorageError if the disk is full, or with any error that
+ * `chunks` throws.
  */
 export async function writeInitialState(
   disk: Disk,
@@ -35,7 +36,7 @@ export async function writeInitialState(
   await waitUntilDurable((done) => writeIdentity(disk, identity, done));
 }
 
-/** Rejects as `writeInitialState` does. */
+/** Writes the state as a snapshot file. Rejects with the same errors as `writeInitialState`. */
 export async function saveInitialSnapshot(
   storage: OpenStorage,
   dataDir: string,

@@ -34,7 +34,7 @@ export interface DirectoryReport {
    * The newest configuration in the log, committed or not, or else in a snapshot or the identity.
    */
   readonly configuration: Configuration | null;
-  /** Oldest first. */
+  /** The intact snapshots, oldest first. */
   readonly snapshots: readonly InspectedSnapshot[];
   /** The log entries before any damage. */
   readonly entries: readonly Entry[];

@@ -263,7 +263,8 @@ function jsonOf(text: string): unknown {
 }
 
 /**
- * A node that the cluster already knows has lost its votes and log, so it must start as recovering.
+ * Builds the identity of a joining node. If the cluster already knows the member, the node has lost
+ * its votes and log, so it starts as recovering.
  */
 function identityFrom(
   { type, clusterInfo }: Accepted,

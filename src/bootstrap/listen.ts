@@ -19,7 +19,7 @@ import { StartError } from "../process/lifetime.ts";
 /** An address of a listener. */
 export interface ListenAddress {
   readonly address: Address | SocketFile;
-  /** Null for a plaintext listener. */
+  /** The TLS options, or null for a plaintext listener. */
   readonly tls: TlsOptions | null;
 }
 
@@ -82,7 +82,10 @@ export async function reserveAddresses(addresses: readonly Address[], flag: stri
   return () => Promise.all(servers.splice(0).map((server) => once(server.close(), "close")));
 }
 
-/** `localhost` may resolve to `::1` first, where clients that use 127.0.0.1 would find nothing. */
+/**
+ * Binds `localhost` as 127.0.0.1. The name may resolve to `::1` first, and clients that use
+ * 127.0.0.1 could then not connect.
+ */
 function bindingOf({ host, port }: Address): Address {
   return { host: host === "localhost" ? "127.0.0.1" : host, port };
 }

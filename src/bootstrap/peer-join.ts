@@ -105,7 +105,10 @@ async function requestJoin(
   return { type: "later", why };
 }
 
-/** If the member has another incarnation, it has lost its votes and its log, and must recover. */
+/**
+ * Builds this node's identity from the reply. If the cluster knows the member by another
+ * incarnation, the node has lost its votes and log, and must recover.
+ */
 function identityFrom(
   { cluster, id, configuration: bootstrap }: Extract<JoinReply, { type: "joined" }>,
   incarnation: string,

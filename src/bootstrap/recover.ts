@@ -90,7 +90,10 @@ export async function recover(
   });
 }
 
-/** The log without the entries from `index` on. The entries that are written next replace them. */
+/**
+ * Returns the saved state without the entries from `index` on. On disk, the next write replaces
+ * those entries.
+ */
 function truncateFrom(saved: SavedState, index: number): SavedState {
   const { snapshot, base, entries } = saved;
   const last = (entries.at(-1) ?? base).index;
@@ -111,7 +114,8 @@ function truncateFrom(saved: SavedState, index: number): SavedState {
 }
 
 /**
- * The highest revision in the snapshot or a later bump. The log is not applied, as that may fail.
+ * Returns the highest revision in the snapshot or in a later `bump` command. The log is not applied
+ * to find the exact revision, because applying it may fail.
  */
 function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): number {
   let revision = 0;

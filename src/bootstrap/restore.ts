@@ -26,20 +26,23 @@ export interface RestoreResult {
   readonly keys: number;
   /** The log entry that the snapshot ends with. */
   readonly index: number;
-  /** When the log archive was replayed: the time of the state, in Unix milliseconds. */
+  /** If the log archive was replayed, the time of the restored state in Unix milliseconds. */
   readonly time?: number | null;
 }
 
 export interface RestoreOptions extends ReadBackupOptions {
   /** Continue from the revision of the backup, with its history, instead of bumping it. */
   readonly keepRevisions?: boolean;
-  /** Replay the log archive up to here. */
+  /** The time or revision up to which the log archive is replayed. */
   readonly to?: RestorePoint | undefined;
 }
 
 /** Lua prints numbers with 14 digits, so Lua clients cannot use revisions this large. */
 const LONG_REVISION = 1e14;
-/** No cluster sustains this rate, and revisions stay below LONG_REVISION until 2056. */
+/**
+ * The rate at which the revision after a restore grows with the clock. No cluster sustains this
+ * many writes, and revisions stay below LONG_REVISION until 2056.
+ */
 const REVISIONS_PER_MS = 100;
 const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
 

@@ -35,7 +35,7 @@ export interface StoppedMember {
 export interface NewestState {
   /** The member with the most up-to-date log. */
   readonly member: StoppedMember;
-  /** Its state after the last entry. */
+  /** That member's state after applying its whole log. */
   readonly store: KvStore;
   /**
    * Voters whose directories were not read, and may have later writes. Empty if a quorum was read.
@@ -44,8 +44,9 @@ export interface NewestState {
 }
 
 /**
- * Changes no data in the directories. Rejects with StorageError if one is in use or unusable, or if
- * they belong to different clusters.
+ * Returns the state of the member with the most up-to-date log, without changing any data. Rejects
+ * with StorageError if a directory is in use or unusable, or if the directories belong to different
+ * clusters.
  */
 export async function readNewestState(dataDirs: readonly string[]): Promise<NewestState> {
   const members: StoppedMember[] = [];
@@ -89,7 +90,10 @@ function uncheckedVoters({ configuration }: StoppedMember, members: readonly Sto
     .map((id) => configuredMemberName(configuration, id));
 }
 
-/** A recovering node, or a previous member with the same name, may lack committed entries. */
+/**
+ * Whether the node has every entry that it has acknowledged as this member. A recovering node, or a
+ * previous member with the same name, may lack committed entries.
+ */
 export function hasCompleteLog(configuration: Configuration, identity: NodeIdentity): boolean {
   const { id, incarnation, since } = identity;
   const listed = memberOf(configuration, id);

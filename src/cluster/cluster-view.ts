@@ -20,7 +20,7 @@ export interface MemberView {
   readonly incarnation: string;
   /** The index of the entry that added the member; 0 for an initial member. */
   readonly since: number;
-  /** Null unless this node is the leader. */
+  /** The member's replication progress. Null unless this node is the leader. */
   readonly progress: MemberProgress | null;
 }
 
@@ -56,9 +56,9 @@ export interface ClusterViewInputs extends Addresses {
 }
 
 export interface Addresses {
-  /** The URL for clients; null: unknown. */
+  /** Returns a member's client URL, or null if it is unknown. */
   readonly clientUrlOf: (id: NodeId) => string | null;
-  /** The peer URL; null if the URL in the configuration applies. */
+  /** Returns a member's peer URL, or null if the URL in the configuration applies. */
   readonly peerUrlOf: (id: NodeId) => string | null;
 }
 

@@ -30,7 +30,7 @@ export interface ConsistencyCheckDeps {
 }
 
 export interface DigestResponse extends DigestReply {
-  /** The first key of the next page; null: this page was the last, or was not read. */
+  /** The first key of the next page. Null if this page was the last, or was not read. */
   readonly next: Key | null;
 }
 
@@ -116,7 +116,10 @@ export class ConsistencyCheck {
     this.#onCorrupt(where);
   }
 
-  /** Null if this node does not have the revision yet, has compacted it, or is overloaded. */
+  /**
+   * Reads the requested page of keys. Resolves to null if this node does not have the revision yet,
+   * has compacted it, or is overloaded.
+   */
   async #page({ start, revision }: DigestRequest): Promise<Page | null> {
     const { store, scheduler } = this.#deps;
     const call = callWithTimeout(this.#deps.timeouts.peerMs, scheduler.clock);

@@ -49,7 +49,10 @@ export interface MemberDigests extends DigestReply {
 const ROUND_MS = 250;
 /** The interval between rounds while there is nothing new to compare. */
 const IDLE_ROUND_MS = 1_000;
-/** Hashing a page delays writes on all members by a few milliseconds, so most rounds skip it. */
+/**
+ * Keys are hashed only once in this many rounds, because hashing a page delays writes on all
+ * members by a few milliseconds.
+ */
 const ROUNDS_PER_PAGE = 4;
 /** No node has this revision, so requesting it skips the page digest. */
 const NO_REVISION = Number.MAX_SAFE_INTEGER;
@@ -104,7 +107,10 @@ export class DivergenceCheck {
     if (!this.#isStopped) this.#scheduleRound();
   }
 
-  /** Null if this node is not the leader, or in the first round of its term. */
+  /**
+   * Returns the state of the comparison. Returns null if this node is not the leader, and in the
+   * first round of its term.
+   */
   #currentComparison(): Comparison | null {
     const { leaders, store } = this.#deps;
     const { term, leader } = leaders.now;
@@ -171,7 +177,7 @@ function isIdle(comparison: Comparison | null, { commands }: Pick<KvStore, "comm
   return comparison?.comparedAt === commands;
 }
 
-/** A member that does not respond has null digests. */
+/** Requests a member's digests. If it does not respond, the result has null digests. */
 async function requestDigests(
   { calls, timeouts }: Pick<DivergenceDeps, "calls" | "timeouts">,
   id: NodeId,

@@ -32,7 +32,10 @@ export interface JoinHandlerDeps {
 
 export class JoinHandler {
   readonly #deps: JoinHandlerDeps;
-  /** The peer URLs being verified. One call per URL bounds what unauthenticated peers can cause. */
+  /**
+   * The peer URLs being verified. Each gets only one call at a time, which limits the work that
+   * unauthenticated peers can cause.
+   */
   readonly #checking = new Set<string>();
 
   constructor(deps: JoinHandlerDeps) {
@@ -60,7 +63,10 @@ export class JoinHandler {
     }
   }
 
-  /** A member that had a data directory before keeps its membership, and the node must recover. */
+  /**
+   * Lets the sender join as `member`. If that member had another data directory before, it keeps
+   * its membership, and the new node must recover.
+   */
   async #admit(member: Member, sender: Sender, profile: Profile): Promise<JoinReply> {
     const { self, members, store } = this.#deps;
     const { from, incarnation, peerUrl } = sender;

@@ -24,7 +24,10 @@ export interface LeaderCallsDeps {
 interface BatchPolicy<Request, Reply> {
   /** The limit on concurrent calls to one leader. Further requests wait for the next call. */
   readonly callsMax: number;
-  /** Beyond this many calls, another starts only `OVERLAP_MS` after the last. */
+  /**
+   * This many concurrent calls start at once. Each further call starts at least `OVERLAP_MS` after
+   * the previous one.
+   */
   readonly immediateCalls: number;
   /** A call that has reached this size takes no more requests. */
   readonly sizeMax: number;
@@ -167,7 +170,7 @@ export function forwardCalls(deps: LeaderCallsDeps): LeaderCalls<Uint8Array, For
 }
 
 export interface ReadIndex {
-  /** Null if leadership was not confirmed. */
+  /** The read index, or null if the leader could not confirm its leadership. */
   readonly index: Index | null;
   readonly proof: ReadProof;
 }

@@ -22,7 +22,7 @@ export interface LeaderRequestSteps {
   onError(error: unknown): void;
 }
 
-/** Call `attempt` to begin. */
+/** One request to the leader, with its retries. Call `attempt` to start it. */
 export class LeaderRequest {
   readonly #deps: LeaderRequestDeps;
   readonly #steps: LeaderRequestSteps;

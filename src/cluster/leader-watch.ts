@@ -7,8 +7,8 @@ import type { NodeId, Term } from "../raft/types.ts";
 export type Leadership = Pick<RaftStatus, "term" | "role" | "leader">;
 
 /**
- * Created before the node, whose `onChange` must call `update`. Cheaper than the node's `status()`,
- * as every response names the leader.
+ * Caches the current leader, because every response names it and the node's `status()` is too slow
+ * for that. It is created before the node, whose `onChange` must call `update`.
  */
 export class LeaderWatch {
   readonly self: NodeId;

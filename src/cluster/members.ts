@@ -47,7 +47,10 @@ export interface MembersDeps extends Addresses {
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
-/** Election timeouts per call timeout. A new leader hears from every live member within one. */
+/**
+ * The call timeout divided by this number is one election timeout, within which a new leader hears
+ * from every live member.
+ */
 const ELECTIONS_PER_CALL_TIMEOUT = 4;
 
 /** Changes that are applied atomically. */
@@ -156,7 +159,10 @@ export class Members {
     throw new ServiceError("COMMIT_TIMEOUT", `${text}: check the member list`);
   }
 
-  /** The leader does not check permissions again, so this node first catches up on them. */
+  /**
+   * Runs `work` if the caller is an operator. This node first catches up on permission changes,
+   * because the leader does not check permissions again.
+   */
   async #runAsOperator<T>(
     call: MemberCall,
     what: readonly string[],
@@ -177,7 +183,10 @@ export class Members {
     });
   }
 
-  /** Transfers leadership; null: to the voter with the longest log. Resolves to the new leader. */
+  /**
+   * Transfers leadership to `target`, or to the voter with the longest log if `target` is null.
+   * Resolves to the new leader.
+   */
   transfer(target: NodeId | null, call: MemberCall): Promise<NodeId> {
     const what = `transfer leadership to ${target ?? "any member"}`;
     return this.#runAsOperator(call, [what], () => this.#transfer(target, call));
@@ -201,7 +210,8 @@ export class Members {
   }
 
   /**
-   * A new leader may reject a change only because the other members have not responded to it yet.
+   * Whether the leader was elected so recently that it may reject a change only because the other
+   * members have not responded to it yet.
    */
   #hasNewLeader(): boolean {
     const { clock, callTimeoutMs } = this.#deps;

@@ -16,7 +16,7 @@ export function newMemberId(): string {
   return randomBytes(8).toString("hex");
 }
 
-/** `cluster` is the id that clients see. */
+/** Returns a member's etcd id. `cluster` is the cluster id that clients see. */
 export function memberIdOf(cluster: string, { id, profile }: Pick<Member, "id" | "profile">) {
   return profile?.memberId ? BigInt(`0x${profile.memberId}`) : derivedId(cluster, id);
 }
@@ -42,7 +42,10 @@ export function embedsEtcdId(cluster: string): boolean {
   return ETCD_ID_PREFIX.test(cluster);
 }
 
-/** Must not change: released versions gave this id to all members without a stored one. */
+/**
+ * Derives the id of a member that has no stored one. The result must never change, because released
+ * versions gave these ids to clients.
+ */
 function derivedId(cluster: string, name: string): bigint {
   return hash("sha256", `${cluster} ${name}`, "buffer").readBigUInt64BE();
 }

@@ -27,7 +27,7 @@ export interface MemberOverview {
   readonly isReachable: boolean;
   /** Time since its last contact with the leader, or else with this node; null if none yet. */
   readonly heardMs: number | null;
-  /** Null if unknown. Only a leader knows it. */
+  /** How many entries the member is behind the leader. Null unless a leader has reported it. */
   readonly lag: number | null;
   /** The duration of the report call; null for this node, or if the call failed. */
   readonly roundTripMs: number | null;

@@ -209,7 +209,10 @@ export class Peers {
   }
 }
 
-/** Prefers the start count, as the incarnation can change at run time. Old versions send 0. */
+/**
+ * Identifies the sender's process by its start number, because the incarnation can change while it
+ * runs. Old versions send a start number of 0, so the incarnation is used for them.
+ */
 function processIdOf({ incarnation, start }: Process): string {
   return start === 0 ? incarnation : `start ${start}`;
 }

@@ -28,7 +28,7 @@ export interface QuotaManagerDeps {
   readonly formatOf: (id: NodeId) => number | null;
   /** The ids to store with the first command, if this node leads a new cluster. */
   readonly clusterIds?: ClusterIds;
-  /** Unix milliseconds. */
+  /** Returns the wall-clock time in Unix milliseconds. */
   readonly wallClock?: () => number;
   readonly timeouts: Pick<Timeouts, "absenceMs">;
 }
@@ -39,7 +39,10 @@ export interface MemberCapacity {
   readonly capacity: Quota | null;
 }
 
-/** The first quota is at least this multiple of the data size, which stays below the warning. */
+/**
+ * The first quota is at least this multiple of the existing data's size, so that the usage starts
+ * below the warning threshold.
+ */
 const FIRST_QUOTA_FACTOR = 1.5;
 
 export class QuotaManager {
@@ -143,7 +146,7 @@ export class QuotaManager {
     node.submit([command, ...time], () => {});
   }
 
-  /** If this entry is lost, the next round writes another one. */
+  /** Proposes a command without waiting for it. If it is lost, the next round proposes it again. */
   #submit(command: PlainCommand): void {
     this.#deps.node.submit([encodeCommand(command)], () => {});
   }

@@ -27,7 +27,7 @@ export interface ReadBarrierDeps {
 /** The consistency that a read was actually served with. */
 export interface ReadGuarantee {
   readonly consistency: Consistency;
-  /** For a stale read, the time since the last contact with the leader; null: there was none. */
+  /** For a stale read, the time since the last contact with the leader. Null if there was none. */
   readonly lastContactMs: number | null;
 }
 
@@ -157,7 +157,10 @@ export class ReadBarrier {
     throw new ServiceError("TOO_STALE", `this node's last contact with a leader: ${when}`);
   }
 
-  /** Any revision that a client has seen is committed, so the read index covers it. */
+  /**
+   * Catches up to a revision that the client has seen. Such a revision is committed, so waiting for
+   * the read index is enough.
+   */
   async #catchUpTo(revision: number, deadline: Millis): Promise<void> {
     const proof = await this.waitForReadIndex(deadline).catch(asServiceError);
     if (proof instanceof ServiceError) throw notReached(this.#deps.store, revision, proof.message);

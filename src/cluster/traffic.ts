@@ -34,7 +34,7 @@ export class TrafficTable {
     const known = this.#rows.get(name);
     if (known !== undefined) return known;
     if (this.#rows.size >= TRAFFIC_ROWS_MAX) this.#fold();
-    // A slice of a key would keep the whole key in memory.
+    // Copy the name, because a slice of a key would keep the whole key in memory.
     return this.#rows.get(name) ?? this.#create(copyOfString(name));
   }
 
@@ -84,7 +84,7 @@ export class Traffic {
     this.#clock = clock;
   }
 
-  /** `key` is null for a request that names no key. */
+  /** Counts a read. `key` is null for a request that names no key. */
   onRead(actor: Actor, key: string | null, readBytes: number): void {
     this.#count(actor, key, { reads: 1, writes: 0, readBytes, writtenBytes: 0 });
   }

@@ -5,7 +5,10 @@ import type { KvStore } from "../kv/store.ts";
 import type { Millis } from "../lib/clock.ts";
 import type { Raft } from "../raft/raft.ts";
 
-/** The time of a revision is off by at most this much before it is rounded to a second. */
+/**
+ * How far the logged clock may drift from the wall clock before it is logged again. This bounds the
+ * error in a revision's time, before rounding to a second.
+ */
 const DRIFT_MS_MAX = 100;
 
 export function timeCommand(unixMs: number): Uint8Array {

@@ -114,7 +114,10 @@ export class Connection {
     return this.state === "closed" || (this.state === "draining" && this.streams.open.size === 0);
   }
 
-  /** Handlers get views of `input`, so it must not be changed afterwards. */
+  /**
+   * Processes bytes from the socket. Handlers get views of `input`, so it must not change
+   * afterwards.
+   */
   receive(input: Uint8Array): void {
     if (this.state === "closed") return;
     this.elapsedMs.silent = 0;

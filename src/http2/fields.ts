@@ -15,7 +15,7 @@ export interface Field {
 export interface RequestHead {
   readonly method: string;
   readonly path: string;
-  /** Not checked: etcdctl 3.4 sends a list of endpoints here. */
+  /** The `:authority` field. It is not validated, because etcdctl 3.4 sends a list of endpoints. */
   readonly authority: string | null;
   readonly contentLength: number | null;
   /** In the order of the request, so pseudo-header fields come first. */

@@ -29,7 +29,9 @@ export class FrameReader {
   private type = 0;
   private flags = 0;
   private streamId = 0;
-  /** The bytes that the current frame still lacks. Null: its header is not complete. */
+  /**
+   * The number of bytes that the current frame still lacks, or null until its header is complete.
+   */
   private missing: number | null = null;
   /** A payload that has arrived in part. */
   private partial: InputBuffer | null = null;

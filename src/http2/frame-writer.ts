@@ -27,8 +27,8 @@ export class FrameWriter {
   private start = 0;
   private end = 0;
   /**
-   * The stream id of the last frame if it is extendable DATA, else 0, and the position of its
-   * header.
+   * If the last frame is a DATA frame that can still be extended, its stream id, and otherwise 0.
+   * The next fields locate the header of the last frame.
    */
   private dataStreamId = 0;
   private frameBuffer = EMPTY;
@@ -36,7 +36,10 @@ export class FrameWriter {
   private frameLength = 0;
   private table: "default" | "shrunk" | "empty" = "default";
 
-  /** The pieces are valid until `reuse` is called. */
+  /**
+   * Returns the buffered output, and starts a new batch. The pieces are valid until `reuse` is
+   * called.
+   */
   take(): Uint8Array[] {
     this.sealPiece();
     const { pieces } = this;
@@ -66,7 +69,7 @@ export class FrameWriter {
     if (this.table === "default") this.table = "shrunk";
   }
 
-  /** `flags`: END_STREAM or 0. */
+  /** Writes a header block. `flags` is END_STREAM or 0. */
   headers(streamId: number, fields: Uint8Array, flags: number): void {
     const block = this.table === "shrunk" ? Uint8Array.from([...EMPTY_TABLE, ...fields]) : fields;
     if (this.table === "shrunk") this.table = "empty";
@@ -81,7 +84,10 @@ export class FrameWriter {
     this.payload(rest);
   }
 
-  /** Takes at most FRAME_BYTES_MAX. Extends the last frame if that is DATA of the same stream. */
+  /**
+   * Writes at most FRAME_BYTES_MAX of data. It extends the last frame if that is a DATA frame of
+   * the same stream.
+   */
   data(streamId: number, bytes: Uint8Array): void {
     if (this.dataStreamId !== streamId || this.frameLength + bytes.length > FRAME_BYTES_MAX) {
       this.header(FrameType.data, 0, streamId);
@@ -106,7 +112,7 @@ export class FrameWriter {
     this.payload(wordsOf(increment));
   }
 
-  /** An empty list acknowledges the client's settings. */
+  /** Writes a SETTINGS frame. An empty list acknowledges the client's settings. */
   settings(settings: readonly (readonly [id: number, value: number])[]): void {
     this.header(FrameType.settings, settings.length === 0 ? Flag.ack : 0, 0);
     for (const [id, value] of settings) this.payload(Uint8Array.of(0, id, ...wordsOf(value)));

@@ -17,7 +17,7 @@ const PRIORITY_BYTES = 5;
 export interface HeaderBlock {
   readonly streamId: number;
   readonly isEndStream: boolean;
-  /** Null if the fields exceed the size limit. */
+  /** The decoded fields, or null if they exceed the size limit. */
   readonly fields: readonly Field[] | null;
 }
 
@@ -37,7 +37,10 @@ export class HeaderBlocks {
     return this.open !== null;
   }
 
-  /** Null: the block continues. Throws ConnectionError. */
+  /**
+   * Adds a frame, and returns the decoded block, or null if more frames must follow. Throws
+   * ConnectionError.
+   */
   add(frame: Frame): HeaderBlock | null {
     const isLast = (frame.flags & Flag.endHeaders) !== 0;
     if (this.open === null) {

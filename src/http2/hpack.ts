@@ -47,8 +47,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Null: the fields are larger than `listBytesMax`. The block is still read to its end, so that
-   * the next one can be decoded. Throws ConnectionError.
+   * Decodes a header block. Returns null if its fields exceed `listBytesMax`, but still reads the
+   * block to its end, so that the next one can be decoded. Throws ConnectionError.
    */
   decode(block: Uint8Array): Field[] | null {
     const fields: Field[] = [];

@@ -99,14 +99,14 @@ export class ReceiveWindows {
     if (stream.receiveWindow < 0) this.change(stream, -stream.receiveWindow);
   }
 
-  /** Returns false if there was nothing to acknowledge. */
+  /** Handles a SETTINGS acknowledgement. Returns false if none was expected. */
   onSettingsAck(): boolean {
     if (this.pendingSettings === 0) return false;
     this.pendingSettings -= 1;
     return true;
   }
 
-  /** Returns whether there is new output. */
+  /** Advances the timers. Returns whether that produced new output. */
   onTime(elapsedMs: number): boolean {
     // Release one tick late: Go's client can still use the old window just after its
     // acknowledgement.

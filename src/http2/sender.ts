@@ -103,14 +103,14 @@ export class Sender {
     }
   }
 
-  /** Throws ConnectionError if the window overflows. */
+  /** Enlarges the connection's send window. Throws ConnectionError if it overflows. */
   widenConnection(increment: number): void {
     this.window += increment;
     if (this.window > UINT31_MAX) throw overflow();
     if (this.starved.size > 0) this.options.guard.onWaitedForWindow(increment);
   }
 
-  /** Returns false if the window overflows. */
+  /** Enlarges a stream's send window. Returns false if it overflows. */
   widenStream(stream: StreamState, increment: number): boolean {
     const wasBlocked = stream.first !== null && this.windowOf(stream) <= 0;
     stream.sendCredit += increment;

@@ -2,44 +2,62 @@
 import type { RequestHead } from "./fields.ts";
 import { type ErrorCode, WINDOW_BYTES } from "./protocol.ts";
 
-/** Any method of a stream may call `onClose` before it returns. */
+/**
+ * The application's callbacks for one stream. `onClose` may be called synchronously, from within
+ * any method of the stream.
+ */
 export interface StreamHandler {
-  /** `bytes` is a view of the connection's input. Copy any data that is retained. */
+  /**
+   * Receives part of the request body. `bytes` is a view of the connection's input buffer, so copy
+   * it to keep it.
+   */
   onData(bytes: Uint8Array): void;
-  /** The request is complete. */
+  /** Called when the whole request has arrived. */
   onEnd(): void;
-  /** Called once and last: the response is complete, or the stream or connection is gone. */
+  /**
+   * Called exactly once, after all other callbacks: when the response is complete, the stream is
+   * reset, or the connection closes.
+   */
   onClose(): void;
 }
 
 /**
- * `isWritten` means that the socket no longer uses the bytes. Otherwise they were dropped, and the
- * socket may still be writing a part of them.
+ * Reports the result of a `write`. If `isWritten` is true, the socket has finished with the bytes,
+ * and they can be reused. If it is false, the write was dropped, but the socket may still be
+ * sending part of the bytes.
  */
 export type OnSent = (isWritten: boolean) => void;
 
-/** After the response has ended or the stream is closed, the methods do nothing. */
+/**
+ * A stream as the application sees it. Writes are ignored once the response has ended or the stream
+ * is closed.
+ */
 export interface Stream {
   /**
-   * Valid only during `onStream`. It is then dropped, because thousands of streams can stay open.
+   * The request headers. They are available only during `onStream`, and are then dropped to save
+   * memory, because thousands of streams can stay open.
    */
   readonly head: RequestHead;
-  /** The application sets this in `onStream`. */
+  /** The callbacks for this stream. The application sets them in `onStream`. */
   handler: StreamHandler;
   readonly isRequestComplete: boolean;
   readonly isClosed: boolean;
-  /** Whether the client used the larger initial window to send more than `openWindow` allowed. */
+  /**
+   * Whether the client has sent more than `openWindow` allowed, which a wide initial window makes
+   * possible. See receive-windows.ts.
+   */
   readonly isOverdrawn: boolean;
   /**
-   * Lets the client send at least `bytes` more, and tops up the default window of 64 KiB if half of
-   * it is used. This is the back pressure on the client: see receive-windows.ts.
+   * Opens the flow-control window, so that the client can send at least `bytes` more. It also
+   * refills the default window of 64 KiB once half of it is used. Not calling this applies back
+   * pressure to the client.
    */
   openWindow(bytes?: number): void;
-  /** `block` is from `encodeFields`. */
+  /** Sends the response headers. `block` must come from `encodeFields`. */
   sendHeaders(block: Uint8Array): void;
-  /** `bytes` must not change until `onSent` reports that they are written. */
+  /** Sends response data. `bytes` must not change until `onSent` reports that they are written. */
   write(bytes: Uint8Array, onSent?: OnSent): void;
-  /** Ends the response, with a last header block if one is given. */
+  /** Ends the response. If `block` is given, it is sent as the trailers. */
   end(block?: Uint8Array): void;
   /** Drops queued data and a queued `end`, so that the response can end immediately. */
   discard(): void;
@@ -48,7 +66,7 @@ export interface Stream {
 
 /** A part of a response in the queue of its stream. */
 export interface QueuedOutput {
-  /** `end` without bytes is an empty DATA frame. */
+  /** An `end` part is sent as trailers, or as an empty DATA frame if it has no bytes. */
   readonly kind: "headers" | "data" | "end";
   bytes: Uint8Array;
   readonly onSent: OnSent | undefined;
@@ -77,18 +95,22 @@ export class StreamState implements Stream {
   handler = IGNORE;
   isRequestComplete = false;
   isClosed = false;
-  /** A part of the response has been sent. */
+  /** Whether any part of the response has been sent. */
   hasResponded = false;
   receivedBytes = 0;
   /**
-   * Measured against the default window, so it is negative if the client has sent more than that.
+   * How many more bytes the client may send, counted from the default window size. It is negative
+   * if the client has used a wide initial window to send more.
    */
   receiveWindow = WINDOW_BYTES;
-  /** The send window minus SETTINGS_INITIAL_WINDOW_SIZE, which can change. */
+  /**
+   * The stream's send window minus SETTINGS_INITIAL_WINDOW_SIZE. Storing only the difference keeps
+   * it valid when the client changes that setting.
+   */
   sendCredit = 0;
   first: QueuedOutput | null = null;
   last: QueuedOutput | null = null;
-  /** How long the queue has made no progress. */
+  /** How long the queued output has been waiting without any progress. */
   stalledMs = 0;
   private hasEnded = false;
   private readonly link: StreamHost;

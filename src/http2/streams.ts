@@ -17,7 +17,10 @@ import type { ReceiveWindows } from "./receive-windows.ts";
 import { Sender } from "./sender.ts";
 import { type OnSent, type Stream, type StreamHost, StreamState } from "./stream.ts";
 
-/** Frames for a stream that this side has reset may still be in flight, and are not an error. */
+/**
+ * How many reset streams are remembered. Frames for them may still be in flight, and are not an
+ * error.
+ */
 const RECENT_RESETS_MAX = 1_024;
 /** How many requests may continue after an early response, and for how long. See `onEnded`. */
 const LINGERING_MAX = 16;
@@ -206,7 +209,10 @@ export class Streams implements StreamHost {
     stream.release();
   }
 
-  /** Undefined: the stream is closed. Throws ConnectionError if it was never opened. */
+  /**
+   * Returns an open stream, or undefined if it is closed. Throws ConnectionError if it was never
+   * opened.
+   */
   private find(id: number): StreamState | undefined {
     checkProtocol(id % 2 === 1 && id <= this.lastId, "a frame for an idle stream");
     return this.open.get(id);

@@ -22,7 +22,7 @@ const KINDS = ["noSpace", "corrupt", "refused", "import"] as const;
 export type { Alarm, AlarmChange };
 
 export interface RaisedAlarm extends Alarm {
-  /** In cluster time. */
+  /** The cluster time at which the alarm was raised. */
   readonly raisedAt: number;
 }
 

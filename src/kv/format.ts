@@ -1,29 +1,37 @@
 /**
- * Formats of commands, so that members of different versions can share a log. A cluster begins with
- * format 1. The leader raises the number in the replicated state: at once in a new cluster, and
- * otherwise when all members can read a later one. No node writes commands of a later format before
- * that. The number also selects the rules by which commands are applied: see rules.ts.
+ * Versions of the command format, which let members of different releases share a log.
+ *
+ * A cluster starts with format 1. The leader raises the format in the replicated state: at once in
+ * a new cluster, and otherwise when all members support a later one. Until then, no node writes
+ * commands in the later format. The format also selects the rules by which commands are applied:
+ * see rules.ts.
  */
 import { type ByteReader, ByteWriter } from "../lib/bytes.ts";
 import type { LeaseId } from "./mvcc/version.ts";
 
-/** The newest format that this version supports. The first change after a release increments it. */
+/**
+ * The newest command format that this version supports. Increment it with the first change to
+ * commands after a release.
+ */
 export const FORMAT = 4;
 
 /**
- * The first format with alarms, imports, large transactions, bcrypt hashes, inherited quotas,
- * `ClusterIds`, and profiles of members (src/raft/profile.ts).
+ * Command format 3 adds alarms, imports, large transactions, bcrypt hashes, inherited quotas,
+ * `ClusterIds`, and member profiles (src/raft/profile.ts).
  */
 export const FORMAT_3 = 3;
 
-/** The format of version 0.3.0. docs/STORAGE.md lists what it adds. */
+/** Command format 4, introduced in version 0.3.0. docs/STORAGE.md lists what it adds. */
 export const FORMAT_4 = 4;
 
 /** Encodes a command, and tracks the oldest format that supports all of its parts. */
 export class CommandWriter extends ByteWriter {
   format = 1;
 
-  /** Raises the command's format. Call it for each part that format 1 does not support. */
+  /**
+   * Marks the command as needing at least `format`. Call it when encoding anything that format 1
+   * does not support.
+   */
   requireFormat(format = 2): void {
     this.format = Math.max(this.format, format);
   }
@@ -54,7 +62,10 @@ export function encodeClusterIds(out: ByteWriter, ids: ClusterIds | null): void 
   out.sizedString(ids.drawn);
 }
 
-/** `format` is the command format, which is encoded before the ids. */
+/**
+ * Reads the cluster ids, or returns null if there are none. `format` is the command format that was
+ * decoded just before them.
+ */
 export function decodeClusterIds(source: ByteReader, format: number): ClusterIds | null {
   if (format < FORMAT_3 || source.remaining === 0) return null;
   return { founding: source.sizedString(), drawn: source.sizedString() };

@@ -14,7 +14,7 @@ import {
 import { FIXED_RULES, type Rules } from "./rules.ts";
 import { BTree } from "./mvcc/tree.ts";
 
-/** Immutable. */
+/** The cached response to one command. It is immutable. */
 export interface CachedResponse {
   /** The idempotency key, followed by a line feed and the user name if the client had one. */
   readonly label: string;
@@ -93,7 +93,7 @@ export class IdempotencyTable {
     return used() + overhead + responseLabelBytesMax + RESPONSE_BYTES_MAX <= bytesMax;
   }
 
-  /** Replaces an expired response of the same key. */
+  /** Caches a response. It replaces any expired response with the same idempotency key. */
   add(
     label: string,
     about: { readonly fingerprint: number; readonly time: number },
@@ -135,7 +135,7 @@ function sizeOf({ label, result }: CachedResponse): number {
   return label.length + result.length;
 }
 
-/** `user` is null for an anonymous client. */
+/** Builds the label of a cached response. `user` is null for an anonymous client. */
 export function scopedIdempotencyKey(key: string, user: string | null): string {
   return user === null ? key : `${key}\n${user}`;
 }

@@ -15,7 +15,9 @@ export interface Lease {
   readonly ttlMs: number;
   /** The cluster time from which the lease may expire. */
   readonly deadline: number;
-  /** Created by a put with a TTL, for that key alone. It is removed when the key changes. */
+  /**
+   * Whether a put with a TTL created the lease for one key. It is removed when that key changes.
+   */
   readonly isTtlLease: boolean;
 }
 
@@ -33,7 +35,7 @@ function isHidden({ id, isTtlLease }: Lease): boolean {
   return isTtlLease && id < TTL_LEASE_ID_MIN;
 }
 
-/** Capped at MAX_SAFE_INTEGER, which cluster time never reaches. */
+/** Returns `time + ttlMs`, capped at MAX_SAFE_INTEGER, which cluster time never reaches. */
 function deadlineAfter(time: number, ttlMs: number): number {
   return Math.min(time + ttlMs, Number.MAX_SAFE_INTEGER);
 }
@@ -146,7 +148,7 @@ export class Leases {
     return renewed;
   }
 
-  /** The lease must exist. */
+  /** Attaches a key to a lease, which must exist. */
   attach(id: LeaseId, key: Key): void {
     assert(this.tree.has(id), "a key's lease is there");
     this.keys.add(id, key);

@@ -12,13 +12,16 @@ import type { PrefixQuota, PrefixQuotas } from "./prefix-quotas.ts";
 
 /** The limit that a command would exceed. */
 export interface ExceededQuota {
-  /** The quota's prefix, or its child. It is always a prefix of a key that the command writes. */
+  /**
+   * The quota's prefix or, for a per-child quota, the child's. A key that the command writes starts
+   * with it.
+   */
   readonly prefix: Key;
   readonly unit: "bytes" | "keys";
   readonly limit: number;
 }
 
-/** The outcome of a command. No key is put twice, or both put and deleted. */
+/** The net effect of a command on the keys. No key is put twice, or both put and deleted. */
 export interface NetWrites {
   readonly puts: readonly { readonly key: Key; readonly valueBytes: number }[];
   readonly deletes: readonly KeyRange[];
@@ -131,9 +134,12 @@ function isBefore(key: Key, end: Key | null): boolean {
 
 /** A quota and its use. For a quota on each child, the figures are those of the fullest child. */
 export interface QuotaUse extends PrefixQuota, Readonly<Amount> {
-  /** Null for a quota on the whole prefix, or if there are no children. */
+  /**
+   * The child that is closest to its limit. Null if the quota is not per child, or if there are no
+   * children.
+   */
   readonly fullest: Child | null;
-  /** The used share of the tighter limit. It exceeds 1 if the limit was set below the use. */
+  /** The used fraction of the tighter limit. It exceeds 1 if the limit was set below the usage. */
   readonly share: number;
 }
 
@@ -167,7 +173,7 @@ export function* measureQuotas(
   return uses;
 }
 
-/** A limit of 0 counts as 1, which keeps the share finite. */
+/** Returns the used fraction of a limit. A limit of 0 counts as 1, to avoid dividing by zero. */
 function shareOf(used: number, limit: number | null): number {
   return limit === null ? 0 : used / Math.max(1, limit);
 }

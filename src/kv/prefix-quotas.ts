@@ -15,7 +15,7 @@ import { compareKeys } from "./mvcc/tree.ts";
 import { lowerBound } from "./mvcc/tree-node.ts";
 import { FIXED_RULES } from "./rules.ts";
 
-/** Null means no limit. */
+/** The limits on the keys under a prefix. A null limit means unlimited. */
 export interface PrefixQuota {
   readonly prefix: Key;
   /** The limits apply to each child (see `childOf`) instead of to the whole prefix. */
@@ -29,7 +29,9 @@ export type PrefixQuotaChange =
   /** Replaces the quota with the same `prefix` and `isPerChild`. */
   (PrefixQuota & { readonly type: "set" }) | { readonly type: "delete"; readonly prefix: Key };
 
-/** A quota, linked to the nearest one before it whose prefix covers its own. */
+/**
+ * A quota, with a link to the next enclosing quota: the closest one whose prefix covers its own.
+ */
 export interface LinkedQuota {
   readonly quota: PrefixQuota;
   readonly outer: LinkedQuota | null;

@@ -76,7 +76,7 @@ export const FIXED_RULES = {
   alarmLingerMs: 60_000,
   /** The lock of an import ends this long after its last renewal. */
   importLockMs: 20_000,
-  // A command beyond these limits is malformed.
+  // The size limits of a command's parts. A command that exceeds them is malformed.
   keyBytesMax: 4 * KIB,
   valueBytesMax: 8 * MIB,
   /** A larger value needs format 2. */
@@ -104,12 +104,15 @@ export const FIXED_RULES = {
   /** The longest counter: 16 digits and a sign. */
   counterBytes: 17,
 
-  /** The limit on each of an import's leases, revisions and changes. They take tens of ms. */
+  /**
+   * The maximum number of leases, of revisions and of changes in one import. Applying that many
+   * takes tens of milliseconds.
+   */
   importPartsMax: 5_000,
   /** The greatest imported revision or version, which leaves ample room below 2^53. */
   importedNumberMax: 2 ** 52,
 
-  /** Far beyond any wall clock, and within the range of a Date. */
+  /** The highest time in a `time` command: far beyond any wall clock, but still a valid Date. */
   unixMsMax: 2 ** 52,
   /** A revision time this far ahead of the leader's clock is assumed to come from a wrong clock. */
   wrongClockMs: 3_600_000,
@@ -154,11 +157,14 @@ export const FIXED_RULES = {
   /** The evictions per command: enough to fit the largest response, and still fast. */
   responsesDroppedMax: 64,
 
-  /** The number of users, and of roles. */
+  /** The maximum number of users, and also of roles. */
   usersMax: 10_000,
-  /** The roles of a user, and the permissions of a role. */
+  /** The maximum number of roles per user, and also of permissions per role. */
   grantsMax: 1_000,
-  /** The limit on tokens. With `keepsSessions`, it and `userTokensMax` count only API tokens. */
+  /**
+   * The maximum number of tokens. With `keepsSessions`, this limit and `userTokensMax` count only
+   * API tokens.
+   */
   tokensMax: 10_000,
   /** The limit per user, so that one user cannot exhaust `tokensMax`. */
   userTokensMax: 1_000,

@@ -31,7 +31,7 @@ export class StateHash {
   private readonly digest: Digest;
   /** A reusable buffer for encoding results. */
   private readonly out = new ByteWriter();
-  /** Hashes from before a restart or a restore are unknown. */
+  /** The rings of past hashes. They start empty after a restart or a restore. */
   private readonly recent = new Checkpoints(1);
   private readonly older = new Checkpoints(CHECKPOINT_INTERVAL);
 

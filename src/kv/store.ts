@@ -125,7 +125,10 @@ export class KvStore {
     return this.keyspace.changesFrom(revision);
   }
 
-  /** See `unchangedUntil` in range.ts. `revision` must not be compacted. */
+  /**
+   * Returns a revision, at or after `revision`, up to which the range is unchanged. `revision` must
+   * not be compacted.
+   */
   unchangedUntil(range: KeyRange, revision: number): number {
     return unchangedUntil(this.keyspace.index, spanOf(range), revision) ?? this.revision;
   }
@@ -164,7 +167,8 @@ export class KvStore {
   }
 
   /**
-   * The cumulative size of replaced and deleted versions. An open `freeze` pins any that are added.
+   * The total size of all versions ever replaced or deleted. Versions replaced while a frozen view
+   * is open stay in memory until it is released.
    */
   get replacedBytes(): number {
     return this.keyspace.replacedBytes;
@@ -183,7 +187,7 @@ export class KvStore {
     return this.state.quota;
   }
 
-  /** May include an alarm that has expired since the last command: see `activeAlarms`. */
+  /** The alarms as of the last command. Some may have expired since: see `activeAlarms`. */
   get alarms(): ReplicatedState["alarms"] {
     return this.state.alarms;
   }

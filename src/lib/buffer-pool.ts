@@ -19,7 +19,10 @@ export class BufferPool {
     return new Uint8Array(buffer);
   }
 
-  /** Nothing may use the buffer of `bytes` afterwards. Bytes from elsewhere are ignored. */
+  /**
+   * Returns a buffer to the pool, after which nothing may use it. Buffers that did not come from
+   * this pool are ignored.
+   */
   release({ buffer }: Uint8Array): void {
     if (this.taken.delete(buffer) && this.free.length < this.freeMax) this.free.push(buffer);
   }

@@ -1,11 +1,12 @@
 /**
- * Divides a limited resource fairly among clients. A client may take more only if the free amount
- * stays above a tenth of what it holds. So a single client, such as a load balancer, can hold 10/11
- * of the resource, and the rest remains for others.
+ * Divides a limited resource fairly among clients. A client that already holds some may take more
+ * only if the amount left free is at least a tenth of what the client would then hold. So a single
+ * client, such as a load balancer, can hold up to 10/11 of the resource, and the rest stays
+ * available to other clients.
  */
 const FREE_PART = 1 / 10;
 
-/** Counts the share of each client. */
+/** Tracks how much of the resource each client holds. */
 export class FairShares {
   readonly max: number;
   readonly #held = new Map<string, number>();
@@ -15,7 +16,7 @@ export class FairShares {
     this.max = max;
   }
 
-  /** The sum of all shares. */
+  /** The total amount that all clients hold. */
   get taken(): number {
     return this.#all;
   }
@@ -31,7 +32,7 @@ export class FairShares {
     return held === undefined ? left >= 0 : left >= (held + amount) * FREE_PART;
   }
 
-  /** Does not check whether there is room. */
+  /** Adds `amount` to the client's share, without checking the limit. Call `hasRoom` first. */
   take(client: string, amount = 1): void {
     this.#all += amount;
     this.#held.set(client, (this.#held.get(client) ?? 0) + amount);

@@ -86,7 +86,10 @@ export class ObjectSplitter {
   #held: InputBuffer | null = null;
   #offset = 0;
   #depth = 0;
-  /** Where an open string continues in the next chunk: 1 after a backslash. Null: none is open. */
+  /**
+   * If a string is open at the end of a chunk, the offset at which to resume in the next one: 1
+   * after a backslash, and otherwise 0. Null if no string is open.
+   */
   #stringOffset: number | null = null;
 
   get heldBytes(): number {

@@ -157,7 +157,10 @@ export function parseJson(text: string, source: string): unknown {
   }
 }
 
-/** V8 gives no position for an unexpected token, so this finds the shortest prefix with one. */
+/**
+ * Returns the offset of a JSON syntax error. V8 gives no position for an unexpected token, so this
+ * searches for the shortest prefix of the text that has that error.
+ */
 function errorOffset(text: string, message: string): number {
   const [, position] = / at position (\d+)/.exec(message) ?? [];
   if (position !== undefined) return Number(position);

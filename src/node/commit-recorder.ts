@@ -30,12 +30,18 @@ export class CommitRecorder {
     this.#isRecording = true;
   }
 
-  /** The record for the next write. Raft must have no entries left to write. */
+  /**
+   * The commit record for the next log write, or null before recording starts. Read it only when
+   * Raft has handed over all its entries for writing, so that the log contains the index.
+   */
   get current(): CommitRecord | null {
     return this.#isRecording ? { index: this.#core.log.committed, isFinal: false } : null;
   }
 
-  /** Writes a record if the saved one has lagged for an election timeout. */
+  /**
+   * Writes a commit record if the saved one has been behind the commit index for an election
+   * timeout.
+   */
   afterTurn(now: Millis): void {
     const core = this.#core;
     const saved = this.#wal.commitRecord?.index ?? 0;

@@ -29,8 +29,8 @@ export interface NodeIdentity {
   /** The node has joined the cluster, so the directory must contain a log. */
   readonly joined: boolean;
   /**
-   * The index of the entry that ended the recovery of this incarnation; 0 for the first incarnation
-   * of a node. Null: the node is recovering.
+   * The index of the entry at which this incarnation finished recovering. It is 0 for a node's
+   * first incarnation, and null while the node is recovering.
    */
   readonly since: number | null;
   /** The number of voters in the last configuration that the node has seen. */
@@ -46,8 +46,8 @@ export const PEERS_FILE = "peers.json";
 export const QUARANTINE_FILE = "quarantine.txt";
 
 /**
- * The data directory's identity; null: the directory is new. Throws DamageError if the file is
- * damaged, and StorageError if a newer version of Quorate has written it.
+ * Returns the data directory's identity, or null if the directory is new. Throws DamageError if the
+ * file is damaged, and StorageError if a newer version of Quorate has written it.
  */
 export function readIdentity(disk: ReadableDisk): NodeIdentity | null {
   if (!disk.list().includes(IDENTITY_FILE)) return null;
@@ -146,7 +146,7 @@ export function isOlderCopy(start: number, known: number): boolean {
 /** The identity that a peer sends with its messages. */
 interface PeerIdentity {
   readonly incarnation: string;
-  /** As in NodeIdentity. */
+  /** The index at which the peer finished recovering. See `NodeIdentity.since`. */
   readonly since: number | null;
   /** Identifies the peer's current process start. See `newStartNumber`. */
   readonly start: number;
@@ -193,12 +193,14 @@ export class PeerRegistry {
     disk.rename(PEERS_FILE, `${PEERS_FILE}.damaged`, done);
   }
 
-  /** Null: this node has never accepted a message of the peer. */
+  /**
+   * Returns what is saved about a peer, or null if this node has never accepted a message from it.
+   */
   get(id: NodeId): KnownPeer | null {
     return this.known.get(id) ?? null;
   }
 
-  /** The known incarnation of a peer; null: none. */
+  /** Returns the saved incarnation of a peer, or null if there is none. */
   incarnationOf(id: NodeId): string | null {
     return this.known.get(id)?.incarnation ?? null;
   }
@@ -230,7 +232,10 @@ export class PeerRegistry {
     return this.durable.get(from) === known ? "yes" : "later";
   }
 
-  /** Saves the incarnation unless one is known, and calls `done` when the known one is durable. */
+  /**
+   * Saves the peer's incarnation, unless one is already known. Calls `done` once the known
+   * incarnation is durable.
+   */
   record(from: NodeId, presented: PeerIdentity, done: () => void): void {
     if (this.admit(from, presented) === "later") this.waiting.push({ id: from, done });
     else done();

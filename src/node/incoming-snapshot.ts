@@ -14,7 +14,7 @@ export interface SnapshotChunk {
   /** The size of the whole file. */
   readonly bytes: number;
   readonly offset: number;
-  /** Valid only during the call: the receiver copies what it keeps. */
+  /** The chunk's bytes. They are valid only during the call, so the receiver must copy them. */
   readonly data: Uint8Array;
 }
 
@@ -38,7 +38,7 @@ export class IncomingSnapshot {
   received = 0;
   /** The last chunk is still being read, over several turns. */
   isReading = false;
-  /** Null until the head of the file has arrived. */
+  /** The snapshot's metadata, or null until the file's header has arrived. */
   meta: SnapshotMeta | null = null;
   private readonly disk: Disk;
   private readonly first: SnapshotChunk;

@@ -3,7 +3,9 @@ import type { Guard } from "../lib/guard.ts";
 import type { Message } from "../raft/message.ts";
 import type { ClusterTime, NodeId, SnapshotMeta } from "../raft/types.ts";
 
-/** Best-effort delivery. Never throws, never blocks, may drop: Raft resends. */
+/**
+ * Sends messages to peers. It never throws or blocks, and may drop messages, which Raft resends.
+ */
 export interface Transport {
   send(to: NodeId, messages: readonly Message[]): void;
   /**
@@ -17,42 +19,56 @@ export interface OutgoingSnapshot {
   /** The name of the file. */
   readonly name: string;
   readonly bytes: number;
-  /** The term in which the sender leads. */
+  /** The sender's term as leader. */
   readonly term: number;
 }
 
-/** Deterministic: the same commands in the same order give the same results and bytes. */
+/**
+ * The replicated state machine. It must be deterministic: the same commands in the same order give
+ * the same results and the same snapshot bytes.
+ */
 export interface StateMachine<Result> {
-  /** The exception policy, shared with the node, for errors in the core and in callbacks. */
+  /**
+   * Decides how exceptions in the core and in callbacks are handled. The node uses the same guard.
+   */
   readonly guard: Guard;
-  /** Called with each committed command, in order. May keep the bytes, which never change. */
+  /**
+   * Applies a committed command. Commands arrive in log order. The state machine may keep
+   * `command`, whose bytes never change.
+   */
   apply(command: Uint8Array, time: ClusterTime): Result;
   /**
-   * Does some of the work that the last command has postponed, for about a millisecond. Returns
-   * true when all is done. `apply` and `freeze` first do all that is left.
+   * Does about a millisecond of the work that the last command deferred, and returns true if none
+   * remains. `apply` and `freeze` finish any remaining work before they start.
    */
   settle(): boolean;
-  /** The type of a command, for the log. Never throws. */
+  /** Returns the type of a command, for error messages. Never throws. */
   typeOf(command: Uint8Array): string;
-  /** About how many bytes of memory the result keeps in use. */
+  /** Estimates how many bytes of memory a result retains. */
   resultBytes(result: Result): number;
-  /** About how many bytes of memory the state uses; a snapshot is no larger. */
+  /**
+   * The estimated memory of the state, in bytes. It is also an upper bound on a snapshot's size.
+   */
   readonly heldBytes: number;
-  /** The part of `heldBytes` that was deleted by the last change, and is freed by the next one. */
+  /** The part of `heldBytes` that the last change deleted. The next change frees that memory. */
   readonly lastDeletedBytes: number;
   /** An immutable view of the present state. */
   freeze(): FrozenState;
   /** Called at startup, and when the log in memory has dropped its old entries. */
   onLogCompacted?(): void;
-  /** Begins to read a snapshot. The present state stays in use until `commit`. */
+  /**
+   * Starts loading a snapshot. The current state stays in use until `Restorer.commit` is called.
+   */
   restorer(): Restorer;
-  /** Frees the present state. Nothing may use the state machine before the next `commit`. */
+  /**
+   * Frees the current state. Nothing may use the state machine until `Restorer.commit` is called.
+   */
   clear(): void;
 }
 
 /** An immutable view of the state, which is encoded in small steps. */
 export interface FrozenState {
-  /** The last log entry, if the chunks are those of a whole snapshot file. */
+  /** The snapshot's metadata. It is set only if `chunks` yields a complete snapshot file. */
   readonly meta?: SnapshotMeta;
   /**
    * The encoded state, in chunks of at most about 256 KiB. Empty chunks are yield points, and must
@@ -65,8 +81,11 @@ export interface FrozenState {
 
 /** Builds a state from the chunks of a snapshot. */
 export interface Restorer {
-  /** Consumes the next chunk from `chunks()`, and may retain it. Throws MalformedError. */
+  /**
+   * Consumes the next chunk that `FrozenState.chunks` produced, and may keep a reference to it.
+   * Throws MalformedError if the chunk is invalid.
+   */
   feed(chunk: Uint8Array): void;
-  /** Replaces the state of the state machine by the one that was read. */
+  /** Replaces the state machine's state with the one built from the chunks. */
   commit(): void;
 }

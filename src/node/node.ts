@@ -29,7 +29,10 @@ const APPLY_MS = 10;
  * began, so a slow disk or network adds no extra round trip.
  */
 const BATCH_DELAY_MS = 5;
-/** The delay grows with each entry after the first, as a small batch shows that load is light. */
+/**
+ * The batch delay grows by this much for each entry of the previous batch after the first. A small
+ * batch means light load, where waiting gains nothing.
+ */
 const DELAY_PER_ENTRY_MS = 1;
 
 export interface NodeDeps<Result> {
@@ -55,7 +58,10 @@ export interface CurrentConfiguration {
   readonly configuration: Configuration;
   /** The index of its entry, or of a snapshot that covers the entry. */
   readonly index: Index;
-  /** Like `index`, but ignores entries that only publish a profile. */
+  /**
+   * The index of the last membership change. Unlike `index`, it ignores entries that only update a
+   * member's profile.
+   */
   readonly changedAt: Index;
   readonly isCommitted: boolean;
 }
@@ -130,7 +136,7 @@ export class RaftNode<Result> {
     return raft.status(runtime.now());
   }
 
-  /** The same as in `status()`, but cheaper. */
+  /** The cluster time, as in `status()` but cheaper to get. */
   clusterTime(): ClusterTime {
     return this.deps.raft.core.clusterTime();
   }
@@ -206,7 +212,7 @@ export class RaftNode<Result> {
     return configurations.at(log.committed);
   }
 
-  /** The status of an entry that any node appended. Null: its index is not committed yet. */
+  /** Returns the status of an entry that any node appended, or null if its index is uncommitted. */
   entryStatus({ index, term }: Position): EntryStatus | null {
     const { log } = this.deps.raft.core;
     if (index > log.committed) return null;
@@ -242,7 +248,8 @@ export class RaftNode<Result> {
     const isFirst = !reads.hasQueued;
     reads.add(done, proof);
     if (!reads.hasPending) return this.wake();
-    // The next round starts when the one in flight is confirmed, or may be overlapped.
+    // The next round starts when the one in flight is confirmed, or at `roundAt` if rounds may
+    // overlap.
     const roundAt = isFirst ? deps.raft.nextReadRoundAt : null;
     if (roundAt === null) return;
     if (roundAt <= deps.runtime.now()) this.enqueue({ type: "tick" });
@@ -258,7 +265,10 @@ export class RaftNode<Result> {
     return this.waiters.addIndex(index, done);
   }
 
-  /** The present state in the format of a snapshot file. Null: no entry was ever applied. */
+  /**
+   * Captures the current state in the format of a snapshot file. Returns null if no entry was ever
+   * applied.
+   */
   freeze(): FrozenState | null {
     const { raft, machine } = this.deps;
     const meta = raft.snapshotMeta() ?? raft.core.snapshot;
@@ -268,7 +278,7 @@ export class RaftNode<Result> {
     return { meta, chunks, release: () => state.release() };
   }
 
-  /** See Snapshots.request. */
+  /** Takes a snapshot of all entries applied so far, and calls `done` when it is durable. */
   saveSnapshot(done: (saved: SavedSnapshot) => void): void {
     this.deps.snapshots.request(this.guarded(done));
     this.wake();

@@ -29,7 +29,7 @@ export interface OpenNodeOptions<Result> extends WalOptions {
   readonly disk: Disk;
   readonly runtime: Runtime;
   readonly transport: Transport;
-  /** Must be empty: it is restored from the snapshot. */
+  /** An empty state machine, into which the snapshot is restored. */
   readonly machine: StateMachine<Result>;
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
   readonly onConfiguration: (now: CurrentConfiguration) => void;
@@ -50,9 +50,9 @@ export interface OpenNode<Result> {
   readonly commit: CommitRecord | null;
   /** The start number, which increases with every start from this data directory. */
   readonly start: number;
-  /** Its `step` must be called every SCRUB_STEP_MS. */
+  /** The check of the files on disk. The caller must call its `step` every SCRUB_STEP_MS. */
   readonly scrub: Scrub;
-  /** Its `check` must be called every HEADROOM_CHECK_INTERVAL_MS. */
+  /** The disk space monitor. The caller must call its `check` every HEADROOM_CHECK_INTERVAL_MS. */
   readonly headroom: Headroom;
   /** What was repaired, each in one line for the operator. */
   readonly notes: readonly string[];

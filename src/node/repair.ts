@@ -68,9 +68,9 @@ export function recoveringIdentity(identity: NodeIdentity, incarnation: string):
 }
 
 /**
- * Calls `done` with the data directory's identity; null: the directory is new. If the identity is
- * damaged, the log may belong to any node: then all files are renamed, and the node starts as
- * `fresh`, recovering.
+ * Calls `done` with the data directory's identity, or with null if the directory is new. If the
+ * identity file is damaged, the log could belong to any node. All files are then set aside, and the
+ * node recovers under the identity `fresh`.
  */
 export function recoverIdentity(
   disk: Disk,

@@ -14,7 +14,10 @@ export function isReplaying({ raft, commit }: RestartedNode): boolean {
   return commit !== null && raft.core.log.applied < commit.index;
 }
 
-/** Whether the state includes everything served before the restart, except just before a crash. */
+/**
+ * Whether the state again includes everything that the node served before the restart. After a
+ * crash, the last writes before it may still be missing.
+ */
 export function hasRestoredState(node: RestartedNode): boolean {
   const { recovering, isRolledBack } = node.raft.core;
   return node.commit !== null && !isReplaying(node) && recovering === null && !isRolledBack;

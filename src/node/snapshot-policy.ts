@@ -40,8 +40,9 @@ const ENTRY_COST_BYTES = 2 * 1024;
 const TRAILING_SHARE = 1 / 4;
 
 /**
- * A log that is mostly live data is as small as a snapshot, and about as quick to read. A snapshot
- * is due at the latest when the log is half full, which leaves room for writes while it is saved.
+ * Whether to take a snapshot now. A log that is mostly live data needs none, because it is as small
+ * as a snapshot and about as quick to read. At the latest, a snapshot is due when the log is half
+ * full, which leaves room for writes while it is saved.
  */
 export function isSnapshotDue(limits: SnapshotThresholds, inputs: SnapshotInputs): boolean {
   const { logBytes, entries, stateBytes, savedStateBytes } = inputs;

@@ -88,7 +88,7 @@ const UNLIMITED = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_IN
 /** A received snapshot that is durable and checked, and that Raft may install in the next turn. */
 interface Prepared {
   readonly meta: SnapshotMeta;
-  /** Null: the state is yet to be loaded from the file. */
+  /** Holds the loaded state, or is null if the state must still be loaded from the file. */
   readonly restorer: Restorer | null;
 }
 
@@ -113,7 +113,9 @@ export class Snapshots {
     this.savedStateBytes = deps.machine.heldBytes;
   }
 
-  /** `enqueue` gives an input to the Raft core. Must be called first, and once. */
+  /**
+   * Sets the function that passes inputs to the Raft core. Call it once, before any other method.
+   */
   attach(enqueue: (input: Input) => void): void {
     this.enqueue = enqueue;
   }
@@ -261,7 +263,8 @@ export class Snapshots {
   }
 
   /**
-   * Decodes one slice per turn, as many small keys are slow. `done` gets false if it is damaged.
+   * Decodes a chunk, one slice per turn, because many small keys take long to decode. `done`
+   * receives false if the chunk is damaged.
    */
   private read(
     incoming: IncomingSnapshot,
@@ -370,7 +373,10 @@ export class Snapshots {
     this.saving = saving;
   }
 
-  /** No snapshot is possible before the first entry is applied. The next turn then retries. */
+  /**
+   * Repairs the damage with a new snapshot. If no entry has been applied yet, no snapshot is
+   * possible, and the next turn tries again.
+   */
   private heal(raft: Raft, { damage, done }: Healing): void {
     const { store, wal, onEvent } = this.deps;
     const { core } = raft;

@@ -14,7 +14,7 @@ export class SuspendDetector {
   private aheadMs: number;
   private distrustUntil = Number.NEGATIVE_INFINITY;
 
-  /** `holdMs`: no lease lasts longer than this. */
+  /** `holdMs` is the maximum duration of a leader lease. */
   constructor(runtime: Pick<Runtime, "now" | "nowWithSuspend">, holdMs: number) {
     this.runtime = runtime;
     this.holdMs = holdMs;

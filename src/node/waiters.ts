@@ -29,7 +29,7 @@ interface WaitingProposal<Result> {
  * the last results are kept for a while.
  */
 const RECENT_MAX = 8192;
-/** Results may contain large values. */
+/** The size limit of the recent results, which may contain large values. */
 const RECENT_BYTES_MAX = 32 * 1024 * 1024;
 
 interface Applied<Result> {
@@ -49,7 +49,7 @@ export class Waiters<Result> {
   private readonly indexes = new TransientMap<Index, Set<{ readonly done: () => void }>>();
   private readonly guard: Guard;
 
-  /** `bytesOf`: about how many bytes of memory a result keeps in use. */
+  /** `bytesOf` estimates how many bytes of memory a result retains. */
   constructor(bytesOf: (result: Result) => number, guard = UNGUARDED) {
     this.bytesOf = bytesOf;
     this.guard = guard;

@@ -51,7 +51,7 @@ function countPreVotes(core: Core, votes: ReadonlyMap<NodeId, boolean>): void {
 
 /**
  * Starts an election (§5.2). The requests are sent when the new term and the node's own vote are on
- * disk. `isTransfer`: the leader has asked this node to campaign.
+ * disk. `isTransfer` is true if the leader has asked this node to campaign.
  */
 export function campaign(core: Core, isTransfer: boolean): void {
   core.setHardState(asTerm(core.term + 1), core.id);

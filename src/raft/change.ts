@@ -159,7 +159,10 @@ function withPeerUrl(member: Member, change: Pick<Member, "peerUrl" | "profile">
   return { ...member, peerUrl, ...(needsProfile && { profile }) };
 }
 
-/** Applies a published profile, but keeps the member id and any peer URLs set by an operator. */
+/**
+ * Returns the member with its newly published profile. The member id does not change, and neither
+ * do peer URLs that an operator has set.
+ */
 function withProfile(member: Member, given = NO_PROFILE): Member {
   const { memberId, peerUrls: known } = member.profile ?? NO_PROFILE;
   const isFirst = known.length === 0 && given.peerUrls.includes(member.peerUrl);
@@ -172,7 +175,8 @@ function isAddedBy(
   { peerUrl, incarnation, isJoining }: Extract<MemberChange, { type: "add" }>,
 ): boolean {
   if (member.peerUrl !== peerUrl || member.incarnation !== incarnation) return false;
-  // Without an incarnation, the change is done only if it repeats the existing announcement.
+  // An add without an incarnation counts as applied only if an identical member was already added
+  // and has not started.
   return (
     incarnation !== "" || (isUnstartedMember(config, member) && member.isJoining === isJoining)
   );
@@ -240,7 +244,8 @@ function addMember(
   const rest = { ...config, members, learners: without(config.learners, announced?.id ?? id) };
   if (memberOf(rest, id) !== undefined) return { problem: "exists", id };
   if (isTaken(rest, change)) return { problem: "url_taken", id };
-  // The announcement already decided whether the member is promoted automatically.
+  // For a member that was added before its first start, that earlier change decided whether it is
+  // promoted automatically.
   const isJoining = announced?.isJoining ?? (change.type === "add" && change.isJoining);
   const known = announced ?? (profile && { profile });
   const member = { ...known, id, peerUrl, incarnation, epoch: at, isJoining };

@@ -31,7 +31,10 @@ export class ConfigurationHistory {
     return this.last().index;
   }
 
-  /** Like `index`, but ignores entries that only publish a profile. */
+  /**
+   * The index of the last membership change. Unlike `index`, it ignores configuration entries that
+   * only update a member's profile (its name and URLs).
+   */
   get changedAt(): Index {
     return this.last().changedAt;
   }
@@ -41,14 +44,19 @@ export class ConfigurationHistory {
     return this.list.at(-2)?.configuration ?? null;
   }
 
-  /** The configuration at `index`, and the index of its entry. It must not be compacted. */
+  /**
+   * Returns the configuration in effect at `index`, and the index of the entry that holds it. The
+   * history must not have been compacted past `index`.
+   */
   at(index: Index): { readonly index: Index; readonly configuration: Configuration } {
     const found = this.list.findLast((item) => item.index <= index);
     assert(found !== undefined, () => `no configuration is known at ${index}`);
     return { index: found.index, configuration: found.configuration };
   }
 
-  /** Whether the history has reached the entry that added this member. */
+  /**
+   * Whether the history includes the configuration that added this member, or a later one with it.
+   */
   includesMember({ id, epoch }: Pick<Member, "id" | "epoch">): boolean {
     return this.list.some(
       ({ index, configuration }) => index >= epoch && memberOf(configuration, id)?.epoch === epoch,
@@ -58,7 +66,8 @@ export class ConfigurationHistory {
   append(index: Index, configuration: Configuration): void {
     assert(index > this.last().index, () => `configuration ${index} is not the newest`);
     const before = this.last();
-    // A node that joins starts with a bootstrap configuration that is ahead of its log.
+    // A joining node starts with the cluster's current configuration, and then receives older ones
+    // from the log. Those must not be mistaken for profile updates.
     const isLater = before.configuration.members.some(({ epoch }) => epoch > before.index);
     const isSame = !isLater && isProfileOnlyChange(before.configuration, configuration);
     this.list.push({ index, configuration, changedAt: isSame ? before.changedAt : index });

@@ -31,7 +31,7 @@ import {
 interface PendingWrite {
   readonly number: number;
   readonly hardState: HardState | null;
-  /** The last entry that it makes durable. A truncation of the log lowers it. */
+  /** The index of the last entry that this write makes durable. Truncating the log lowers it. */
   lastIndex: number;
   at: Millis;
 }
@@ -53,7 +53,7 @@ interface Baseline {
 export class Core {
   readonly options: RaftOptions;
   readonly id: NodeId;
-  /** See `Member.epoch`. */
+  /** The index of the entry that added this node to the cluster, or 0 for a founding member. */
   readonly epoch: Index;
   readonly log: RaftLog;
   readonly configurations: ConfigurationHistory;
@@ -198,7 +198,7 @@ export class Core {
     this.outbox.push({ from: this.id, to, term: this.term, ...body });
   }
 
-  /** Sends once all earlier writes are durable. For messages that promise durability. */
+  /** Sends a message once all earlier writes are durable, as votes and acknowledgements require. */
   sendAfterPersist(to: NodeId, body: MessageBody): void {
     this.outboxAfterPersist.push({ from: this.id, to, term: this.term, ...body });
   }

@@ -52,7 +52,7 @@ export interface Entry {
 export type EntryFields = Omit<Entry, "bytes">;
 
 export const ENTRY_HEADER_BYTES = 33;
-/** An HTTP body is at most 8 MiB. The rest is room for overhead. */
+/** The size limit of an entry's data: an HTTP body of at most 8 MiB, plus room for overhead. */
 export const ENTRY_DATA_BYTES_MAX = 16 * 1024 * 1024;
 
 const KINDS: readonly EntryKind[] = ["noop", "command", "config", "recovery"];
@@ -88,7 +88,7 @@ export function makeEntry(fields: EntryFields): Entry {
   return { index, term, time, kind, data: bytes.subarray(ENTRY_HEADER_BYTES), bytes };
 }
 
-/** The length in the header of the entry at `offset`; null: the header is incomplete. */
+/** Returns the length of the entry at `offset`, or null if its header is incomplete. */
 export function entryLength(source: Uint8Array, offset: number): number | null {
   if (source.length - offset < ENTRY_HEADER_BYTES) return null;
   return ENTRY_HEADER_BYTES + getU32(source, offset + 4);

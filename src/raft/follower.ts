@@ -25,7 +25,7 @@ export function onAppend(core: Core, m: MessageOf<"append">): void {
 
   if (!log.has(m.prevIndex, m.prevTerm)) {
     if (m.prevIndex < log.committed) {
-      // The log is compacted there, so the entry is committed.
+      // The previous entry has been compacted away, so it is committed and must match.
       return acknowledge(core, m.from, log.committed);
     }
     if (m.prevIndex <= core.acknowledged) return core.markRolledBack();
@@ -54,7 +54,7 @@ export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
     core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq });
   else if (recovering?.requestIndex === null)
     core.reply(m.from, { type: "recoveryRequest", incarnation: recovering.request.incarnation });
-  // This only signals liveness. Append responses report the real match index.
+  // This response only shows that the node is alive. Append responses report the real match index.
   else core.reply(m.from, { type: "appendedNonVoting", matchIndex: asIndex(0) });
 }
 

@@ -16,8 +16,8 @@ const NO_DATA = new Uint8Array(0);
 /** How long a commit notification is delayed, so that an append can carry it instead. */
 const COMMIT_DELAY_MS = 20;
 /**
- * A follower with watchers is notified at once, unless it learned of a commit this recently. Then
- * writes are frequent, and a message for each of them would slow them down.
+ * A follower with watchers is notified of a commit at once, unless it was already notified within
+ * this interval. Under frequent writes, a message for every commit would slow the writes down.
  */
 const WATCHED_COMMIT_INTERVAL_MS = 5;
 /** How much a new leader may append to a full log: many deletes plus one large write. */
@@ -96,8 +96,8 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
 }
 
 /**
- * Keep leading if the other voters are not a quorum, since any leader would need this disk to
- * commit.
+ * Whether the other voters form a quorum. If they do not, stepping down for a hung disk would not
+ * help, because any leader would need this node's disk to commit.
  */
 function hasQuorumWithoutSelf(core: Core): boolean {
   return quorumReached(core.configuration, (id) => (id === core.id ? 0 : 1)) > 0;
@@ -271,7 +271,7 @@ function sendToFastFollowers(core: Core, leader: Leader): boolean {
   for (const { isFast } of leader.progress.values()) hasFast ||= isFast;
   if (!hasFast) return false;
   for (const [peer, progress] of leader.progress) {
-    // The follower's own reads may wait for the commit index.
+    // Slow followers are skipped, unless they lack the commit index that their reads may wait for.
     if (!progress.isFast && commitFor(core, progress) <= progress.commitSent) continue;
     sendHeartbeat(core, peer, progress);
   }
@@ -326,7 +326,10 @@ function isOverdue(core: Core, progress: Progress): boolean {
   return progress.heardAt + core.options.heartbeatMs > progress.retryAt;
 }
 
-/** Sends the next batch. False: the log is compacted there, so a snapshot is needed. */
+/**
+ * Sends the next batch of entries. Returns false if they have been compacted away, so that the
+ * follower needs a snapshot.
+ */
 function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
   const { log, options } = core;
   const prevIndex = asIndex(progress.nextIndex - 1);

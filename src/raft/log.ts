@@ -72,13 +72,16 @@ export class RaftLog {
     return this.entries.at(-1)?.time ?? this.snapshotTime;
   }
 
-  /** The term of the entry at `index`; null: the log has no such entry. */
+  /** Returns the term of the entry at `index`, or null if the log has no such entry. */
   termAt(index: number): Term | null {
     if (index === this.base.index) return this.base.term;
     return this.entries[index - this.base.index - 1]?.term ?? null;
   }
 
-  /** If this holds for an entry of another log, both logs are equal up to `index` (§5.3). */
+  /**
+   * Whether the log has an entry with this index and term. Two logs that share such an entry are
+   * identical up to `index` (§5.3).
+   */
   has(index: Index, term: Term): boolean {
     return this.termAt(index) === term;
   }
@@ -142,7 +145,7 @@ export class RaftLog {
     this.applied = asIndex(index - 1);
   }
 
-  /** Entries from `from` on within the limits, but at least one if there is one. */
+  /** Returns as many entries, starting at `from`, as fit the limits. The first one always fits. */
   batchFrom(from: Index, limits: BatchLimits): readonly Entry[] {
     const first = from - this.base.index - 1;
     let bytes = 0;

@@ -15,7 +15,10 @@ import {
   type NodeId,
 } from "./types.ts";
 
-/** Format 3 is used only if a member has a profile, so that older versions can read the rest. */
+/**
+ * The newest configuration format. It is written only if a member has a profile, so that older
+ * versions can read all other configurations.
+ */
 const FORMAT = 3;
 const FORMAT_WITHOUT_PROFILES = 2;
 /** The member limit. Larger clusters would only slow down consensus. */

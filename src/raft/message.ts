@@ -45,7 +45,7 @@ export type MessageBody =
   | {
       readonly type: "appended";
       readonly matchIndex: Index;
-      /** See `RaftOptions.hasWatchers`. */
+      /** Whether clients have watches on the follower. See `RaftOptions.hasWatchers`. */
       readonly hasWatchers?: boolean | undefined;
     }
   /**
@@ -114,11 +114,11 @@ export interface SnapshotSaved {
 export interface Write {
   /** A sequence number, which the `persisted` input echoes. */
   readonly number: number;
-  /** Null: unchanged. */
+  /** The new term and vote, or null if they have not changed. */
   readonly hardState: HardState | null;
   /** If set, a snapshot replaces the log, which continues after this position. */
   readonly reset: SnapshotMeta | null;
-  /** Contiguous. They replace every entry of the log from the first one's index on. */
+  /** Consecutive entries. They replace any existing entries from the index of the first one on. */
   readonly entries: readonly Entry[];
 }
 
@@ -126,7 +126,7 @@ export interface Write {
 export interface Ready {
   /** Send now. */
   readonly messages: readonly Message[];
-  /** Write to the log, call fsync once, and then pass the input `persisted`. Null: nothing. */
+  /** Write this to the log, fsync once, and then pass the input `persisted`. May be null. */
   readonly write: Write | null;
   /** Send when all writes so far are on disk: votes and acknowledgements promise durability. */
   readonly messagesAfterPersist: readonly Message[];
@@ -146,7 +146,7 @@ export interface Ready {
   readonly tickAt: Millis | null;
 }
 
-/** The id lets the leader ignore a late completion report from an earlier transfer. */
+/** Identifies a snapshot transfer, so that the leader can ignore late reports of earlier ones. */
 export interface SnapshotTransfer {
   readonly peer: NodeId;
   readonly transfer: number;

@@ -64,7 +64,7 @@ export interface SavedState {
   readonly snapshot: SnapshotMeta | null;
   /** The log begins after this position. It may begin before the snapshot's end. */
   readonly base: Position;
-  /** Contiguous, from `base.index + 1`. All of them are on disk. */
+  /** The consecutive entries that start at `base.index + 1`. All of them are on disk. */
   readonly entries: readonly Entry[];
   /**
    * If the log was lost or damaged, the new incarnation under which the node recovers

@@ -9,7 +9,7 @@ import type { Core } from "./core.ts";
 import type { Message } from "./message.ts";
 import type { ClusterTime } from "./types.ts";
 
-/** An offline node would take centuries to fall this far behind. */
+/** How far a message may be ahead of this node. Falling this far behind would take centuries. */
 const TERMS_AHEAD_MAX = 2 ** 32;
 const ENTRIES_AHEAD_MAX = 2 ** 40;
 const MS_AHEAD_MAX = 2 ** 40;

@@ -4,8 +4,8 @@ import { byteCodecs, checked, mapped } from "../lib/codec.ts";
 import type { Profile } from "./types.ts";
 
 /**
- * Limits the encoded name, and each list of URLs. With it, a configuration of MEMBERS_MAX members
- * stays below 1 MiB.
+ * The maximum length of the encoded name, and of each list of URLs. This limit keeps a
+ * configuration of MEMBERS_MAX members below 1 MiB.
  */
 const PART_CHARS_MAX = 1024;
 /** A name of this many UTF-16 code units always fits. */

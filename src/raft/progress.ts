@@ -58,10 +58,12 @@ export class Progress {
   transfer = 0;
   /** The last entry that the snapshot covers. */
   snapshotIndex: Index = asIndex(0);
-  /** Whether the follower caught up in time in the last round measured by `measureCatchUp`. */
+  /**
+   * Whether the follower caught up within the time limit when `measureCatchUp` last measured it.
+   */
   keepsUp = false;
   private round: { readonly target: Index; readonly startedAt: Millis };
-  /** A probe has no response yet: send no other before `retryAt`. */
+  /** Whether a probe is awaiting its response. No other probe is sent before `retryAt`. */
   private waiting = false;
   private inflight: { readonly last: Index; readonly bytes: number }[] = [];
   private inflightBytes = 0;
@@ -168,7 +170,7 @@ export class Progress {
     this.clear();
   }
 
-  /** The last probe may be lost, so the next one may be sent. */
+  /** Allows the next probe to be sent, because the last one may have been lost. */
   stopWaiting(): void {
     this.waiting = false;
   }

@@ -31,7 +31,10 @@ function majorityValue(ids: readonly NodeId[], value: (id: NodeId) => number): n
   return values[majority(ids.length) - 1] as number;
 }
 
-/** The result of the votes so far: `true` is granted, `false` denied, no value no response yet. */
+/**
+ * Returns the election result so far. `votes` maps a node to true if it granted its vote and false
+ * if it denied it. Nodes that have not responded are absent.
+ */
 export function tally(config: VoterSets, votes: ReadonlyMap<NodeId, boolean>): VoteResult {
   const halves = [tallyOf(config.voters, votes), tallyOf(config.outgoing, votes)];
   if (halves.includes("lost")) return "lost";

@@ -44,7 +44,7 @@ import type { Millis } from "../lib/clock.ts";
 import { asIndex, type Index, type NodeId, type Position, type SnapshotMeta } from "./types.ts";
 
 export class Raft {
-  /** Only tests may change it. */
+  /** The node's internal state. It is public so that tests can change it. */
   readonly core: Core;
   /**
    * When this node last heard from a leader or, as leader, from a quorum. Only for `RaftStatus`.
@@ -55,7 +55,7 @@ export class Raft {
     this.core = new Core(options, saved, now);
   }
 
-  /** See the input `recover`. */
+  /** Starts recovery after data loss, like the `recover` input. */
   startRecovering(incarnation: string): void {
     this.core.startRecovering(incarnation);
   }
@@ -128,7 +128,7 @@ export class Raft {
     return changeMembers(this.core, changes);
   }
 
-  /** See `startTransfer`. */
+  /** Starts a leadership transfer. See `startTransfer`. */
   transfer(target: NodeId | null, now: Millis): { readonly target: NodeId } | TransferRefusal {
     this.core.now = now;
     return startTransfer(this.core, target);
@@ -162,7 +162,7 @@ export class Raft {
     return true;
   }
 
-  /** See `ReadQueue.nextRoundAt`. */
+  /** The earliest time at which the next read round may start. See `ReadQueue.nextRoundAt`. */
   get nextReadRoundAt(): Millis | null {
     return this.core.reads.nextRoundAt(this.core.options.readOverlapMs);
   }

@@ -27,11 +27,11 @@ interface Round {
 
 export interface ConfirmedRounds {
   readonly reads: readonly ConfirmedRead[];
-  /** When the newest confirmed round was sent; null: no round was confirmed. */
+  /** When the newest confirmed round was sent, or null if no round was confirmed. */
   readonly sentAt: Millis | null;
 }
 
-/** Limits the rounds that overlap, and so the heartbeats to a quorum that does not respond. */
+/** The maximum number of rounds in flight. It limits the heartbeats to unresponsive followers. */
 const ROUNDS_MAX = 32;
 
 export class ReadQueue {
@@ -40,7 +40,7 @@ export class ReadQueue {
   private waiting: { readonly token: number; readonly byLease: boolean }[] = [];
   private rounds: Round[] = [];
 
-  /** Adds a read for the next round. `byLease`: the leader's lease is enough to confirm it. */
+  /** Adds a read to the next round. If `byLease` is true, the leader's lease may confirm it. */
   add(token: number, byLease: boolean): void {
     this.waiting.push({ token, byLease });
   }

@@ -1,4 +1,6 @@
-/** How a leader changes the members: it starts and ends each change, and promotes learners. */
+/**
+ * The leader's side of membership changes: starting and completing them, and promoting learners.
+ */
 import {
   type ChangeProblem,
   configurationAfter,
@@ -31,8 +33,8 @@ import {
 
 /**
  * Why a change was refused.
- * - `not_ready`: this leader has not committed an entry of its term yet, or a new profile. Try
- *   again soon.
+ * - `not_ready`: this leader has not committed an entry of its term yet, or an update of a
+ *   member's profile is still uncommitted. The caller should retry soon.
  * - `in_progress`: another change is in progress.
  * - `behind`: the nodes `ids` are down or have not caught up, so they cannot become voters.
  * - `unsafe`: the voters `ids` are down, and the others would be no majority after the change.
@@ -73,7 +75,8 @@ export function changeMembers(
 }
 
 /**
- * Completes a joint configuration, steps down after removal, or promotes learners, when possible.
+ * Takes the next step of a membership change, once the current configuration is committed: leaves
+ * the joint configuration, steps down if this leader was removed, or promotes learners.
  */
 export function advanceReconfiguration(core: Core, leader: Leader): void {
   if (core.configurations.index > core.log.committed || !hasCommittedInTerm(core)) return;
@@ -88,9 +91,9 @@ export function advanceReconfiguration(core: Core, leader: Leader): void {
 }
 
 /**
- * The leader stops replicating to removed members once it appends the final configuration. So it
- * first sends them the commit index that their clients are waiting for, which delays that entry by
- * at most `electionMs`.
+ * Whether the leader may append the final configuration. That entry ends replication to removed
+ * members, so the leader first sends them the commit index that their clients are waiting for. It
+ * waits for at most `electionMs`.
  */
 function mayLeaveJoint(core: Core, leader: Leader): boolean {
   leader.leaveJointBy ??= (core.now + core.options.electionMs) as Millis;
@@ -111,7 +114,9 @@ export function onMembersTick(core: Core, leader: Leader): void {
   }
 }
 
-/** Promotes joining learners that have caught up. If refused, the next drain retries. */
+/**
+ * Promotes joining learners that have caught up. A refused promotion is retried on the next drain.
+ */
 function promoteCaughtUpLearners(core: Core, leader: Leader): void {
   const joined = core.configuration.members.filter(
     ({ id, isJoining }) => isJoining && isActive(core, leader, id) && keepsUp(leader, id),
@@ -139,7 +144,11 @@ function appendConfiguration(core: Core, leader: Leader, configuration: Configur
   }
 }
 
-/** Whether only a profile update is uncommitted. It must not make an operator's change fail. */
+/**
+ * Whether the only uncommitted configuration is an update of a member's profile. Nodes publish
+ * profiles automatically, so a change that arrives meanwhile is retried instead of being refused as
+ * `in_progress`.
+ */
 function hasPendingProfileUpdate({ configurations: { index, changedAt }, log }: Core): boolean {
   return index > log.committed && changedAt <= log.committed;
 }
@@ -148,7 +157,9 @@ function isSettled({ configuration, configurations, log }: Core): boolean {
   return !isJoint(configuration) && configurations.index <= log.committed;
 }
 
-/** Until this holds, an entry of an earlier leader may still be committed. */
+/**
+ * Whether the leader has committed an entry of its term. Until then, its commit index may be stale.
+ */
 export function hasCommittedInTerm({ log, term }: Core): boolean {
   return log.termAt(log.committed) === term;
 }
@@ -181,7 +192,10 @@ function keepsUp(leader: Leader, id: NodeId): boolean {
   return leader.progress.get(id)?.keepsUp === true;
 }
 
-/** Whether the member that joined at `epoch` has been removed since. */
+/**
+ * Whether a member has been removed, according to a committed configuration. `epoch` is the index
+ * of the entry that added the member.
+ */
 export function wasRemoved(
   committed: { readonly configuration: Configuration; readonly index: Index },
   { id, epoch }: Pick<Member, "id" | "epoch">,

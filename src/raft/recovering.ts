@@ -15,7 +15,7 @@ import type { Index } from "./types.ts";
 
 export class Recovering {
   readonly request: RecoveryRequest;
-  /** The index of the entry with this node's request; null: the entry has not arrived. */
+  /** The index of the entry with this node's request, or null until that entry has arrived. */
   requestIndex: Index | null = null;
 
   constructor(request: RecoveryRequest) {

@@ -7,7 +7,7 @@ export type Role = Follower | Precandidate | Candidate | Leader;
 
 export interface Follower {
   readonly kind: "follower";
-  /** Null: no leader of this term is known. */
+  /** The leader of this term, or null if none is known. */
   readonly leader: NodeId | null;
 }
 

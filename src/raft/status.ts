@@ -27,7 +27,7 @@ export interface RaftStatus {
   readonly configuration: Configuration;
   /** The index of the configuration's entry, or of a snapshot that covers the entry. */
   readonly configurationIndex: Index;
-  /** All members, including the leader. Null unless this node is the leader. */
+  /** The replication status of every member, including the leader. Null unless this node leads. */
   readonly followers: readonly FollowerStatus[] | null;
   /** The target of the leadership transfer in progress. */
   readonly transferTo: NodeId | null;
@@ -36,15 +36,23 @@ export interface RaftStatus {
    * was no contact since startup.
    */
   readonly lastContactMs: number | null;
-  /** On the leader, the timestamp for a new entry. Otherwise, the time of the last entry. */
+  /** The current cluster time on the leader. On other nodes, the cluster time of the last entry. */
   readonly clusterTime: ClusterTime;
-  /** The node neither votes nor counts towards a quorum (recovering.ts). */
+  /**
+   * Whether the node is recovering from data loss, and so neither votes nor counts toward a quorum.
+   */
   readonly isRecovering: boolean;
-  /** The data directory was replaced by an older copy. The node is idle until recovery starts. */
+  /**
+   * Whether the data directory was replaced by an older copy. If so, the node is idle until
+   * recovery starts.
+   */
   readonly isRolledBack: boolean;
-  /** The index of the entry that completed a recovery in this process, or null. */
+  /**
+   * The log index at which this node finished recovering from data loss. Null if it has not
+   * recovered since it started.
+   */
   readonly recoveredIndex: Index | null;
-  /** A write has been pending so long that the node neither leads nor votes. */
+  /** Whether a disk write has been pending for so long that the node neither leads nor votes. */
   readonly diskHangs: boolean;
 }
 
@@ -53,15 +61,16 @@ export interface FollowerStatus {
   readonly id: NodeId;
   /** The last index at which the member's durable log matches the leader's. */
   readonly matchIndex: Index;
-  /** Milliseconds since its last response; 0 for the leader itself. */
+  /** Milliseconds since the member last responded to the leader, or 0 for the leader itself. */
   readonly lastContactMs: number;
-  /** Whether the member caught up within an election timeout in the last measurement. */
+  /** Whether the member caught up with the log within one election timeout when last measured. */
   readonly keepsUp: boolean;
   readonly isRecovering: boolean;
 }
 
 /**
- * The status at `now`, which may be later than the last input. `contactAt`: see `lastContactMs`.
+ * Returns the node's status at `now`, which may be later than its last input. `contactAt` is when
+ * the node last heard from a leader or a quorum, or null if it never has.
  */
 export function statusOf(core: Core, now: Millis, contactAt: number | null): RaftStatus {
   const { log, role, snapshot } = core;

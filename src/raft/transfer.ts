@@ -7,13 +7,16 @@ import type { Leader } from "./role.ts";
 import type { Millis } from "../lib/clock.ts";
 import type { NodeId } from "./types.ts";
 
-/** `no_target`: the target is not a voter, has not responded recently, or is too far behind. */
+/**
+ * Why a transfer was refused. `no_target` means that the target is not a voter, has not responded
+ * recently, or is too far behind.
+ */
 export type TransferRefusal = "not_leader" | "in_progress" | "no_target";
 
 /**
- * Starts a transfer to `target`; null: to the voter with the longest log. Returns the target, which
- * is this node itself if there is nothing to do. A transfer can fail, and takes an election timeout
- * at most.
+ * Starts a leadership transfer to `target`, or to the voter with the longest log if `target` is
+ * null. Returns the chosen target, which is this node if it was asked to transfer to itself. A
+ * transfer takes at most one election timeout, and can fail.
  */
 export function startTransfer(
   core: Core,
@@ -33,14 +36,17 @@ export function startTransfer(
   return { target: chosen };
 }
 
-/** Gives up after the deadline. The target may still campaign later, which costs one term. */
+/**
+ * Abandons a transfer that has passed its deadline. The target may still campaign later, which only
+ * causes one extra election.
+ */
 export function onTransferTick(core: Core, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === null) return;
   if (core.now >= transfer.until) leader.transfer = null;
 }
 
-/** Tells the target to campaign once it has the whole log, which it needs to win. */
+/** Tells the target to campaign as soon as it has the whole log. It could not win any earlier. */
 export function advanceTransfer(core: Core, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === null || core.now < transfer.askAt) return;
@@ -57,7 +63,10 @@ export function stepDown(core: Core, leader: Leader): void {
   core.becomeFollower(core.term);
 }
 
-/** The target can be elected while other voters still follow this leader, so a lease is unsafe. */
+/**
+ * Disables lease reads for the rest of the term. They are unsafe during a transfer, because the
+ * target can be elected before the lease expires.
+ */
 function dropLease(leader: Leader): void {
   leader.leaseUntil = 0 as Millis;
   leader.mayLease = false;
@@ -81,7 +90,10 @@ function canTakeOver(core: Core, leader: Leader, id: NodeId): boolean {
   return isResponsive && progress.recoveringAs === null && progress.mode !== "snapshot";
 }
 
-/** How many election timeouts a disk may lag: longer than a snapshot or a write burst takes. */
+/**
+ * For how many election timeouts the leader's disk may lag before leadership is transferred. This
+ * is longer than the lag that a snapshot or a burst of writes causes.
+ */
 const SLOW_DISK_TIMEOUTS = 10;
 
 /**

@@ -6,7 +6,7 @@ import type { Brand } from "../lib/brand.ts";
 export type NodeId = Brand<string, "NodeId">;
 /** Position in the log. The first entry has index 1; 0 means "before the log". */
 export type Index = Brand<number, "Index">;
-/** Election epoch. At most one leader exists per term. */
+/** An election term. At most one leader exists per term. */
 export type Term = Brand<number, "Term">;
 /**
  * The total milliseconds for which the cluster has had a leader. Each entry is stamped with the
@@ -58,7 +58,10 @@ export interface Member {
   readonly epoch: Index;
   /** The leader makes this learner a voter as soon as it has caught up. */
   readonly isJoining: boolean;
-  /** Absent if the member has not published one. Its etcd id is then derived from its name. */
+  /**
+   * The member's name and URLs for clients, if it has published them. Without a profile, the etcd
+   * member id is derived from the node id.
+   */
   readonly profile?: Profile;
 }
 
@@ -66,7 +69,10 @@ export interface Member {
 export interface Profile {
   /** The etcd member id, as 16 hexadecimal digits. If empty, it is derived from the node id. */
   readonly memberId: string;
-  /** Any text. Empty: the member was added without a name, and has not started. */
+  /**
+   * The member's name, which may be any text. It is empty if the member was added without a name
+   * and has not started.
+   */
   readonly name: string;
   /** All peer URLs. If empty, `Member.peerUrl` is the only one. */
   readonly peerUrls: readonly string[];

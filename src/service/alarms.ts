@@ -23,7 +23,7 @@ export interface AlarmsDeps {
   readonly readBarrier: Pick<ReadBarrier, "waitLinearizable" | "refreshPermissions">;
   readonly permissions: Pick<Permissions, "authorize">;
   readonly propagation: Pick<Propagation, "complete">;
-  /** See `Writer.write`. */
+  /** Proposes a command, and resolves when it is applied. See `Writer.write`. */
   readonly write: (command: Uint8Array, deadline: Millis) => Promise<unknown>;
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }

@@ -23,7 +23,7 @@ export interface AuditAction {
 }
 
 export interface AuditRecord extends AuditAction {
-  /** A byte string; null for an anonymous client. */
+  /** The user's name as a byte string, or null for an anonymous client. */
   readonly user: string | null;
   /** The address of the client. */
   readonly client: string;

@@ -17,14 +17,17 @@ import type { Scheduler } from "../lib/scheduler.ts";
 import { cancelled } from "../request/scope.ts";
 import { nextSlice } from "../request/slices.ts";
 
-/** Limited, because a backup pins old versions in memory. One client can use two of the slots. */
+/**
+ * The limit on concurrent backups, each of which pins old versions in memory. One client can use
+ * two of the slots.
+ */
 export const BACKUPS_MAX = 3;
 
 /** An immutable view of the whole state. */
 export interface Backup extends ReadGuarantee {
   /** The revision of this state. */
   readonly revision: number;
-  /** Its last log entry, unless the backup has another format. */
+  /** The last log entry in the backup. It is absent if the backup is encoded in another format. */
   readonly position?: SnapshotMeta | undefined;
   /** The size of the versions replaced since the backup began, which the backup pins in memory. */
   replacedBytes(): number;
@@ -56,7 +59,7 @@ export class Backups {
   readonly #shares = new FairShares(BACKUPS_MAX);
   /** The latest backup at the backup target, from any node; null if none is known. */
   last: LastBackup | null = null;
-  /** Null unless the log is archived. */
+  /** The state of the log archive, or null if the log is not archived. */
   archive: { readonly lagMs: number } | null = null;
 
   constructor(deps: BackupDeps) {

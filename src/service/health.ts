@@ -167,7 +167,10 @@ export class Health {
     return [...this.checks(), { name: "non_learner", ok: !this.isLearner() }];
   }
 
-  /** Empty if the node is healthy. Liveness probes are serializable, so they need no quorum. */
+  /**
+   * Returns why `/health` fails, or an empty string if the node is healthy. Liveness probes are
+   * serializable, so they need no quorum.
+   */
   async #healthFailure(url: string): Promise<string> {
     const { excluded, isSerializable } = parseQuery(url);
     const { service } = this.#node;
@@ -181,7 +184,10 @@ export class Health {
     return failure === null ? "" : `RANGE ERROR:${failure}`;
   }
 
-  /** Null if the check passes. Probes are unauthenticated, so the texts reveal no details. */
+  /**
+   * Returns why a check fails, or null if it passes. Probes are unauthenticated, so the texts
+   * reveal no details.
+   */
   async #failureOf(name: EtcdCheck): Promise<string | null> {
     const failed = this.#readyzChecks().find((each) => {
       return !each.ok && READINESS_CHECKS[name].includes(each.name);

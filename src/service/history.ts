@@ -9,7 +9,7 @@ import type { ReadResult, Reads } from "./reads.ts";
 export interface HistoryDeps {
   readonly store: KvStore;
   readonly reads: Pick<Reads, "waitAndAuthorize">;
-  /** Without it, no time counts as being in the future. */
+  /** Returns the wall-clock time. If omitted, no requested time counts as being in the future. */
   readonly wallClock?: () => number;
 }
 
@@ -58,7 +58,10 @@ export class History {
     throw new ServiceError("REVISION_COMPACTED", text, { details });
   }
 
-  /** `revision` must be readable. Null means the current one. */
+  /**
+   * Describes the history, and the times of the given revisions. `revision` must be readable, or
+   * null for the current one.
+   */
   async describe(
     wanted: { readonly revision: number | null; readonly others: readonly number[] },
     call: ReadCall,

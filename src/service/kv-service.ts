@@ -61,7 +61,7 @@ export interface KvServiceDeps extends Addresses {
   readonly node: ServedNode;
   readonly store: KvStore;
   readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp" | "traffic">;
-  /** The node's `onChange` must update it. */
+  /** Tracks the current leader. The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
   /** Shared with the API servers. If omitted, the service creates its own. */
@@ -74,11 +74,11 @@ export interface KvServiceDeps extends Addresses {
   readonly audit: AuditLog | null;
   /** If null, tokens are random and stored in the replicated state. */
   readonly signedTokens: SignedTokens | null;
-  /** See QuotaManagerDeps. */
+  /** Returns the newest format that a member can read, or null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
-  /** See QuotaManagerDeps. */
+  /** The ids to store with the first command, if this node leads a new cluster. */
   readonly clusterIds?: ClusterIds;
-  /** Unix milliseconds. Without it, revisions have no times. */
+  /** Returns the wall-clock time in Unix milliseconds. If omitted, revisions have no times. */
   readonly wallClock?: () => number;
   /** Logs a warning for the operator. */
   readonly warn?: (line: string) => void;
@@ -96,7 +96,7 @@ export interface ScrubStatus {
 
 export interface StoreStatus extends StoreTotals {
   readonly compactRevision: number;
-  /** See `Keyspace`. */
+  /** The previous compaction revision, which can differ between nodes. */
   readonly compactedBefore: number;
   /** The number of commands applied. */
   readonly commands: number;
@@ -369,7 +369,7 @@ export class KvService {
     return this.#deps.leaders.now;
   }
 
-  /** The leader's URL for clients; null: unknown. */
+  /** The leader's client URL, or null if it is unknown. */
   get leaderUrl(): string | null {
     const { leader } = this.leadership;
     return leader === null ? null : this.#deps.clientUrlOf(leader);

@@ -80,7 +80,10 @@ export interface ExpiryDeps {
 
 /** The interval between expiry checks. A lease may expire this much too late. */
 const POLL_INTERVAL_MS = 50;
-/** The interval while this node is a follower or has no leases. A new lease may be this late. */
+/**
+ * The interval between expiry checks while this node is a follower or has no leases. A new lease
+ * may expire this much too late.
+ */
 const IDLE_POLL_INTERVAL_MS = 250;
 /** The limit on keys that one entry expires, because an entry is applied in one step. */
 export const EXPIRED_KEYS_MAX = 1_000;
@@ -89,7 +92,9 @@ export const EXPIRED_KEYS_MAX = 1_000;
  * leader resumes from the last logged time, so a failover extends leases by the unlogged part.
  */
 const TICK_MS = 500;
-/** The same interval while there are only tokens, which live much longer. */
+/**
+ * How often cluster time is logged while there are tokens but no leases. Tokens live much longer.
+ */
 const TOKEN_TICK_MS = 60_000;
 
 /** Expires leases and tokens while this node is the leader. Returns a stop function. */

@@ -22,7 +22,7 @@ export interface ServiceLimits {
   readonly requestsPerSecond: number | null;
   /** How long an idle session token stays valid. Defaults to 5 minutes. */
   readonly sessionMs?: number;
-  /** Replaces some of the default limits. */
+  /** Overrides some of the default limits on watches. */
   readonly watches?: Partial<WatchLimits>;
 }
 

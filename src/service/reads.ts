@@ -81,7 +81,10 @@ export interface ReadsDeps {
 
 /** Authorizing this many leases takes at most a millisecond. */
 const LEASES_PER_SLICE = 256;
-/** Reserved for each hash. It limits concurrent hashes, so that those running finish in time. */
+/**
+ * The memory reserved for each hash request. Reserving it limits concurrent hashes, so that those
+ * running finish in time.
+ */
 const HASH_BYTES = 8 * 1024 * 1024;
 /** The estimated memory of one child in a usage report. */
 const CHILD_BYTES = 256;
@@ -176,8 +179,8 @@ export class Reads {
     if (found === null) throw tooLarge(bytesMax);
     reserveBeyondEstimate(call, listMemoryBytes(found.versions.length));
     if (found.bytes > WINDOW_BYTES) {
-      // After compaction, the result may be the only reference to replaced versions, so it must
-      // account for them.
+      // Once the revision is compacted, this result may be all that keeps replaced versions in
+      // memory, so charge them to the request.
       const before = at === null ? store.replacedBytes : store.replacedBytes - store.historyBytes;
       const replaced = () => Math.min(found.bytes, Math.abs(store.replacedBytes - before));
       call.scope?.retain(() => (store.compactRevision > listing.revision ? replaced() : 0));

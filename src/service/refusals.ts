@@ -115,7 +115,10 @@ export function noSpace(): ServiceError {
   return new ServiceError("NO_SPACE", NO_SPACE);
 }
 
-/** The write is applied, so the error must not say that it was refused. */
+/**
+ * The error for a write whose result does not fit in memory. The write was applied, so the error
+ * must not say that it was refused.
+ */
 export function noMemoryForResult(): ServiceError {
   const text = "this node has no memory for the response: read the result of the write";
   return new ServiceError("COMMIT_TIMEOUT", text);

@@ -31,7 +31,10 @@ export class Space {
     this.#deps = deps;
   }
 
-  /** Requires an operator. The name of a child also requires permission to read it. */
+  /**
+   * Lists the prefix quotas and their usage, for an operator. The fullest child is named only if
+   * the caller may read it.
+   */
   async quotas(call: Call): Promise<readonly QuotaUse[]> {
     const { store, readBarrier, permissions, scheduler } = this.#deps;
     await readBarrier.waitLinearizable(call);

@@ -33,13 +33,13 @@ export interface TopDeps {
 }
 
 export interface TopReport {
-  /** The most requests first. */
+  /** The rows, with the most requests first. */
   readonly rows: readonly TrafficRow[];
   /** The members whose requests are not included: they are down, or run an earlier release. */
   readonly missing: readonly NodeId[];
 }
 
-/** Clients that poll share one round of calls. */
+/** How long a report is cached, so that polling clients share one round of peer calls. */
 const CACHE_MS = 500;
 
 export class Top {

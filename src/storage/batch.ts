@@ -54,13 +54,13 @@ import {
 
 /** The content of one append. Its parts take effect in this order. */
 export interface Batch {
-  /** Null: unchanged. */
+  /** The new term and vote, or null if they have not changed. */
   readonly hardState: HardState | null;
   /** The end of the log before this batch. Only the first batch of a segment has it. */
   readonly position: Position | null;
-  /** The position of a snapshot that replaces the whole log; null: there is none. */
+  /** The position of a snapshot that replaces the whole log, or null if there is none. */
   readonly reset: Position | null;
-  /** An entry replaces the one with the same index, and all after that. */
+  /** The entries to append. Each one replaces any entry with the same index, and all later ones. */
   readonly entries: readonly Entry[];
   /** The commit record. It is written only if it fits into the padding. */
   readonly commit: CommitRecord | null;
@@ -82,7 +82,7 @@ export interface BatchLocation {
 /** A location whose `chain` is null if the previous batch is unknown. */
 export type UnchainedLocation = Omit<BatchLocation, "chain"> & { readonly chain: number | null };
 
-/** `checksum` becomes the `chain` field of the next batch. */
+/** An encoded batch. Its `checksum` becomes the `chain` field of the next batch. */
 export interface EncodedBatch {
   readonly bytes: Uint8Array;
   readonly checksum: number;
@@ -119,7 +119,10 @@ export const HEAD_BYTES = TAG_BYTES + HEADER_BYTES;
 const CHAIN_AT = 24;
 const STATE_LENGTH_AT = 28;
 const CONTENT_CHECKSUM_AT = 36;
-/** Smaller batches are copied, so that a segment that is mostly padding can be freed. */
+/**
+ * The entries of a batch below this size are copied when they are read, so that they do not keep a
+ * segment that is mostly padding in memory.
+ */
 const IN_PLACE_BYTES_MIN = 4 * 1024;
 const WITH_HARD_STATE = 1;
 const WITH_POSITION = 2;
@@ -161,8 +164,8 @@ export function encodeBatch(batch: Batch, location: BatchLocation): EncodedBatch
 }
 
 /**
- * Reads the batch at `location`. The file must consist of whole sectors, and reach that offset.
- * If the file `isDisposable`, large entries are moved within their batch instead of being copied.
+ * Reads the batch at `location`. The file must consist of whole sectors, and reach that offset. If
+ * `isDisposable` is true, `file` may be overwritten, which avoids copying large entries.
  */
 export function readBatch(
   file: Uint8Array,

@@ -27,7 +27,7 @@ export function putCommitRecord(padding: Uint8Array, record: CommitRecord): Comm
   return record;
 }
 
-/** Null: the padding has no record. Throws MalformedError. */
+/** Returns the record in the padding, or null if there is none. Throws MalformedError. */
 export function readCommitRecord(padding: Uint8Array): CommitRecord | null {
   const flags = padding.at(-1) ?? 0;
   if (padding.length < RECORD_BYTES || (flags & PRESENT) === 0) return null;

@@ -44,7 +44,10 @@ export function coveredSegments(
   return [];
 }
 
-/** A segment ends in filler if a reset has begun the next one. The scrub expects only batches. */
+/**
+ * Returns the size of a segment without trailing filler, because the scrub expects only batches.
+ * Filler is left over when a snapshot reset the log and started a new segment.
+ */
 function sizeWithoutFiller(disk: Disk, sequence: number): number {
   const name = segmentName(sequence);
   let size = disk.size(name);

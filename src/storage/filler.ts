@@ -8,10 +8,12 @@
 import { putU32, putU64 } from "../lib/bytes.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 
-/** How much is written ahead at once. The next batch waits for it. */
+/** How much filler is written at once. The next batch has to wait for that write. */
 export const FILLER_BYTES = 64 * 1024;
 
-/** It cannot be a tag, which has its first and its last bit set. */
+/**
+ * The start of a filler sector. It never equals a batch's tag, whose first and last bits are set.
+ */
 const MAGIC = 0x51574c46;
 const expected = new Uint8Array(SECTOR_BYTES);
 

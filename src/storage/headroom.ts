@@ -38,7 +38,7 @@ const PIECE_BYTES = MIB;
 /** The number of 32-bit words in the smallest file system block. */
 const BLOCK_WORDS = 128;
 
-/** All properties reflect the last `check`. */
+/** Tracks the free disk space. All properties reflect the last `check`. */
 export class Headroom {
   private readonly deps: HeadroomDeps;
   private isMakingReserve = false;
@@ -53,7 +53,7 @@ export class Headroom {
     this.deps = deps;
   }
 
-  /** The disk is nearly full: the state must not grow. */
+  /** Whether the disk is so full that the state must not grow. */
   get isLow(): boolean {
     return this.low;
   }
@@ -146,7 +146,9 @@ function reserveBytes({ total }: DiskSpace): number {
   return Math.floor(Math.min(RESERVE_BYTES_MAX, total * RESERVE_SHARE));
 }
 
-/** Some file systems compress, and zeros would reserve nothing. */
+/**
+ * Returns pseudo-random data, because zeros would reserve no space on a compressing file system.
+ */
 function incompressible(): Uint32Array {
   const words = new Uint32Array(PIECE_BYTES / 4);
   let word = 1;

@@ -58,7 +58,7 @@ export interface NodeDiskOptions {
 interface FileWrite {
   readonly name: string;
   readonly chunks: readonly Uint8Array[];
-  /** Null to append. */
+  /** The file offset to write at, or null to append. */
   readonly offset: number | null;
 }
 
@@ -247,7 +247,10 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     return join(this.#options.path, name);
   }
 
-  /** Whether this call, or an earlier one, has failed. Then the caller must stop. */
+  /**
+   * Reports `error`, if any. Returns true if this or an earlier call failed and the caller must
+   * stop.
+   */
   #hasFailed(error: Error | null, what: string): boolean {
     if (this.#queues.isStopped || error === null) return this.#queues.isStopped;
     // Some file systems report a full disk only at fsync. The next start needs some space.

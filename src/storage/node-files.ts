@@ -44,7 +44,9 @@ function syncDirectory(directory: string): void {
   }
 }
 
-/** Blocks until the range is read. At the end of the file, it has fewer bytes. */
+/**
+ * Reads a range synchronously. The result is shorter if the range extends past the end of the file.
+ */
 export function readRangeSync(fd: number, { offset, length }: Range): Uint8Array {
   const bytes = new Uint8Array(length);
   let filled = 0;
@@ -56,7 +58,7 @@ export function readRangeSync(fd: number, { offset, length }: Range): Uint8Array
   return bytes.subarray(0, filled);
 }
 
-/** At the end of the file, the range has fewer bytes. */
+/** Reads a range. The result is shorter if the range extends past the end of the file. */
 export function readRange(
   fd: number,
   { offset, length }: Range,
@@ -144,7 +146,7 @@ export function checkSameInode(path: string, { dev, ino }: Inode): Error | null 
  */
 const FILES_MIN = 16;
 
-/** `bytesMax`: how much the directory may use; null: the whole file system. */
+/** Returns the disk space of a directory. `bytesMax` is its quota, or null if it has none. */
 export function diskSpaceOf(path: string, bytesMax: number | null): DiskSpace {
   const { bavail, blocks, bsize, frsize, files, ffree } = statfsSync(path);
   // The counts are in file system fragments. Older versions of Node.js do not report the fragment

@@ -20,7 +20,7 @@ import { checkSameInode } from "./node-files.ts";
 import { StorageError } from "./storage-error.ts";
 
 export interface DirectoryLock {
-  /** Returns an error message if the lock was lost, or null while it is held. */
+  /** Returns an Error if the lock's socket file was removed or replaced, and otherwise null. */
   lost(): Error | null;
   /** Releases the lock. */
   unlock(): Promise<void>;

@@ -22,7 +22,7 @@ export interface OpenStorage {
   readonly saved: SavedState;
   /** The commit record. Null if there is none, or if the log may lack entries that were served. */
   readonly commit: CommitRecord | null;
-  /** The file to restore the state from, with readSnapshotChunks. Null: the state is empty. */
+  /** The snapshot file to restore with `readSnapshotChunks`, or null if the state is empty. */
   readonly snapshotName: string | null;
   readonly wal: Wal;
   readonly snapshots: SnapshotStore;
@@ -35,8 +35,8 @@ const TEMPORARY = /\.tmp$|^incoming-/;
 
 export interface OpenStorageOptions extends WalOptions {
   /**
-   * The incarnation of a recovering node, which has no votes or acknowledged entries to lose. Null:
-   * the node is not recovering.
+   * The new incarnation if the node is recovering, and otherwise null. A recovering node has no
+   * votes or acknowledged entries to lose.
    */
   readonly recoveringAs?: string | null;
   /** A snapshot that the caller has read and checked, so that it is not read again. */
@@ -114,7 +114,9 @@ function readLog(disk: Disk, index: Index, ahead: ReadSegments = new Map()): Rec
   return { ...log, segments: [...kept, ...log.segments], leftovers: [...older, ...log.leftovers] };
 }
 
-/** There must be a log, without a gap between the snapshot and its first entry. */
+/**
+ * Throws if there is no log, or if there is a gap between the snapshot and the log's first entry.
+ */
 function checkContinuity(
   { base, segments }: RecoveredLog,
   { newest, damaged }: FoundSnapshots,
@@ -144,8 +146,8 @@ function containsPosition({ base, entries }: RecoveredLog, { index, term }: Posi
 }
 
 /**
- * The snapshot can have a higher term than the log. This node has not voted in that term, or the
- * vote would be in the log.
+ * Raises the term to the snapshot's term, if that is higher than the log's. This node cannot have
+ * voted in that term, because the vote would be in the log.
  */
 function withSnapshotTerm(hardState: HardState, snapshot: Position | null): HardState {
   if (snapshot === null || snapshot.term <= hardState.term) return hardState;

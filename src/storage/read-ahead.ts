@@ -11,9 +11,9 @@ import { snapshotNames, snapshotPosition } from "./snapshot-files.ts";
 /** The contents of segments by sequence number. Recovery removes and overwrites them. */
 export type ReadSegments = Map<number, Uint8Array>;
 
-/** A smaller log is read when it is needed. */
+/** The minimum log size for reading ahead. A smaller log is read on demand. */
 export const READ_AHEAD_BYTES_MIN = 4 * 1024 * 1024;
-/** Leaves one of libuv's four threads for the snapshot. */
+/** How many segments are read at once. One of libuv's four threads is left for the snapshot. */
 const PARALLEL_READS = 3;
 
 export interface SegmentToRead {

@@ -22,7 +22,7 @@ import type { FilePart } from "./disk.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
-/** Each segment is read when it is needed, as all together may be larger than memory. */
+/** A segment that is read on demand, because all segments together may not fit in memory. */
 export interface SegmentFile {
   readonly sequence: number;
   read(): Uint8Array;
@@ -36,7 +36,7 @@ export interface RecoveredLog {
   readonly hardState: HardState;
   /** The position before the first entry. */
   readonly base: Position;
-  /** Contiguous, from `base.index + 1`. */
+  /** The consecutive entries that start at `base.index + 1`. */
   readonly entries: readonly Entry[];
   /** The last commit record, or null if the log has none. */
   readonly commit: CommitRecord | null;
@@ -44,9 +44,9 @@ export interface RecoveredLog {
   readonly segments: readonly Segment[];
   /** The segment to be written next, and the checksum of the last batch before it. */
   readonly next: { readonly sequence: number; readonly chain: number };
-  /** An unfinished append at the end of the last segment; null: there is none. */
+  /** An unfinished append at the end of the last segment, or null if there is none. */
   readonly tear: TornAppend | null;
-  /** The end of the last file, which may not be durable yet. Null: there is no file. */
+  /** The end of the last file, which may not be durable yet. Null if there are no files. */
   readonly end: SegmentEnd | null;
   /** Obsolete segments whose removal was undone by a crash. */
   readonly leftovers: readonly number[];
@@ -70,7 +70,7 @@ export interface SegmentEnd extends FilePart {
 export interface LogProblem {
   readonly kind: "problem";
   readonly line: string;
-  /** The log is not damaged, but of a newer version. */
+  /** True if the log is not damaged, but was written by a newer version. */
   readonly isNewer: boolean;
   /** The entries before the problem. */
   readonly entries: readonly Entry[];
@@ -143,7 +143,7 @@ class SegmentWalker {
   readonly segments: Segment[] = [];
   tear: TornAppend | null = null;
   end: SegmentEnd | null = null;
-  /** The checksum of the last batch. Null: the batch before the first segment is unknown. */
+  /** The checksum of the last batch that was read. Null before the first segment. */
   private chain: number | null;
   private sequence: number;
 

@@ -38,33 +38,33 @@ export interface ScrubCounters {
 
 /** How often to call `step`. At one slice per step, the scrub reads 2 MiB per second. */
 export const SCRUB_STEP_MS = 250;
-/** This takes a few milliseconds, or much less if the file is cached. */
+/** How much is read per step. A read takes a few milliseconds, or less if the file is cached. */
 const SLICE_BYTES = 512 * 1024;
 /** The pause between two rounds: a minute. */
 const PAUSE_STEPS = 240;
 
 interface Task {
   readonly name: string;
-  /** Null: a snapshot. */
+  /** The segment to check, or null if the file is a snapshot. */
   readonly segment: Segment | null;
 }
 
 interface FileScan {
   readonly task: Task;
-  /** How many bytes to read; null: the whole file. */
+  /** How many bytes to read, or null for the whole file. */
   readonly bytes: number | null;
   offset: number;
-  /** Both throw MalformedError. */
+  /** `push` checks the next bytes, and `finish` the end of the file. Both throw MalformedError. */
   readonly push: (bytes: Uint8Array) => void;
   readonly finish: () => void;
   /** Allows the file to be removed. */
   readonly release: () => void;
 }
 
-/** Has no timer of its own: the caller drives it with `step`. */
+/** The background check of all files. It has no timer: the caller drives it with `step`. */
 export class Scrub {
   private readonly deps: ScrubDeps;
-  /** Null: between two rounds. */
+  /** The files left to check in this round, or null between rounds. */
   private tasks: Task[] | null = null;
   private reading: FileScan | null = null;
   /** A slice is being read, or damage is being repaired. */
@@ -84,7 +84,7 @@ export class Scrub {
     return { rounds, damages };
   }
 
-  /** Reads the next slice, unless one is being read or this is a pause. */
+  /** Reads the next slice, unless a read is in progress or the scrub is pausing between rounds. */
   step(): void {
     if (this.isBusy) return;
     if (this.pause > 0) {
@@ -118,7 +118,7 @@ export class Scrub {
     this.last = null;
   }
 
-  /** Skips files that are no longer needed. Null: no file is left. */
+  /** Starts scanning the next file that is still needed. Returns null if no file is left. */
   private begin(tasks: Task[]): FileScan | null {
     for (let task = tasks.shift(); task !== undefined; task = tasks.shift()) {
       if (!this.isStillNeeded(task)) continue;

@@ -25,7 +25,7 @@ export function paddingOf(sectors: Uint8Array, length: number): Uint8Array {
   return sectors.subarray(length + (sectors.length / SECTOR_BYTES) * TAG_BYTES);
 }
 
-/** Fills the rest of the last sector with zeros. */
+/** Writes bytes into tagged sectors, and pads the last sector with zeros. */
 export class SectorWriter {
   private readonly buffer: Uint8Array;
   private readonly tag: number;
@@ -68,7 +68,7 @@ export class SectorReader {
     this.at = offset;
   }
 
-  /** The next `count` bytes, which must exist, as a copy in `bytes`. */
+  /** Copies the next `count` bytes into `bytes`, and returns it. The source must have that many. */
   take(count: number, bytes: Uint8Array = new Uint8Array(count)): Uint8Array {
     let filled = 0;
     while (filled < count) {
@@ -82,7 +82,10 @@ export class SectorReader {
     return bytes;
   }
 
-  /** Like `take`, but closes the gaps of the tags within the source, and returns a part of it. */
+  /**
+   * Like `take`, but avoids an allocation: moves the content over the sector tags within the
+   * source, and returns a view of the source.
+   */
   takeInPlace(count: number): Uint8Array {
     const { source, at: start } = this;
     let at = start;
@@ -102,7 +105,7 @@ export class SectorReader {
 /** `written`: the sector has the expected tag. `blank`: it is all zeros. `foreign`: neither. */
 export type SectorState = "written" | "blank" | "foreign";
 
-/** The sector at `offset` must be complete. */
+/** Classifies the sector at `offset`, which must lie entirely within `source`. */
 export function sectorState(source: Uint8Array, offset: number, tag: number): SectorState {
   let found = 0;
   for (let at = offset; at < offset + TAG_BYTES; at++) found = (found << 8) | (source[at] ?? 0);

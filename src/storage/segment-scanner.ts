@@ -6,11 +6,11 @@ import { SECTOR_BYTES } from "./sector.ts";
 
 interface SegmentStart {
   readonly sequence: number;
-  /** The checksum of the batch before the segment; null: unknown. */
+  /** The checksum of the last batch of the previous segment, or null if it is unknown. */
   readonly chain: number | null;
 }
 
-/** Checks only the checksums, so that it keeps nothing of the content in memory. */
+/** Verifies the checksums of a segment, without keeping its content in memory. */
 export class SegmentScanner {
   private readonly sequence: number;
   private chain: number | null;

@@ -7,7 +7,8 @@ export interface Segment {
   readonly sequence: number;
   readonly bytes: number;
   /**
-   * The highest index in the file, or 0 if it has no entries. A later snapshot makes it obsolete.
+   * The highest index in the file, or 0 if it has no entries. A snapshot that covers this index
+   * makes the file obsolete.
    */
   readonly lastIndex: Index;
 }
@@ -17,7 +18,7 @@ export function segmentName(sequence: number): string {
   return `wal-${String(sequence).padStart(16, "0")}.log`;
 }
 
-/** The sequence number in the file name of a segment. Null: it is another file. */
+/** Returns the sequence number in a segment's file name, or null for any other name. */
 export function segmentSequence(name: string): number | null {
   const digits = /^wal-(\d{16})\.log$/.exec(name)?.[1];
   return digits === undefined ? null : Number(digits);

@@ -40,7 +40,7 @@ export function snapshotName({ index, term }: Position): string {
   return `snapshot-${String(index).padStart(16, "0")}-${term}.snap`;
 }
 
-/** The position in the file name of a snapshot; null: it is another file. */
+/** Returns the log position in a snapshot's file name, or null for any other name. */
 export function snapshotPosition(name: string): Position | null {
   const [, index, term] = /^snapshot-(\d{16})-(\d{1,15})\.snap$/.exec(name) ?? [];
   if (index === undefined || term === undefined) return null;

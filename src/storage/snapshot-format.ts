@@ -22,9 +22,9 @@ const VERSION = 1;
 const PREFIX_BYTES = 16;
 const CHUNK_HEAD_BYTES = 8;
 const END_BYTES = 12;
-/** Has room for MEMBERS_MAX members with the longest names and URLs, which take about 130 KiB. */
+/** The size limit of the metadata. The largest possible configuration takes about 130 KiB. */
 const META_BYTES_MAX = 1024 * 1024;
-/** A chunk has at least one record, so it can be larger than the largest value. */
+/** The size limit of a chunk. It must exceed the largest value, as records are never split. */
 const CHUNK_BYTES_MAX = 32 * 1024 * 1024;
 
 /** Encodes a snapshot: first `header`, then all chunks, then `end`. */
@@ -95,7 +95,10 @@ export interface SnapshotEvents {
   readonly onMeta?: (meta: SnapshotMeta) => void;
   /** The chunk can share memory with the bytes that were pushed. */
   readonly onChunk?: (chunk: Uint8Array) => void;
-  /** Gets the bytes after the end, unchecked. Without it, such bytes are an error. */
+  /**
+   * Receives any bytes after the end of the snapshot, unchecked. If this callback is omitted, such
+   * bytes are an error.
+   */
   readonly onTrailer?: (bytes: Uint8Array) => void;
 }
 

@@ -50,7 +50,10 @@ export class SnapshotWriter {
     this.encoder = new SnapshotEncoder(meta);
   }
 
-  /** `done` gets the size of the durable file; null: the disk is full, and the file is removed. */
+  /**
+   * Starts writing. `done` receives the size of the file once it is durable. If the disk is full,
+   * the file is removed and `done` receives null.
+   */
   start(done: (bytes: number | null) => void): void {
     this.writeSlice([this.encoder.header()], done);
   }
@@ -131,7 +134,10 @@ export class SnapshotStore {
     return this.kept[this.count - 1]?.index ?? asIndex(0);
   }
 
-  /** Sets how many snapshots to keep. Their directory entries must be durable: see Disk.append. */
+  /**
+   * Sets how many snapshots to keep, and removes the others. The directory entries of the kept
+   * snapshots must already be durable: see `Disk.append`.
+   */
   keep(count: 1 | 2): void {
     this.count = count;
     this.prune();

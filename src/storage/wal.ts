@@ -21,13 +21,13 @@ export interface WalStart {
   readonly hardState: HardState;
   /** The last entry on disk. */
   readonly end: Position;
-  /** A snapshot that must replace the log with the first append; null: there is none. */
+  /** The position of a snapshot that replaces the log in the first append, or null if none does. */
   readonly reset: Position | null;
-  /** Oldest first. They are not written again. */
+  /** The existing segments, oldest first. New batches never go into them. */
   readonly segments: readonly Segment[];
   /** The segment to write, and the checksum of the last batch before it. */
   readonly next: { readonly sequence: number; readonly chain: number };
-  /** Prepares the disk. All calls of `write` wait until it calls `done`. */
+  /** Repairs the files before the first append. Writes are queued until it calls `done`. */
   readonly prepare: (done: OnDurable) => void;
 }
 
@@ -35,8 +35,8 @@ export interface WalOptions {
   /** The log begins a new segment when the current one has this size. */
   readonly segmentBytesMax: number;
   /**
-   * Whether the log may use format 2, which has filler. Earlier releases cannot read it, so it must
-   * wait until a downgrade is ruled out. Defaults to false.
+   * Whether the log may use format 2, which preallocates space with filler. Earlier releases cannot
+   * read that format, so this must return false while a downgrade is possible. Defaults to false.
    */
   readonly allowsFiller?: () => boolean;
 }
@@ -54,16 +54,24 @@ export interface WalCounters {
 const BATCH_BYTES_MAX = 2 * 1024 * 1024;
 /** The maximum encoded size of a write, excluding its entries. */
 const WRITE_OVERHEAD_BYTES = 128;
-/** Filler doubles the bytes written, so it pays off only for a run of small batches. */
+/**
+ * Filler is written only after several consecutive batches of at most this size. It doubles the
+ * bytes written, which would slow down large batches.
+ */
 const SMALL_BATCH_BYTES = 4096;
 const SMALL_BATCHES_BEFORE_FILLER = 4;
-/** The number of batches before filler is tried again on a full disk. */
+/**
+ * After a filler write finds the disk full, this many batches are written before the next attempt.
+ */
 const FULL_DISK_BATCHES = 1000;
 
-/** The log needs only the position of a snapshot. */
+/** A Raft `Write` as the log needs it: `reset` is only the snapshot's position. */
 export interface LogWrite extends Omit<Write, "reset"> {
   readonly reset: Position | null;
-  /** Its index must be in the log after this write. If omitted, the last record is repeated. */
+  /**
+   * The commit index to record, which must be in the log after this write. Defaults to the previous
+   * commit record.
+   */
   readonly commit?: CommitRecord | null;
 }
 
@@ -77,7 +85,10 @@ interface QueuedWrite {
 
 type Content = Pick<Batch, "hardState" | "reset" | "entries" | "commit">;
 
-/** A crash may lose the last writes whose `done` was not called, but never a part of a write. */
+/**
+ * The write-ahead log. Each write is atomic: a crash may lose the latest writes whose `done` has
+ * not been called, but never part of a write.
+ */
 export class Wal {
   private readonly disk: Disk;
   private readonly options: WalOptions;
@@ -88,7 +99,7 @@ export class Wal {
   private pendingReset: Position | null;
   /** Durable segments, oldest first. */
   private segments: Segment[];
-  /** The segment being written; null: the next batch begins one. */
+  /** The segment being written, or null if the next batch starts a new one. */
   private current: Segment | null = null;
   /** The offset at which the filler of the current segment ends. */
   private fillerEnd = 0;
@@ -113,8 +124,9 @@ export class Wal {
   }
 
   /**
-   * Calls `done` when this write and all earlier ones are durable, in the order of the writes. Null
-   * only waits for earlier writes, and `done` is called at once if there are none.
+   * Queues a write, and calls `done` once it and all earlier writes are durable. Callbacks run in
+   * the order of the writes. If `write` is null, this only waits for earlier writes, and calls
+   * `done` at once if there are none.
    */
   write(write: LogWrite | null, done: OnDurable): void {
     this.queue.push({ write, done });
@@ -127,12 +139,12 @@ export class Wal {
     this.removeReleased();
   }
 
-  /** The commit record that a restart finds once the append in progress is durable. */
+  /** The commit record that a restart would find, once the append in flight is durable. */
   get commitRecord(): CommitRecord | null {
     return this.commit;
   }
 
-  /** The durable part of the segments, oldest first. The last one can grow. */
+  /** The segments with their durable sizes, oldest first. The last segment can still grow. */
   get durable(): readonly Segment[] {
     return this.segments;
   }
@@ -159,7 +171,7 @@ export class Wal {
     this.busy = false;
   }
 
-  /** Removes the oldest writes that fit into a batch, and at least one. */
+  /** Dequeues as many of the oldest writes as fit into one batch, but at least one. */
   private takeGroup(): readonly QueuedWrite[] {
     let count = 0;
     let bytes = 0;
@@ -171,7 +183,10 @@ export class Wal {
     return this.queue.splice(0, count);
   }
 
-  /** Merges writes, without the entries that a later write replaces. Null: there are no writes. */
+  /**
+   * Merges a group of writes into one batch, and drops the entries before a snapshot reset. Returns
+   * null if all writes in the group are null.
+   */
   private merge(group: readonly QueuedWrite[]): Content | null {
     let isEmpty = true;
     let hardState: HardState | null = null;
@@ -233,7 +248,7 @@ export class Wal {
     });
   }
 
-  /** Writes filler after the last batch, unless some is left or the segment is full. */
+  /** Writes filler after the last batch, unless unused filler remains or the segment is full. */
   private fill({ sequence, bytes: offset }: Segment, done: OnDurable): void {
     const segmentEnd = Math.ceil(this.options.segmentBytesMax / SECTOR_BYTES) * SECTOR_BYTES;
     const end = Math.min(offset + FILLER_BYTES, segmentEnd);
@@ -245,7 +260,8 @@ export class Wal {
         this.fillerEnd = end;
         return done();
       }
-      // Incomplete filler could make a later torn append look like damage.
+      // The disk is full. Truncate the partial filler, which could make a later torn append look
+      // like damage.
       this.batchesUntilFiller = FULL_DISK_BATCHES;
       this.disk.replaceEnd(name, { offset, bytes: new Uint8Array() }, done);
     });
@@ -267,7 +283,10 @@ export class Wal {
     this.removeReleased();
   }
 
-  /** Keeps the newest segment, as it has the hard state and the position of the log. */
+  /**
+   * Removes the segments that a snapshot covers. The newest segment is always kept, because it
+   * holds the hard state and the position of the log.
+   */
   private removeReleased(): void {
     while (this.segments.length > 1) {
       const [oldest] = this.segments;

@@ -7,7 +7,7 @@ import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
 import type { TlsFiles } from "./credentials.ts";
 
-/** Relative to the data directory. */
+/** The folder of the certificate files, relative to the data directory. */
 const FOLDER = "auto-tls";
 const DAY_MS = 86_400_000;
 /** A certificate that expires within this many days is replaced at the next start. */
@@ -27,7 +27,10 @@ function ownPaths({ dataDir }: Config): Pair {
   return { cert: join(dataDir, FOLDER, "node.crt"), key: join(dataDir, FOLDER, "node.key") };
 }
 
-/** One pair for both ports, which is replaced if it lacks an address or expires soon. */
+/**
+ * Returns Quorate's own certificate and key, which both ports share. They are replaced if the
+ * certificate lacks an address or expires soon.
+ */
 async function ownPair(config: Config): Promise<Pair> {
   const files = ownPaths(config);
   const hosts = advertisedHosts(config);

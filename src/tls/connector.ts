@@ -72,7 +72,10 @@ function withTls(target: buildConnector.Options): buildConnector.Options {
   return { ...target, protocol: "https:", port: target.port || "80" };
 }
 
-/** The certificate is not available after a failed handshake, so both causes are named. */
+/**
+ * Describes a failed handshake. For a "self-signed" error it names both possible causes, because
+ * the certificate is not available to tell them apart.
+ */
 function handshakeProblem(error: NodeJS.ErrnoException): string | null {
   const hint = error.code === SELF_SIGNED_ERROR_CODE ? ", or has the same subject as its CA" : "";
   const problem = tlsProblem(error);

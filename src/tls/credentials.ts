@@ -21,7 +21,7 @@ export interface TlsFiles {
   readonly crl: string | null;
   /** A separate certificate for outgoing connections. */
   readonly outgoing?: { readonly cert: string; readonly key: string };
-  /** Whether other nodes verify it as a client certificate too. */
+  /** Whether other nodes also verify `cert` as a client certificate. */
   readonly isMutual?: boolean;
 }
 

@@ -67,7 +67,7 @@ function policyOf({ tlsMinVersion, tlsMaxVersion, cipherSuites }: Config): TlsPo
   };
 }
 
-/** If this node listens without TLS, the others may do so too. */
+/** Whether outgoing connections may omit TLS. If this node listens without TLS, others may too. */
 function mayConnectPlain({ allowPlain }: Config, own: Config["clientListen"]): boolean {
   return allowPlain || own.some(({ isTls }) => !isTls);
 }

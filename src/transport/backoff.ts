@@ -3,7 +3,7 @@ import type { Random } from "../lib/random.ts";
 
 export interface BackoffOptions {
   readonly minMs: number;
-  /** Also bounds how long it takes to notice that a peer has recovered. */
+  /** The longest delay. It also bounds how long it takes to notice that a peer has recovered. */
   readonly maxMs: number;
   readonly random: Random;
 }

@@ -101,7 +101,10 @@ export const chunkReply = tuple(
 );
 
 const digest = nullable(checked(text, (hex) => /^[0-9a-f]{16}$/.test(hex), "not a digest"));
-/** `chain` covers commands and their results, `page` a page of keys. Null: it is not known. */
+/**
+ * `chain` is the digest of all commands and their results, and `page` the digest of one page of
+ * keys. Each is null if the node does not know it.
+ */
 const digests = { chain: digest, page: digest };
 
 export const digestRequest = tuple(

@@ -24,7 +24,9 @@ export interface TransportOptions {
   readonly readAt: ReadAt;
   /** Creates the connector for a peer. Omitted if this node needs no client certificate. */
   readonly connectorTo?: (peer: NodeId, timeoutMs: number) => buildConnector.connector;
-  /** The membership epoch of the peer, as far as this node knows; null: unknown. */
+  /**
+   * Returns the index of the entry that added the peer to the cluster, or null if it is unknown.
+   */
   epochOf(peer: NodeId): number | null;
   /** The peer's saved incarnation and start count, if any. */
   knownOf?(peer: NodeId): KnownPeer | null;
@@ -51,7 +53,10 @@ export interface TransportLimits {
   readonly snapshotProgressTimeoutMs: number;
 }
 
-/** With these limits, a recovered peer is noticed within a few heartbeats. */
+/**
+ * Derives the transport's limits from Raft's timing. They ensure that a recovered peer is noticed
+ * within a few heartbeats.
+ */
 export function transportLimits({
   heartbeatMs,
   electionMs,
@@ -125,7 +130,10 @@ export class HttpTransport {
     this.#peers.get(to)?.messages.send(messages);
   }
 
-  /** Ends the backoff for a peer that has shown that it runs. Returns false if there was none. */
+  /**
+   * Ends the backoff for a peer that is known to be running again. Returns false if the peer was
+   * not in backoff.
+   */
   retryNow(peer: NodeId): boolean {
     return this.#peers.get(peer)?.messages.retryNow() ?? false;
   }

@@ -15,7 +15,7 @@ export interface Identity {
   readonly id: NodeId;
   /** The random id of the data directory. A new id shows that the node has lost its data. */
   readonly incarnation: string;
-  /** The index of the entry that recorded the incarnation; null: the node is recovering. */
+  /** The index of the entry that recorded the incarnation, or null while the node is recovering. */
   readonly since: number | null;
   /** The number of times the node has started. A lower count reveals a rollback. */
   readonly start: number;
@@ -24,9 +24,9 @@ export interface Identity {
    * successive members with the same name.
    */
   readonly epoch: number;
-  /** Lets a receiver reply even if it does not know the sender as a member yet. */
+  /** The node's peer URL, which lets a receiver reply before it knows the sender as a member. */
   readonly peerUrl: string;
-  /** See FORMAT_HEADER. Version 0.1 leaves it out of its requests. */
+  /** The newest command format that the node can read. Version 0.1 omits it from requests. */
   readonly format?: number;
 }
 
@@ -96,7 +96,10 @@ export function isRefusalCode(text: unknown): text is RefusalCode {
   return typeof text === "string" && Object.hasOwn(REFUSALS, text);
 }
 
-/** The headers of a request to the node `to`. A null `toEpoch` matches any epoch. */
+/**
+ * Builds the headers of a request to the node `to`. `toEpoch` is the index of the entry that added
+ * that member, or null to accept any member with that name.
+ */
 export function identityHeaders(
   self: Identity,
   to: NodeId,
@@ -123,7 +126,10 @@ export function knownPeerHeaders(self: Identity, known: KnownPeer | null): Recor
   return { "quorate-to-start": String(known.start), "quorate-to-proof": proofOf(self, known) };
 }
 
-/** Hashed, so that an impostor at the peer's address cannot learn the peer's incarnation. */
+/**
+ * Proves that the sender knows the peer's incarnation. The proof is a hash, so that an impostor at
+ * the peer's address cannot learn the incarnation.
+ */
 function proofOf(sender: Pick<Identity, "incarnation" | "epoch">, known: KnownPeer): string {
   const parts = [known.incarnation, known.start, sender.incarnation, sender.epoch];
   return hash("sha256", parts.join(" "), "base64url");
@@ -182,7 +188,7 @@ function readSender(headers: Headers): Sender | Refusal {
   const from = header(headers, "quorate-from");
   const incarnation = header(headers, "quorate-incarnation");
   const since = readSince(header(headers, "quorate-since"));
-  // Older versions do not send it.
+  // Older versions do not send the start number.
   const start = readIndex(String(headers["quorate-start"] ?? 0));
   const epoch = readIndex(header(headers, "quorate-life"));
   const peerUrl = header(headers, "quorate-peer-url");

@@ -15,16 +15,19 @@ export interface MessageSenderOptions {
   readonly link: PeerLink;
   readonly outbox: OutboxLimits;
   readonly backoff: BackoffOptions;
-  /** A batch ends before the message that would make it larger. */
+  /** The size limit of a batch. A single larger message is sent by itself. */
   readonly batchBytesMax: number;
   /** The base timeout for a peer to read a batch. Transfer time is added to it. */
   readonly timeoutMs: number;
-  /** Called when messages may be lost. */
+  /** Called when messages to the peer may have been lost. */
   onUnreachable(): void;
 }
 
 export interface MessageStats {
-  /** Batches that were sent, whether or not they arrived, and the messages in them. */
+  /**
+   * The number of batches sent, whether or not they arrived. `messages` and `bytes` count their
+   * contents.
+   */
   readonly batches: number;
   readonly messages: number;
   readonly bytes: number;
@@ -57,7 +60,10 @@ export class MessageSender {
     this.#connection = options.link.connect(1);
   }
 
-  /** Never blocks. Messages that cannot be written now are queued, and later sent as a batch. */
+  /**
+   * Sends messages without blocking. Those that cannot be written now are queued, and later sent as
+   * a batch.
+   */
   send(messages: readonly Message[]): void {
     if (this.#isClosed) return;
     for (const message of messages) this.#outbox.push(message);
@@ -65,11 +71,14 @@ export class MessageSender {
     const full = this.#options.link.openStream?.send(this.#takeBatch()) ?? null;
     if (full === null && this.#outbox.length === 0) return;
     this.#isDraining = true;
-    // Rejects only on a bug, and the unhandled rejection then exits the process.
+    // `#drain` rejects only on a bug, and the unhandled rejection then exits the process.
     void (full ?? Promise.resolve()).then(() => this.#drain());
   }
 
-  /** Ends the backoff. Returns false if there was none. */
+  /**
+   * Ends the backoff, so that the next attempt starts at once. Returns whether the last attempt had
+   * failed.
+   */
   retryNow(): boolean {
     const { hasFailed } = this.#backoff;
     this.#backoff.reset();
@@ -112,9 +121,9 @@ export class MessageSender {
   }
 
   /**
-   * Resolves to false if the batch should be resent. That happens only while the peer is still
-   * recording this node's start, so that an election right after startup can succeed. Raft itself
-   * resends other lost messages.
+   * Sends one batch, and resolves to false if it should be resent. That happens only while the peer
+   * is still recording this node's incarnation, so that an election right after startup can
+   * succeed. After any other failure the batch is dropped, and Raft resends what is needed.
    */
   async #sendBatch(body: Uint8Array): Promise<boolean> {
     try {
@@ -145,7 +154,7 @@ export class MessageSender {
 
   #onLost(): void {
     if (this.#isClosed) return;
-    // The peer may come back with another version.
+    // Try a stream again next time, because the peer may restart with a newer version.
     this.#lacksStreams = false;
     this.#failures += 1;
     this.#options.onUnreachable();

@@ -125,7 +125,7 @@ export class MsgpackReader {
     return byteString(bytes);
   }
 
-  /** The bytes share the memory of the body. */
+  /** Reads a binary value. The result shares memory with the body. */
   bin(): Uint8Array {
     const tag = this.#tag();
     let length: number;

@@ -4,7 +4,7 @@ import type { Message } from "../raft/message.ts";
 import { messageBytes } from "./codec.ts";
 import { MESSAGES_BODY_BYTES_MAX, MESSAGES_COUNT_MAX } from "./protocol.ts";
 
-/** `bytes` should allow at least one whole body. */
+/** The capacity of an outbox. `bytes` should be at least the size of the largest request body. */
 export interface OutboxLimits {
   readonly messages: number;
   readonly bytes: number;
@@ -28,7 +28,7 @@ export class Outbox {
     return this.#queue.length;
   }
 
-  /** How many messages were dropped since the start. */
+  /** The total number of messages dropped because the queue was full. */
   get dropped(): number {
     return this.#dropped;
   }
@@ -42,7 +42,10 @@ export class Outbox {
     while (this.#isOverLimit()) this.#drop();
   }
 
-  /** Removes the next batch: at least one message, however large, unless the queue is empty. */
+  /**
+   * Dequeues the next batch, of at most `bytesMax` bytes. The first message is always included,
+   * even if it is larger.
+   */
   take(bytesMax: number): readonly Message[] {
     let count = 0;
     let bytes = 0;
@@ -57,9 +60,10 @@ export class Outbox {
   }
 
   /**
-   * Coalesces messages. A heartbeat replaces a queued heartbeat of the same term in place, so that
-   * a slow peer cannot delay it repeatedly. A commit drops any queued commit, and is queued after
-   * the appends that it covers. Returns whether the message is now queued.
+   * Coalesces a message with a queued one of the same type and term. A new heartbeat takes the
+   * place of the queued one, so that it does not move to the back of the queue. A new commit
+   * message only removes the queued one, because it must follow the appends that it covers. Returns
+   * true if `message` is now in the queue, and false if the caller must still add it.
    */
   #supersede(message: Message): boolean {
     const { type, term } = message;

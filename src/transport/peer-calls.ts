@@ -17,7 +17,7 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
   readonly path: string;
   /** Limits the body of a request. */
   readonly bytesMax: number;
-  /** Its frame kind on a stream. If omitted, the call always uses POST. */
+  /** The call's frame kind on a stream. If omitted, the call always uses POST. */
   readonly frame?: number;
   /**
    * Who may call besides members. `newcomers`: nodes that may still become members.

@@ -62,9 +62,13 @@ export interface PeerLinkOptions {
   /** The peer URL, such as `http://10.0.0.4:5001`. */
   readonly url: string;
   readonly connectTimeoutMs: number;
-  /** Opens connections. Null if they need no client certificate. */
+  /**
+   * Opens TLS connections with this node's certificate. Null if no client certificate is needed.
+   */
   readonly connector: buildConnector.connector | null;
-  /** The peer's expected membership epoch; null matches any. */
+  /**
+   * Returns the index of the entry that added the peer, or null to accept any member of that name.
+   */
   epoch(): number | null;
   /** The peer's saved incarnation and start count, if any. */
   known(): KnownPeer | null;
@@ -79,7 +83,7 @@ export interface PeerRequest<Request, Reply> {
   readonly timeoutMs: number;
 }
 
-/** Enough for a sentence with two node names. */
+/** The length limit for a peer's rejection text. It fits a sentence with two node names. */
 const REFUSAL_CHARS_MAX = 400;
 
 /** The first histogram bucket, the same as for etcd's peer round trips. */
@@ -143,7 +147,9 @@ export class PeerLink {
     this.#connections.delete(connection);
   }
 
-  /** Null if no stream is open, or if this node's identity has changed since it was opened. */
+  /**
+   * The open stream. Null if there is none, or if this node's identity has changed since it opened.
+   */
   get openStream(): PeerStream | null {
     const { incarnation, since } = this.#options.self;
     const known = this.#streamIdentity;

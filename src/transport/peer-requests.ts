@@ -24,15 +24,18 @@ export const SERVED_CALLS: readonly ServedCall[] = ALL_CALLS.map(([name, call]) 
 export interface IncomingRequest {
   readonly sender: Sender;
   readonly body: Uint8Array;
-  /** A null body tells the sender to retry. */
+  /** Sends the reply. A null body tells the sender to retry. */
   reply(body: Uint8Array | null): void;
-  /** After a MalformedError nothing was done. After any other error the outcome is unknown. */
+  /**
+   * Fails the request. A MalformedError means that the request had no effect. With any other error,
+   * its outcome is unknown.
+   */
   fail(error: Error): void;
 }
 
 const isMalformed = (error: unknown) => error instanceof MalformedError;
 
-/** The handler is called before this returns, so messages stay in order. */
+/** Decodes a request and calls its handler synchronously, so that messages stay in order. */
 export function serveRequest(
   { self, handlers, requests }: PeerRequestDeps,
   call: ServedCall,

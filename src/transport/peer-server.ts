@@ -40,7 +40,7 @@ export interface PeerServerOptions extends PeerRequestDeps {
   readonly limits: PeerServerLimits;
   /** The known peer URLs of a member, if any. */
   readonly urlsOf: (peer: NodeId) => readonly string[];
-  /** See FORMAT_HEADER. */
+  /** The newest command format that this node can read. See FORMAT_HEADER. */
   readonly format: number;
   /** Called when nodes of another cluster believe that this node is their member. */
   readonly onForeignCluster: (cluster: string) => void;
@@ -82,7 +82,7 @@ const CHECK_MS = 500;
 export interface PeerServer {
   /** `close()` closes the listener and all connections. */
   readonly app: FastifyInstance;
-  /** Not bound to an address yet. */
+  /** The server's listener, which is not bound to an address yet. */
   readonly listener: Listener;
 }
 
@@ -233,7 +233,9 @@ function admit(
   return openTo === "newcomers" && !isFinal(refusal, sender) ? sender : refusal;
 }
 
-/** For senders that know neither the cluster nor the receiver. */
+/**
+ * Admits a caller of a call that is open to anybody, who need not know the cluster or this node.
+ */
 function admitAnybody({ raw: { socket }, headers }: FastifyRequest): Sender | Refusal {
   const sender = checkConnection(socket) ?? checkSender(headers);
   if ("code" in sender) return sender;
@@ -243,9 +245,9 @@ function admitAnybody({ raw: { socket }, headers }: FastifyRequest): Sender | Re
 }
 
 /**
- * Most rejected nodes still get a hello reply that explains the rejection. The exceptions are a
- * removed node, which must not start again, and a rolled-back node, which must not vote unless it
- * is recovering.
+ * Whether a rejection also applies to the `hello` call. Most rejected nodes still get a reply that
+ * explains the rejection. The exceptions are a removed node, which must not start again, and a
+ * rolled-back node, which must not vote unless it is recovering.
  */
 function isFinal({ code }: Refusal, { since }: Sender): boolean {
   return code === "REMOVED" || code === "OLDER_COPY" || (code === "NAME_IN_USE" && since !== null);
@@ -292,7 +294,7 @@ function statusOf(error: unknown): number | null {
   return typeof status === "number" && status >= 400 && status < 500 ? status : null;
 }
 
-/** The sender treats a 500 as an unknown outcome. */
+/** Sends an error response. The sender treats status 500 as an unknown outcome. */
 function fail(reply: FastifyReply, error: Error): FastifyReply {
   const status = statusOf(error);
   if (status === null) return reply.code(500).send({ code: "INTERNAL", error: "internal error" });

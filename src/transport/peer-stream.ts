@@ -30,7 +30,7 @@ interface PendingCall extends PromiseWithResolvers<Uint8Array> {
 const WINDOW_BYTES = 2 * 1024 * 1024;
 /** The stream sends a ping after this many bytes. */
 const PING_BYTES = WINDOW_BYTES / 4;
-/** It also pings this many times per timeout. */
+/** Besides pinging by volume, the stream pings this many times per timeout. */
 const PINGS_PER_TIMEOUT = 2;
 /** The slowest transfer rate that timeouts allow for: about 1 MiB per second. */
 const BYTES_PER_MS = 1024;
@@ -96,7 +96,7 @@ export class PeerStream {
     await Promise.allSettled([...this.#waiting.values()].map(({ promise }) => promise));
   }
 
-  /** In-flight calls fail. */
+  /** Closes the stream, which fails all calls in flight. */
   close(): void {
     this.#isClosing = true;
     this.#options.socket.destroy();
@@ -146,7 +146,7 @@ export class PeerStream {
     }
   }
 
-  /** A response may come after its timeout. */
+  /** Settles the call that a response belongs to, unless that call has already timed out. */
   #settle({ kind, id, body }: Frame): void {
     const waiting = this.#waiting.get(id);
     if (waiting !== undefined) {

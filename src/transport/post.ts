@@ -33,7 +33,7 @@ export interface PostReply {
 /** The response was missing or incomplete. */
 export class PostError extends Error {
   override readonly name = "PostError";
-  /** False: no byte of the request was written. True: the peer may have got the request. */
+  /** Whether any byte of the request was written, in which case the peer may have received it. */
   readonly sent: boolean;
 
   constructor(cause: Error, sent: boolean) {

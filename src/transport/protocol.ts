@@ -40,7 +40,10 @@ export const MESSAGES_BODY_BYTES_MAX = ENTRY_DATA_BYTES_MAX + 4 * MIB;
 export const MESSAGES_COUNT_MAX = 4096;
 export const FORWARD_COUNT_MAX = 4096;
 export const SNAPSHOT_CHUNK_BYTES_MAX = MIB;
-/** A larger call has its own connection, so that no message waits behind it. */
+/**
+ * The size limit for a call on a stream. A larger call gets its own connection, so that no Raft
+ * message waits behind it.
+ */
 export const STREAMED_CALL_BYTES_MAX = 64 * KIB;
 /** The largest reply is a configuration of MEMBERS_MAX members with long names and URLs. */
 export const REPLY_BODY_BYTES_MAX = MIB;

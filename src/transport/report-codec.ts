@@ -37,7 +37,7 @@ const nodeReport = z.object({
   term: number,
   /** The node's problem, as a clause; null if it is healthy. */
   trouble: z.string().nullable(),
-  /** Whether it can count toward the quorum, if it is a voter. */
+  /** Whether the node would count toward the quorum as a voter. */
   counts: z.boolean(),
   /** How long it has been the leader; null if it is not. */
   leadsForMs: number.nullable(),

@@ -17,7 +17,7 @@ export interface StreamServerOptions extends PeerRequestDeps {
   readonly idleTimeoutMs: number;
   senderOf(request: FastifyRequest): Sender;
   readonly onStream?: (from: NodeId) => void;
-  /** Called with the number of bytes that a node has sent. */
+  /** Called for each chunk received from a peer, with the chunk's size. */
   onReceived(from: NodeId, bytes: number): void;
 }
 
@@ -25,19 +25,23 @@ const CALLS = new Map(SERVED_CALLS.map((call) => [call.frame, call]));
 const WORK_NAME = "another node's stream";
 const EMPTY = new Uint8Array(0);
 /**
- * When the server closes, peers have this long to get their responses and close their streams. It
- * is fixed, because a service manager does not wait longer for a slow cluster.
+ * When the server closes, peers have this long to receive their responses and close their streams.
+ * It does not scale with the election timeout, because a service manager's stop timeout does not.
  */
 const DRAIN_MS = 1_000;
 
-/** Adds the route. A request is admitted like any other, and then its connection is upgraded. */
+/**
+ * Adds the route that upgrades a connection to a peer stream. The upgrade request passes the same
+ * admission checks as any other peer request.
+ */
 export function addStreams(app: FastifyInstance, options: StreamServerOptions): void {
   const open = new Set<Socket>();
   const served = new Set<ServedStream>();
-  // After an upgrade, the HTTP server no longer tracks the connection.
+  // The HTTP server stops tracking a connection once it is upgraded, so track it here.
   app.server.on("upgrade", (request, stream, head) => {
     const { socket } = request;
-    // Node wraps the socket if the request has a pending body. Members never send one.
+    // Node.js passes a wrapper instead of the socket if the request has an unread body. Members
+    // never send a body here, so close the connection.
     if (stream !== socket) return void stream.destroy();
     open.add(socket);
     socket.once("close", () => open.delete(socket));
@@ -46,12 +50,13 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     socket.unshift(head);
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
-    // The response finishes only if the request was rejected.
+    // A successful upgrade detaches the response, so it finishes only if the request was rejected.
     response.once("finish", () => socket.end());
     try {
       response.assignSocket(socket);
     } catch (error) {
-      // This code means that an earlier response is still in progress. Members do not pipeline.
+      // ERR_HTTP_SOCKET_ASSIGNED means that the client pipelined this request behind an unfinished
+      // one. Members never do that, and it is not a bug in this node.
       if ((error as NodeJS.ErrnoException).code !== "ERR_HTTP_SOCKET_ASSIGNED") {
         options.requests.report(error, WORK_NAME);
       }
@@ -78,8 +83,8 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     return reply;
   });
   app.addHook("preClose", async () => {
-    // Close idle connections, because a refused connection has a definite outcome and a 503 does
-    // not.
+    // Close idle connections first. A peer then fails to connect and knows that its request was not
+    // applied, whereas a 503 response would leave the outcome unknown.
     app.server.closeIdleConnections();
     await Promise.all([...served].map((stream) => stream.drain()));
     for (const socket of open) socket.destroy();
@@ -121,13 +126,14 @@ class ServedStream {
     const { admission } = this.#options;
     try {
       this.#options.onReceived(this.#sender.from, chunk.length);
-      // The members may have changed since the last chunk.
+      // Check again for every chunk, because the sender may have been removed from the cluster.
       const isAdmitted = checkMember(this.#sender, admission) === null;
       for (const frame of this.#frames.read(chunk)) {
         // Pings are still served while draining, or the sender would close the stream and lose its
         // pending calls.
         if (isAdmitted && (!this.#isDraining || frame.kind === PING)) this.#serve(frame);
-        // The sender waits for its responses, reconnects, and then learns why it was rejected.
+        // After a refusal, the sender waits for its pending responses and reconnects. The response
+        // to that new request tells it the reason.
         else writeFrame(this.#socket, { kind: REFUSED, id: frame.id, body: EMPTY });
       }
     } catch (error) {
@@ -143,8 +149,8 @@ class ServedStream {
     if (kind === PING) return reply(null);
     const call = CALLS.get(kind);
     if (call === undefined) throw new MalformedError(`unknown request ${kind}`);
-    // Sends an empty reply, which all versions treat as an unknown outcome. REFUSED would mean not
-    // applied.
+    // A failed call gets an empty reply, which all versions treat as an unknown outcome. REFUSED
+    // would wrongly tell the sender that the request was not applied.
     const fail = (error: Error) => {
       if (error instanceof MalformedError) this.#socket.destroy();
       else reply(null);

@@ -15,7 +15,7 @@ import { dirname } from "node:path";
 export interface DurableFiles {
   /** Does nothing if the directory exists. Its parent must exist. */
   mkdir(path: string): void;
-  /** Not atomic: see `replaceAtomically`. */
+  /** Writes a file, but not atomically. For an atomic write, use `replaceAtomically`. */
   write(path: string, content: string | Uint8Array): void;
   copy(from: string, to: string): void;
   rename(from: string, to: string): void;

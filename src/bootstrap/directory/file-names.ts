@@ -19,7 +19,7 @@ const FIXED_NAMES: ReadonlySet<string> = new Set([
   INSECURE_FILE,
 ]);
 
-/** Includes temporary and damaged files. */
+/** Whether a node creates files with this name, including temporary and damaged ones. */
 export function isNodeFile(name: string): boolean {
   const base = name.replace(/(\.\d+)?\.tmp$|\.damaged$/, "");
   return FIXED_NAMES.has(base) || isLogOrSnapshot(base) || name.startsWith("incoming-");

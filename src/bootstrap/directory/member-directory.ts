@@ -29,7 +29,9 @@ const LAYOUT_FILE = "layout.json";
 
 /** A directory whose name sorts as the last WAL segment, so that etcd fails to open its log. */
 const WAL_BLOCKER = "ffffffffffffffff-ffffffffffffffff.wal";
-/** Receives the segments of a log directory that cannot be moved into `member/`. */
+/**
+ * The subdirectory for etcd's old WAL segments, if their directory cannot be moved into `member/`.
+ */
 const RETIRED_SEGMENTS = "before-quorate";
 
 const GUARD_TEXT = `This member runs Quorate, and its data is in the directory "quorate".
@@ -43,14 +45,17 @@ export interface MemberPaths {
   readonly member: string;
   /** The directory of Quorate's files. */
   readonly quorate: string;
-  /** etcd's files, where etcd uses them. */
+  /** The paths of etcd's files while etcd still uses them. */
   readonly etcd: EtcdPaths;
   /** etcd's files after `retireEtcdData`. A log outside `member/` stays on its own disk. */
   readonly retired: EtcdPaths;
   /** etcd's `snap` directory. After retirement, the guard file that stops etcd takes its place. */
   readonly snap: string;
   readonly layoutFile: string;
-  /** Exists while `retireEtcdData` is unfinished. */
+  /**
+   * A directory in etcd's WAL that keeps etcd from starting. It exists only while `retireEtcdData`
+   * is unfinished.
+   */
   readonly walBlocker: string;
 }
 
@@ -135,8 +140,8 @@ function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void)
     checkEtcdIsStopped(paths);
     verify?.();
   };
-  // Check twice: before blocking the WAL, to spare a running etcd, and after, in case one just
-  // started.
+  // Check before blocking the WAL, so that a running etcd is not disturbed. Check again afterwards,
+  // in case etcd has just started.
   check();
   if (existsSync(dirname(paths.etcd.wal))) {
     files.mkdir(paths.etcd.wal);

@@ -37,7 +37,10 @@ export function readMigrationState(paths: MemberPaths): "migrating" | "abandoned
   return existsSync(join(paths.quorate, STAGED_IDENTITY)) ? "migrating" : "abandoned";
 }
 
-/** Requires the locks of both directories. It is idempotent. */
+/**
+ * Moves the node's files into `member/quorate`. The caller must hold the locks of both directories.
+ * It is safe to run again after an interruption.
+ */
 export function migrateLayout(paths: MemberPaths, files: DurableFiles): void {
   // Remove any leftovers of an unfinished conversion.
   if (!existsSync(paths.layoutFile) && !hasEtcdGuardFile(paths)) {
@@ -51,7 +54,10 @@ export function migrateLayout(paths: MemberPaths, files: DurableFiles): void {
   removeRecords(paths, files);
 }
 
-/** Requires the lock of the data directory. It is idempotent. Returns whether it moved a file. */
+/**
+ * Moves the top-level node files into `member/superseded`, and returns whether there were any. The
+ * caller must hold the lock of the data directory. It is safe to run again after an interruption.
+ */
 export function moveSupersededFiles(paths: MemberPaths, files: DurableFiles): boolean {
   const directory = join(paths.member, SUPERSEDED_DIRECTORY);
   const hasFiles = !hasTombstone(paths) || movableFiles(paths).length > 0;
@@ -79,7 +85,7 @@ function moveNodeFiles(
   }
 }
 
-/** `member/` may be a mount point, or a link to another disk. */
+/** Moves a file, even to another file system: `member/` may be a mount point or a link to one. */
 function move(from: string, to: string, files: DurableFiles): void {
   try {
     files.rename(from, to);

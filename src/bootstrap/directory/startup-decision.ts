@@ -1,11 +1,11 @@
 /** Decides what a node does with its data directory. contents.ts gathers the input. */
 
-/** The files of a node in one directory. */
+/** Which of a node's files a directory contains. */
 export type NodeFiles =
   | "none"
-  /** Only the record of a join that has not finished. */
+  /** The directory holds only the record of an unfinished attempt to join a cluster. */
   | "joining"
-  /** A log or a snapshot, but no identity. */
+  /** The directory holds a log or a snapshot, but no identity file. */
   | "no-identity"
   | "complete";
 
@@ -15,31 +15,39 @@ export interface DirectoryContents {
     | NodeFiles
     /** A migration has started to move the files into `member/quorate`. */
     | "migrating"
-    /** A migration has begun, and `member/` was then replaced or deleted. */
+    /** A migration was started, but `member/` has since been replaced or deleted. */
     | "abandoned";
   /** The node's files in `member/quorate`, or null if that directory does not exist. */
   readonly member: NodeFiles | null;
-  /** The layout version of `member/`, or null if etcd has not been retired there. */
+  /**
+   * The version in `layout.json`, or null if that file does not exist. The file is written once
+   * etcd can no longer start on this directory.
+   */
   readonly layout: number | null;
   readonly etcd:
     | "none"
     | "data"
-    /** A log without a database. */
+    /** etcd's WAL exists, but its database does not. */
     | "log-only"
-    /** The retirement of etcd passed the point of no return, and was interrupted. */
+    /**
+     * Moving etcd's files aside was interrupted after the point of no return, and must be finished.
+     */
     | "retiring"
-    /** The guard file is in place, so etcd cannot start. */
+    /** The guard file has replaced etcd's `snap` directory, so etcd cannot start. */
     | "retired";
-  /** `member/quorate` has the record of a swap from etcd that has not finished. */
+  /** Whether `member/quorate` records a conversion of etcd's data that has not finished. */
   readonly isSwapping: boolean;
-  /** How etcd's data relates to a conversion by version 0.2.0, or null if there was none. */
+  /**
+   * If version 0.2.0 converted this directory, what has happened to etcd's data since. Otherwise
+   * null.
+   */
   readonly oldConversion: LegacyConversion | null;
   /** The relative path of a file that belongs to another program, if any. */
   readonly foreignFile: string | null;
 }
 
 export type LegacyConversion =
-  /** The node has not served a client, so etcd's data is still the current data. */
+  /** The converted node never served a client, so etcd's data is still current. */
   | "unfinished"
   /** etcd's data is unchanged since the conversion, or has been deleted. */
   | "unchanged"
@@ -56,13 +64,16 @@ export interface StartupSettings {
 /** Which directory holds the node's files: the data directory itself, or `member/quorate`. */
 export type NodeFilesLocation = "top" | "member";
 
-/** A step that changes the directory. The decision is then made again. */
+/** A step that changes the directory. After each step, the startup decision is made again. */
 export type DirectoryRepair =
-  /** Finishes the retirement of etcd, or writes a guard that is missing. */
+  /** Finishes moving etcd's files aside, or writes the guard file if it is missing. */
   | "retire-etcd"
-  /** Removes what an interrupted retirement left in `--wal-dir` before `member/` was replaced. */
+  /**
+   * Removes the entry that blocks etcd's WAL. It stays behind in `--wal-dir` if the conversion was
+   * interrupted and `member/` was then replaced.
+   */
   | "unblock-etcd"
-  /** Moves the files at the top into `member/quorate`. */
+  /** Moves the node's files from the top of the data directory into `member/quorate`. */
   | "migrate"
   /** Moves the top-level files aside, because `member/` supersedes them. */
   | "set-aside";
@@ -123,7 +134,10 @@ function decideAtTop(
   return decideStart(files, "top", settings);
 }
 
-/** The files at the top come from version 0.2.0, `quorate serve` or `quorate restore`. */
+/**
+ * Decides what to do with node files at the top of the data directory, where version 0.2.0,
+ * `quorate serve` and `quorate restore` put them.
+ */
 function decideMigration(contents: DirectoryContents): StartupDecision {
   const { top, member, layout, etcd, oldConversion } = contents;
   // Ignore files in `member/` from an unfinished conversion, or from the partial move of a node
@@ -147,7 +161,8 @@ function decideInMember(contents: DirectoryContents, settings: StartupSettings):
     return contents.isSwapping ? { action: "convert" } : decideStart(files, "member", settings);
   }
   if (layout === null && etcd === "log-only") return refuse("etcd-log-only");
-  // A conversion that the other members never agreed to may lack acknowledged writes.
+  // etcd's data was deleted before the members agreed on the conversion. The converted files may
+  // lack acknowledged writes, so the node must not start on them.
   if (layout === null && etcd === "none" && files !== "none") return refuse("etcd-data-gone");
   return repair("retire-etcd");
 }

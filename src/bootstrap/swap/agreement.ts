@@ -42,7 +42,10 @@ function participantsOf(members: readonly SwapMember[]): string[] {
   return (started.length >= majority(voters.length) ? started : voters).map(({ id }) => id);
 }
 
-/** `peers`: the current statuses of other members of the same etcd cluster. */
+/**
+ * Returns this member's next step. `peers` are the current statuses of the other members of the
+ * same etcd cluster.
+ */
 export function nextSwapStep(own: SwapStatus, peers: readonly SwapStatus[]): SwapStep {
   const running = peers.filter(({ stage }) => stage === "running");
   const established = running[0]?.plan ?? null;
@@ -136,7 +139,10 @@ function isCandidate({ members, memberId }: MemberReport): boolean {
   return participantsOf(members).includes(memberId);
 }
 
-/** Orders members as sources: by log position, then by the least log left to replay. */
+/**
+ * Orders members by how suitable they are to build the initial state: the most up-to-date log comes
+ * first, and then the member with the least log left to replay.
+ */
 function byPreference(a: MemberReport, b: MemberReport): number {
   return (
     comparePositions(b.last, a.last) ||

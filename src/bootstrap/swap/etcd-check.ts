@@ -15,7 +15,7 @@ import { StorageError } from "../../storage/storage-error.ts";
 export interface EtcdSnapshotReport {
   /** The memory and disk space that the data needs, or null if the file is damaged. */
   readonly needs: (Requirements & { readonly data: DataSize }) | null;
-  /** Null if there is a problem. */
+  /** A summary of the snapshot's data, or null if `problem` is set. */
   readonly content: ReturnType<typeof contentOf> | null;
   readonly warnings: readonly string[];
   /** Why the conversion would be refused, or null if it would succeed. */

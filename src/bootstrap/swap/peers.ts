@@ -49,8 +49,9 @@ interface Local {
 const CALL_TIMEOUT_FACTOR = 3;
 
 /**
- * Decisions use only the responses to calls that this member makes to known peer URLs. An incoming
- * call can only push a file, whose hash must match such a response.
+ * The connections to the other members during the swap. Incoming calls are not trusted: decisions
+ * use only the responses to calls that this member makes to known peer URLs. An incoming call can
+ * only push a file, whose hash must match such a response.
  */
 export class SwapPeers {
   readonly #network: SwapNetwork;
@@ -59,7 +60,7 @@ export class SwapPeers {
   readonly #transport: HttpTransport;
   /** The most recent membership that this member has seen. */
   #view: Pick<MemberReport, "last" | "members">;
-  /** By member id. */
+  /** The node id and peer URL of each member, by etcd member id. */
   #nodes = new Map<string, { readonly id: NodeId; readonly peerUrl: string }>();
   #urls = new Map<NodeId, string>();
   readonly #sending = new Set<string>();
@@ -119,7 +120,10 @@ export class SwapPeers {
     return [...statuses.values()];
   }
 
-  /** Whether a member runs the cluster of the earlier conversion. Version 0.2 has no `swap`. */
+  /**
+   * Whether any member already runs the cluster that version 0.2.0 converted. This uses the `hello`
+   * call, because that version has no `swap` call.
+   */
   async isEarlierClusterRunning(): Promise<boolean> {
     const replies = await Promise.all(
       [...this.#urls.keys()].map((peer) =>
@@ -129,7 +133,10 @@ export class SwapPeers {
     return replies.some((reply) => !(reply instanceof PeerCallError) && !reply.fresh);
   }
 
-  /** Starts to send the state, unless that is in progress. A failed transfer resumes. */
+  /**
+   * Starts sending the initial state to a member, unless a transfer to it is in progress. After a
+   * failed transfer, the next call resumes it.
+   */
   send(memberId: string, { cluster, file }: SwapPlan): void {
     const peer = this.#nodes.get(memberId)?.id;
     if (peer === undefined || this.#sending.has(memberId)) return;
@@ -138,7 +145,7 @@ export class SwapPeers {
     this.#transport.sendSnapshot(peer, snapshot, () => this.#sending.delete(memberId));
   }
 
-  /** Call this before the state file is removed. */
+  /** Cancels all transfers of the state file. Call it before that file is removed. */
   cancelTransfers(): void {
     this.#transport.setPeers(new Map());
   }

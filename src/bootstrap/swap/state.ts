@@ -39,7 +39,10 @@ export async function clearState(disk: Disk): Promise<void> {
   disk.remove(DISCARDED_FILE);
 }
 
-/** Converts the database and replays the rest of the log. `term`: the highest of all voters. */
+/**
+ * Builds the initial state: converts etcd's database, and replays the rest of its log. `term` is
+ * the highest term among all voters.
+ */
 export async function buildState(
   { disk, path }: StateDirectory,
   source: EtcdSource,
@@ -77,14 +80,14 @@ async function describe(disk: Disk): Promise<SwapPlan["file"]> {
   return { bytes, sha256: hash.digest("hex") };
 }
 
-/** Receives the file of one plan into a directory without a state. */
+/** Receives the snapshot file that a plan describes. The directory must not hold a state yet. */
 export class StateReceiver {
   readonly plan: SwapPlan;
   readonly #directory: StateDirectory;
   readonly #storage: OpenStorage;
   readonly #hash = createHash("sha256");
   #offset = 0;
-  /** Resolves once the accepted chunks are written, to false if the disk is full. */
+  /** Resolves once all accepted chunks are written: to true, or to false if the disk is full. */
   #written = Promise.resolve(true);
 
   constructor(directory: StateDirectory, plan: SwapPlan) {

@@ -33,7 +33,7 @@ const report = z.object({
   term: count,
   /** The last entry of the log. */
   last: position,
-  /** The members after that entry. */
+  /** The cluster's members as of the last entry. */
   members,
   /** The last entry that is in the database. */
   applied: count,
@@ -119,7 +119,10 @@ export function finalStatusHandler(disk: ReadableDisk, cluster: string): PeerHan
   return statusHandler(() => (saved?.plan?.cluster === cluster ? saved : null));
 }
 
-/** Only a caller that knows etcd's cluster id learns the status. */
+/**
+ * Creates the handler that reports this member's status. It responds with an empty body unless the
+ * caller knows etcd's cluster id.
+ */
 export function statusHandler(current: () => SwapStatus | null): PeerHandlers["swap"] {
   return (_sender, clusterId) => {
     const own = current();

@@ -33,7 +33,10 @@ export interface SwapMemberData extends StateDirectory {
   /** etcd's directory `member`, for messages. */
   readonly member: string;
   readonly source: EtcdSource;
-  /** The point of no return. Throws StorageError if etcd has run since the report was made. */
+  /**
+   * Makes etcd unable to start, which is the point of no return. Throws StorageError if etcd has
+   * run since this member reported its status.
+   */
   retire(): void;
 }
 
@@ -205,7 +208,7 @@ export class Swap {
     );
   }
 
-  /** Other members see a status only once it is durable. */
+  /** Saves the status durably, and only then lets other members see it. */
   async #save(status: SwapStatus): Promise<void> {
     const file = { name: SWAP_FILE, bytes: encodeStatus(status) };
     await waitUntilDurable((done) => replaceFile(this.#data.disk, file, done));

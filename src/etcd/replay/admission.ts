@@ -19,7 +19,9 @@ export interface AdmissionContext {
   readonly hasStorageVersion: boolean;
 }
 
-/** Throws UnsupportedError if the outcome depends on etcd's release. */
+/**
+ * Whether etcd would apply the request. Throws UnsupportedError if that depends on etcd's release.
+ */
 export function isAdmitted(request: LoggedRequest, context: AdmissionContext): boolean {
   const [strict, lenient] = verdictsOf(request, context);
   if (strict === lenient) return strict;
@@ -70,7 +72,10 @@ function hasPut(txn: Txn): boolean {
   return operations.some(({ type }) => type === "put");
 }
 
-/** Older releases ignore nested transactions, and the lease and `prev_kv` of a put. */
+/**
+ * Returns the part of a transaction whose permissions every etcd release checks. Older releases
+ * ignore nested transactions, and the lease and `prev_kv` of a put.
+ */
 function partCheckedByAllVersions({ compares, success, failure }: Txn): Txn {
   const reduce = (operation: Operation): Operation[] => {
     if (operation.type === "txn") return [];

@@ -120,7 +120,7 @@ class Replayer {
     });
   }
 
-  /** A request that fails in etcd changes nothing. */
+  /** Applies one logged request. A request that would fail in etcd changes nothing. */
   #run(request: LoggedRequest): void {
     const { keyspace, leases } = this.#state;
     const { time } = this.#fields;
@@ -160,7 +160,7 @@ class Replayer {
       throw new UnsupportedError("it writes a key twice");
     const rules = { ...rulesOf(state), txnReadBytesMax: Infinity, txnKeysMax: Infinity };
     const point = { revision: state.keyspace.revision + 1, time: this.#fields.time };
-    // etcd has accepted the write, and knows no prefix quotas.
+    // Prefix quotas do not apply, because etcd has none and has already accepted the write.
     runTxn(state, txn, { rules, quotas: NO_PREFIX_QUOTAS, ...point });
   }
 

@@ -22,7 +22,7 @@ import {
 import { uncheckedTxnFromRequest } from "../txn.ts";
 
 export type LoggedRequest =
-  /** `isSingle`: a put or a delete outside a transaction. */
+  /** `isSingle` is true for a put or a delete that was not part of a transaction. */
   | (Txn & { readonly type: "txn"; readonly isSingle: boolean })
   | { readonly type: "compact"; readonly revision: number }
   | { readonly type: "grant"; readonly id: LeaseId; readonly ttlSeconds: number }
@@ -43,14 +43,17 @@ const AlarmAction = { get: 0, activate: 1 } as const;
 /** etcd's default. */
 const BCRYPT_COST = 10;
 
-/** Null: the request has no user. */
+/** Returns the user who sent a logged request, or null if it has none. */
 export function decodeAuthInfo(entry: Uint8Array): AuthInfo | null {
   const header = new DecodedMessage(entry).message(HEADER);
   const [user, authRevision] = [header.string(2), header.number(3)];
   return user === "" ? null : { user, authRevision };
 }
 
-/** Null: the request changes nothing. Rejects with UnsupportedError or MalformedError. */
+/**
+ * Decodes a logged request. Resolves to null if it changes no data. Rejects with UnsupportedError
+ * or MalformedError.
+ */
 export async function decodeRequest(entry: Uint8Array): Promise<LoggedRequest | null> {
   const fields = new DecodedMessage(entry);
   const field = fields.present.find((each) => each !== ID && each !== HEADER) ?? 0;

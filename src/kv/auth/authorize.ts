@@ -60,7 +60,10 @@ export function unmetRequirement(
   return undefined;
 }
 
-/** Nodes propose the other types themselves, after authorizing any client request behind them. */
+/**
+ * Whether clients send this type of command. Nodes propose the other types themselves, and
+ * authorize any client request behind them first.
+ */
 function isClientCommand(type: (PlainCommand | IdempotentCommand)["type"]): boolean {
   return ![
     "compact",

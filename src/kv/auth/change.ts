@@ -75,7 +75,10 @@ type Outcome = AuthRefusal | "NO_CHANGE" | null;
 export interface ChangeOptions {
   /** Cluster time. */
   readonly time: number;
-  /** The session limit. Null selects the rule of format 2: see `Tokens.addOrReplace`. */
+  /**
+   * The maximum number of sessions. If null, a new session evicts the oldest one, as in command
+   * format 2: see `Tokens.addOrReplace`.
+   */
   readonly sessionsMax: number | null;
 }
 
@@ -156,7 +159,10 @@ function applyChange(users: Users, change: Exclude<AuthChange, TokenChange>): Ou
   return null;
 }
 
-/** With a password, root is created in the same step, so that no lockout can occur in between. */
+/**
+ * Enables authentication. Given a password, it creates root in the same step, so that nobody is
+ * locked out in between.
+ */
 function enable(users: Users, passwordHash: string | null): Outcome {
   if (users.isEnabled && passwordHash === null) return "NO_CHANGE";
   const root = users.users.get(ROOT);

@@ -12,7 +12,9 @@
 
 /** A placeholder hash that matches no password. */
 export const NO_LOGIN_HASH = "locked";
-/** At this cost, one check takes seconds and delays other logins. */
+/**
+ * The highest accepted bcrypt cost. At this cost, one check takes seconds and delays other logins.
+ */
 export const BCRYPT_COST_MAX = 16;
 const BCRYPT_COST_MIN = 4;
 const BCRYPT = /\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$/;

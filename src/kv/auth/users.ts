@@ -28,7 +28,7 @@ export interface User {
   readonly name: string;
   /** Null if the user authenticates only by certificate or token. */
   readonly passwordHash: string | null;
-  /** Sorted. */
+  /** The names of the user's roles, sorted. */
   readonly roles: readonly string[];
   /** The auth revision at which the user was created or the password last changed. */
   readonly authRevision: number;
@@ -57,7 +57,10 @@ interface KeyRequirement extends KeyRange {
    * permission must cover the whole range.
    */
   readonly firstFrom?: (start: Key) => Key | null;
-  /** The keys are those of a lease. The client did not name them, so an error must not either. */
+  /**
+   * Set if the keys belong to a lease. The client did not name them, so an error must not reveal
+   * them.
+   */
   readonly isOfLease?: true;
 }
 
@@ -112,7 +115,10 @@ export class Users {
   /** For each role, the names of its users. */
   private readonly usersByRole = new Map<string, Set<string>>();
   private ownBytes = 0;
-  /** Built on a role's first use. The quota includes this memory in the role's size. */
+  /**
+   * Caches the key spans that each role may read and write, from its first use on. The quota counts
+   * this memory as part of the role.
+   */
   private readonly spans = new WeakMap<Role, Readonly<Record<"read" | "write", Spans>>>();
   /** Caches the rights of the last user checked, because a command may need thousands of checks. */
   private lastRights: Rights | null = null;

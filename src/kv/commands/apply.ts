@@ -85,7 +85,7 @@ function once(
   const hasPlace = responses.makeRoom(time, rules, responseCacheLimit(state));
   if (!hasPlace) return refusal(state, "TOO_MANY_REPLIES", null);
   const result = plain(state, command, time);
-  // A prefix quota refuses only temporarily.
+  // Do not cache a refusal by a prefix quota, because a retry may succeed.
   if (!result.ok && result.exceeded !== undefined) return result;
   responses.add(label, { fingerprint, time }, result);
   return result;
@@ -182,7 +182,10 @@ function setClock(state: ReplicatedState, { unixMs }: Of<"time">, clusterTime: n
   return done(state, {});
 }
 
-/** Also raises the next lease id, because clients may still hold ids from before the restore. */
+/**
+ * Raises the revision after a restore. It also raises the next lease id, because clients may still
+ * hold ids from before the restore.
+ */
 function bump(state: ReplicatedState, { revision }: Of<"bump">): KvResult {
   const { keyspace, leases } = state;
   keyspace.bump(Math.max(revision, keyspace.revision + FIXED_RULES.bumpMin));
@@ -247,7 +250,7 @@ function revoke(state: ReplicatedState, { id }: Of<"revoke">): KvResult {
   return done(state, { deleted, leases: [lease] });
 }
 
-/** Skips leases that were renewed after this command was proposed. */
+/** Revokes expired leases, but skips any that were renewed after this command was proposed. */
 function expire(
   state: ReplicatedState,
   { ids }: { readonly ids: readonly LeaseId[] },

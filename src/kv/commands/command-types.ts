@@ -63,7 +63,7 @@ export type PlainCommand =
   | { readonly type: "compact"; readonly revision: number }
   /** Creates a lease. An `id` of 0 selects the next free id. */
   | { readonly type: "grant"; readonly id: LeaseId; readonly ttlMs: number }
-  /** `renew` restarts their TTLs. `expire` revokes those whose deadline has passed. */
+  /** `renew` restarts the TTLs of the leases. `expire` revokes those whose deadline has passed. */
   | { readonly type: "renew" | "expire"; readonly ids: readonly LeaseId[] }
   /** Ends a lease, and deletes its keys. */
   | { readonly type: "revoke"; readonly id: LeaseId }

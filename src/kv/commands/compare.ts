@@ -97,7 +97,10 @@ export function decodeCompare(source: ByteReader): Compare {
   return numberCompare(range, { relation, target, number: source.varint64() });
 }
 
-/** Avoids object spread, which is slow, because Kubernetes sends a compare with every write. */
+/**
+ * Builds a numeric compare. It avoids object spread, which is slow, because Kubernetes sends a
+ * compare with every write.
+ */
 export function numberCompare(
   { key, end }: KeyRange,
   { relation, target, number }: Extract<Comparison, { readonly number: unknown }>,

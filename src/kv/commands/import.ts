@@ -30,11 +30,11 @@ export type ImportedChange =
 
 export interface ImportedRevision {
   readonly revision: number;
-  /** If empty, the store's revision is only raised to `revision`. */
+  /** The changes at this revision. If there are none, the store's revision is only raised. */
   readonly changes: readonly ImportedChange[];
 }
 
-/** Granted unless it exists. It expires after `leftMs`, which may be longer than its TTL. */
+/** A lease to grant, unless it exists. It expires after `leftMs`, which may exceed its TTL. */
 export interface ImportedLease {
   readonly id: LeaseId;
   readonly ttlMs: number;

@@ -198,7 +198,9 @@ export class ReadBudget {
     return this.keyspace.sumsOf(range).count;
   }
 
-  /** Unreadable revisions are not charged, because the transaction fails with a revision error. */
+  /**
+   * Whether a revision can be read. Other reads are not charged, because they fail the transaction.
+   */
   private isReadable(revision: number): boolean {
     return this.keyspace.problemAt(revision) === null;
   }

@@ -170,7 +170,7 @@ function executeStep(keys: KeysAndLeases, step: Step, context: WriteContext): Op
   }
 }
 
-/** The read budget has bounded the work. */
+/** Runs a query without yielding. The read budget has already limited its cost. */
 function read({ keyspace }: KeysAndLeases, query: Query): RangeResult {
   const isPlain = query.end === undefined && query.revision === undefined;
   if (isPlain) return rangeResultOf(keyspace.liveIn(query), query);

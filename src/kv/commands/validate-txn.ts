@@ -62,7 +62,7 @@ function lengthOf({ compares, success, failure }: Txn): number {
   return Math.max(compares.length, success.reduce(longer, 0), failure.reduce(longer, 0));
 }
 
-/** `all` is the result of `flattenTxns(txn)`. */
+/** Whether the transaction may write a key twice. `all` is the result of `flattenTxns(txn)`. */
 function writesTwice(txn: Txn, all: readonly Txn[]): boolean {
   if (all.length === 1 && txn.success.length < 2 && txn.failure.length < 2) return false;
   const keys = new Set<Key>();
@@ -94,7 +94,9 @@ class Writes {
   private readonly places = new Map<Key, number>();
   private readonly sizeOf: (list: List) => number;
   private readonly puts: PrefixSums;
-  /** Plus 1 where a deleted range begins, and minus 1 where it ends. */
+  /**
+   * Counts the deleted ranges that cover each key: +1 where a range begins, and -1 where it ends.
+   */
   private readonly deletes: PrefixSums;
 
   constructor(keys: readonly Key[], sizeOf: (list: List) => number) {

@@ -43,7 +43,9 @@ export class DeletedRange {
     return this.tree.sums.count;
   }
 
-  /** Its size in the history, which equals that of deleting the keys individually. */
+  /**
+   * The size of this deletion in the history. It is the same as for deleting each key separately.
+   */
   get bytes(): number {
     const { count, bytes } = this.tree.sums;
     return bytes + count * VERSION_BYTES;

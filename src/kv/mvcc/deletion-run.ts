@@ -12,7 +12,7 @@ interface Run extends DeleteOptions {
   readonly ahead: Iterator<LiveVersion>;
 }
 
-/** Nothing else may change the keyspace before `finish`. */
+/** Collects deletions. Nothing else may change the keyspace until `finish` is called. */
 export class DeletionRun {
   private readonly keyspace: Keyspace;
   private run: Run | null = null;

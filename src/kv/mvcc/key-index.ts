@@ -115,8 +115,8 @@ export class KeyIndex {
   }
 
   /**
-   * The starts of the `prev` chains that hold every update and deletion from `revision` on, in key
-   * order. A key appears once more for each of its bulk deletions.
+   * Iterates, in key order, over the versions whose `prev` chains hold all updates and deletions
+   * from `revision` on. A key appears an extra time for each bulk deletion that removed it.
    */
   historyIn({ start, end }: Span, revision: number): Versions {
     const since = Math.max(0, revision - 1);

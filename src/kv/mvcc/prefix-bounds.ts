@@ -13,11 +13,17 @@ interface Sums {
 
 const PREFIXES_MAX = 2_048;
 
-/** `addedBytes` is the size of all versions that the keyspace has ever stored. */
+/**
+ * Caches the last measured usage of each prefix. In its methods, `addedBytes` is the total size of
+ * all versions that the keyspace has ever stored.
+ */
 export class PrefixBounds {
   readonly #measured = new Map<Key, Sums & { readonly addedBytes: number }>();
 
-  /** Assumes that everything since the last measurement was added to this prefix. */
+  /**
+   * Returns an upper bound on the prefix's usage, or null if it was never measured. The bound
+   * assumes that all writes since the last measurement went to this prefix.
+   */
   get(prefix: Key, addedBytes: number): Sums | null {
     const last = this.#measured.get(prefix);
     if (last === undefined) return null;

@@ -3,19 +3,28 @@ import type { ReplicatedState } from "../quota.ts";
 import type { Keyspace } from "./keyspace.ts";
 
 export interface Retention {
-  /** Younger history is kept, unless there is more than `bytesMax`. */
+  /** History younger than this is kept, unless the history exceeds `bytesMax`. */
   readonly ageMs: number;
   readonly bytesMax: number;
-  /** Replaces `bytesMax` while the disk of a member is nearly full, or there is no quota yet. */
+  /**
+   * The size limit to use instead of `bytesMax` while a member's disk is nearly full, or while the
+   * cluster has no quota yet.
+   */
   readonly scarceBytesMax?: number;
-  /** Whether older history is kept too, within the limits of `SMALL_HISTORY`. */
+  /** Whether history older than `ageMs` is also kept, within the limits of `SMALL_HISTORY`. */
   readonly keepsSmallHistory?: boolean;
 }
 
-/** Long enough to notice a mistake, and small enough to cost little. */
+/**
+ * The limits for keeping history beyond the retention period. A day gives users time to notice and
+ * undo a mistake, and the size limits keep the memory cost low.
+ */
 const SMALL_HISTORY = { ageMs: 86_400_000, quotaShare: 1 / 16, bytesMax: 256 * 1024 * 1024 };
 
-/** The oldest revision that `SMALL_HISTORY` keeps. With times, its age counts across restarts. */
+/**
+ * Returns the oldest revision within the limits of `SMALL_HISTORY`. If revision times are recorded,
+ * they determine the age. Otherwise the age counts only from this node's last start.
+ */
 export function smallHistoryStart(
   state: ReplicatedState,
   timeline: Timeline,
@@ -32,7 +41,10 @@ export function smallHistoryStart(
   return Math.max(byAge ?? 0, bySize);
 }
 
-/** The revision that leaves at most `bytesMax` of history, or 0 if there is no more than that. */
+/**
+ * Returns the revision to compact at so that at most `bytesMax` of history remains, or 0 if the
+ * history already fits.
+ */
 export function revisionBySize(keyspace: Keyspace, bytesMax: number): number {
   return keyspace.historyBytes > bytesMax ? (keyspace.compactionRevisionFor(bytesMax) ?? 0) : 0;
 }
@@ -42,8 +54,9 @@ const SAMPLE_MS = 1_000;
 const SAMPLES_MAX = 1_024;
 
 /**
- * A bounded list of samples, whose spacing doubles whenever it fills up. It is local to this node,
- * and lost on restart.
+ * Samples of the store's revision over time, used to find the revision of a given age. The interval
+ * between samples doubles whenever the list fills up. The samples are local to this node, and are
+ * lost on restart.
  */
 export class Timeline {
   private samples: { readonly time: number; readonly revision: number }[] = [];
@@ -59,12 +72,12 @@ export class Timeline {
     this.spacing *= 2;
   }
 
-  /** Drops samples that compaction has made useless. */
+  /** Drops the samples up to `revision`, at which the store was compacted. */
   compact(revision: number): void {
     this.samples = this.samples.filter((sample) => sample.revision > revision);
   }
 
-  /** The newest revision known to have existed before `time`, or null. */
+  /** Returns the revision of the last sample before `time`, or null if there is no such sample. */
   revisionBefore(time: number): number | null {
     return this.samples.findLast((sample) => sample.time < time)?.revision ?? null;
   }

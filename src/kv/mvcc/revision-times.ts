@@ -17,12 +17,12 @@ export interface Mark {
 export interface FrozenTimes {
   /** The wall clock at the last command, in Unix milliseconds. */
   readonly unixMs: number;
-  /** The revision at which recording began. It and older revisions have no time. */
+  /** The revision at which recording began. Revisions up to and including it have no time. */
   readonly startRevision: number;
   marks(): Iterable<Mark>;
 }
 
-/** All time arguments and results are Unix milliseconds, unless their names say otherwise. */
+/** Maps revisions to wall-clock times. All times are Unix milliseconds, unless named otherwise. */
 export class RevisionTimes {
   /** The wall clock minus cluster time; null until a leader has logged its clock. */
   private offset: number | null = null;
@@ -30,7 +30,9 @@ export class RevisionTimes {
   /** Both arrays are only appended to or replaced, so that a frozen view needs no copy. */
   private seconds: number[] = [];
   private revisions: number[] = [];
-  /** The marks before this one are compacted. */
+  /**
+   * The position of the first mark that is still needed. Earlier ones are for compacted revisions.
+   */
   private first = 0;
 
   /** The time of a revision that is not compacted, or null if it has none. */
@@ -78,7 +80,8 @@ export class RevisionTimes {
     if (2 * this.first > this.seconds.length) this.dropBefore(this.first);
     const now = clusterTime + (this.offset ?? 0);
     const isOnly = this.first === this.seconds.length - 1;
-    // Otherwise a leader whose clock is years ahead would freeze revision times for years.
+    // Restart the recording if the only mark is far in the future. Otherwise one leader whose clock
+    // was years ahead would freeze revision times for years.
     if (isOnly && (this.oldest ?? 0) > now + FIXED_RULES.wrongClockMs) this.start(now, revision);
   }
 

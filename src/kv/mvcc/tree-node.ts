@@ -6,16 +6,18 @@ import { versionBytes, type Version } from "./version.ts";
 /** Aggregate statistics of a set of versions. */
 export class Aggregates {
   count = 0;
-  /** The sum of `versionBytes`. */
+  /** The estimated memory of the versions, as `versionBytes` counts it. */
   bytes = 0;
   /** The number of versions that have a lease. */
   leased = 0;
-  /** An upper bound on `modRevision`. It does not decrease when a version is removed. */
+  /**
+   * An upper bound on the versions' `modRevision`. It does not decrease when a version is removed.
+   */
   newest = 0;
-  /** Like `newest`, for the versions that have replaced another. */
+  /** An upper bound on the `modRevision` of the versions that replaced an earlier version. */
   newestUpdate = 0;
 
-  /** Adds a version to the totals (`by` is 1), or removes it (-1). */
+  /** Adds a version to the totals if `by` is 1, or subtracts it if `by` is -1. */
   change(version: Version, by: 1 | -1): void {
     this.count += by;
     this.bytes += by * versionBytes(version);
@@ -36,12 +38,15 @@ export class Aggregates {
 }
 
 /**
- * A leaf holds versions and their keys. An inner node holds children of equal height, and `keys[i]`
- * is the separator between child `i - 1` and child `i`, which may contain it. In an inner node,
- * `keys[0]` is unused.
+ * A B+ tree node. A leaf holds versions and their keys. An inner node holds children of equal
+ * height, separated by `keys`: all keys in child `i - 1` are less than `keys[i]`, and all keys in
+ * child `i` are greater or equal. An inner node does not use `keys[0]`.
  */
 export class Node<V extends Version> extends Aggregates {
-  /** The tree that may modify this node in place. Other trees copy it first. */
+  /**
+   * Identifies the tree that may modify this node in place. Any other tree must copy the node
+   * first.
+   */
   readonly owner: object;
   readonly keys: Key[];
   readonly versions: V[];
@@ -91,7 +96,7 @@ export class Node<V extends Version> extends Aggregates {
     return moved;
   }
 
-  /** Appends a child. */
+  /** Appends a child. `bound` is the separator between the previous child and this one. */
   push(bound: Key, child: Node<V>): void {
     this.keys.push(bound);
     this.children.push(child);
@@ -115,7 +120,7 @@ export function lowerBound(keys: readonly Key[], key: Key): number {
   return from;
 }
 
-/** The number of the node's keys that are less than `end`. A null `end` counts all. */
+/** Returns how many of the node's keys are less than `end`, or all of them if `end` is null. */
 export function countBefore<V extends Version>({ keys }: Node<V>, end: Key | null): number {
   return end === null ? keys.length : lowerBound(keys, end);
 }

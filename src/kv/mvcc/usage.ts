@@ -13,10 +13,13 @@ export interface Usage {
   readonly historyBytes: number;
 }
 
-/** The keys that share the next parts of their name, or one key that has too few parts. */
+/**
+ * A group of keys under a prefix that share their next path segments, like a subdirectory. A key
+ * with too few segments is a child by itself.
+ */
 export interface Child {
   readonly prefix: Key;
-  /** `prefix` is one key, and longer keys do not belong to this child. */
+  /** Whether the child is the single key `prefix`, without the longer keys that start with it. */
   readonly isKey: boolean;
 }
 
@@ -24,7 +27,7 @@ export type ChildUsage = Child & Usage;
 
 export interface UsageQuery {
   readonly prefix: Key;
-  /** How many parts a child adds to the prefix. */
+  /** How many path segments a child adds to the prefix. */
   readonly depth: number;
   /** The maximum number of children in the result. */
   readonly limit: number;
@@ -42,9 +45,10 @@ const SEEK_STEPS = 32;
 const VERSION_STEPS = 4;
 
 /**
- * The child of the key's first `from` bytes that contains the key. A part has at least one byte and
- * ends with a slash, so the first part of `/registry/pods/a` is `/registry/`. Prefix quotas depend
- * on this rule, which makes it part of the format.
+ * Returns the child that contains `key`, under the prefix formed by the key's first `from` bytes. A
+ * path segment has at least one byte and ends with a slash, so the first segment of
+ * `/registry/pods/a` is `/registry/`. Prefix quotas depend on this rule, which makes it part of the
+ * format.
  */
 export function childOf(key: Key, from: number, depth = 1): Child {
   let length = from;
@@ -63,7 +67,7 @@ export function endOf({ prefix, isKey }: Child): Key | null {
 interface Walk extends Omit<UsageQuery, "limit"> {
   /** The compaction revision. If set, the history is measured, and the index must not change. */
   readonly historyFrom: number | null;
-  /** Set to share the slices of several walks. */
+  /** Pass one budget to several walks to limit their combined work per slice. */
   readonly budget?: SliceBudget;
 }
 

@@ -64,7 +64,7 @@ export class ValueStore {
     this.unusedInLogBytes = 0;
   }
 
-  /** Stores a value. It may not be copied, so the caller must never modify its bytes. */
+  /** Stores a value, possibly without copying it, so the caller must never modify its bytes. */
   keep(value: Uint8Array): StoredValue {
     const { length } = value;
     if (length <= STRING_BYTES_MAX) return byteString(value);

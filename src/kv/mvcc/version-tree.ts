@@ -126,8 +126,9 @@ export class VersionTree<V extends Version> {
   }
 
   /**
-   * The versions of a span that replaced another after revision `since`, in key order. The others
-   * in their leaves are included, so that each step does little work.
+   * Iterates, in key order, over the versions in a span that replaced an earlier one after revision
+   * `since`. It also yields the other versions in the same leaves, so that each step does little
+   * work.
    */
   updatedIn(span: Span, since: number): Generator<V, void> {
     return updatedBelow(this.root, span, since);
@@ -301,7 +302,10 @@ export class VersionTree<V extends Version> {
     return true;
   }
 
-  /** Returns the removed keys as a node of equal height. Without a lease, visits only the edges. */
+  /**
+   * Cuts the keys out of a subtree, and returns them as a node of the same height. Unless it
+   * filters by lease, it visits only the nodes at the two ends of the range.
+   */
   private cutIn(node: Node<V>, cut: RangeRemoval): Node<V> {
     const { start, end, lease } = cut;
     if (node.isLeaf) {

@@ -113,7 +113,7 @@ export function valueOf({ stored }: LiveVersion): Uint8Array {
   return storedValueBytes(stored);
 }
 
-/** May be a view of a slab, which must not be changed. */
+/** Returns the bytes of a value. They may be a view of a slab, and must not be modified. */
 export function storedValueBytes(stored: StoredValue): Uint8Array {
   if (typeof stored === "string") return byteStringToBytes(stored);
   return stored instanceof Uint8Array ? stored : stored.bytes;

@@ -9,7 +9,10 @@ import { FIXED_RULES } from "../rules.ts";
 import { encodeSnapshot, type FrozenFields, type KeysView, revisionBefore } from "./writer.ts";
 import { hasImportedMetadata, isLive } from "../mvcc/version.ts";
 
-/** Never lowered to format 1, which supports neither users nor the `bump` after a restore. */
+/**
+ * The lowest format to downgrade to. Format 1 supports neither users nor the `bump` command that
+ * follows a restore.
+ */
 export const DOWNGRADE_FORMAT = 2;
 
 /**
@@ -27,7 +30,10 @@ export function downgradedChunks(
   return encodeSnapshot(view, { ...fields, format, clusterIds: null });
 }
 
-/** Anything that a format adds to the state needs a check here. */
+/**
+ * Returns the oldest command format that can represent the state. When a format adds something to
+ * the state, add a check for it here.
+ */
 function oldestFormatOf(view: KeysView, fields: FrozenFields): number {
   if (fields.format > FORMAT_4 || fields.quota.countsLikeEtcd) return fields.format;
   if (hasAlarm(fields.alarms, "import") || fields.times !== null) return FORMAT_4;

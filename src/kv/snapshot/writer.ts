@@ -81,7 +81,9 @@ export interface FrozenFields extends StateFields {
   readonly format: number;
   readonly clusterIds: ClusterIds | null;
   readonly alarms: readonly RaisedAlarm[];
-  /** Null if none are recorded. They are not written before command format 4. */
+  /**
+   * The revision times, or null if none are recorded. They are written from command format 4 on.
+   */
   readonly times: FrozenTimes | null;
   readonly prefixQuotas: readonly PrefixQuota[];
 }

@@ -73,7 +73,10 @@ export class Authenticator {
     return this.#deps.store.users.isEnabled;
   }
 
-  /** The fast path. Returns null for an anonymous client, or undefined if `identify` is needed. */
+  /**
+   * Identifies the user without waiting, if possible. Returns null for an anonymous client, and
+   * undefined if the caller must use `identify`.
+   */
   known({ credentials, client }: AuthRequest): AuthInfo | null | undefined {
     const { token, password, certificate } = credentials;
     if (token !== undefined) return this.#ownerOf(hashToken(token)) ?? this.#lookUpCache(token);
@@ -177,7 +180,9 @@ export class Authenticator {
     }
   }
 
-  /** Failures are ignored, because the user's next request retries the change. */
+  /**
+   * Proposes an optional change. Failures are ignored, because the user's next request retries it.
+   */
   async #tryChange(change: AuthChange, author: AuthInfo, timeoutMs: number): Promise<void> {
     const { writer, clock } = this.#deps;
     const { deadline, client } = callWithTimeout(timeoutMs, clock);

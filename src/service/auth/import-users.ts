@@ -61,7 +61,10 @@ function isSameRole(known: Role, { permissions }: Pick<Role, "permissions">): bo
   return textOf(known.permissions) === textOf(permissions);
 }
 
-/** Null if the password is unchanged. A password that was removed in etcd becomes locked. */
+/**
+ * Returns the password hash to store, or null if the password is unchanged. If the password was
+ * removed in etcd, the result is a hash that matches no password.
+ */
 function newHash(known: User, { passwordHash }: Pick<User, "passwordHash">): string | null {
   if (known.passwordHash === null) return passwordHash;
   const wanted = passwordHash ?? NO_LOGIN_HASH;

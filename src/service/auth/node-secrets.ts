@@ -49,7 +49,10 @@ export function hashForEtcd(password: string): Promise<string> {
   return bcrypt(password, BCRYPT_COST);
 }
 
-/** `known` is a hash from `hashPassword` or from etcd, or null if there is no such user. */
+/**
+ * Checks a password against `known`, which is a hash from `hashPassword` or from etcd, or null if
+ * there is no such user.
+ */
 export async function verifyPassword(password: string, known: string | null): Promise<boolean> {
   if (known !== null && bcryptCostOf(known) !== null) {
     const salt = known.slice(0, BCRYPT_SALT_CHARS);

@@ -173,7 +173,7 @@ export class UserAdmin {
     return this.#deps.store.users.users.get(nameToByteString(name))?.passwordHash === null;
   }
 
-  /** Users may see themselves. */
+  /** Reads a user. Users other than root may read only themselves. */
   async user(name: string, call: Call): Promise<User> {
     const user = nameToByteString(name);
     const found = await this.#read({ user }, call, ({ users }) => users.get(user));
@@ -181,7 +181,7 @@ export class UserAdmin {
     return found;
   }
 
-  /** Users may see their own roles. */
+  /** Reads a role. Users other than root may read only their own roles. */
   async role(name: string, call: Call): Promise<Role> {
     const role = nameToByteString(name);
     const author = userOf(call);
@@ -250,7 +250,7 @@ export class UserAdmin {
     );
   }
 
-  /** Checks the permission first, because hashing is slow. */
+  /** Hashes a password. The caller's permission is checked first, because hashing is slow. */
   async #hash(password: string | null, call: Call): Promise<string | null> {
     if (password === null) return null;
     await this.#read("root", call, () => {});

@@ -51,11 +51,14 @@ export class Acquisition {
   readonly #prefix: Key;
   /** Whether this request created or took over the queue key, and so may delete it. */
   #ownsKey = false;
-  /** No earlier request has acquired the lock with this key. */
+  /** Whether it is certain that no earlier request has acquired the lock with this key. */
   #isUnused = false;
-  /** The mod revision of the key, until another request of the same owner puts it. */
+  /**
+   * The mod revision from this request's put. If the key's differs, another request of the same
+   * owner has put it since.
+   */
   #revision = 0;
-  /** When the key's lease is due for renewal; null for a new lease. */
+  /** When the key's lease is due for renewal, or null if the lease is new. */
   #renewAt: Millis | null = null;
 
   constructor(deps: AcquisitionDeps, wanted: LockRequest, call: Call) {
@@ -235,7 +238,7 @@ export class Acquisition {
   }
 }
 
-/** After an error, the key stays queued and may still get the lock, so the outcome is unknown. */
+/** Marks an error's outcome as unknown, because the key stays queued and may still get the lock. */
 function withUnknownOutcome(error: unknown): unknown {
   if (!(error instanceof ServiceError)) return error;
   const isOver = error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN";

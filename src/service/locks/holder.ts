@@ -24,7 +24,10 @@ const SLICES_MAX = 4;
 /** The estimated cost of a read that ends within its first slice. */
 const KEYS_PER_READ = 5;
 
-/** If the history is compacted or too long to scan, the oldest key counts as the holder. */
+/**
+ * Finds the holder of a lock, given its oldest key. If the history is compacted or too long to
+ * scan, that key counts as the holder.
+ */
 export function findHolder(store: HolderStore, prefix: Key, oldest: KeyValue | null): HolderResult {
   // A key without a lease is not a lock request, but blocks the lock until it is deleted.
   if (oldest?.lease === undefined) return { holder: oldest, keysRead: 0 };
@@ -59,7 +62,10 @@ export function findHeldSince(
   return { revision, keysRead: reads * KEYS_PER_READ + allSlices * SLICE_STEPS };
 }
 
-/** `slices` counts the whole slices that were read. At SLICES_MAX, the read has no result. */
+/**
+ * Finds the oldest key of a queue at a revision. `slices` counts the whole slices that were read.
+ * If it reaches SLICES_MAX, the read was abandoned without a result.
+ */
 function oldestKeyAt(store: HolderStore, prefix: Key, revision: number) {
   const order = { by: "createRevision", isReverse: false } as const;
   const query = { ...prefixRange(prefix), order, limit: 1, keysOnly: true, countOnly: false };

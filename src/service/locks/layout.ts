@@ -41,7 +41,7 @@ export function lockKey(name: string, owner: string): Key {
 export interface ListedQueue {
   readonly name: string;
   readonly holder: KeyValue | null;
-  /** See `findHeldSince`. */
+  /** The revision at which the holder got the lock, or null if unknown. See `findHeldSince`. */
   readonly heldSince: number | null;
   /** The number of keys. */
   readonly count: number;
@@ -50,7 +50,7 @@ export interface ListedQueue {
 /** One page of held locks, in key order. */
 export interface LockPage {
   readonly queues: readonly ListedQueue[];
-  /** The first key of the next page; null: this page is the last. */
+  /** The first key of the next page, or null if this page is the last. */
   readonly next: Key | null;
 }
 
@@ -125,7 +125,7 @@ export interface LockRequest {
   readonly owner: string;
   /** The lock is released after this time, unless it is renewed. */
   readonly ttlMs: number;
-  /** Zero: do not wait. */
+  /** How long to wait for the lock. With 0, the request does not wait. */
   readonly waitMs: number;
   /** The key stays in the queue when the wait times out, for the owner's next request. */
   readonly keepsPlace?: boolean;

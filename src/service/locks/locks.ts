@@ -50,7 +50,10 @@ export interface HeldLock {
   /** The create revision of the key, greater than that of any earlier holder. */
   readonly token: number;
   readonly owner: string;
-  /** When the holder got the lock, in Unix milliseconds. Only in a LockState, and if known. */
+  /**
+   * When the holder got the lock, in Unix milliseconds. It is set only within a LockState, and only
+   * if the time is known.
+   */
   readonly since?: number;
 }
 
@@ -62,7 +65,7 @@ export interface AcquiredLock extends HeldLock {
 export interface ReleasedLock {
   /** False if the lock was not held with this token. */
   readonly released: boolean;
-  /** See AcquiredLock. */
+  /** Whether this is the result of an earlier request with the same idempotency key. */
   readonly isReplay: boolean;
 }
 
@@ -74,7 +77,7 @@ export interface LockState {
 
 export interface LockList {
   readonly locks: readonly (LockState & { readonly name: string })[];
-  /** The first key of the next page; null: this page is the last. */
+  /** The first key of the next page, or null if this page is the last. */
   readonly next: Key | null;
 }
 

@@ -12,12 +12,12 @@ import { asIndex } from "../../raft/types.ts";
 import { findHolder, type HolderStore } from "./holder.ts";
 
 /**
- * Reading a queue of this length blocks the event loop for a millisecond. Longer ones are not read.
+ * The longest queue that is read. Reading this many keys blocks the event loop for a millisecond.
  */
 export const QUEUE_KEYS_MAX = 10_000;
 
 export interface LockQueue {
-  /** The oldest key, whose owner holds the lock. Null: the queue is empty. */
+  /** The oldest key, whose owner holds the lock, or null if the queue is empty. */
   readonly oldest: KeyValue | null;
   /** The number of keys. */
   readonly count: number;

@@ -20,8 +20,8 @@ export interface WaiterLeasesDeps {
 const TTL_MIN_ELECTIONS = 2;
 const TTL_MAX_ELECTIONS = 10;
 /**
- * The minimum election timeout used for that clamp. Clients and disks are no faster with a shorter
- * one.
+ * The lowest election timeout that the TTL is derived from. A shorter election timeout does not
+ * make clients or disks faster.
  */
 const ELECTION_MIN_MS = 500;
 /** A lease survives two failed renewals in a row. */
@@ -45,7 +45,10 @@ export class WaiterLeases {
     return lease === undefined ? null : this.#deps.store.leases.findIncludingHidden(lease);
   }
 
-  /** False for the leases of the first release's format, which only a put can extend. */
+  /**
+   * Whether the lease can be renewed. A lease in the first release's format cannot: only another
+   * put extends it.
+   */
   isRenewable({ id }: Lease): boolean {
     return this.#deps.store.leases.get(id) !== null;
   }
