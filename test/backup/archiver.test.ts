@@ -115,7 +115,7 @@ async function start(
 }
 
 test.for(sized([1], [1, 2, 3, 4, 5]))(
-  "under faults with seed %i, random revisions restore",
+  "randomly chosen revisions can be restored despite faults (seed %i)",
   async (seed) => {
     const random = new Prng(`archive ${seed}`);
     const cluster = await start(THREE, { snapshotEntries: 10 });
@@ -172,7 +172,7 @@ test.for(["refused", "hanging"])(
 );
 
 test.for([false, true])(
-  "another node fills in before a snapshot, also late: %s",
+  "peers archive the entries that a node skipped via a snapshot (after a new generation: %s)",
   async (isLate) => {
     const cluster = await start(THREE, { snapshotEntries: 10 });
     const { lab, faults, ranks } = cluster;
@@ -200,7 +200,7 @@ test.for([false, true])(
   },
 );
 
-test("a long archive leads to a full backup, which does not push out older ones", async () => {
+test("a large archive triggers an extra full backup, and older backups are kept", async () => {
   const cluster = await start(["n1"], {
     config: { backupKeep: 1 },
     archiveLimits: { replayBytes: 10_000 },
@@ -214,7 +214,7 @@ test("a long archive leads to a full backup, which does not push out older ones"
   await cluster.expectRestorable(early);
 });
 
-test("old parts are pruned with their backups, and the rest stays restorable", async () => {
+test("old archive files are pruned with their backups, and the rest stays restorable", async () => {
   const cluster = await start(["n1"], { config: { backupEvery: "1s", backupKeep: 2 } });
   await cluster.writeArchived();
   const [oldest] = cluster.listing().parts;
@@ -231,7 +231,7 @@ test("old parts are pruned with their backups, and the rest stays restorable", a
     await cluster.expectRestorable(revision);
 });
 
-test("a cluster with the same id and another log begins a new generation", async () => {
+test("a cluster with the same id but a different log starts a new archive generation", async () => {
   const earlier = await start(["n1"]);
   await earlier.writeArchived(20);
   await earlier.stop();

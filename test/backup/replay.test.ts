@@ -98,7 +98,7 @@ test("every revision is restored by its number and by its time", async () => {
   expect([await revisionAt("latest"), await revisionAt(undefined), warnings]).toEqual([9, 6, []]);
 });
 
-test("a state outside the archive is refused, or restored with a warning", async () => {
+test("a restore point outside the archive is refused, but a later time only warns", async () => {
   const { revisionAt, warnings } = await archive();
   const begins = "it begins with revision 2 at 2026-05-04T12:00:20Z";
   await expect(revisionAt(at(19))).rejects.toThrow(begins);
@@ -111,10 +111,10 @@ test("a state outside the archive is refused, or restored with a warning", async
   ]);
 });
 
-describe("a broken part", () => {
+describe("a missing or damaged archive file", () => {
   const LAST = "The last state before that is revision 3 at 2026-05-04T12:00:30Z: use --to 3";
 
-  test("is named if it is missing, and the states around it can be restored", async () => {
+  test("is reported as a gap, and revisions on both sides can still be restored", async () => {
     const { parts, revisionAt } = await archive();
     rmSync(parts[5]);
     await expect(revisionAt(at(55))).rejects.toThrow(/lacks the log entries 7 to 10, /);
@@ -123,7 +123,7 @@ describe("a broken part", () => {
     expect(await revisionAt("latest")).toBe(9);
   });
 
-  test("is named wherever a bit flips, and wherever it is cut off", async () => {
+  test("is named in the error for any flipped bit or truncation", async () => {
     const { parts, revisionAt } = await archive();
     const intact = readFileSync(parts[5]);
     for (let offset = 0; offset < intact.length; offset += 5) {
@@ -137,7 +137,7 @@ describe("a broken part", () => {
     }
   });
 
-  test("stops a restore of the latest state, unless another part overlaps it", async () => {
+  test("fails a restore of the latest state, unless another file has its entries", async () => {
     const { parts, revisionAt, writePart } = await archive();
     flip(parts[9], -1);
     await expect(revisionAt("latest")).rejects.toThrow(`${parts[9]} is damaged`);
@@ -152,7 +152,7 @@ describe("a broken part", () => {
   });
 });
 
-test("a damaged backup is replaced by an older one and more of the log", async () => {
+test("if a backup is damaged, the restore replays the archive from an older backup", async () => {
   const { backups, parts, revisionAt, warnings } = await archive();
   flip(backups[6], 100);
   expect(await revisionAt("latest")).toBe(9);
@@ -163,7 +163,7 @@ test("a damaged backup is replaced by an older one and more of the log", async (
   await expect(revisionAt("latest")).rejects.toThrow(`${backups[6]} is damaged`);
 });
 
-test("a backup by an earlier release, which has no label, stays restorable", async () => {
+test("an earlier release's backup stays restorable without an archive label", async () => {
   const { folder, target, backups, labels, revisionAt } = await archive();
   for (const file of [labels[6], backups[2]]) rmSync(file);
   for (const path of await obsoleteFiles(target, "abcd", await target.list())) {
@@ -172,7 +172,7 @@ test("a backup by an earlier release, which has no label, stays restorable", asy
   expect(await revisionAt("latest")).toBe(9);
 });
 
-test("pruning removes only what comes before the oldest backup", async () => {
+test("pruning removes only archive files that precede the oldest backup", async () => {
   const { folder, target, backups, labels, parts, revisionAt } = await archive();
   expect(await obsoleteFiles(target, "abcd", await target.list())).toEqual([]);
   rmSync(backups[2]);
@@ -182,7 +182,7 @@ test("pruning removes only what comes before the oldest backup", async () => {
   expect(await revisionAt({ revision: 7 })).toBe(7);
 });
 
-test("among several clusters, a backup's name or an id chooses the archive", async () => {
+test("a backup name or cluster id selects one of several clusters in a location", async () => {
   const { folder, backups, revisionAt } = await archive();
   await archive({ folder, cluster: "ef01" });
   await expect(revisionAt("latest")).rejects.toThrow("has backups of 2 clusters");
@@ -190,7 +190,7 @@ test("among several clusters, a backup's name or an id chooses the archive", asy
   expect(await revisionAt("latest", { cluster: "abcd" })).toBe(9);
 });
 
-test("a single file offers its own history, and restore refuses to replay it", async () => {
+test("a single backup file is readable at past revisions, but not by restore --to", async () => {
   const { backups } = await archive();
   const file = join(temporaryFolder(), "monday.backup");
   writeFileSync(file, readFileSync(backups[6]));
@@ -212,7 +212,7 @@ describe("an encrypted location", () => {
     return { key, identityFile, ...(await archive({ recipient: await identityToRecipient(key) })) };
   }
 
-  test("shows no value, and needs the right key", async () => {
+  test("stores no plaintext values, and can be read only with the right key", async () => {
     const { key, identityFile, backups, parts, revisionAt } = await encrypted();
     for (const file of [backups[6], parts[7]])
       expect(readFileSync(file).includes("abcd")).toBe(false);
@@ -227,13 +227,13 @@ describe("an encrypted location", () => {
     expect(await refusal(`\n${key.slice(0, -1)}`)).toMatch(/^line 2 of \S+ is not a secret key/);
   });
 
-  test("names a damaged part", async () => {
+  test("reports a damaged archive file by name", async () => {
     const { identityFile, parts, revisionAt } = await encrypted();
     flip(parts[9], -1);
     await expect(revisionAt("latest", { identityFile })).rejects.toThrow(`${parts[9]} is damaged`);
   });
 
-  test("has backups that inspect verifies", async () => {
+  test("holds backups that quorate inspect can verify", async () => {
     const { identityFile, backups } = await encrypted();
     const inspect = () =>
       inProcess(["inspect", backups[6], "--identity", identityFile, "-o", "json"]);

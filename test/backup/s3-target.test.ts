@@ -184,7 +184,7 @@ test("restore reports an S3 path that is neither a prefix nor an object", async 
   await expect(readBackup(`s3://bucket/none?endpoint=${url}`)).rejects.toThrow("no backup in");
 });
 
-test("the region comes from the environment, or else from the profile", async () => {
+test("the region comes from the environment, or else from the AWS profile", async () => {
   const regions: unknown[] = [];
   const { url } = await serve(({ headers }, response) => {
     regions.push(/([^/]+)\/s3\//.exec(headers.authorization ?? "")?.[1]);

@@ -91,7 +91,7 @@ describe("quorate etcd", () => {
     },
   );
 
-  test("converts a replaced member/ again, and starts empty if it was deleted", async () => {
+  test("converts again if etcd data replaces member/, and starts empty without it", async () => {
     const dataDir = await migratedDirectory();
     expect(readdirSync(dataDir)).toEqual(["member"]);
     rmSync(join(dataDir, "member"), { recursive: true });
@@ -168,17 +168,17 @@ describe("retiring etcd's data directory", () => {
 });
 
 describe("migrating a node's files into member/quorate", () => {
-  test("does not mistake a copy of a converted directory for a new restore", async () => {
+  test("does not treat a copy of a converted directory as newly restored etcd data", async () => {
     const dataDir = await oldDirectory("restored", { ...ORIGIN, stamp: "16 86016 1" });
     expect((await prepare(dataDir)).action).toBe("open");
   });
 
-  test("keeps Quorate's data if etcd has run since, but wrote nothing", async () => {
+  test("keeps Quorate's data if etcd ran after the conversion, but wrote nothing", async () => {
     const dataDir = await oldDirectory("stopped", { ...ORIGIN, stamp: "9 86016 1" });
     expect((await prepare(dataDir)).action).toBe("open");
   });
 
-  test("is refused if etcd has written since, until one copy is moved away", async () => {
+  test("is refused if etcd wrote after the conversion, until one copy is moved away", async () => {
     const dataDir = await oldDirectory("ranAgain");
     const before = hashesIn(dataDir);
     await expect(prepare(dataDir)).rejects.toThrow("was used by etcd again");

@@ -34,12 +34,12 @@ describe("the member that builds the initial state", () => {
     expect(nextSwapStep(newer, [b, c])).toEqual({ type: "build", term: 4 });
   });
 
-  test("has the newest database among equal logs", () => {
+  test("is the one with the newest database if the logs are equal", () => {
     const sameLog = waiting("a", 7, { last: b.report.last });
     expect(nextSwapStep(sameLog, [b, c])).toMatchObject({ type: "wait", members: ["b"] });
   });
 
-  test("supplies the membership of the new cluster", () => {
+  test("determines the membership of the new cluster", () => {
     const grown = waiting("b", 9, { members: [...VOTERS, member("d")] });
     expect(nextSwapStep(a, [grown, c])).toMatchObject({ why: "absent", members: ["d"] });
     const shrunk = waiting("b", 9, { members: VOTERS.slice(0, 2) });
@@ -83,7 +83,7 @@ test.for([{ keysHash: "other" }, { revision: 8 }])(
   },
 );
 
-test("a failure aborts the swap, except on a member whose etcd files are already retired", () => {
+test("one member's failure aborts the swap, except where etcd can no longer start", () => {
   const [a, failed] = [waiting("a", 7), { ...waiting("b", 7), stage: "failed" }];
   expect(nextSwapStep(a, [failed])).toEqual({ type: "refuse", why: "failed", member: "b" });
   expect(nextSwapStep(at("retired", a, planOf(a)), [failed]).type).not.toBe("refuse");

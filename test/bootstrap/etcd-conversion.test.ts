@@ -127,7 +127,7 @@ test.for(["prepared", "retired"])("a conversion resumes from the stage %s", asyn
   expect(existsSync(join(it.dataDir, "member_id"))).toBe(true);
 });
 
-test("a prepared member is converted again after etcd has written", async () => {
+test("a prepared conversion starts over if etcd has written in the meantime", async () => {
   const it = directoryOf("3.7", "stopped");
   await expect(it.convert(abortsAt(it, "prepared"))).rejects.toThrow("stopped");
   it.unpack("ranAgain", it.dataDir);

@@ -59,7 +59,7 @@ test("a single founder gets a new random cluster id each time", () => {
   expect(alone()).not.toBe(alone());
 });
 
-test("a single founder's directory is accepted only with a single-member list", async () => {
+test("a single-node directory is refused if --initial-cluster lists more members", async () => {
   const { n1 } = URLS;
   const made = await loadOrCreateIdentity(disk, configOf("n1", { n1 }), start);
   expect(await loadOrCreateIdentity(disk, configOf("n1", { n1 }), start)).toEqual(made);

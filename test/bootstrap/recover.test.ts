@@ -191,7 +191,7 @@ test("--before-entry drops the log from that entry on, which must be in the log"
   expect(entries.at(-2)).toMatchObject({ index: index + 1, kind: "config" });
 });
 
-test("the new revision exceeds one that an earlier version derived from the clock", async () => {
+test("recover raises the revision above an earlier version's clock-based bump", async () => {
   const revision = (Date.now() - 86_400_000) * 1_000;
   await append(encodeCommand({ type: "bump", revision }));
   await recovered();

@@ -91,7 +91,7 @@ test.for(["3.4", "3.5", "3.7"])(
   },
 );
 
-test("a missing .snap file is replaced by the log's ConfState, except in etcd 3.4", () => {
+test("without its .snap file, the membership comes from the WAL, except in etcd 3.4", () => {
   const [current, old] = ["3.7", "3.4"].map((version) => {
     const directory = directoryOf(`${version}, grown, with snapshots`);
     for (const path of directory.snapFiles) rmSync(path);
@@ -146,19 +146,19 @@ describe("in a synthetic log", () => {
     expect(rolesAfter([...withLearner, [3, "remove", 2], [4, "add", 2]])).toBe("1");
   });
 
-  test("a second learner is accepted if the database lists it", () => {
+  test("a second learner in the log counts as a member only if the database lists it", () => {
     const changes: Change[] = [...withLearner, [3, "learner", 3]];
     expect(rolesAfter(changes)).toBe("1, 2 (learner)");
     const stored = { "members/3": '{"isLearner":true}' };
     expect(rolesAfter(changes, stored)).toBe("1, 2 (learner), 3 (learner)");
   });
 
-  test("a rejected learner that is added again as a voter is a voter", () => {
+  test("a member that was rejected as a learner and then added as a voter is a voter", () => {
     const changes: Change[] = [...withLearner, [3, "learner", 3], [4, "add", 3]];
     expect(rolesAfter(changes, { "members/3": "{}" })).toBe("1, 2 (learner), 3");
   });
 
-  test("the ConfState decides whether a learner was promoted after an update", () => {
+  test("the stored ConfState decides whether promoting an updated learner took effect", () => {
     const changes: Change[] = [...withLearner, [3, "update", 2], [4, "promote", 2]];
     const applied = { "meta/consistent_index": "\0\0\0\0\0\0\0\x04" };
     expect(rolesAfter(changes, applied)).toBe("1, 2 (learner)");

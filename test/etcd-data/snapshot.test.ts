@@ -148,7 +148,7 @@ describe("a snapshot of Quorate", () => {
     ]);
   });
 
-  test("keeps a revision that has no changes", () => {
+  test("preserves the current revision even if no key changed at it", () => {
     const store = newStore();
     apply(store, put("a", "1"), { type: "bump", revision: 5e9 });
     const snapshot = snapshotFrom(store);
@@ -157,7 +157,7 @@ describe("a snapshot of Quorate", () => {
     expect(last?.key.readBigUInt64BE()).toBe(5_000_000_000n);
   });
 
-  test("omits a key's records before the import that overrode its version", () => {
+  test("omits the history of a key from before an import overrode its version", () => {
     const store = newStore();
     const change = {
       type: "put",

@@ -245,7 +245,7 @@ test("a client can choose a lease id from 2^52 on, and attach several keys", asy
   expect(JSON.parse(text)).toMatchObject({ id, keys: ["leased/a", "leased/b"] });
 });
 
-test("only probes and metrics are served under any host name", async () => {
+test("only probes and metrics are exempt from the Host header check", async () => {
   const statusOf = async (url: string) => {
     return (await site.send(url, { headers: { host: "kv.example.com" } })).status;
   };

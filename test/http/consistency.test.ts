@@ -175,7 +175,7 @@ describe("min_revision", () => {
 });
 
 describe("without a leader", () => {
-  test.each(["timeout=100ms", "timeout=0.1s"])("%s ends a request", async (query) => {
+  test.each(["timeout=100ms", "timeout=0.1s"])("%s limits the wait", async (query) => {
     await cutOff();
     const ask = async (method: "GET" | "PUT" | "DELETE") => {
       const began = performance.now();
@@ -193,7 +193,7 @@ describe("without a leader", () => {
     expect((await site.send("/keys/k/")).text).toBe('{"value":""}');
   });
 
-  test("Quorate-Timeout-Ms ends a request", async () => {
+  test("a request fails with NO_LEADER after Quorate-Timeout-Ms", async () => {
     await cutOff();
     const reply = await site.send("/keys/k/", { headers: { "quorate-timeout-ms": "100" } });
     expect(failureIn(reply)).toMatchObject({ status: 503, code: "NO_LEADER" });

@@ -63,14 +63,14 @@ describe("the console of another member", () => {
     return site.send("/v1/kv/b", { method: "PUT", headers, body: { value: "v" } });
   };
 
-  test("may use this node", async () => {
+  test("may send cross-origin requests to this node", async () => {
     for (const origin of others()) {
       const { status, headers } = await write(origin);
       expect([status, headers["access-control-allow-origin"]]).toEqual([200, origin]);
     }
   });
 
-  test("must match in scheme, host and port, and use a known host name", async () => {
+  test("is rejected unless its origin matches exactly and the Host header is allowed", async () => {
     const [origin] = others();
     const near = [origin.replace("http", "https"), `${origin}0`, "http://n4.test:4001", "null"];
     for (const each of near) expect(errorIn(await write(each)).code).toBe("ORIGIN_NOT_ALLOWED");

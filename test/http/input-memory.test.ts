@@ -52,12 +52,12 @@ test.for([
   ["incomplete trailers", `${PUT}${CHUNKED}0\r\n${MANY_LINES}`, 100_000],
   ["a pipelined request", `${POLL}\r\nGET /none HTTP/1.1\r\n${MANY_LINES}\r\n`, 100_000],
   ["an unknown expectation", `${POLL}\r\n${PUT}expect: x\r\n${MANY_LINES}\r\n`, 100_000],
-])("large headers count in the budget: %s", async ([, text, bytes]) => {
+])("large headers count against the memory budget: %s", async ([, text, bytes]) => {
   await send(text);
   await untilCounted(bytes);
 });
 
-test("headers count until the body has ended, and not on an idle connection", async () => {
+test("headers count against the memory budget only until the request body ends", async () => {
   const connection = await send(`POST /none HTTP/1.1\r\nhost: x\r\n${MANY_LINES}${CHUNKED}`);
   await connection.until(/^HTTP\/1.1 404/);
   expect(site.requests.memory.bytes).toBeGreaterThan(100_000);

@@ -70,7 +70,7 @@ describe("writing", () => {
     expect(await bodyOf(put({ value: "c" }, "?prev=false"))).not.toHaveProperty("prev");
   });
 
-  test("a replay omits prev, because null would mean that the key is new", async () => {
+  test("a replayed response omits prev, because null would mean that the key was new", async () => {
     const ask = (method: "PUT" | "DELETE") =>
       site.send(`${path}?prev`, {
         method,

@@ -341,7 +341,7 @@ describe("HEAD", () => {
 });
 
 describe("consistency", () => {
-  test("a follower accepts the leader's cursor, and serves stale lists in isolation", async () => {
+  test("a follower accepts the leader's cursor, and serves stale lists when cut off", async () => {
     const trio = await Lab.start(["n1", "n2", "n3"]);
     const [leader, follower] = [await trio.leader(), await trio.follower()];
     const sites = [leader, follower].map(({ id, service }) => {

@@ -48,11 +48,11 @@ describe("an idle connection", () => {
     ["Oracle Cloud", 300],
     ["Google Cloud", 600],
     ["Envoy", 3_600],
-  ])("is closed by %s first, after %d s", (_name, seconds) => {
+  ])("outlasts the idle timeout of %s (%d s)", (_name, seconds) => {
     expect(site.app.server.keepAliveTimeout).toBeGreaterThan(seconds * 1_000 + 10_000);
   });
 
-  test("may be opened long before it is needed", () => {
+  test("stays open for over a minute before its first request", () => {
     expect(site.app.server.headersTimeout).toBeGreaterThan(60_000 + 10_000);
     expect(site.app.server.timeout).toBeGreaterThan(TIMEOUT_MAX_MS + 10_000);
   });

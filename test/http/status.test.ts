@@ -42,7 +42,7 @@ describe("a starting node", () => {
     expect(reply.headers).not.toHaveProperty("quorate-term");
   });
 
-  test.each(["/v1/watch?key=k", "/v1/kv/k"])("an EventSource on %s will reconnect", async (url) => {
+  test.each(["/v1/watch?key=k", "/v1/kv/k"])("lets an EventSource on %s retry", async (url) => {
     const reply = await site.send(url, { headers: { accept: "text/event-stream" } });
     expect(reply.status).toBe(200);
     expect(reply.headers["content-type"]).toMatch(/^text\/event-stream/);

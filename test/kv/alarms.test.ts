@@ -28,7 +28,7 @@ function apply(store: KvStore, command, time = 0) {
 const kindsAt = (store: KvStore, time: number) =>
   activeAlarms(store.alarms, store, time).map(({ kind }) => kind);
 
-test("the alarm for a refused write blocks nothing, and clears once there is room", () => {
+test("a quota alarm does not block writes, and clears when space is available", () => {
   const store = storeWith(quota(1_000), refused);
   expect(apply(store, put).ok).toBe(true);
   expect(kindsAt(store, 1e9)).toEqual(["refused"]);
@@ -38,12 +38,12 @@ test("the alarm for a refused write blocks nothing, and clears once there is roo
   expect(kindsAt(store, 0)).toEqual([]);
 });
 
-test("with keepsHistory, the alarm for a refused write lasts at least a minute", () => {
+test("with keepsHistory, a quota alarm stays raised for at least a minute", () => {
   const store = storeWith(quota(10_000, { keepsHistory: true }), refused);
   expect([kindsAt(store, 59_999), kindsAt(store, 60_000)]).toEqual([["refused"], []]);
 });
 
-test("an operator's NOSPACE refuses puts until it is disarmed, also after a snapshot", () => {
+test("a manually raised NOSPACE alarm blocks puts until disarmed, and survives a snapshot", () => {
   const before = storeWith(quota(1e12), put, noSpace, noSpace);
   const store = new KvStore();
   const reader = store.restorer();

@@ -30,7 +30,7 @@ function token(user: string, hash: string, purpose: string | null = null): AuthC
 
 const ANN = { type: "putUser", user: "ann", passwordHash: "h", newRoles: ["r"] } as const;
 
-test("over quota after an upgrade, additions fail but deletes and logins succeed", () => {
+test("a store that is over quota after an upgrade still allows deletes and logins", () => {
   const store = storeOf(2, 100_000);
   for (const each of [role("r", 100), role("s", 100), ANN]) expect(change(store, each)).toBe("ok");
   expect(store.usedBytes).toBe(0);

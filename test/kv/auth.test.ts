@@ -99,7 +99,7 @@ const cells = Object.keys(operations).flatMap((operation) =>
   ),
 );
 
-describe("rights", () => {
+describe("permissions", () => {
   test.each(cells)(
     "authorizes $operation in $place with the permission $right",
     ({ operation, place, right }) => {
@@ -134,7 +134,7 @@ describe("rights", () => {
     expect(statusOf("ann", { type: "revoke", id: 7 })).toBe("PERMISSION_DENIED");
   });
 
-  test("compaction needs an operator, and auth changes need root except for own tokens", () => {
+  test("compaction needs an operator, and auth changes need root, except for own tokens", () => {
     withAnn({ key: key("a"), right: "readwrite" });
     const permissions = [{ key: key("a"), right: "readwrite" }] as const;
     const role = { type: "putRole", role: "r", permissions, isOperator: true } as const;
@@ -326,7 +326,7 @@ test("a union of ranges covers a range exactly if it contains all its keys", () 
   );
 });
 
-test("a lease requires permissions for its keys, but not for keys between them", () => {
+test("using a lease needs permission for its attached keys, not for keys in between", () => {
   withAnn(
     { key: key("a"), end: key("b"), right: "readwrite" },
     { key: key("c"), end: key("d"), right: "readwrite" },

@@ -132,7 +132,7 @@ describe("the state hash", () => {
     expect(again.digest).toBe(one.digest);
   });
 
-  test("as stored in a snapshot ignores writes after the freeze", () => {
+  test("in a snapshot excludes writes made after the state was frozen", () => {
     const [one, other] = identicalStores();
     const frozen = other.freeze();
     apply(other, put("key/1", "later"));

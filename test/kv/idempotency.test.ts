@@ -179,7 +179,7 @@ describe("idempotency keys", () => {
     expect(sizeOfOutcome(LARGEST)).toBeGreaterThan(RESPONSE_BYTES_MAX / 2);
   });
 
-  test("read values are not cached, so large reads evict nothing", () => {
+  test("the response cache omits values that were read, so large reads evict no responses", () => {
     const store = new KvStore();
     const large = put("large", "v".repeat(1_000_000)) as PlainCommand;
     const all = { type: "get", key: key(""), end: null, limit: 0 } as const;

@@ -24,7 +24,7 @@ function storeAfter(...commands): KvStore {
   return store;
 }
 
-test("a prefix above its quota takes every write that does not grow it", () => {
+test("a prefix that is over its quota accepts writes that do not increase its usage", () => {
   const store = storeAfter(put("a/1", "11"), put("a/2", "22"), set("a/", { bytesMax: 1 }));
   const exceeded = { prefix: "a/", unit: "bytes", limit: 1 };
   expect(apply(store, put("a/1", "111"))).toMatchObject({ code: "NO_SPACE", exceeded });
@@ -39,14 +39,14 @@ test("a prefix above its quota takes every write that does not grow it", () => {
   for (const command of passing) expect(apply(store, command).ok).toBe(true);
 });
 
-test("overlapping deletes free each key once", () => {
+test("a key in several overlapping deletes is subtracted from the usage only once", () => {
   const store = storeAfter(put("a/1", "v"), set("a/", { keysMax: 1 }));
   const deletes = [remove("a/1"), remove("a/", "a/2"), remove("", "a/11")];
   expect(apply(store, txn(...deletes, write("a/2"), write("a/3"))).code).toBe("NO_SPACE");
   expect(apply(store, txn(...deletes, write("a/2"))).ok).toBe(true);
 });
 
-test("writes far below a limit do not sum their prefix, and the limit is still exact", () => {
+test("writes far below the quota skip measuring the prefix, yet the limit stays exact", () => {
   const store = storeAfter(set("a/", { keysMax: 1_000 }));
   const sums = vi.spyOn(store.state.keyspace.index, "liveSumsOf");
   for (let n = 0; n < 500; n++) apply(store, put(`a/${n}`, "v"));
@@ -61,7 +61,7 @@ test("a failed condition takes precedence over the quota", () => {
   expect(apply(store, put("a", "v", exists)).code).toBe("KEY_NOT_FOUND");
 });
 
-test("a retry succeeds once there is room, and a replay succeeds without room", () => {
+test("a refused write can be retried once it fits, and a replay ignores the quota", () => {
   const store = storeAfter(set("a/", { keysMax: 0 }));
   const once = { type: "once", key: "k", command: put("a/1", "v") };
   expect(apply(store, once).code).toBe("NO_SPACE");
@@ -94,7 +94,7 @@ test("quotas survive a restore, also from a snapshot for etcd", () => {
   }
 });
 
-test("a state that has lost its quotas gets another digest with the next command", () => {
+test("losing the prefix quotas changes the state digest at the next command", () => {
   const store = storeAfter(set("a/", { keysMax: 1 }));
   const copy = restored(chunksOf(store).filter(([kind]) => kind !== PREFIX_QUOTAS));
   for (const each of [store, copy]) apply(each, { type: "clock" });
@@ -109,14 +109,14 @@ function filled(count, nameOf): KvStore {
   return store;
 }
 
-test("live figures take one slice for a few children, however many keys they have", () => {
+test("measuring a few sub-prefixes takes one slice, however many keys they have", () => {
   const store = filled(20_000, (n) => `${n % 3}/${n}`);
   apply(store, put("0/0", "new"), put("x", ""), compact(store.revision + 2), put("0/0", "newer"));
   const first = store.readUsage({ prefix: "", depth: 1, limit: 9 }).next();
   expect(first).toMatchObject({ done: true, value: { keys: 20_001, historyBytes: 134 } });
 });
 
-test("many children are measured in slices at one revision, while the store changes", () => {
+test("many sub-prefixes are measured at one revision, despite concurrent writes", () => {
   const store = filled(5_000, (n) => `k${n}`);
   apply(store, { ...put("k999", ""), value: byteStringToBytes("large".repeat(9)) });
   const query = { prefix: "", depth: 1, limit: 3 };

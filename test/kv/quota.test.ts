@@ -148,7 +148,7 @@ describe("with keepsHistory, history", () => {
     expect(store.compactRevision).toBe(revision);
   });
 
-  test("is still bounded, because lock renewals are never refused", () => {
+  test("stays bounded even though lock renewals bypass the quota", () => {
     const store = new KvStore();
     apply(store, keeping);
     const renewal = putWith("held", "v".repeat(4_000), { kind: "ttl", ttlMs: 1e6 });

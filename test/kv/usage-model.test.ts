@@ -120,7 +120,7 @@ test("usage and quota decisions match the model, also after a restore", () => {
   expect(Math.min(counts.refused, counts.passed)).toBeGreaterThan(100);
 });
 
-test("usage skips the keys that have no history, even if they are not compacted", () => {
+test("measuring history usage does not visit keys that were never overwritten", () => {
   const store = new KvStore();
   const keyOf = (n) => `${n % 3}/${n}`;
   for (let n = 0; n < 6_000; n++) apply(store, putOf(keyOf(n), "v"));

@@ -104,7 +104,7 @@ test("running a release without commit records invalidates the last commit recor
   expect(restart()).toBe("nothing");
 });
 
-test("a node that has lost its log serves nothing from its snapshot", () => {
+test("a node that has lost its log does not serve reads from its snapshot after a restart", () => {
   const { node, write, shutDown, cutPower, restart } = serving();
   for (let i = 0; i < 20; i++) write(`v${i}`);
   shutDown();

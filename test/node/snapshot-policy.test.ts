@@ -48,17 +48,17 @@ class Node {
 
 const filled = (node = new Node()) => node.apply(150_000, 15_150, 15_170);
 
-test("a log of live data is not rewritten", () => {
+test("no snapshot is taken while the log holds only live data", () => {
   expect(filled().snapshots).toBe(0);
 });
 
-test("a log of live data is replaced when it is half full", () => {
+test("a snapshot is taken when the log is half full, even if it holds only live data", () => {
   const node = filled(new Node(DEFAULTS, 2 * GIB));
   expect(node.snapshots).toBe(2);
   expect(node.logBytesPeak).toBeLessThan(GIB + MIB);
 });
 
-test("overwrites write about twice their size in snapshots, and the log stays bounded", () => {
+test("under overwrites, snapshots write about twice the data, and keep the log bounded", () => {
   const node = filled().apply(100_000, 15_150, 0);
   Object.assign(node, { snapshots: 0, snapshotBytesWritten: 0, logBytesPeak: 0 });
   node.apply(1_000_000, 15_150, 0);
@@ -77,7 +77,7 @@ test("a large compaction or delete causes one snapshot, even if the log is short
   expect(node.apply(1, 50, -GIB).apply(1_000, 50, 0).snapshots).toBe(2);
 });
 
-test("a state of mostly leases does not cause back-to-back snapshots", () => {
+test("a state that consists mostly of leases does not cause back-to-back snapshots", () => {
   const { inputs } = new Node();
   const afterSnapshot = { ...inputs, snapshotBytes: GIB, logBytes: 100 * MIB, entries: 200_000 };
   expect(isSnapshotDue(DEFAULTS, afterSnapshot)).toBe(false);
@@ -89,7 +89,7 @@ test("the replay of a log at startup causes no snapshot", () => {
   expect(isSnapshotDue(DEFAULTS, { ...inputs, ...replayed, logBytes: 2 * GIB })).toBe(false);
 });
 
-test("snapshot limits that the operator sets also apply to a log of live data", () => {
+test("configured snapshot thresholds apply even if the log holds only live data", () => {
   const node = new Node({ ...DEFAULTS, entries: 10, isAdaptive: false });
   expect(node.apply(30, 15_150, 15_170).snapshots).toBe(3);
 });

@@ -258,7 +258,7 @@ test("entries that a follower needs after a snapshot are kept until the log is h
   expect(grownBy(8)).toMatchObject([{ type: "snapshotSaved", compactTo: 3, isUrgent: true }]);
 });
 
-test("a repair snapshot does not reset the log after a newer snapshot was installed", () => {
+test("a snapshot that repairs damage does not reset the log after a newer one arrives", () => {
   const at = meta(3, 1);
   const saved = { ...emptySavedState, snapshot: at, base: { index: at.index, term: at.term } };
   raft = new Raft(raftOptions, saved, 0 as Millis);

@@ -53,7 +53,7 @@ test("segments covered by the snapshot are not read, and are kept until released
   expect(segmentsOf(rig)).toEqual([4, 5, 6].map(segmentName));
 });
 
-test("segments covered by the snapshot can replace it if it is damaged later", () => {
+test("a damaged snapshot can be rebuilt from the segments that it covers", () => {
   const rig = openRig(written(3).disk);
   writeNow(rig, { entries: [entry(6, 1)] });
   rig.disk.append(snapshotName(meta(3, 1)), [new Uint8Array(1)], () => {});
@@ -61,7 +61,7 @@ test("segments covered by the snapshot can replace it if it is damaged later", (
   expect(positionsOf(openRig(rig.disk).storage.saved.entries)).toBe("1@1 2@1 3@1 4@1 5@1 6@1");
 });
 
-test("startup does not skip to a segment whose first append may be torn", () => {
+test("startup also reads the previous segment if the last one has only a torn append", () => {
   const rig = written(4);
   rig.disk.replaceEnd(segmentName(5), { offset: 512, bytes: new Uint8Array() }, () => {});
   rig.scheduler.settle();
@@ -70,7 +70,7 @@ test("startup does not skip to a segment whose first append may be torn", () => 
   expect(notes).toEqual([expect.stringContaining("an incomplete append")]);
 });
 
-test("filler at the end of a covered segment does not count as batches", () => {
+test("the size of a skipped segment excludes its trailing filler", () => {
   const before = written(3);
   const offset = before.disk.size(segmentName(3));
   const bytes = encodeFiller(3, offset, offset + 1_024);

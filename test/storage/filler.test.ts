@@ -44,7 +44,7 @@ describe("writing", () => {
     expect([rig.disk.size(FIRST), rig.scheduler.began.length]).toEqual([size, operations + 1]);
   });
 
-  test("large batches are written only once", () => {
+  test("no filler is written while large batches keep arriving", () => {
     expect(fillerBytes(logOf([1, 9, 1, 1, 9, 1, 1, 1, 9, 9]))).toBe(0);
   });
 
@@ -69,7 +69,7 @@ describe("writing", () => {
     expect(fillerBytes(rig)).toBe(SMALL_SEGMENT - SECTOR_BYTES);
   });
 
-  test("filler that does not fit is removed, and neither waits nor uses the reserve", () => {
+  test("on a full disk, filler is skipped without waiting or deleting the reserve file", () => {
     const rig = logOf([1, 1, 1]);
     rig.disk.corrupt(RESERVE_FILE, new Uint8Array(FILLER_BYTES));
     rig.disk.limit(8 * SECTOR_BYTES);
@@ -119,7 +119,7 @@ describe("a restart", () => {
     expect(counts).toEqual(new Set([sizes.length + steps, sizes.length + 1]));
   });
 
-  test("accepts filler in an older segment, if the reset after it is torn", () => {
+  test("accepts filler in an older segment if the next segment's first write is torn", () => {
     const rig = logOf([1, 1, 1, 1]);
     rig.storage.wal.write(write({ reset: meta(9, 1) }), () => {});
     const old = rig.disk.read(FIRST);
@@ -206,7 +206,7 @@ describe("readers of a running node", () => {
     expect(scrubbed(rig)).toEqual(["byte 2560: the space after the last batch is damaged"]);
   });
 
-  test("inspect does not report a read that writes have overtaken as damage", () => {
+  test("inspect does not report damage when a concurrent write overlaps its read", () => {
     const rig = logOf([1, 1, 1, 1]);
     const before = rig.disk.read(FIRST).subarray(0, 5 * SECTOR_BYTES);
     for (const index of [5, 6]) writeNow(rig, { entries: [sized(index, 1)] });

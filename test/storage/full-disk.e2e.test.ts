@@ -43,7 +43,7 @@ describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
     writeAt: (offset, length, done) => disk.writeAt("log", { offset, bytes: bytes(length) }, done),
   };
 
-  test.each(Object.keys(writers))("one %s frees the reserve, the next waits", async (how) => {
+  test.each(Object.keys(writers))("%s uses the reserve, then waits", async (how) => {
     await durable((done) => writers[how](0, 40 * KIB, done));
     expect(disk.list()).not.toContain(RESERVE_FILE);
     let isDone = false;

@@ -68,7 +68,7 @@ test("the reserve file resists compression and block deduplication", () => {
   expect(gzipSync(reserve).length).toBeGreaterThan(0.99 * bytes);
 });
 
-test("the reserve shrinks when the quota is lowered", () => {
+test("the reserve file shrinks when the quota is lowered", () => {
   check();
   const smaller = CAPACITY / 8;
   rig.disk.resize(smaller);

@@ -232,7 +232,7 @@ describe("an incomplete append", () => {
     expect(openRig(next.disk).storage.saved.entries.length).toBe(9);
   });
 
-  test("is not assumed if the oldest segment is all zeros", () => {
+  test("is not assumed for an all-zero oldest segment, which is reported as damage", () => {
     const rig = openRig();
     rig.disk.corrupt(segmentName(5), new Uint8Array(512));
     expect(() => openRig(rig.disk)).toThrow(

@@ -115,7 +115,7 @@ test("a write from a callback is queued after earlier writes", () => {
   expect(done).toEqual(["first", "second", "from the callback"]);
 });
 
-test("a reset drops earlier entries in the same batch", () => {
+test("a snapshot reset drops earlier entries in the same batch", () => {
   const rig = openRig();
   saveNow(rig, meta(10, 2), ["state"]);
   const { wal } = rig.storage;
@@ -193,7 +193,7 @@ test("overwriting entries from before the oldest segment moves the start of the 
   expect(positionsOf(saved.entries)).toBe("7@2 8@2 9@2");
 });
 
-test("a reset begins a segment and removes all before it", () => {
+test("a snapshot reset starts a new segment, and removes all earlier ones", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 4, 1) });
   saveNow(rig, meta(20, 3), ["state"]);

@@ -180,7 +180,7 @@ test("a transaction needs format 4 only if a list has more than 128 items", () =
   for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
 });
 
-test("a duplicate write is reported exactly if some choice of branches causes one", () => {
+test("a duplicate write is reported only if both writes can run in the same execution", () => {
   const name = fc.constantFrom(..."abcdefgh".split(""));
   const { whole } = fc.letrec((tie) => {
     const ranges = fc.tuple(name, fc.constantFrom(undefined, null, key("c"), key("f")));
@@ -298,7 +298,7 @@ describe("limits", () => {
   });
 });
 
-test("a range ending at the key `single` needs format 2, since 0.1 misreads it", () => {
+test("a range whose end key is `single` needs format 2, because version 0.1 misreads it", () => {
   const bytes = encodeCommand(txn([delOf("singld", key("single"))]));
   expect(bytes[0]).toBe(2);
   expect(decodeCommand(bytes)).toMatchObject({ success: [{ end: "single" }] });

@@ -46,7 +46,7 @@ test("an imported revision keeps its number unless the store is already past it"
   expect(store.getAt("b", 49)).toBeNull();
 });
 
-test("an imported lease can outlast its TTL, and a later import can shorten it", () => {
+test("an import can set a lease's remaining time above its TTL, and lower it again", () => {
   const store = newStore();
   apply(store, importOf(5, [putOf("a", 1, 5, 7)], [{ id: 7, ttlMs: 10, leftMs: 900 }]));
   expect(store.leases.due(899, 9)).toEqual([]);

@@ -110,7 +110,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
     expect(apply(store, txn(get("k/")))).toMatchObject({ code: "TXN_TOO_LARGE" });
   });
 
-  test("its own writes count, and so do keys that a delete shifts into a page", () => {
+  test("too many keys, counting those it writes or reaches because of a delete", () => {
     const store = new KvStore();
     const gets = repeated(30, get("k/"));
     expectRefused(store, txn(marker, putOf("k/a", new Uint8Array(LARGE / 2)), ...gets));
@@ -194,7 +194,7 @@ test("sorting by value is charged for all values, regardless of the limit", () =
   expectRefused(store, txn(marker, first));
 });
 
-test("one prefix delete is unlimited, but overlapping deletes are charged", () => {
+test("one prefix delete has no size limit, but overlapping deletes use the read budget", () => {
   const store = filled(TXN_KEYS_MAX + 1);
   expectRefused(store, txn(marker, remove("k/"), remove("k/")));
   const results = [{ deleted: TXN_KEYS_MAX + 1 }, { deleted: 0 }];
@@ -246,7 +246,7 @@ describe("from format 3 on, a read is charged only for the keys it visits", () =
     expectRefused(store, txn(marker, before));
   });
 
-  test("a page is charged for keys that an earlier delete shifts into it", () => {
+  test("a get with a limit is charged for keys it reaches due to an earlier delete", () => {
     const store = raised();
     apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(txnReadBytesMax / 8))));
     const first = repeated(8, get("k/", { limit: 1 }));

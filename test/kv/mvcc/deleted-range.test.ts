@@ -63,7 +63,7 @@ test("a range is counted, sized and cut out without visiting its keys", () => {
   expect(looks).toBeLessThan(500);
 });
 
-test("a restore does not merge deletions on both sides of a surviving key", () => {
+test("a key between two deleted keys survives a snapshot and restore", () => {
   const success = ["a", "c"].map((name) => {
     return { type: "delete", key: key(name), returnPrevious: false } as const;
   });
@@ -133,7 +133,7 @@ test("revoking a large lease is one change, and keeps interleaved keys of other 
 
 const NAMES = ["a/1", "a/2", "b/1", "b/2"];
 
-test("only historical reads search bulk deletions", () => {
+test("reads at the current revision do not search bulk deletions", () => {
   const store = new KvStore(1);
   const write = () => NAMES.map((name) => apply(store, put(name, "v")));
   for (let at = 0; at < 3; at++) {

@@ -212,7 +212,7 @@ describe("a page", () => {
   });
 });
 
-describe("between slices", () => {
+describe("a read that runs in several slices", () => {
   const COUNT = 10_000;
   const nameOf = (i: number) => `k/${String(i).padStart(5, "0")}`;
   const filled = () => {
@@ -228,7 +228,7 @@ describe("between slices", () => {
   };
   const names = Array.from({ length: COUNT }, (_, i) => nameOf(i));
 
-  test.each([false, true])("writes and compactions change nothing (reverse: %s)", (isReverse) => {
+  test.each([false, true])("ignores writes and compactions (reverse: %s)", (isReverse) => {
     const store = filled();
     const { revision } = store;
     let slices = 0;
@@ -242,7 +242,7 @@ describe("between slices", () => {
     expect(page.items.every((item) => item.modRevision <= revision)).toBe(true);
   });
 
-  test("a count at a past revision stays right while the keys change between its slices", () => {
+  test("counts correctly at a past revision while keys change", () => {
     const store = filled();
     const { revision } = store;
     for (let i = 0; i < COUNT; i += 2)
@@ -255,7 +255,7 @@ describe("between slices", () => {
     expect(slices).toBeGreaterThan(1);
   });
 
-  test("sorting by value handles large values with long common prefixes", () => {
+  test("sorts large values with long common prefixes by value", () => {
     const store = new KvStore();
     const long = "v".repeat(100_000);
     const values = { a: long, b: long, c: `${long}v`, d: `${long.slice(1)}w`, e: "v", f: "w" };
@@ -271,7 +271,7 @@ describe("between slices", () => {
   });
 
   test.each(["return", "throw"] as const)(
-    "a pinned revision is not purged until the read ends by %s",
+    "keeps its revision from being purged until it ends by %s",
     (end) => {
       const keyspace = new Keyspace();
       const next = () => ({ revision: keyspace.revision + 1, lease: undefined });
@@ -290,7 +290,7 @@ describe("between slices", () => {
     },
   );
 
-  test("a read fails if its revision is compacted before the first slice", () => {
+  test("fails if its revision is compacted before the first slice", () => {
     const store = filled();
     const reading = store.countRange(ALL, store.revision - 1);
     apply(store, compact(store.revision));

@@ -31,7 +31,7 @@ describe("by age", () => {
     expect(store.compactionDue(10 * MINUTE, { ...plenty, ageMs: 4 * MINUTE })).toBe(360);
   });
 
-  test("a retention of days works with coarser samples", () => {
+  test("a retention period of several days works, although samples become less frequent", () => {
     const hours = 30;
     const store = written(hours * 3600);
     const ageMs = 24 * 60 * MINUTE;
@@ -75,7 +75,7 @@ describe("by size", () => {
   });
 });
 
-test("a timeline is bounded, and drops compacted samples", () => {
+test("the revision timeline has a bounded size, and drops samples of compacted revisions", () => {
   const timeline = new Timeline();
   for (let second = 1; second <= 100_000; second++) timeline.note(second * 1000, second);
   const known = new Set<number | null>();

@@ -27,7 +27,7 @@ function secondsOf(store: KvStore) {
   });
 }
 
-test("a time selects the last revision in or before its second", () => {
+test("looking up a time returns the last revision written in or before that second", () => {
   const store = run(started(), [10, write], [2_100, write], [2_900, write], [5_000, write]);
   expect(secondsOf(store)).toEqual([0, 2, 2, 5]);
   const times = [-1, 0, 1_999, 2_000, 4_999, 5_000, 99_000];
@@ -35,7 +35,7 @@ test("a time selects the last revision in or before its second", () => {
   expect(found).toEqual([null, 2, 2, 4, 4, 5, 5]);
 });
 
-test("times follow the wall clock over a period without a leader, but never backwards", () => {
+test("revision times follow forward jumps of the wall clock, but never go backwards", () => {
   const store = run(started(), [1_000, write], [1_001, time(60_000)], [1_002, write]);
   run(store, [1_003, time(30_000)], [1_004, write], [32_003, write]);
   expect(secondsOf(store)).toEqual([1, 60, 60, 61]);
@@ -55,7 +55,7 @@ test("a snapshot has state format 7 only from command format 4 on", () => {
   expect([formatOf(3), formatOf(4)]).toEqual([6, 7]);
 });
 
-test("a restored store has the same times, and assigns the same ones afterwards", () => {
+test("a restored store keeps the revision times, and gives later revisions the same times", () => {
   const store = started();
   for (let i = 1; i <= 9_000; i++) run(store, [700 * i, write]);
   run(store, [7e6, compact(1_000)]);
@@ -90,7 +90,7 @@ function writtenHourly(hours: number): KvStore {
   return store;
 }
 
-test("small history is kept for a day, unless the operator has set an age", () => {
+test("a small history is kept for a day, unless a retention period is configured", () => {
   expect(writtenHourly(24).compactionDue(24 * HOUR, RETENTION)).toBe(null);
   const store = writtenHourly(30);
   expect(store.compactionDue(30 * HOUR, RETENTION)).toBe(store.revision - 24);
@@ -98,7 +98,7 @@ test("small history is kept for a day, unless the operator has set an age", () =
   expect(store.compactionDue(30 * HOUR, explicit)).toBe(store.revision - 1);
 });
 
-test("history above a sixteenth of the quota is cut to that, unless it is recent", () => {
+test("old history is compacted down to 1/16 of the quota, but recent history is kept", () => {
   const store = writtenHourly(20);
   const bytes = 16 * Math.floor(store.historyBytes / 2);
   run(store, [20 * HOUR, { type: "quota", bytes, isDiskLow: false }]);
