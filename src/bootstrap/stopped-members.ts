@@ -35,7 +35,7 @@ export interface StoppedMember {
 export interface NewestState {
   /** The member with the most up-to-date log. */
   readonly member: StoppedMember;
-  /** That member's state after applying its whole log. */
+  /** The state of `member` after applying its whole log. */
   readonly store: KvStore;
   /**
    * Voters whose directories were not read, and may have later writes. Empty if a quorum was read.

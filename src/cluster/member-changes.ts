@@ -22,7 +22,10 @@ export interface NewMember {
   readonly incarnation: string | null;
 }
 
-/** This function and the next three throw INVALID_PARAM for invalid input. */
+/**
+ * Builds the change that adds a member. Like the next three functions, it throws INVALID_PARAM for
+ * invalid input.
+ */
 export function addMemberChange({ name, peerUrl, role, incarnation }: NewMember): MemberChange {
   if (incarnation !== null && !isPlainName(incarnation)) {
     throw invalidParam('"incarnation" must be 1 to 64 characters of A-Z a-z 0-9 . _ -');

@@ -14,7 +14,7 @@ type Process = Pick<Sender, "from" | "incarnation" | "start">;
 
 class Peer {
   readonly id: NodeId;
-  /** Its peer URL in the configuration; null if it is not a member. */
+  /** The node's peer URL in the configuration, or null if it is not a member. */
   configured: string | null = null;
   /** The peer URL that the node advertised, if it differs from the configured one. */
   advertised: string | null = null;

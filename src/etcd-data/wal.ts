@@ -26,7 +26,7 @@ export type WalRecord =
       readonly data: Uint8Array;
     }
   | { readonly type: "state"; readonly term: number; readonly commit: number }
-  /** Its ConfState is empty in etcd 3.4. */
+  /** A snapshot record. etcd 3.4 leaves its ConfState empty. */
   | ({ readonly type: "snapshot"; readonly index: number; readonly term: number } & ConfState);
 
 export interface ConfState {

@@ -67,7 +67,7 @@ export class JsonTransport implements RpcTransport {
   #isBusy = false;
   #json: JsonEncoder | null = null;
   #line = "";
-  /** The status of the call. Null: it has not ended. */
+  /** The status of the call, or null until the call has ended. */
   #code: Code | null = null;
   #isClosed = false;
 

@@ -38,7 +38,7 @@ export class GrpcCall implements RpcTransport, StreamHandler {
   #backlogAt = 0;
   #isReadingBacklog = false;
   #hasHeaders = false;
-  /** The status of the response. Null: it has not ended. */
+  /** The status of the response, or null until the response has ended. */
   #code: Code | null = null;
 
   constructor(stream: Stream, method: RpcMethod, options: CallOptions) {

@@ -11,7 +11,7 @@ export const PREFIX_BYTES = 5;
 export interface ReaderOptions {
   /** Larger messages are refused. */
   readonly messageBytesMax: number;
-  /** Throws RpcError. Null: compressed messages are refused. */
+  /** Decompresses a message, or throws RpcError. If null, compressed messages are refused. */
   readonly decompress: ((message: Uint8Array) => Uint8Array | CompressedMessage) | null;
 }
 

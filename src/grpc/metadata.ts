@@ -65,7 +65,7 @@ export function parseMetadata(
   };
 }
 
-/** The trailers after a message. Null: the status is OK. */
+/** Encodes the trailers that follow a message. If `error` is null, the status is OK. */
 export function encodeTrailers(error: RpcError | null): Uint8Array {
   return error === null ? OK : encodeFields(statusOf(error));
 }

@@ -11,7 +11,7 @@ export function startTimeouts(server: Server): void {
   server.emit("listening");
 }
 
-/** The response that is due next on an HTTP/1 connection; null: no request is in progress. */
+/** The response that is due next on an HTTP/1 connection, or null if no request is in progress. */
 export function nextResponseOf(socket: Socket): ServerResponse | null {
   return (socket as Socket & { _httpMessage?: ServerResponse | null })._httpMessage ?? null;
 }

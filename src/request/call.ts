@@ -29,9 +29,11 @@ export type Consistency = "linearizable" | "lease" | "stale";
 export interface ReadCall extends Call {
   /** If the leader has no lease, a `lease` read becomes a `linearizable` one. */
   readonly consistency: Consistency;
-  /** A stale read fails if the last contact with the leader is older than this. Null: no limit. */
+  /**
+   * A stale read fails if the last contact with the leader is older than this. Null means no limit.
+   */
   readonly maxStaleMs: number | null;
-  /** The read waits until the store has this revision. Null: it does not wait. */
+  /** If set, the read waits until the store has reached this revision. */
   readonly minRevision: number | null;
   /** The revision that the client continues from. A lagging node catches up before it checks it. */
   readonly since?: number;

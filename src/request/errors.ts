@@ -117,7 +117,7 @@ export class ServiceError extends Error {
   override readonly name = "ServiceError";
   readonly code: ErrorCode;
   readonly details: ErrorDetails;
-  /** This is the stored result of an earlier request with the same idempotency key. */
+  /** Whether this is the stored result of an earlier request with the same idempotency key. */
   readonly isReplay: boolean;
 
   constructor(code: ErrorCode, message: string, options: ServiceErrorOptions = {}) {
@@ -144,7 +144,7 @@ export function asServiceError(error: unknown): ServiceError {
 
 /** The client did not allow forwarding, so it must send its request to the leader. */
 export class NotLeaderError extends ServiceError {
-  /** The leader's URL for clients; null: unknown. */
+  /** The leader's client URL, or null if it is unknown. */
   readonly leaderUrl: string | null;
 
   constructor(leader: string, leaderUrl: string | null) {

@@ -73,7 +73,10 @@ export interface RequestHandler
   readonly client: string;
   /** Exempts the request from the limit on open requests. Set for peers and probes. */
   readonly isExempt?: boolean;
-  /** Waits until the node serves, and identifies the client. Null: there is nothing to wait for. */
+  /**
+   * Waits until the node serves requests, and identifies the client. Returns null instead of a
+   * promise if there is nothing to wait for.
+   */
   admit?(scope: RequestScope): Promise<unknown> | null;
   /** May return a promise, whose rejection fails the request. */
   serve(scope: RequestScope): unknown;
@@ -99,7 +102,7 @@ export function runRequest(layer: RequestLayer, handler: RequestHandler): Reques
 
 export class RequestScope {
   readonly layer: RequestLayer;
-  /** Until when the request may wait for memory. Null: it is still being received. */
+  /** Until when the request may wait for memory. Null while the request is still being received. */
   deadline: Millis | null = null;
   /** How long each wait for memory may take while there is no deadline. */
   timeoutMs = TIMEOUT_DEFAULT_MS;
@@ -279,7 +282,9 @@ export class RequestScope {
     if (!this.#isClosed) later();
   }
 
-  /** Records input progress, for stall detection. Null: no more input is expected. */
+  /**
+   * Records received bytes, to detect a stalled client. Pass null when no more input is expected.
+   */
   onInput(bytes: number | null): void {
     if (bytes === null) this.#reservation?.receiving.end();
     else this.#reservation?.receiving.advance(this.layer.memory.clock.now(), bytes);

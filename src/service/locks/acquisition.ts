@@ -39,7 +39,7 @@ export interface AcquisitionDeps {
 
 export interface Acquired {
   readonly held: KeyValue;
-  /** This is the result of an earlier request with the same idempotency key. */
+  /** Whether this is the result of an earlier request with the same idempotency key. */
   readonly isReplay: boolean;
 }
 
