@@ -62,7 +62,7 @@ function printUsage({ children, omitted }: Usage, output: Output): void {
       };
     }),
   );
-  warnIfEmpty(output, "no key has this prefix");
+  warnIfEmpty(output, "there are no keys");
   if (omitted > 0)
     warn(`${pluralize(omitted, "smaller child is", "smaller children are")} omitted`);
 }
