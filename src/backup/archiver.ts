@@ -25,7 +25,7 @@ import {
   sortKeyOf,
 } from "./archive-format.ts";
 import { ArchiveQueue, type LogSource } from "./archive-queue.ts";
-import { type BackupTarget, clusterIdOfBackup, reasonOf, type StoredBackup } from "./target.ts";
+import { type BackupTarget, backupsOf, reasonOf, type StoredBackup } from "./target.ts";
 
 const MIB = 1024 * 1024;
 /** Once the queue holds this many bytes, a part is written without waiting for the interval. */
@@ -138,11 +138,7 @@ export class Archiver {
       [this.#end, this.#labels] = found;
     }
     if (backups !== undefined) this.#backups = backups;
-    else if (!this.#hasBackup) {
-      this.#backups = (await this.#target.list()).filter(
-        (each) => clusterIdOfBackup(each) === cluster,
-      );
-    }
+    else if (!this.#hasBackup) this.#backups = await backupsOf(this.#target, cluster);
     this.#review();
   }
 
@@ -169,7 +165,14 @@ export class Archiver {
     await this.refresh(cluster);
   }
 
-  async #step(): Promise<void> {
+  /** Archives the queue now, whatever the rank. Resolves after `timeoutMs` at the latest. */
+  async flush(timeoutMs: number): Promise<void> {
+    const timeout = Promise.withResolvers<void>();
+    const cancel = nodeClock.after(timeoutMs, timeout.resolve);
+    await Promise.race([this.#step({ isForced: true }), timeout.promise]).finally(cancel);
+  }
+
+  async #step({ isForced = false } = {}): Promise<void> {
     const cluster = this.#source.clusterId();
     const isIdle = this.#end !== null && this.#need === null && this.lagMs === 0;
     if (cluster === null || isIdle) return;
@@ -177,7 +180,8 @@ export class Archiver {
     const { text } = this.#target;
     try {
       await this.refresh(cluster);
-      if (this.#end !== null && this.#isDue) await this.#append(cluster, this.#end);
+      const isDue = !this.#hasGap && (isForced || this.#isDue);
+      if (this.#end !== null && isDue) await this.#append(cluster, this.#end);
       this.#review();
       if (this.#isFailing) log.info(`the log archive in ${text} is reachable again`);
       this.#isFailing = false;
@@ -192,8 +196,7 @@ export class Archiver {
 
   get #isDue(): boolean {
     const { everyMs, queueBytesMax } = this.#options;
-    const { entries, ageMs, bytes } = this.#queue;
-    if (entries.length === 0 || this.#hasGap) return false;
+    const { ageMs, bytes } = this.#queue;
     // Without a leader, the last entries matter most, so any node may write them.
     const rank = this.#source.rank() ?? this.#source.voters();
     return rank === 0 || ageMs > (rank + 1) * everyMs || bytes > queueBytesMax / 2;

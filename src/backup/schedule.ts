@@ -16,13 +16,7 @@ import { memoryAllowances } from "../config/memory.ts";
 import type { Log } from "../process/log.ts";
 import { obsoleteFiles } from "./archive-pruning.ts";
 import { Archiver, type ArchiveSource } from "./archiver.ts";
-import {
-  type BackupTarget,
-  backupName,
-  clusterIdOfBackup,
-  reasonOf,
-  type StoredBackup,
-} from "./target.ts";
+import { type BackupTarget, backupName, backupsOf, reasonOf, type StoredBackup } from "./target.ts";
 
 /** The longest interval between two listings of the target. */
 const POLL_INTERVAL_MS = 60_000;
@@ -160,9 +154,7 @@ class BackupSchedule {
     const isOld = ({ at }: StoredBackup) => at <= (stored.at(-1)?.at ?? 0) - periodMs;
     for (const { name } of stored.slice(0, -backupKeep).filter(isOld)) await this.#remove(name);
     await this.#withArchive(async (archiver) => {
-      const kept = (await this.#target.list()).filter(
-        (each) => clusterIdOfBackup(each) === cluster,
-      );
+      const kept = await backupsOf(this.#target, cluster);
       await archiver.refresh(cluster, kept);
       for (const path of await obsoleteFiles(this.#target, cluster, kept)) {
         this.#options.jobs.signal.throwIfAborted();
@@ -196,15 +188,11 @@ class BackupSchedule {
     }
   }
 
-  /** The backups of this cluster, the oldest first. */
+  /** The backups that count for the schedule, the oldest first. */
   async #listBackups(cluster: string): Promise<readonly StoredBackup[]> {
-    const all = await this.#target.list();
+    const all = await backupsOf(this.#target, cluster);
     // Ignore backups dated in the future by a wrong clock: they would suppress new backups.
-    const latest = Date.now() + this.#everyMs;
-    const isOwn = ({ name, at }: StoredBackup) => {
-      return at < latest && name === backupName(cluster, at);
-    };
-    const stored = all.filter(isOwn).toSorted((one, other) => one.at - other.at);
+    const stored = all.filter(({ at }) => at < Date.now() + this.#everyMs);
     const last = stored.at(-1);
     const to = this.#target.text;
     this.#source.backups.last = last === undefined ? null : { at: last.at, bytes: last.bytes, to };

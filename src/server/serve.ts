@@ -31,6 +31,9 @@ import type { NodeComponents } from "./components.ts";
 import { createPeerPort, type PeerPort } from "./peer-port.ts";
 import { setUpQuarantine } from "./quarantine.ts";
 
+/** How long a shutdown waits for the last writes to reach the log archive. */
+const ARCHIVE_FLUSH_MS = 1_500;
+
 export interface ServeOptions extends StartOptions {
   /** The result of `checkOpenPorts`. */
   readonly confirmOpenPorts: (parts: NodeComponents, log: Log) => Promise<void>;
@@ -123,6 +126,7 @@ async function shutDown(
   service.watches.close();
   service.locks.close();
   await ports.clients.close(DRAIN_TIMEOUT_MS);
+  await service.backups.archive?.flush(ARCHIVE_FLUSH_MS);
   jobs.stop();
   await ports.peerPort.app.close();
   await transport.close();

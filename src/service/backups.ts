@@ -60,7 +60,7 @@ export class Backups {
   /** The latest backup at the backup target, from any node; null if none is known. */
   last: LastBackup | null = null;
   /** The state of the log archive, or null if the log is not archived. */
-  archive: { readonly lagMs: number } | null = null;
+  archive: { readonly lagMs: number; flush(timeoutMs: number): Promise<void> } | null = null;
 
   constructor(deps: BackupDeps) {
     this.#deps = deps;

@@ -200,6 +200,20 @@ test.for([false, true])(
   },
 );
 
+test("a node that stops archives its queue whatever its rank, or gives up", async () => {
+  const cluster = await start(["n1"]);
+  const { archive } = cluster.lab.nodes[0].service.backups;
+  cluster.ranks.set("n1", 1e9);
+  const last = await cluster.write();
+  await archive.flush(60_000);
+  await cluster.expectRestorable(last);
+
+  cluster.faults.set("n1", "hanging");
+  await cluster.write();
+  await archive.flush(10);
+  expect(archive.lagMs).toBeGreaterThan(0);
+});
+
 test("a large archive triggers an extra full backup, and older backups are kept", async () => {
   const cluster = await start(["n1"], {
     config: { backupKeep: 1 },

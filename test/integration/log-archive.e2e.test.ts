@@ -110,6 +110,20 @@ test("an archive in a folder has the live cluster's hash at random revisions", a
   await expectRestores(folder, await runUnderFaults(new Prng("folder"), { "backup-to": folder }));
 });
 
+test("a clean shutdown archives the last writes", async () => {
+  const folder = temporaryFolder();
+  const settings = { "backup-to": folder, "backup-log-every": "1s" };
+  await using cluster = await Cluster.start({ size: 1, settings });
+  const member = cluster.member("n1");
+  await eventually(() => readStore(folder, "latest"));
+  await member.stop();
+  member.start({ "backup-log-every": "1h" });
+  await cluster.ready();
+  const { headers } = await put(member, "last", "write");
+  await member.stop();
+  expect((await readStore(folder, "latest")).revision).toBe(Number(headers["quorate-revision"]));
+});
+
 test.skipIf(s3Missing ?? ageMissing)(
   "so does an encrypted one in S3, which age decrypts",
   async () => {
