@@ -251,6 +251,8 @@ export function formatAsFlags(config: Config): string {
     initialCluster: [...(initialCluster ?? [])].map(([name, url]) => `${name}=${url}`),
     joinToken: config.joinToken && "…",
     rootPassword: config.rootPassword && "…",
+    // A secret key may have been given by mistake.
+    backupRecipient: config.backupRecipient.map((key) => (/^age1\w+$/.test(key) ? key : "…")),
     historySeconds: config.keepsSmallHistory ? null : config.historySeconds,
     autoCompaction:
       policy && `${policy.mode}:${policy.keep}${policy.mode === "periodic" ? "ms" : ""}`,

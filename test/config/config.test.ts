@@ -333,6 +333,11 @@ test("a configuration round-trips through its flags", () => {
   expect(resolve({ flags: Object.fromEntries(pairs) as Values })).toEqual(config);
 });
 
+test("the logged settings omit a secret key that was given as a recipient", () => {
+  const config = resolve({ flags: { "backup-recipient": "age1abc,AGE-SECRET-KEY-1ABC" } });
+  expect(formatAsFlags(config)).toContain("--backup-recipient age1abc,… ");
+});
+
 test("listen addresses without a scheme use TLS if there is a certificate", () => {
   const listen = "127.0.0.1:1,10.0.0.1:1,http://127.0.0.1:2";
   const flags = { "auto-tls": "true", "client-listen": listen, "metrics-listen": ":3" };
