@@ -3,10 +3,11 @@ import type { Readable } from "node:stream";
 import type { Decrypter } from "age-encryption";
 import { Meta } from "../etcd-data/bolt-format.ts";
 import { MalformedError } from "../lib/bytes.ts";
-import { bufferOf, readTextFile } from "../lib/node-text.ts";
+import { bufferOf, decodeText, readFileBytes } from "../lib/node-text.ts";
 import { StartError } from "../process/lifetime.ts";
 
 const AGE_HEADER = "age-encryption.org/";
+const AGE_ARMOR = "-----BEGIN AGE ENCRYPTED FILE-----";
 
 export interface Plaintext {
   /** The first bytes, which tell the kind of file. */
@@ -67,12 +68,7 @@ export class Identities {
 
 /** Reads a file as `age-keygen` writes it. Errors never repeat its contents. */
 async function readIdentities(path: string): Promise<Decrypter> {
-  let lines: readonly string[];
-  try {
-    lines = readTextFile(path).split("\n");
-  } catch (cause) {
-    throw new StartError((cause as Error).message, { cause });
-  }
+  const lines = readIdentityFile(path).split("\n");
   const decrypter = new (await import("age-encryption")).Decrypter();
   const keys = [...lines.map((line) => line.trim()).entries()].filter(([, line]) => {
     return line !== "" && !line.startsWith("#");
@@ -88,6 +84,20 @@ async function readIdentities(path: string): Promise<Decrypter> {
     }
   }
   return decrypter;
+}
+
+function readIdentityFile(path: string): string {
+  if (/AGE-SECRET-KEY-\S{50}/i.test(path)) {
+    throw new StartError("--identity needs a file that contains the secret key, not the key");
+  }
+  try {
+    const bytes = readFileBytes(path);
+    if (![AGE_HEADER, AGE_ARMOR].some((start) => bytes.indexOf(start) === 0))
+      return decodeText(bytes, path);
+  } catch (cause) {
+    throw new StartError((cause as Error).message, { cause });
+  }
+  throw new StartError(`${path} is itself encrypted: use --identity <(age --decrypt ${path})`);
 }
 
 /** Returns the first bytes of a stream, and an iterator over the whole stream. */

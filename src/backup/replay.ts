@@ -62,11 +62,6 @@ class Replay {
   /** The time and the revision at which the replay stops. At least one of them is infinite. */
   readonly #time: number;
   readonly #revision: number;
-  /**
-   * Describes a damaged backup that has no label. Without the label, it is unknown whether the
-   * replay reaches that backup's state.
-   */
-  #unlabeled: string | null = null;
 
   constructor(archive: Archive, to: RestorePoint, options: ReadBackupOptions) {
     this.#archive = archive;
@@ -91,7 +86,9 @@ class Replay {
     if (end !== "reached") this.#endEarly(state, end.problem);
     const file = `${text}/${state.backup.name}`;
     const { index, term, time } = state.meta;
-    return { file, store, meta: { index, term, time }, time: timeOf(store) };
+    // After an outage, the last command may be a leader's clock from after the wanted time.
+    const last = timeOf(store);
+    return { file, store, meta: { index, term, time }, time: last && Math.min(last, this.#time) };
   }
 
   /** Loads the newest intact backup that is not past the wanted state. */
@@ -121,8 +118,6 @@ class Replay {
       } catch (error) {
         if (!isDamage(error)) throw error;
         damage ??= error;
-        if (!listing.labels.some(({ at }) => at === backup.at))
-          this.#unlabeled = `${file} is damaged`;
         if (backup !== backups[0])
           this.#options.onWarning?.(`${file} is damaged: trying an older one`);
       }
@@ -203,22 +198,24 @@ class Replay {
     return (own ?? labels.at(-1) ?? next)?.generation ?? 0;
   }
 
-  /**
-   * Describes the gap between this state and the next archived entries. Returns null if the archive
-   * has nothing later.
-   */
-  #missing({ meta }: State, generation: number): string | null {
-    const { listing, target, folder } = this.#archive;
+  /** Describes the gap after this state. Returns null if the location has nothing later. */
+  #missing(state: State, generation: number): string | null {
+    const { listing, target, folder, backups } = this.#archive;
+    const { meta } = state;
     const here = { generation, index: meta.index };
     const starts = [
       ...listing.parts.map((part) => ({ ...part, index: part.first - 1 })),
       ...listing.labels,
     ];
     const [next] = starts.filter((each) => comparePoints(each, here) > 0).sort(comparePoints);
-    if (next === undefined) return this.#unlabeled;
-    const entries =
-      next.index > meta.index ? `${meta.index + 1} to ${next.index}` : `after ${meta.index}`;
-    return `${target.text}/${folder} lacks the log entries ${entries}, before ${next.name}`;
+    // Without a label, as while the archive is off, only its time tells where a backup is.
+    const time = lastTimeOf(state) ?? state.backup.at;
+    const labeled = new Set(listing.labels.map(({ at }) => at));
+    const later = next ?? backups.find(({ at }) => at > time && !labeled.has(at));
+    if (later === undefined) return null;
+    const last = next?.index ?? 0;
+    const entries = last > meta.index ? `${meta.index + 1} to ${last}` : `after ${meta.index}`;
+    return `${target.text}/${folder} lacks the log entries ${entries}, before ${later.name}`;
   }
 
   /**

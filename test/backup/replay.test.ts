@@ -1,8 +1,8 @@
 /** Replays of log archives that are intact, damaged, incomplete or encrypted. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { Readable } from "node:stream";
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { armor, Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
 import { describe, expect, test } from "vitest";
 import { encodePart, labelName, partName } from "../../src/backup/archive-format.ts";
 import { obsoleteFiles } from "../../src/backup/archive-pruning.ts";
@@ -10,6 +10,7 @@ import { encryptedTarget } from "../../src/backup/encryption.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
 import { backupName } from "../../src/backup/target.ts";
+import { restore } from "../../src/bootstrap/restore.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
@@ -79,7 +80,7 @@ async function archive({ folder = temporaryFolder(), cluster = "abcd", recipient
     expect(read.store.digest).toBe(digests[read.revision]);
     return read.revision;
   };
-  return { folder, target, backups, labels, parts, writePart, warnings, revisionAt };
+  return { folder, target, backups, labels, parts, add, writePart, warnings, revisionAt };
 }
 
 function flip(file: string, offset: number): void {
@@ -109,6 +110,24 @@ test("a restore point outside the archive is refused, but a later time only warn
   expect(warnings).toEqual([
     expect.stringContaining("ends with revision 9 at 2026-05-04T12:01:30Z"),
   ]);
+});
+
+test("a time in an outage is restored as of that time, not of the outage's end", async () => {
+  const { folder, add, writePart } = await archive();
+  add(90_000, "command", encodeCommand({ type: "time", unixMs: NOON + 3_600_000 }));
+  add(90_000, "command", encodeCommand(put("a", "after the outage")));
+  await writePart(19);
+  const config = { name: "n1", dataDir: temporaryFolder(), peerUrl: "http://127.0.0.1:5001" };
+  const { revision, time } = await restore(folder, config, { to: at(1_000) });
+  expect([revision, time]).toEqual([9, NOON + 1_000_000]);
+});
+
+test("without the archive, a state between two backups is refused", async () => {
+  const { backups, parts, revisionAt } = await archive();
+  rmSync(dirname(parts[3]), { recursive: true });
+  const lacks = `lacks the log entries after 4, before ${basename(backups[6])}`;
+  for (const to of [at(55), { revision: 4 }]) await expect(revisionAt(to)).rejects.toThrow(lacks);
+  expect([await revisionAt({ revision: 2 }), await revisionAt("latest")]).toEqual([2, 6]);
 });
 
 describe("a missing or damaged archive file", () => {
@@ -225,6 +244,27 @@ describe("an encrypted location", () => {
     expect(await refusal(await generateIdentity())).toContain("is not encrypted to any key in");
     expect(await refusal("# none\n")).toContain("contains no secret key");
     expect(await refusal(`\n${key.slice(0, -1)}`)).toMatch(/^line 2 of \S+ is not a secret key/);
+  });
+
+  test("explains an encrypted identity file, and a key in place of a file", async () => {
+    const { key, identityFile, revisionAt } = await encrypted();
+    const encrypter = new Encrypter();
+    encrypter.setScryptWorkFactor(1);
+    encrypter.setPassphrase("secret");
+    const locked = await encrypter.encrypt(key);
+    for (const content of [locked, armor.encode(locked)]) {
+      writeFileSync(identityFile, content);
+      await expect(revisionAt("latest", { identityFile })).rejects.toThrow("age --decrypt");
+    }
+    const { message } = await revisionAt("latest", { identityFile: key }).catch((error) => error);
+    expect(message).toContain("needs a file");
+    expect(message).not.toContain(key);
+  });
+
+  test("has backups that du reads", async () => {
+    const { identityFile, backups } = await encrypted();
+    const { stdout } = await inProcess(["du", "--file", backups[6], "--identity", identityFile]);
+    expect(JSON.parse(stdout)).toMatchObject({ prefix: "a", keys: 1 });
   });
 
   test("reports a damaged archive file by name", async () => {

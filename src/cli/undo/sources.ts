@@ -4,7 +4,7 @@ import { QuorateError } from "../../client/error.ts";
 import { type KeyLease, type KeyState, keysAt, type Send } from "../../client/undo.ts";
 import { validateLeaseId } from "../../client/values.ts";
 import { type Key, prefixEnd } from "../../kv/mvcc/key.ts";
-import type { IncrementalRead, Page } from "../../kv/mvcc/range.ts";
+import { type Page, runToCompletion } from "../../kv/mvcc/range.ts";
 import type { KeyValue, LeaseId } from "../../kv/mvcc/version.ts";
 import { byteString } from "../../lib/bytes.ts";
 import { StartError } from "../../process/lifetime.ts";
@@ -93,11 +93,9 @@ function* storedKeys({ store, revision }: PastState, prefix: Key): Generator<Key
     order,
   };
   for (let key: Key | null = prefix; key !== null; ) {
-    const slices: IncrementalRead<Page> = store.readPage({ ...query, key }, revision, PAGE_BYTES);
-    let slice = slices.next();
-    while (slice.done !== true) slice = slices.next();
-    yield* slice.value.items;
-    key = slice.value.next;
+    const page: Page = runToCompletion(store.readPage({ ...query, key }, revision, PAGE_BYTES));
+    yield* page.items;
+    key = page.next;
   }
 }
 
