@@ -69,15 +69,20 @@ async function hashAt(url: string, revision: string): Promise<string> {
 
 /** Restores a single node from the file, and returns its hash at the revision. */
 async function hashRestored(file: string, revision: string): Promise<string> {
-  await using restored = await Cluster.start({ size: 1, standalone: true, stopped: true });
+  const restored = await Cluster.start({ size: 1, standalone: true, stopped: true });
   const node = restored.member("n1");
   const flags = ["--name", node.name, "--data-dir", node.dataDir];
   flags.push("--initial-cluster", restored.initialCluster, "--keep-revisions");
-  const { code } = await new NodeProcess(["restore", file, ...flags], { standalone: true }).exited;
-  if (code !== 0) throw new Error(`restore ended with ${code}`);
-  node.start({ "log-level": "warn" });
-  await restored.ready();
-  return await hashAt(node.url, revision);
+  try {
+    const { code } = await new NodeProcess(["restore", file, ...flags], { standalone: true })
+      .exited;
+    if (code !== 0) throw new Error(`restore ended with ${code}`);
+    node.start({ "log-level": "warn" });
+    await restored.ready();
+    return await hashAt(node.url, revision);
+  } finally {
+    await restored[Symbol.asyncDispose]();
+  }
 }
 
 /** Writes to the leader in rounds of one second, until `during` settles. */

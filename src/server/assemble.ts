@@ -111,10 +111,14 @@ export async function openNode(
   const parts = { disk, self, peerRegistry, transport, peers, opened, store, leaders, service };
   raftEvents.on("configuration", (now) => onConfiguration(parts, now, context));
   raftEvents.on("status", (now, before) => onStatus(parts, { now, before }, context));
-  peerEvents.on("unreachable", (peer) => node.enqueue({ type: "unreachable", peer }));
-  peerEvents.on("rolledBack", () => node.enqueue({ type: "rolledBack" }));
+  forwardToRaft(peerEvents, parts);
   updatePeers(parts);
   return { parts, peerEvents };
+}
+
+function forwardToRaft(peerEvents: PeerEvents, { opened: { node } }: NodeComponents): void {
+  peerEvents.on("unreachable", (peer) => node.enqueue({ type: "unreachable", peer }));
+  peerEvents.on("rolledBack", () => node.enqueue({ type: "rolledBack" }));
 }
 
 function onConfiguration(parts: NodeComponents, now: CurrentConfiguration, context: Context): void {

@@ -83,7 +83,7 @@ test.for([{ keysHash: "other" }, { revision: 8 }])(
   },
 );
 
-test("one member's failure aborts the swap, except where etcd can no longer start", () => {
+test("one member's failure aborts the swap, except on members that have retired etcd", () => {
   const [a, failed] = [waiting("a", 7), { ...waiting("b", 7), stage: "failed" }];
   expect(nextSwapStep(a, [failed])).toEqual({ type: "refuse", why: "failed", member: "b" });
   expect(nextSwapStep(at("retired", a, planOf(a)), [failed]).type).not.toBe("refuse");

@@ -178,7 +178,7 @@ test("recover invalidates a commit record that covers dropped entries", async ()
   expect(await recorded()).toBe(null);
 });
 
-test("--before-entry drops the log from that entry on, which must be in the log", async () => {
+test("--before-entry truncates the log there, and rejects an index outside the log", async () => {
   const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
   const before = await contentsOf(dataDir);
   const from = (beforeEntry: number) => recover({ name, dataDir }, { beforeEntry });

@@ -84,7 +84,7 @@ test.each([
   await expect(found(read, file)).rejects.toThrow(expected);
 });
 
-test("a map of keys gets one message that names the expected form", async () => {
+test("a plain key-value JSON object yields one error that shows the expected format", async () => {
   expect(await found(readJsonLines, '{\n  "db/host": "db1",\n  "db/port": 5432\n}\n')).toEqual([
     expect.stringContaining('line 1: each entry must look like {"key": "a", "value": "1"}'),
   ]);

@@ -84,7 +84,7 @@ test("a partitioned leader's signal aborts before another candidate leads", asyn
   expect(() => alice.throwIfLost()).toThrow(/LOCK_LOST|may be lost/);
 });
 
-test("a campaign survives an outage, unless no node was ever reachable", async () => {
+test("a campaign retries during an outage, but fails if the client never connected", async () => {
   const [dead = ""] = await deadUrls(1);
   const unreachable = clientOf({ endpoints: [dead], timeoutMs: 1_000 });
   const failure = await failureOf(unreachable.election(name).campaign("alice"));

@@ -49,7 +49,7 @@ async function fill(prefix: string, count: number): Promise<void> {
   }
 }
 
-test("any earlier state returns, with binary keys and values, and across undos", async () => {
+test("undo restores any earlier revision, with binary data and after earlier undos", async () => {
   const random = new Prng("undo");
   const pick = (items) => items[random.below(items.length)];
   const parts = ["", "a", "/", "\0", "\xff", "\xc3\xa9", "\xf0\x9f\x98\x80", "\xef\xbb\xbf", "+"];
@@ -68,7 +68,7 @@ test("any earlier state returns, with binary keys and values, and across undos",
   }
 });
 
-test("keys that change after the comparison are reported, and the others are written", async () => {
+test("keys modified after planning are skipped and reported, and the rest restored", async () => {
   await fill("c/", 200);
   const good = now();
   await send("DELETE", "/v1/kv?prefix=c/1");
@@ -94,7 +94,7 @@ test("after a lost response, the next run writes only what remains", async () =>
   expect(await contents("i/")).toEqual(await contents("i/", good));
 });
 
-test("keys return to a live lease, and are left out if it has ended", async () => {
+test("undo reattaches keys to live leases, and skips keys whose lease has ended", async () => {
   const ids = { alive: "18446744073709551000", before: 2, during: 3 };
   for (const [name, id] of Object.entries(ids)) {
     await send("POST", "/v1/leases", { id, ttl: 600 });
@@ -127,7 +127,7 @@ test("a value above the node's limit is reported, and does not stop the others",
   expect(await apply(steps)).toEqual(["t/large too_large", "t/small done"]);
 });
 
-test("the console can load the same code", async () => {
+test("the undo module is served to the console as plain JavaScript", async () => {
   const { text } = await started.site.send("/ui/undo.js");
   expect(text).toContain("export async function* applySteps");
   expect(text).not.toMatch(/^import |^export (type|interface) /m);

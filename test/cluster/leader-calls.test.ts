@@ -13,7 +13,8 @@ function follower(create) {
     after: (ms, run) => events.after(ms, run),
     defer: (run) => events.after(0, run),
   };
-  const guard = new Guard({ failStop: expect.fail, report: expect.fail });
+  const fail = (error) => expect.fail(String(error));
+  const guard = new Guard({ failStop: fail, report: fail });
   const leaders = new LeaderWatch("n1");
   leaders.update({ term: 1, role: "follower", leader: "n2" });
   const sent = [];

@@ -70,7 +70,7 @@ test("a refused write can be retried once it fits, and a replay ignores the quot
   expect(replay).toMatchObject({ ok: true, isReplay: true });
 });
 
-test("the number of quotas is limited, but one can still be replaced", () => {
+test("at the limit on quotas, adding one fails but updating one succeeds", () => {
   const store = storeAfter(
     ...Array.from({ length: 1_000 }, (_, n) => set(`${n}/`, { keysMax: 1 })),
   );
@@ -84,7 +84,7 @@ test("a quota needs format 4, and a valid limit and prefix", () => {
   for (const command of invalid) expect(validateCommand(command)?.code).toBe("INVALID_PARAM");
 });
 
-test("quotas survive a restore, also from a snapshot for etcd", () => {
+test("quotas survive a restore from a backup and from an etcd snapshot", () => {
   const store = storeAfter(put("a/1", "v"), set("\xff/", { keysMax: 0, isPerChild: true }));
   const { view, fields } = store.freeze();
   expect(downgradedChunks(view, { ...fields, times: null })).toBeNull();

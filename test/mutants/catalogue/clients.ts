@@ -7,7 +7,6 @@ const errors = "src/request/errors.ts";
 const forward = "src/cluster/leader-calls.ts";
 const keyspace = "src/kv/mvcc/keyspace.ts";
 const kvSnapshot = "src/kv/snapshot/writer.ts";
-const node = "src/node/node.ts";
 const snapshotReader = "src/kv/snapshot/reader.ts";
 const waiters = "src/node/waiters.ts";
 const writes = "src/service/writes.ts";

@@ -69,7 +69,7 @@ test.each([
 
 test("a lost quorum is reported once, unlike a slow start or an election", () => {
   const quorum = new QuorumLoss(1_500);
-  const news = [..."---L--L-----LL"].map((seen, at) => quorum.update(seen === "L", 1_000 * at));
+  const news = Array.from("---L--L-----LL", (seen, at) => quorum.update(seen === "L", 1_000 * at));
   expect(Object.entries(news).filter(([, text]) => text !== null)).toEqual([
     ["9", "has lost the quorum"],
     ["12", "has a quorum again after 5 s"],
