@@ -131,20 +131,24 @@ describe("a watch", () => {
 
   test("created during a progress request gets its events before the response", async () => {
     const { revision } = headerOf(await client.call(KV.method.put, { key: bytes("early") }));
-    const watch = client.open(Watch.method.watch);
     const createRequest = (key: string, startRevision: bigint) =>
       ({
         requestUnion: { case: "createRequest", value: { key: bytes(key), startRevision } },
       }) as const;
-    // Sends both requests in one write, so that the second watch is created before the first
-    // reports progress.
-    watch.stream.cork();
-    watch.send(createRequest("nothing", 0n));
-    watch.send({ requestUnion: { case: "progressRequest", value: {} } });
-    watch.send(createRequest("early", revision));
-    watch.stream.uncork();
-    await watch.response(3);
-    const order = watch.received.map(({ created, events }) => [created, events.length]);
+    const order = await until("the watch is created before the progress response", async () => {
+      const watch = client.open(Watch.method.watch);
+      // Sends both requests in one write, so that the second watch is created before the first
+      // reports progress.
+      watch.stream.cork();
+      watch.send(createRequest("nothing", 0n));
+      watch.send({ requestUnion: { case: "progressRequest", value: {} } });
+      watch.send(createRequest("early", revision));
+      watch.stream.uncork();
+      await watch.response(3);
+      const seen = watch.received.map(({ created, events }) => [created, events.length]);
+      // A busy node may respond to the progress request before it reads the next one.
+      return seen[1][0] ? seen : null;
+    });
     expect(order).toEqual([
       [true, 0],
       [true, 0],

@@ -205,7 +205,16 @@ describe("the pages", () => {
     },
   );
 
-  const styles = ["lib/uplot", "style", "parts", "cluster", "keys", "dialog", "narrow"];
+  const styles = [
+    "lib/uplot",
+    "style",
+    "components",
+    "usage",
+    "cluster",
+    "keys",
+    "dialog",
+    "narrow",
+  ];
   test.each([
     ["/docs", docs.slice(1)],
     ["/ui", ["/ui/main.js", ...styles.map((name) => `/ui/${name}.css`)]],

@@ -244,7 +244,8 @@ describe("when the leader is lost", () => {
         releases.push(resolve);
       });
     const sent: Promise<unknown>[] = [];
-    for (const name of ["a", "b"]) {
+    // These writes occupy all calls that may be in flight.
+    for (const name of "abcdefgh") {
       sent.push(follower.service.write(putOf(name, "v"), within()));
       await eventually(() => expect(releases).toHaveLength(sent.length));
     }

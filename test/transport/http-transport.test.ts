@@ -183,11 +183,11 @@ describe("a failing peer", () => {
     const { transport, onUnreachable } = lab.transport({ limits });
     transport.setPeers(new Map([[n2, url]]));
     transport.send(n2, [append(1)]);
-    await until(() => onUnreachable.mock.calls.length === 1, "the batch is lost");
+    await until("the batch is lost", () => onUnreachable.mock.calls.length === 1);
     transport.send(n2, [append(2)]);
     const server = await lab.server({ port: Number(new URL(url).port) });
     expect(transport.retryNow(n2)).toBe(true);
-    await until(() => server.received.length === 1, "the queued batch arrives");
+    await until("the queued batch arrives", () => server.received.length === 1);
     expect(transport.retryNow(n2)).toBe(false);
   });
 
