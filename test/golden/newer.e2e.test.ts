@@ -80,7 +80,7 @@ function configurationOfFormat4(): Uint8Array {
 }
 
 /** The header of a state in the next format. */
-const STATE_OF_FORMAT_7 = Uint8Array.of(1, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0);
+const STATE_OF_FORMAT_8 = Uint8Array.of(1, 8, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0);
 
 describe("data from a newer version", () => {
   test.each<[string, () => unknown]>([
@@ -90,7 +90,7 @@ describe("data from a newer version", () => {
     ["an unknown condition", () => decodeCommand(Uint8Array.of(1, 2, 0, 1, 6, 1, 0x6b))],
     ["an unknown operation in a transaction", () => decodeCommand(Uint8Array.of(1, 4, 0, 1, 6, 0))],
     ["a configuration in a newer format", () => decodeConfiguration(configurationOfFormat4())],
-    ["a state in a newer format", () => new KvStore().restorer().feed(STATE_OF_FORMAT_7)],
+    ["a state in a newer format", () => new KvStore().restorer().feed(STATE_OF_FORMAT_8)],
     [
       "an entry of an unknown kind, from a peer",
       () => {
@@ -177,12 +177,12 @@ function append(entry: Entry) {
 }
 
 /** Writes a snapshot with a newer state format, and a log that starts after it. */
-async function stateOfFormat7(disk: Disk): Promise<void> {
+async function stateOfFormat8(disk: Disk): Promise<void> {
   const { snapshots, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
   const place = { index: asIndex(1), term: asTerm(1) };
   const meta = { ...place, time: 0 as ClusterTime, configuration };
   await waitUntilDurable((done) => {
-    snapshots.save({ meta, chunks: [STATE_OF_FORMAT_7].values() }, () => done());
+    snapshots.save({ meta, chunks: [STATE_OF_FORMAT_8].values() }, () => done());
   });
   const hardState = { term: asTerm(1), vote: null };
   await waitUntilDurable((done) => {
@@ -246,7 +246,7 @@ describe("a data directory from a newer version is rejected and left unchanged",
       append(entryOf("config", configurationOfFormat4())),
       nothing,
     ],
-    ["a snapshot whose state has a newer format", stateOfFormat7, nothing],
+    ["a snapshot whose state has a newer format", stateOfFormat8, nothing],
   ])("%s", async (_what, write, change) => {
     const folder = temporaryFolder();
     await memberIn(folder, write);
