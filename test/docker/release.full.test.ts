@@ -105,7 +105,7 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
     };
     await until("the service accepts writes", isWritten);
     await until("there is a backup", async () =>
-      (await runInContainer("ls /mnt/backups")).endsWith("backup"),
+      /\.backup$/m.test(await runInContainer("ls /mnt/backups")),
     );
     await runInContainer("test $(stat --format %U /run/quorate) = quorate");
     const processId = "systemctl show --property MainPID --value quorate";
