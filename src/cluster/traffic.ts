@@ -9,7 +9,7 @@ export type TrafficGroup = "prefix" | "client";
 type Counts = { -readonly [Name in Exclude<keyof TrafficRow, "name">]: number };
 type Actor = Pick<Call, "author" | "client">;
 
-/** The name of the row for everything that has no row of its own. */
+/** The name of the row that aggregates untracked prefixes or clients. */
 export const OTHERS = "";
 export const WINDOW_MS = 60_000;
 const PERIODS = 12;

@@ -16,8 +16,8 @@ const NO_DATA = new Uint8Array(0);
 /** How long a commit notification is delayed, so that an append can carry it instead. */
 const COMMIT_DELAY_MS = 20;
 /**
- * A follower with watchers is notified of a commit at once, unless it was already notified within
- * this interval. Under frequent writes, a message for every commit would slow the writes down.
+ * The minimum interval between commit notifications to a follower that has watchers. This rate
+ * limit protects write throughput.
  */
 const WATCHED_COMMIT_INTERVAL_MS = 5;
 /** How much a new leader may append to a full log: many deletes plus one large write. */

@@ -126,7 +126,7 @@ class ServedStream {
     const { admission } = this.#options;
     try {
       this.#options.onReceived(this.#sender.from, chunk.length);
-      // Check again for every chunk, because the sender may have been removed from the cluster.
+      // Membership is checked for each chunk, because a member can be removed mid-stream.
       const isAdmitted = checkMember(this.#sender, admission) === null;
       for (const frame of this.#frames.read(chunk)) {
         // Pings are still served while draining, or the sender would close the stream and lose its
