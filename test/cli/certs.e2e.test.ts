@@ -56,7 +56,7 @@ test("create issues a CA and certificates for three nodes and a user", async () 
   for (const file of secrets) expect(statSync(join(dir, file)).mode & 0o777).toBe(0o600);
 });
 
-test("the instructions printed for a user added later include a node's address", async () => {
+test("create for an additional user prints a command with a node's address", async () => {
   const { stdout } = await inProcess(["certs", "create", "bob", "--dir", dir], { terminal: true });
   expect(stdout).toContain("quorate status --endpoints https://10.0.0.1:4001 ");
 });
@@ -82,7 +82,7 @@ test("renew issues a new certificate, and revoke also revokes the earlier ones",
   ]);
 });
 
-test("a revocation list is honored in a file with certificates and another CA's list", async () => {
+test("a revocation list applies even if its file has other PEM blocks", async () => {
   const [own, other] = ["own", "other"].map((name) => new CertsFolder(join(folder, name), 9));
   for (const each of [own, other]) {
     await each.makeAuthority();

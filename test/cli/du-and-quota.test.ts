@@ -48,7 +48,7 @@ const CHILDREN = [
   { prefix: "r/key", keys: 1, bytes: 133, history_bytes: 0, is_key: true },
 ];
 
-test("du lists the children, largest first, and escapes names in a table", async () => {
+test("du lists sub-prefixes by size, and escapes their names in a table", async () => {
   expect(await rows("du", "r/")).toEqual(CHILDREN);
   expect((await rows("du", "--depth", "3"))[0].prefix).toBe("r/b/x/");
   expect((await cli("du", "r/", "-o", "table")).stdout).toContain("r/\\xff\\u001b/");

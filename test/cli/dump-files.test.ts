@@ -30,7 +30,7 @@ async function found(read: DumpReader, file: string | Uint8Array): Promise<strin
   });
 }
 
-test.each(SAVED_AS)("JSON lines and Consul exports are read with %s", async (_, save) => {
+test.each(SAVED_AS)("JSON lines and Consul exports parse when saved with %s", async (_, save) => {
   const lines = '{"key":"größe","value":"😀\\r\\n"}\n\n{"key":"b","value":"2"}\n';
   expect(await found(readJsonLines, save(lines))).toEqual(["größe=😀\r\n", "b=2"]);
   const consul = '[\n{"key":"größe","flags":0,"value":"MQ=="}\n]\n';
@@ -60,7 +60,7 @@ test.each([
   ['[{"key":"a","flags":0,"value":"MQ=="}]', "use quorate import consul"],
   ['{"header":{"revision":1},"kvs":[],"count":0}', "use quorate import etcd"],
   [`${line("")}\ufeff{"key":"b","value":"2"}`, "b=2"],
-])("JSON lines case %# is parsed exactly or reported as invalid", async (file, expected) => {
+])("JSON lines input yields the expected entry or error (case %#)", async (file, expected) => {
   expect((await found(readJsonLines, file)).at(-1)).toContain(expected);
 });
 

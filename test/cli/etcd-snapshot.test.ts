@@ -65,7 +65,7 @@ async function failure(...dataDirs) {
   return stderr;
 }
 
-test("writes the keys, history and leases of a member without log entries", async () => {
+test("exports the keys, history and leases of a member whose log is empty", async () => {
   const { store } = await snapshot(n1, n2, n3);
   expect(historyIn(store)).toEqual(historyIn(backup.store));
   expect(store.leases.size).toBe(2);
@@ -83,7 +83,7 @@ test("applies the whole log, and leaves the directory unchanged", async () => {
   expect(filesIn(n2)).toEqual(before);
 });
 
-test("prefers a later term to a longer log, in any order of arguments", async () => {
+test("picks the member with the latest term, even if another log is longer", async () => {
   await append(n1, 5, [putOf("a", "lost"), putOf("a", "lost"), putOf("a", "lost")]);
   await append(n2, 6, [putOf("a", "first")]);
   await append(n3, 6, [putOf("a", "first"), putOf("a", "last")]);

@@ -13,7 +13,7 @@ afterAll(() => fixture.end());
 const call = (line: string, terminal = false) => fixture.call(line.split(" "), { terminal });
 const shown = async (line: string, terminal = false) => (await call(line, terminal)).stdout;
 
-test("--output overrides the default of a pipe and of a terminal", async () => {
+test("--output overrides the default format, in a pipe and at a terminal", async () => {
   const revision = Number(await shown("put o/a x\ty\u009b -o raw"));
   expect(await shown("get o/a --output raw")).toBe("x\ty\u009b");
   expect(await shown("get o/a --output table")).toBe("x\ty\\u009b\n");
@@ -106,7 +106,7 @@ test.each([
   ["get k --rev=3", "'--rev=3'; use --revision"],
   ["--limit 1 list", "'--limit'; put it after the command"],
   ["--timeout", "'--timeout <time>' argument missing"],
-])("%s gets a hint", async (line, hint) => {
+])("the usage error for `%s` explains the correct syntax", async (line, hint) => {
   const { code, stderr } = await call(line);
   expect([code, stderr.slice(-hint.length - 1)]).toEqual([2, `${hint}\n`]);
 });

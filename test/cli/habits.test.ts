@@ -30,7 +30,7 @@ test.each([
   "role list",
   "quota list",
   "du app/",
-])("%s explains an empty result at a terminal, and only there", async (line) => {
+])("%s reports an empty result at a terminal, but not in a pipe", async (line) => {
   const stderr = expect.stringMatching(/^quorate: there are no .*\n$/);
   expect(await call(line, { terminal: true })).toEqual({ code: 0, stdout: "", stderr });
   expect(await call(line)).toEqual({ code: 0, stdout: "", stderr: "" });
@@ -86,11 +86,11 @@ test.each([
   ["explain", "'explain'; see --help"],
   ["lpush a", "'lpush'; see --help"],
   ["block", "(Did you mean lock?)"],
-])("the unknown command %s gets a fitting hint, or none", async (line, expected) => {
+])("the unknown command %s gets a suggestion only if one is relevant", async (line, expected) => {
   expect(await call(line)).toMatchObject({ code: 2, stderr: expect.stringContaining(expected) });
 });
 
-test("put stores @file as text, and says how to store the file", async () => {
+test("put stores the argument @file literally, and explains how to store a file", async () => {
   const stderr = expect.stringContaining("use quorate put conf - < app.json");
   expect(await call("put conf @app.json")).toMatchObject({ code: 0, stderr });
   expect(printed(await call("get conf"))).toMatchObject({ value: "@app.json" });
@@ -105,7 +105,7 @@ test("put --keep-ttl keeps the time to live", async () => {
   });
 });
 
-test("the library takes an endpoint without a scheme, like the command line", async () => {
+test("the client library accepts an endpoint without a scheme", async () => {
   const address = new URL(fixture.endpoints).host;
   expect(await clientOf({ endpoints: [address] }).get("missing")).toBeNull();
 });
@@ -121,7 +121,7 @@ test("status shows active alarms", async () => {
   expect(printed(await call("status"))).not.toHaveProperty("alarms");
 });
 
-test("inspect says how to check the directory of an etcd", async () => {
+test("inspect explains how to check an etcd data directory", async () => {
   const directory = temporaryFolder();
   mkdirSync(join(directory, "member", "snap"), { recursive: true });
   writeFileSync(join(directory, "member", "snap", "db"), "");
@@ -133,7 +133,7 @@ describe("import", () => {
   const lines = (name: string) =>
     `{"key":"${name}/a","value":"1"}\n{"key":"${name}/b","value":"2"}\n`;
 
-  test("reads gzip", async () => {
+  test("reads gzip-compressed input", async () => {
     const input = gzipSync(lines("zipped"));
     expect(printed(await call("import json -", { input }))).toEqual({ imported: 2, left_out: 0 });
   });
@@ -149,7 +149,7 @@ describe("import", () => {
   });
 });
 
-test("PERMISSION_DENIED names the right and the key, but not the keys of a lease", async () => {
+test("PERMISSION_DENIED names the missing permission, but not the keys of a lease", async () => {
   const id = Number(printed(await call("lease grant 1h"))["id"]);
   await call(`put hidden 1 --lease ${id}`);
   await call("role set app --read-write app/");

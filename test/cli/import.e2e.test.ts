@@ -44,7 +44,7 @@ function start(args: readonly string[]): CliProcess {
   return running;
 }
 
-test("copies a prefix with revisions and leases, and ends at a higher revision", async () => {
+test("copies the keys under a prefix with their revisions and leases", async () => {
   await source.lease.leaseGrant({ TTL: 600n, ID: 77n });
   for (const key of ["app/b", "other", "app/b"]) await source.put(key, "1");
   await source.put("app/a", "2", 77n);
@@ -80,10 +80,10 @@ test("an import that is refused never blocks other writers", async () => {
   expect(paths).not.toContain(LOCK_PATH);
 });
 
-test("SIGTERM ends an import whose cluster stalls", async () => {
+test("SIGTERM ends an import whose target cluster hangs", async () => {
   const { url, paths } = await stallingAtLock();
   const running = start(importing("-e", url, "--delete-extra", "--timeout", "5s"));
-  await until("it requests the lock", () => paths.includes(LOCK_PATH));
+  await until("the import requests the lock", () => paths.includes(LOCK_PATH));
   running.signal("SIGTERM");
   expect(await running.ended).toMatchObject({ code: 143, stderr: "" });
 });
@@ -150,7 +150,7 @@ test("copies a new snapshot if the source compacts uncopied revisions", async ()
   expect(await keysAt(target)).toEqual(await keysAt(source));
 });
 
-test("does not lock a cluster that has keys outside the prefix", async () => {
+test("does not block writes to a target that has keys outside the imported prefix", async () => {
   const running = start(importing("--follow", "--prefix", "shared/"));
   await running.printed('"copied"');
   await target.put("later", "3");
@@ -165,7 +165,7 @@ test("reports an unreachable source in one line", async () => {
   expect(stderr).toMatch(new RegExp(`^quorate: ${deadUrl}: .+\n$`));
 });
 
-test("copies and follows keys without revisions through a proxy that has no HTTP/2", async () => {
+test("falls back to copying without revisions if a proxy lacks HTTP/2", async () => {
   await using proxy = createServer((request, response) => {
     const options = { method: request.method, headers: { "content-type": "application/json" } };
     const passed = httpRequest(`${from}${request.url}`, options, (reply) => {

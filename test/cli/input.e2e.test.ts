@@ -65,7 +65,7 @@ test.skipIf(!hasScript)("with data in a pipe, the password comes from the termin
 test.each([
   ["bom", "\ufeffpw\r\nnew"],
   ["wide", Buffer.from("\ufeffpw\r\nnew\r\n", "utf16le")],
-])("two passwords are read from the lines of a file (%s)", async (name, input) => {
+])("the login password and the new password are both read from stdin (%s)", async (name, input) => {
   const args = ["user", "set", name, "--password", "--role", "root", "--user", "root"];
   expect(printed(await fixture.run(args, { input }))).toMatchObject({ name });
   expect((await stored("none", `${name}:new`)).status).toBe(404);

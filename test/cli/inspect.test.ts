@@ -98,7 +98,7 @@ test.for([
   { type: "addBcrypt", user: "ann", passwordHash: "SECRET", bcrypt: "SECRET" },
   { type: "addUser", user: "ann", passwordHash: "SECRET" },
   { type: "addToken", user: "ann", hash: "SECRET", purpose: null, ttlMs: 1 },
-])("hides the hashes of $type", (change) => {
+])("redacts the hashes in a $type command", (change) => {
   const author = { user: "root", authRevision: 1, token: "SECRET" };
   const text = shown({ type: "as", author, command: { type: "auth", change } });
   expect(text).toContain('"user":"ann"');

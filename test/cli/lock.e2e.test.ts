@@ -48,7 +48,7 @@ describe("lock", () => {
     expect({ code, stderr }).toEqual({ code: expected, stderr: "" });
   });
 
-  test("`lock list` shows holders, but takes the lock `list` if a program follows", async () => {
+  test("`lock list` lists locks, but `lock list -- cmd` acquires a lock named list", async () => {
     const nested = `"${process.execPath}" "${PROGRAM}" lock list`;
     const { stdout, stderr } = await fixture.run(["lock", "list", "--", "sh", "-c", nested]);
     const token = expect.any(Number) as number;

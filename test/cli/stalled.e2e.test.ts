@@ -26,7 +26,7 @@ const page = (value: string) => {
 };
 
 test.each(["export", "list", "status", "top", "backup -", "lease list", "member replace n1 n2"])(
-  "%s gives up at its timeout",
+  "%s times out if the node hangs",
   async (line) => {
     const { url } = await fakeNode();
     const { stderr } = await inProcess([...line.split(" "), "-e", url, "--timeout", "200ms"]);
@@ -40,7 +40,7 @@ test("export gives up if a response stops halfway", async () => {
   expect(result).toMatchObject({ code: 3, stderr: expect.stringContaining("timed out") });
 });
 
-test("export continues on the next endpoint", async () => {
+test("export fails over to the next endpoint if a node hangs", async () => {
   const [silent, working] = [await fakeNode(), await fakeNode((to) => void to.end(page("1")))];
   const result = await inProcess([
     "export",
@@ -52,7 +52,7 @@ test("export continues on the next endpoint", async () => {
   expect(result).toMatchObject({ code: 0, stdout: '{"key":"a","value":"1"}\n' });
 });
 
-test("SIGTERM ends an export whose node stalls", async () => {
+test("SIGTERM ends an export while the node hangs", async () => {
   const { url, requested } = await fakeNode();
   const running = start(["export", "-e", url, "--timeout", "5m"]);
   await requested;
@@ -60,7 +60,7 @@ test("SIGTERM ends an export whose node stalls", async () => {
   expect(await running.ended).toMatchObject({ code: 143, stderr: "" });
 });
 
-test("SIGTERM ends an export whose reader stalls", async () => {
+test("SIGTERM ends an export whose output is not being read", async () => {
   const { url } = await fakeNode((response) => void response.end(page("x".repeat(4_000_000))));
   const running = start(["export", "-e", url, "--timeout", "5m"]);
   await running.stopReading();

@@ -95,7 +95,7 @@ describe("a confirmation prompt", () => {
     ["\n", false],
     ["yesterday\n", false],
     ["", false],
-  ])("treats the input %j as %s", async (answer, expected) => {
+  ])("interprets the input %j as confirmed=%s", async (answer, expected) => {
     const [input, output] = [new PassThrough(), new PassThrough()];
     input.end(answer);
     expect(await isConfirmed("Delete all 3 keys?", { input, output })).toBe(expected);

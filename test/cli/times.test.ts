@@ -20,7 +20,7 @@ test.each([
   ["2026-05-04T10:00:00.999Z", "10:00:00"],
   ["2026-05-04 10:00:00-01:30", "11:30:00"],
   ["2026-05-04t10:59:60z", "10:59:59"],
-])("%s is %s in UTC", (text, expected) => {
+])("the time argument %s is parsed as %s UTC", (text, expected) => {
   inBerlinAt("2026-05-04T13:00:00Z");
   expect(readTime(text)).toEqual(new Date(`2026-05-04T${expected}Z`));
   expect(readTime(formatLocalTime(readTime(text)))).toEqual(readTime(text));
@@ -36,12 +36,12 @@ test.each([
   ["24:00", "Use a time"],
   ["999999d", "Use a time"],
   ["", "Use a time"],
-])("%j is refused", (text, message) => {
+])("the time argument %j is rejected", (text, message) => {
   inBerlinAt("2026-05-04T13:00:00Z");
   expect(() => readTime(text)).toThrow(message);
 });
 
-test("a local time that occurs twice, or not at all, is refused", () => {
+test("a local time that daylight saving skips or repeats is rejected", () => {
   inBerlinAt("2026-10-25T12:00:00Z");
   expect(() => readTime("2:30")).toThrow("2026-10-25T02:30:00+02:00 or 2026-10-25T02:30:00+01:00");
   expect(readTime("1:30")).toEqual(new Date("2026-10-24T23:30:00Z"));
@@ -49,7 +49,7 @@ test("a local time that occurs twice, or not at all, is refused", () => {
   expect(() => readTime("2:30")).toThrow("skipped");
 });
 
-test("a number is a revision where one is allowed", () => {
+test("a plain number is parsed as a revision if the option accepts revisions", () => {
   expect(readPoint("1405")).toEqual({ revision: 1405 });
   expect(() => readPoint("0")).toThrow("whole number");
 });

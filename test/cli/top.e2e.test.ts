@@ -84,7 +84,7 @@ from n1; press q to quit
 `);
 });
 
-test("prints one document in a pipe", async () => {
+test("prints a single JSON document when the output is piped", async () => {
   const endpoints = cluster.members.map(({ url }) => url).join();
   // Retried, because a node that stalls for half a second is reported as unreachable.
   const document = await until("the cluster is healthy", async () => {

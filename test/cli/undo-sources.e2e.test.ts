@@ -12,7 +12,7 @@ import { until } from "../support/until.ts";
 import { CliFixture } from "./fixture.ts";
 import { inProcess } from "./in-process.ts";
 
-test("a node started as etcd takes the keys of an etcd snapshot, and undoes that", async () => {
+test("undo --from loads an etcd snapshot into an etcd-mode node, and is reversible", async () => {
   const folder = temporaryFolder();
   const [url, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   const node = new NodeProcess([
@@ -27,7 +27,7 @@ test("a node started as etcd takes the keys of an etcd snapshot, and undoes that
   ]);
   onTestFinished(() => node.kill());
   const client = clientOf({ endpoints: [url] });
-  await until("it serves", async () => (await client.count().catch(() => null)) === 0);
+  await until("the node is ready", async () => (await client.count().catch(() => null)) === 0);
   const undo = async (...args: string[]) => {
     const result = await inProcess(["undo", "", "--yes", "--timeout", "60s", "-e", url, ...args]);
     expect(result.code, result.stderr).toBe(0);
@@ -44,7 +44,7 @@ test("a node started as etcd takes the keys of an etcd snapshot, and undoes that
   expect(await undo("--to", String(before))).toMatchObject({ deleted: created });
 });
 
-test("a prefix returns from an encrypted archive after the history is compacted", async () => {
+test("undo restores a prefix from an encrypted archive after a compaction", async () => {
   const [location, keyFile] = [temporaryFolder(), join(temporaryFolder(), "key.txt")];
   const identity = await generateIdentity();
   writeFileSync(keyFile, identity);

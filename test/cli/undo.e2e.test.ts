@@ -42,7 +42,7 @@ async function quietTime(): Promise<Date> {
   return time;
 }
 
-test("reads and undoes to a time, and the undo can be undone", async () => {
+test("undo reverts a prefix to a point in time, and is itself reversible", async () => {
   for (const key of ["a/1", "a/2", "a/3"]) await client.put(key, "good");
   const at = await quietTime();
   const time = at.toISOString();
@@ -84,11 +84,11 @@ test.each([
   [["undo", "a", "--to", "99999999", "--yes"], 3, "was never at 99999999"],
   [["undo", "a", "--from", join(folder, "none"), "--yes"], 3, "none"],
   [["undo", "a", "--yes"], 2, "--to, --from or both"],
-])("%j fails", async (args, code, message) => {
+])("the invalid command %j fails with an explanation", async (args, code, message) => {
   expect(await cli.call(args)).toMatchObject({ code, stderr: expect.stringContaining(message) });
 });
 
-test("asks first, and keeps its plan through a compaction and a concurrent write", async () => {
+test("a compaction or write during the confirmation prompt does not break an undo", async () => {
   for (const key of ["q/1", "q/2"]) await client.put(key, "good");
   const good = await revision();
   await client.deletePrefix("q/");
@@ -107,7 +107,7 @@ test("asks first, and keeps its plan through a compaction and a concurrent write
   expect(await contents("q/")).toEqual(["q/1=good", "q/2=newer"]);
 });
 
-test("restores the largest value, also without a temporary directory", async () => {
+test("undo restores a maximum-size value, even without a temporary directory", async () => {
   const value = Buffer.alloc(8 * MIB, 0xfe);
   await client.put("large", value);
   const good = await revision();
@@ -119,7 +119,7 @@ test("restores the largest value, also without a temporary directory", async () 
   await client.compact((await client.delete("large")).revision);
 });
 
-test("an interrupted undo says how to continue", async () => {
+test("an interrupted undo prints how to resume", async () => {
   for (let from = 0; from < 20_000; from += 125) {
     const keys = Array.from({ length: 125 }, (_, at) => `i/${from + at}`);
     await client.txn({ success: keys.map((key) => ({ put: { key, value: "v" } })) });
@@ -141,7 +141,7 @@ test("an interrupted undo says how to continue", async () => {
   await client.compact((await client.deletePrefix("i/")).revision);
 });
 
-test("takes a prefix from a backup, with the leases that still exist", async () => {
+test("undo --from restores a prefix from a backup, skipping keys of ended leases", async () => {
   const grant = async () => {
     const init = { method: "POST", headers: { "content-type": "application/json" } };
     return (
@@ -166,7 +166,7 @@ test("takes a prefix from a backup, with the leases that still exist", async () 
   expect((await client.get("f/alive"))?.lease).toBe(alive);
 });
 
-test("needs the rights to read and to write the prefix", async () => {
+test("undo requires read and write permission on the prefix", async () => {
   const own = await CliFixture.start();
   onTestFinished(() => own.end());
   const call = async (path: string, body: object) => {
@@ -189,7 +189,7 @@ test("needs the rights to read and to write the prefix", async () => {
   expect([await as("readwrite"), await value()]).toEqual([0, "good"]);
 });
 
-test("times are equal on all nodes, and right after a pause, a restart and a restore", async () => {
+test("revision timestamps match on all nodes, and survive restarts and restores", async () => {
   const own = await CliFixture.start({ size: 3 });
   onTestFinished(() => own.end());
   const { cluster } = own;

@@ -17,7 +17,7 @@ test.each([
   ]);
 });
 
-test("the variables of the server, the client, lock, watch and Kubernetes cause no warning", () => {
+test("known QUORATE_* variables, including those set by Kubernetes, cause no warning", () => {
   const names = `NAME CONFIG TOKEN ENDPOINTS LOCK_TOKEN LOCK_KEY EVENT KEY VALUE REVISION PORT
     SERVICE_HOST SERVICE_PORT SERVICE_PORT_CLIENT PORT_4001_TCP PORT_4001_TCP_ADDR PEERS_PORT`;
   const env = names.split(/\s+/).map((name) => [`QUORATE_${name}`, "tcp://10.0.0.1:4001"] as const);

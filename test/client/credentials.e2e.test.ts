@@ -36,7 +36,7 @@ test.each([
   { from: "http", to: "https", getsCredentials: false },
   { from: "http", to: "http", getsCredentials: false },
 ] as const)(
-  "credentials are sent to a $to leader that a $from node reports: $getsCredentials",
+  "a $from node reports a $to leader, which gets the credentials: $getsCredentials",
   async ({ from, to, getsCredentials }) => {
     const leader = await follower(to, null);
     const named = await follower(from, leader.url);

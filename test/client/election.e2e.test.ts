@@ -104,7 +104,7 @@ test("a campaign retries during an outage, but fails if the client never connect
   await (await campaign).resign(LONG_TIMEOUT);
 });
 
-test("a candidate's first campaign survives an outage, and then wins", async () => {
+test("a queued candidate keeps campaigning through an outage, and then wins", async () => {
   const { client } = fixture;
   const alice = await client.election(name).campaign("alice");
   const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
@@ -122,7 +122,7 @@ test("a candidate's first campaign survives an outage, and then wins", async () 
   await (await campaign).resign(LONG_TIMEOUT);
 });
 
-test("observers do not see a dead candidate that is first in the queue", async () => {
+test("observers do not report a dead candidate at the head of the queue as leader", async () => {
   const { client } = fixture;
   const alice = await client.election(name).campaign("alice");
   const early = await leadersOf(name);

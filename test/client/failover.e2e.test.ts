@@ -167,7 +167,7 @@ test("the retry budget limits retries to a burst plus a tenth of the requests", 
   server.close();
 });
 
-test("a refused write is not retried near the deadline, so its outcome stays known", async () => {
+test("a rejected write is not retried near the deadline, to avoid an unknown outcome", async () => {
   const code = { code: "OVERLOADED", error: "too much", outcome: "not_applied", retryable: true };
   const { url, count, server } = await fixedResponseServer(503, JSON.stringify(code));
   onTestFinished(() => void server.close());

@@ -16,7 +16,7 @@ beforeEach(() => {
 });
 afterAll(() => fixture.end());
 
-test("follow has the value at once, and its iterator yields each change until close", async () => {
+test("follow() returns the current value, and yields each change until closed", async () => {
   const { client } = fixture;
   await client.put(key, "1");
   const followed = await client.follow(key);

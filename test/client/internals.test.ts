@@ -155,7 +155,7 @@ describe("renewal", () => {
   const failure = (code: string) =>
     new QuorateError(code, { code, outcome: "unknown", retryable: false, status: 504 });
 
-  test("renewal is due at a third of the TTL, and the local deadline precedes expiry", () => {
+  test("a lease is renewed at a third of its TTL, and treated as lost before it expires", () => {
     const lifetime = { startedAt: 1_000, ttlMs: 3_000 };
     expect(nextRenewalTime(lifetime)).toBe(2_000);
     expect(guaranteedValidUntil(lifetime)).toBeGreaterThan(3_500);

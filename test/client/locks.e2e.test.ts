@@ -256,7 +256,7 @@ test("a lock whose response was lost is released, even with a very long name", a
   await next.release();
 });
 
-test("after a lost response, a client deletes its old key before it waits again", async () => {
+test("a client whose lock response was lost is not blocked by its own stale key", async () => {
   const { proxy, endpoint } = await behindProxy(fixture.cluster.members[0]);
   const waiter = clientOf({ endpoints: [endpoint] });
   proxy.dropResponses("");

@@ -58,7 +58,7 @@ test("filters by key and event type", async () => {
   await events.return?.();
 });
 
-test("initial sends the existing keys, synced, and then later changes without a gap", async () => {
+test("initial: true sends existing keys, a synced event, then changes without a gap", async () => {
   await client.put(`${prefix}a`, "1");
   const { revision } = await client.put(`${prefix}b`, "2");
   const events = client.watch({ prefix, initial: true });
@@ -90,7 +90,7 @@ test("a slow consumer misses no events", async () => {
   await events.return?.();
 });
 
-test("a pending next ends on return, on abort, and when the client is closed", async () => {
+test("a pending next() settles on return(), on abort, and when the client is closed", async () => {
   const quiet = client.watch({ prefix });
   await watchStarted(quiet);
   const waiting = quiet.next();
@@ -188,7 +188,7 @@ test("no event is lost or repeated when the leader and the watched node are kill
   await collecting;
 });
 
-test("since delivers later changes, and rejects a future revision", async () => {
+test("the since option delivers later changes, and rejects a future revision", async () => {
   const { revision } = await client.put(`${prefix}a`, "1");
   const second = await client.put(`${prefix}a`, "2");
   const events = client.watch({ prefix, since: revision });

@@ -105,7 +105,7 @@ test.each([
   [{ initial: true }, { 3: fails(TIMED_OUT) }],
   [{}, { 3: failsLate(TIMED_OUT) }],
   [{ since: 3 }, { 1: failsLate(TIMED_OUT) }],
-])("a watch that cannot start rejects: %j", async (options, script) => {
+])("a watch with the options %j rejects if its start times out", async (options, script) => {
   await expect(seen(scripted(["a"], script), options)).rejects.toBe(TIMED_OUT);
 });
 

@@ -333,7 +333,7 @@ test("a configuration round-trips through its flags", () => {
   expect(resolve({ flags: Object.fromEntries(pairs) as Values })).toEqual(config);
 });
 
-test("the logged settings omit a secret key that was given as a recipient", () => {
+test("the logged settings redact a secret key passed to --backup-recipient", () => {
   const config = resolve({ flags: { "backup-recipient": "age1abc,AGE-SECRET-KEY-1ABC" } });
   expect(formatAsFlags(config)).toContain("--backup-recipient age1abc,… ");
 });
@@ -363,7 +363,7 @@ test("--auto-compaction disables the default retention, but not an explicit one"
   expect(resolve({ flags: { ...flags, "history-seconds": "9" } }).historySeconds).toBe(9);
 });
 
-test("a snapshot limit that differs from its default is recorded", () => {
+test("hasSnapshotLimits is true if a snapshot limit differs from its default", () => {
   expect(resolve({ flags: { "snapshot-entries": "10" } }).hasSnapshotLimits).toBe(true);
   expect(resolve({ env: { QUORATE_SNAPSHOT_BYTES: "2MiB" } }).hasSnapshotLimits).toBe(true);
 });

@@ -17,7 +17,7 @@ test("requests get an eighth of the memory, between 80 and 512 MiB", () => {
   expect(requests).toEqual([80, 128, 512]);
 });
 
-test("the connection limit uses under half of 256 MiB, and is 10,000 with 512 MiB", () => {
+test("the connection limit scales with the available memory", () => {
   expect(19_000 * maxClientConnections(256 * MIB)).toBeLessThan(128 * MIB);
   expect((maxClientConnections(512 * MIB) * 10) / 11).toBeGreaterThan(10_000);
   expect(maxClientConnections(32 * MIB)).toBe(1_024);

@@ -23,7 +23,7 @@ test.each<[Flags, string]>([
   [{ "auto-tls": "maybe" }, '--auto-tls cannot be "maybe": use true or false'],
   [{ "peer-url": "https://a:5001" }, "add --peer-cert-file, or use http://"],
   [{ ...PEERS, "peer-url": "http://a:5001" }, "use https://, or add --allow-plain"],
-])("%j is refused", (flags, expected) => {
+])("the invalid TLS settings %j are rejected", (flags, expected) => {
   const made = () => configWith(flags);
   expect(made).toThrow(ConfigError);
   expect(made).toThrow(expected);
@@ -36,7 +36,7 @@ test.each<[Flags, string, string]>([
   [{ "auto-tls": "true", "peer-auto-tls": "true" }, "https:", "https:"],
   // During a migration to TLS, the advertised URLs keep their old scheme.
   [{ ...CLIENTS, ...PEERS, "allow-plain": "true" }, "http:", "http:"],
-])("with %j, clients use %s and nodes %s", (flags, clients, peers) => {
+])("with %j, the client URL uses %s and the peer URL uses %s", (flags, clients, peers) => {
   const { clientUrl, peerUrl } = configWith(flags);
   expect([clientUrl, peerUrl].map((url) => new URL(url).protocol)).toEqual([clients, peers]);
 });

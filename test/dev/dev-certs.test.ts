@@ -5,7 +5,7 @@ import { DevCerts } from "../../dev/local-cluster/certs.ts";
 import { Certificates } from "../support/certificates.ts";
 import { temporaryDirectory } from "../support/cluster.ts";
 
-test("both ports get the certificate revocation list once it exists", async () => {
+test("the client and peer ports both use the revocation list once it exists", async () => {
   const path = temporaryDirectory();
   onTestFinished(() => rmSync(path, { recursive: true }));
   const { folder } = await Certificates.make(path, ["n1", "root"]);

@@ -31,7 +31,7 @@ describe.skipIf(toolMissing !== null)(
 
       const [, killed] =
         /^(n\d) was the leader, and was killed/.exec(await make(running, "kill-leader")) ?? [];
-      if (killed === undefined) throw new Error("nobody was killed");
+      if (killed === undefined) throw new Error("no node was killed");
       expect(running.nodes()).toHaveLength(2);
       expect(await make(running, "start", "NODE=n9")).toBe("error: NODE must be one of n1, n2, n3");
       vi.stubEnv("NODE", "n9");
@@ -51,11 +51,17 @@ describe.skipIf(toolMissing !== null)(
 
     test("start works after all nodes were killed", async () => {
       for (const line of running.nodes()) process.kill(Number.parseInt(line, 10), "SIGKILL");
-      await until("all have exited", () => running.output.match(/exited: SIGKILL/g)?.length === 3);
+      await until(
+        "all nodes have exited",
+        () => running.output.match(/exited: SIGKILL/g)?.length === 3,
+      );
       expect((await make(running, "start")).match(/is restarting/g)).toHaveLength(3);
       for (const port of [0, 1, 2].map((at) => running.clientPort + at)) {
         const url = `http://127.0.0.1:${port}/readyz`;
-        await until("it is ready", async () => (await fetch(url).catch(() => null))?.ok === true);
+        await until(
+          "the node is ready",
+          async () => (await fetch(url).catch(() => null))?.ok === true,
+        );
       }
     });
 
@@ -80,7 +86,7 @@ describe.skipIf(toolMissing !== null)(
       await running.exited;
       expect(running.nodes()).toEqual([]);
       expect(running.output.match(/INFO: stopped/g)).toHaveLength(3);
-      expect(running.output, "lines that hide what happens").not.toMatch(/state=|--data-dir/);
+      expect(running.output, "no verbose log lines").not.toMatch(/state=|--data-dir/);
       expect(await make(running, "kill-leader")).toBe(
         `no cluster is running in ${running.folder}: ` +
           "start make run in another terminal, or set DIR",
@@ -107,13 +113,13 @@ describe.skipIf(toolMissing !== null)(
       expect(said).toBe("n3 was removed, and its data was deleted");
     });
 
-    test("even kill -9 leaves no node behind", async () => {
+    test("killing make run with SIGKILL leaves no node running", async () => {
       running.signal("SIGKILL");
       await until("all nodes are gone", () => running.nodes().length === 0);
       await running.exited;
     });
 
-    test("another node's data directory gives a one-line error", async () => {
+    test("starting a node on another node's data directory gives a one-line error", async () => {
       rmSync(join(running.folder, "n1"), { recursive: true });
       renameSync(join(running.folder, "n2"), join(running.folder, "n1"));
       const other = await MakeRun.start({ folder: running.folder });
@@ -125,7 +131,7 @@ describe.skipIf(toolMissing !== null)(
   },
 );
 
-test.skipIf(toolMissing !== null)("a cluster with authentication starts again", async () => {
+test.skipIf(toolMissing !== null)("a cluster with authentication can restart", async () => {
   let running = await MakeRun.start();
   const restart = async () => {
     running.signal("SIGINT");

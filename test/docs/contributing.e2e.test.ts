@@ -12,7 +12,7 @@ const commands = [...guide.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block
   return block.split("\n");
 });
 
-test.skipIf(toolMissing !== null).each(commands)("%s", async (command) => {
+test.skipIf(toolMissing !== null).each(commands)("`%s` works", async (command) => {
   // Drop Vitest's environment variables, which would affect a nested test run.
   const { PATH, HOME } = process.env;
   const options = { cwd: ROOT, env: { PATH, HOME }, detached: true } as const;

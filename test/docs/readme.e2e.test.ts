@@ -45,7 +45,7 @@ async function lead(target: string, running: MakeRun): Promise<void> {
   await until(`${target} is the leader`, isDone, 60_000);
 }
 
-test.skipIf(toolMissing !== null)("the examples print what the pages show", async () => {
+test.skipIf(toolMissing !== null)("the examples print the documented output", async () => {
   const running = await MakeRun.start();
   await running.ready();
   expect((await follow(textOf("docs/API.md"), running, VARYING)).length).toBeGreaterThan(10);

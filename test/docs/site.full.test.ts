@@ -47,19 +47,19 @@ test("a link to a file that does not exist is an error", () => {
   expect(() => pageLink(ROOT, "docs/API.md", "API2.md")).toThrow("docs/API.md links to API2.md");
 });
 
-test("the README's table lists every page once, and the side bar follows it", () => {
+test("the sidebar, built from the README's table, lists every page once", () => {
   const listed = sectionsOf(ROOT).flatMap(({ items }) => items.map(({ link }) => link));
   const inDocs = listed.filter((link) => link.startsWith("/docs/"));
   const expected = documents.filter((path) => path.startsWith("docs/")).map((path) => `/${path}`);
   expect(inDocs.sort()).toEqual(expected.sort());
 });
 
-test.skipIf(toolMissing !== null)("make site builds it", async (context) => {
+test.skipIf(toolMissing !== null)("make site builds the docs site", async (context) => {
   const env = { ...process.env, npm_config_fetch_retries: "0" };
   const built = promisify(execFile)("make", ["--silent", "site"], { cwd: ROOT, env });
   const { stderr } = await built.catch((error: { stderr: string }) => error);
   const isOffline = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ETIMEDOUT)\b/.test(stderr);
-  context.skip(isOffline, "its packages are not installed, and no registry answers");
+  context.skip(isOffline, "the site's packages are not installed, and no registry is reachable");
   await built;
   const page = readFileSync(join(ROOT, "docs/site/dist/docs/SECURITY.html"), "utf8");
   expect(page).toContain('href="/docs/CONFIGURATION.html"');

@@ -11,14 +11,14 @@ const entries = (term: number, indexes: number[], data = PUT) =>
 const snapshot = (term: number, index: number) => [{ type: "snapshot", term, index }];
 
 test.for([
-  ["entries after the database", [entries(1, [1, 2, 3, 4])], [1, 4], [3, 4]],
+  ["entries newer than the database", [entries(1, [1, 2, 3, 4])], [1, 4], [3, 4]],
   ["reads", [entries(1, [1, 2, 3]), entries(1, [4], RANGE)], [1, 4], [3]],
   ["replaced entries", [entries(1, [1, 2, 3, 4, 5]), entries(2, [4])], [2, 4], [3, 4]],
   ["the member's own snapshot", [entries(1, [1, 2, 3]), snapshot(1, 2)], [1, 3], [3]],
   ["a snapshot that replaces the log", [entries(1, [1, 2, 3]), snapshot(2, 2)], [2, 2], []],
   ["purged segments", [entries(1, [3, 4]), snapshot(1, 2)], [1, 4], [3, 4]],
   ["a snapshot that is not installed", [entries(1, [1, 2]), snapshot(2, 9)], [2, 9], null],
-  ["a gap after the database", [entries(1, [4, 5])], [1, 5], null],
+  ["a gap after the database's index", [entries(1, [4, 5])], [1, 5], null],
 ])(
   "finds the last and the unapplied entries of a log with %s",
   ([, parts, [term, index], pending]) => {

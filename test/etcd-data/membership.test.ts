@@ -60,7 +60,7 @@ function rolesOf({ members }: Membership): string {
   return roles.join(", ");
 }
 
-test.for(Object.keys(stages))("the members are those that etcd listed: %s", (stage) => {
+test.for(Object.keys(stages))("the parsed members match etcd's member list: %s", (stage) => {
   const { paths, listed } = directoryOf(stage);
   const database = finish(EtcdDatabase.read(sourceOf(readFileSync(paths.database))));
   expect(linesOf(finish(readCluster(paths, database)))).toEqual(listed);
@@ -138,7 +138,7 @@ describe("in a synthetic log", () => {
     [2, "learner", 2],
   ];
 
-  test("entries that a later leader replaced do not count", () => {
+  test("membership entries overwritten by a later leader are ignored", () => {
     expect(rolesAfter([...withLearner, [3, "promote", 2], [2, "add", 3]])).toBe("1, 3");
   });
 

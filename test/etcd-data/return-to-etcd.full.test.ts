@@ -12,7 +12,7 @@ const restorer = version.includes("Version: 3.4.") ? "etcdctl" : "etcdutl";
 const hasEtcd = version !== "" && spawnSync(restorer, ["version"]).status === 0;
 
 test.skipIf(!hasEtcd)(
-  "etcd gets every acknowledged write, the history, the leases and the users",
+  "switching back to etcd keeps all acknowledged writes, history, leases and users",
   { timeout: 180_000 },
   async () => {
     const members = await Members.of(3);

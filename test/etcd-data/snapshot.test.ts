@@ -134,7 +134,7 @@ describe("a snapshot of Quorate", () => {
     expect([...copy.changesFrom(copy.revision)]).toMatchObject([{ key: "short", expired: true }]);
   });
 
-  test("does not restore API tokens after etcd has changed the users", () => {
+  test("drops API tokens on restore if etcd has modified the users since", () => {
     const changed = edited(snapshotFrom(filled()), {
       auth: { authRevision: byteStringToBytes(uint64String(99)) },
     });
@@ -157,7 +157,7 @@ describe("a snapshot of Quorate", () => {
     expect(last?.key.readBigUInt64BE()).toBe(5_000_000_000n);
   });
 
-  test("omits the history of a key from before an import overrode its version", () => {
+  test("omits a key's earlier history if an import overwrote its version", () => {
     const store = newStore();
     const change = {
       type: "put",
@@ -229,7 +229,7 @@ describe("quorate restore", () => {
     return { ...config, done: done.finally(() => stdin.mockRestore()) };
   }
 
-  test.for(["", "-"])("writes the state of a snapshot of etcd (%s)", async (file) => {
+  test.for(["", "-"])("restores an etcd snapshot from a file or stdin (%s)", async (file) => {
     const { done, dataDir } = restoring(snapshot, file);
     expect(await done).toMatchObject({ revision: history.revision, keys: history.now.length });
     const { snapshotName } = await contentsOf(dataDir);

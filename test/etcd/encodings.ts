@@ -7,7 +7,7 @@ export function piecesOfEncoding(encoding: Encoding): Uint8Array[] {
   if (body instanceof Uint8Array) return [body];
   const pieces = [...body.pieces()] as Uint8Array[];
   const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-  if (length !== body.length) throw new Error(`${body.length} bytes announced, ${length} made`);
+  if (length !== body.length) throw new Error(`${body.length} bytes announced, ${length} produced`);
   return pieces;
 }
 

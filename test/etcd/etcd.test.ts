@@ -129,7 +129,7 @@ describe("a watch", () => {
     expect(told).toMatchObject({ watchId: 0n, events: [], header: { revision } });
   });
 
-  test("created during a progress request gets its events before the response", async () => {
+  test("created during a progress request gets its events before the progress report", async () => {
     const { revision } = headerOf(await client.call(KV.method.put, { key: bytes("early") }));
     const createRequest = (key: string, startRevision: bigint) =>
       ({
@@ -221,7 +221,7 @@ describe("a watch from a past revision", () => {
     expect(responses.map(({ fragment }) => fragment)).toEqual([true, false]);
   });
 
-  test("gets consecutive fragments, because clientv3 drops responses between them", async () => {
+  test("gets a response's fragments without interleaving, as clientv3 requires", async () => {
     const watch = client.open(Watch.method.watch);
     const about = { ...past, fragment: true };
     watch.stream.cork();
@@ -240,7 +240,7 @@ describe("a watch from a past revision", () => {
   });
 });
 
-test("a hash at the compaction revision reports the previous compaction, as in etcd", async () => {
+test("HashKV at the compacted revision reports the previous compaction, as in etcd", async () => {
   const put = async () => headerOf(await client.call(KV.method.put, { key: bytes("h") })).revision;
   const [before, revision] = [await put(), await put()];
   for (const each of [before, revision]) await client.call(KV.method.compact, { revision: each });
@@ -255,7 +255,7 @@ describe("a call is refused", () => {
   test.each([
     ["/etcdserverpb.KV/Nothing", "unknown method Nothing for service etcdserverpb.KV"],
     ["/none.None/Call", "unknown service none.None"],
-  ])("%s", async (path, message) => {
+  ])("with UNIMPLEMENTED for the unknown path %s", async (path, message) => {
     const { name: _name, ...range } = KV.method.range;
     const [service = "", name = ""] = path.slice(1).split("/");
     const method = { ...range, name, parent: { typeName: service } };

@@ -31,7 +31,7 @@ async function linesOf(response: IncomingMessage, count: number): Promise<string
   return lines;
 }
 
-test("a large response has a Content-Length, and a large revision is one JSON line", async () => {
+test("a large range has a Content-Length, and a large watch response is one line", async () => {
   const site = await started();
   const value = new Uint8Array(MIB);
   for (let at = 0; at < 20; at++) {

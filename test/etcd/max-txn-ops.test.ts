@@ -24,7 +24,7 @@ async function start(maxTxnOps: number, options = {}) {
   return { client, create };
 }
 
-test("the longest transaction is applied in one revision", async () => {
+test("a transaction with --max-txn-ops operations is applied in one revision", async () => {
   const { client, create } = await start(10_000);
   expect(await create(10_001)).toMatchObject(TOO_MANY);
   expect(await create(10_000)).toMatchObject({ succeeded: true, header: { revision: 2n } });
@@ -32,7 +32,7 @@ test("the longest transaction is applied in one revision", async () => {
   expect(await client.call(KV.method.range, all)).toMatchObject({ count: 10_000n });
 });
 
-test("the limit can also be lowered", async () => {
+test("--max-txn-ops can be set below its default", async () => {
   const { create } = await start(2);
   expect(await create(2)).toMatchObject({ succeeded: true });
   expect(await create(3)).toMatchObject(TOO_MANY);

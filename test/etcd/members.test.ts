@@ -68,7 +68,7 @@ test("configurations keep the old format while a member runs an older version", 
   expect(encodeConfiguration(leader.node.currentMembers().configuration)[0]).toBe(2);
 });
 
-test("a node joins under its own name only if it listens at an added peer URL", async () => {
+test("a node can join with any name, but only from a peer URL that was added", async () => {
   const { backend, add, join } = await start(["n1"]);
   expect(await join("mine", "first")).toMatchObject({ type: "refused" });
   const { ID } = await add();

@@ -47,7 +47,7 @@ test("a follower that can reach the leader but receives nothing from it is not r
   await site.lab.leader();
 });
 
-test("a partition ends pending renewals, then only the calls that require a leader", async () => {
+test("a partition fails pending keep-alives and require-leader calls, but no others", async () => {
   const name = Buffer.from("lock");
   await client.call(Lock.method.lock, { name });
   const lock = begin(Lock.method.lock, { name }, REQUIRED);

@@ -60,7 +60,7 @@ test("an auth change invalidates the writes that were proposed before it", async
   expect(revisionsOf(store, "x", "y")).toEqual([null, 1]);
 });
 
-test("only root changes users, and a password from etcd 3.4 is hashed", async () => {
+test("only root can change users, and plaintext passwords from etcd 3.4 are hashed", async () => {
   const store = await replayed(
     request(1100, message("mallory", "pw"), { user: "app" }),
     request(1100, message("bob", "secret")),

@@ -49,7 +49,7 @@ const tooLarge = Buffer.of(0, 0, 0x20, 0, 1);
 
 test.each([
   ["no request", Buffer.alloc(0), Code.internal],
-  ["a truncated prefix", put.subarray(0, 3), Code.internal],
+  ["a truncated length prefix", put.subarray(0, 3), Code.internal],
   ["a message shorter than its prefix declares", put.subarray(0, -1), Code.internal],
   ["a message longer than its prefix declares", Buffer.concat([put, bytes("x")]), Code.internal],
   ["two requests", Buffer.concat([put, put]), Code.internal],
@@ -84,7 +84,7 @@ const largeField = (tag: number, ...content: number[]) =>
 
 test.each([
   ["in a list", KV.method.txn, Buffer.alloc(2 ** 17, Buffer.of(0x12, 0)), "more than"],
-  ["in another message", KV.method.txn, largeField(0x12, 0x0a, 0), "more than"],
+  ["in a nested message", KV.method.txn, largeField(0x12, 0x0a, 0), "more than"],
   ["behind a wrong wire type", KV.method.range, largeField(0x1a, 0x0a, 0), "wire type"],
 ])("too many fields %s are rejected before decoding", async (_, method, message, why) => {
   const call = client.open(method);
@@ -99,7 +99,7 @@ test("a timeout beyond the timer range does not fire immediately", async () => {
 });
 
 test.each([-1n, 0n, 2n ** 63n - 1n])(
-  "a leader key with the invalid revision %d is not the leader",
+  "a leader key with the invalid revision %d is not accepted as election leader",
   async (rev) => {
     const leader = { name: bytes("e"), key: bytes("e/1"), rev };
     const { proclaim, resign } = Election.method;

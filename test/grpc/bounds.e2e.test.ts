@@ -84,7 +84,7 @@ const call = (stream: number): Frame => ({
   payload: RANGE,
 });
 
-describe("a connection is closed if it floods the node with", () => {
+describe("the node closes a connection that floods it with", () => {
   const streamOf = (at: number) => 2 * at + 3;
   test.each<[string, (at: number) => readonly Frame[]]>([
     [
@@ -167,7 +167,7 @@ test("calls beyond the stream limit are refused, and other clients are still ser
 describe("memory stays bounded when clients do not read", () => {
   test.each<[string, AnyMethod, Record<string, unknown>]>([
     ["ranges", KV.method.range, LARGE],
-    ["streams of ranges", KV.method.rangeStream, LARGE],
+    ["range streams", KV.method.rangeStream, LARGE],
     ["snapshots", Maintenance.method.snapshot, {}],
   ])("%s", async (_what, method, request) => {
     const before = memory();

@@ -136,7 +136,7 @@ test("a client that does not read is aborted with the retryable status UNAVAILAB
   expect(call.close).toHaveBeenCalledOnce();
 });
 
-test("metadata reaches the method", () => {
+test("request metadata is passed to the method handler", () => {
   const { caller } = begin({ token: "t", "grpc-timeout": "1500000u", hasleader: "true" });
   expect(caller).toMatchObject({
     client: "10.0.0.1",
@@ -173,7 +173,7 @@ function isReused(piece: Uint8Array): boolean {
   return next.buffer === piece.buffer;
 }
 
-test("the buffer of a piece is reused only after the socket has taken all of it", () => {
+test("a pooled buffer is reused only after the socket has written all of it", () => {
   const { wire, transport } = begin();
   const piece = piecePool.take().subarray(0, 100_000);
   transport.beginMessage(piece.length);
@@ -188,7 +188,7 @@ test("the buffer of a piece is reused only after the socket has taken all of it"
   expect(isReused(piece)).toBe(true);
 });
 
-test("the buffer of a dropped piece is not reused, as the socket may still be writing it", () => {
+test("an aborted call's pooled buffer is not reused, as the socket may still hold it", () => {
   const { wire, transport } = begin();
   const piece = piecePool.take();
   transport.beginMessage(piece.length);

@@ -55,7 +55,7 @@ test.for([
   { what: "a small value", value: document(5_000) },
   { what: "a large value", value: document(MIB) },
   { what: "a large random value", value: randomBytes(MIB) },
-])("a range of $what is compressed", async ({ value }) => {
+])("a Range response with $what is compressed", async ({ value }) => {
   const { open } = await connected();
   await open(KV.method.put, { key, value }).ended();
   const range = open(KV.method.range, { key });
@@ -97,7 +97,7 @@ test("a large request is decompressed only after its memory is reserved", async 
   waiter.close();
 });
 
-test("slow decompression is rate-limited per address", async () => {
+test("CPU time for decompression is rate-limited per client address", async () => {
   let now = 0;
   const after = (ms, run) => void ((now += ms), run());
   const scope = {

@@ -106,18 +106,18 @@ test("rejections include the request id and the flag that would allow the reques
   );
 });
 
-describe("Sec-Fetch headers decide for requests without an Origin", () => {
+describe("requests without an Origin are checked by their Sec-Fetch headers", () => {
   const image = { "sec-fetch-mode": "no-cors", "sec-fetch-dest": "image" };
   const link = { "sec-fetch-mode": "navigate", "sec-fetch-dest": "document" };
   const frame = { "sec-fetch-mode": "navigate", "sec-fetch-dest": "iframe" };
 
   test.each<[string, Readonly<Record<string, string>>, number]>([
-    ["an image of another site", { ...image, "sec-fetch-site": "cross-site" }, 403],
-    ["an image of another port", { ...image, "sec-fetch-site": "same-site" }, 403],
-    ["a frame in a page of another site", { ...frame, "sec-fetch-site": "cross-site" }, 403],
+    ["a cross-site image", { ...image, "sec-fetch-site": "cross-site" }, 403],
+    ["a same-site image", { ...image, "sec-fetch-site": "same-site" }, 403],
+    ["a cross-site iframe", { ...frame, "sec-fetch-site": "cross-site" }, 403],
     ["a link that was followed", { ...link, "sec-fetch-site": "cross-site" }, 200],
     ["a URL that was typed", { ...link, "sec-fetch-site": "none" }, 200],
-    ["a page of this node", { ...image, "sec-fetch-site": "same-origin" }, 200],
+    ["a same-origin image", { ...image, "sec-fetch-site": "same-origin" }, 200],
   ])("%s", async (_name, headers, status) => {
     expect((await site.send("/docs", { headers: { host: HOST, ...headers } })).status).toBe(status);
   });
@@ -148,7 +148,7 @@ describe("allowed host names", () => {
 
   test.each([
     ["on loopback", false, [...always, ...own], [...addresses, ...services, ...foreign]],
-    ["elsewhere", true, [...always, ...own, ...addresses, ...services], foreign],
+    ["on a non-loopback address", true, [...always, ...own, ...addresses, ...services], foreign],
   ] as const)("%s", async (_name, allowPrivateHosts, known, unknown) => {
     await withAccess({ hosts: ["n1.test"], allowPrivateHosts }, async (other) => {
       const statusFor = async (host: string) => {
@@ -160,9 +160,9 @@ describe("allowed host names", () => {
   });
 
   test.each([
-    ["of HTTP 1.0", "HTTP/1.0\r\n\r\n"],
-    ["with an empty name", "HTTP/1.1\r\nhost:\r\nconnection: close\r\n\r\n"],
-  ])("a health check %s needs no host name", async (_name, rest) => {
+    ["over HTTP/1.0 without a Host header", "HTTP/1.0\r\n\r\n"],
+    ["with an empty Host header", "HTTP/1.1\r\nhost:\r\nconnection: close\r\n\r\n"],
+  ])("a health check %s is accepted", async (_name, rest) => {
     const connection = await site.connect();
     connection.send(`GET /readyz ${rest}`);
     expect(parseRaw(await connection.untilClosed()).status).toBe(200);

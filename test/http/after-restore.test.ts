@@ -48,7 +48,7 @@ describe("after a restore", () => {
     ["a watch", `/v1/watch?prefix=&since=${LOST}`],
     ["a resumed watch", "/v1/watch?prefix=", { headers: { "last-event-id": `${LOST}` } }],
     ["a watch of a key", `/keys/k2/?since=${LOST}`, events],
-    ["a watch from just before the bump", `/v1/watch?prefix=&since=${FIRST - 1}`],
+    ["a watch from just before the revision bump", `/v1/watch?prefix=&since=${FIRST - 1}`],
     ["a long poll for a key", `/v1/kv/k2?since=${LOST}&wait=30s`],
     ["a long poll for a missing key", `/v1/kv/none?since=${LOST}&wait=30s`],
     ["a long poll for a prefix", `/v1/kv?prefix=&since=${LOST}&wait=30s`],

@@ -78,12 +78,12 @@ describe.each(routes)("$method $path", ({ method, path, good }) => {
 
   test.each([
     ["an unknown property", '"vresion":1'],
-    ["a prototype", '"__proto__":{"value":"x"}'],
-    ["a constructor", '"constructor":{"prototype":{"x":1}}'],
-    ["an empty name", '"":1'],
-    ["a property in another case", '"TTL":30'],
+    ["a __proto__ property", '"__proto__":{"value":"x"}'],
+    ["a constructor property", '"constructor":{"prototype":{"x":1}}'],
+    ["an empty property name", '"":1'],
+    ["a property in the wrong letter case", '"TTL":30'],
     ["a deep property", `"x":${deep(15)}`],
-    ["a very long name", `"${"x".repeat(100_000)}":1`],
+    ["a very long property name", `"${"x".repeat(100_000)}":1`],
   ])("INVALID_PARAM: %s", async (_name, property) => {
     await refuse(`${good.slice(0, -1)},${property}}`, { code: "INVALID_PARAM" });
   });

@@ -197,11 +197,11 @@ describe.each(keys)("an invalid key in a body is rejected: %s", (_name, key, cod
     `{"success":[${put("a")},{"get":{${key}}}]}`,
     `{"success":[${put("a")},{"delete":{${key}}}]}`,
     `{"success":[${put("a")},{"increment":{${key}}}]}`,
-  ])("/v1/txn %.40s", async (body) => {
+  ])("in POST /v1/txn %.40s", async (body) => {
     await txn(body, { code });
   });
 
-  test("/v1/batch/get", async () => {
+  test("in POST /v1/batch/get", async () => {
     const named = key.replace("key_encoding", "encoding");
     const options = { method: "POST", headers: json, body: `{"keys":["k",{${named}}]}` } as const;
     await refusals.expect("/v1/batch/get", options, { code });

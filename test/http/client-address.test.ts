@@ -12,6 +12,6 @@ test.each([
   ["::1", "0:0:0:0"],
   ["fe80::1%eth0", "fe80:0:0:0"],
   [undefined, "unknown"],
-])("%s counts as %s", (remoteAddress, expected) => {
+])("the remote address %s is grouped under the client address %s", (remoteAddress, expected) => {
   expect(Client.of({ remoteAddress } as Socket).address).toBe(expected);
 });

@@ -97,7 +97,7 @@ describe("the watch parameter initial", () => {
     ]);
   });
 
-  test("initial=true defers a change that is made between two pages", async () => {
+  test("initial=true sends a change made during the listing after the synced event", async () => {
     await put("p/1", "x".repeat(300_000));
     const revision = await put("p/2", "x".repeat(300_000));
     const { reads } = node.service;
@@ -159,7 +159,7 @@ describe("fail=409", () => {
   const success = [{ put: { key: "guarded", value: "v" } }];
   const compare = [{ key: "missing", exists: true }];
 
-  test("reports a failed compare as TXN_FAILED, also in a replay", async () => {
+  test("reports a failed compare as TXN_FAILED, also on an idempotent retry", async () => {
     const { revision } = node.store;
     const send = () => post(URL, { compare, success }, { "idempotency-key": "guarded" });
     const first = await send();
@@ -237,7 +237,7 @@ test("HEAD and GET of a large value have its Content-Length", async () => {
   }
 });
 
-test("a client can choose a lease id from 2^52 on, and attach several keys", async () => {
+test("a client can choose a lease id of 2^52 or more, and attach several keys", async () => {
   const id = 2 ** 52 + 12_345;
   expect((await post("/v1/leases", { id, ttl: 900 })).status).toBe(201);
   for (const key of ["a", "b"]) await post(`/v1/kv/leased/${key}`, { value: "v", lease: id });

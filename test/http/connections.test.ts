@@ -61,7 +61,7 @@ function errorIn(text: string) {
 
 describe("invalid HTTP is rejected", () => {
   test.each([
-    ["noise", Buffer.from("\u0000\u0001\u0002\r\n\r\n", "latin1")],
+    ["binary garbage", Buffer.from("\u0000\u0001\u0002\r\n\r\n", "latin1")],
     ["a TLS ClientHello", Buffer.from("160301020001000", "hex")],
     ["the PROXY protocol", "PROXY TCP4 10.0.0.1 10.0.0.2 5 4001\r\nGET /livez HTTP/1.1\r\n\r\n"],
     ["another protocol", "SSH-2.0-OpenSSH_9\r\n"],
@@ -70,10 +70,10 @@ describe("invalid HTTP is rejected", () => {
     ["a header without a name", "GET /keys/k/ HTTP/1.1\r\n: x\r\n\r\n"],
     ["a space before the colon", "GET /keys/k/ HTTP/1.1\r\nhost : x\r\n\r\n"],
     ["a folded header", "GET /keys/k/ HTTP/1.1\r\nhost: x\r\na: b\r\n c\r\n\r\n"],
-    ["two lengths", `${PUT_HEAD}content-length: 9\r\ncontent-length: 10\r\n\r\n`],
-    ["a negative length", `${PUT_HEAD}content-length: -1\r\n\r\n`],
+    ["two Content-Length headers", `${PUT_HEAD}content-length: 9\r\ncontent-length: 10\r\n\r\n`],
+    ["a negative Content-Length", `${PUT_HEAD}content-length: -1\r\n\r\n`],
     [
-      "a length and chunks",
+      "both Content-Length and Transfer-Encoding",
       `${PUT_HEAD}content-length: 5\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n`,
     ],
     ["an unknown encoding", `${PUT_HEAD}transfer-encoding: chonked\r\n\r\n`],
@@ -114,7 +114,7 @@ test("OPTIONS * gets a response for the whole server", async () => {
 
 describe("a truncated body", () => {
   test.each([
-    ["before its length", `content-length: 30\r\n\r\n{"value":"after"}`],
+    ["short of its Content-Length", `content-length: 30\r\n\r\n{"value":"after"}`],
     ["within a chunk", `transfer-encoding: chunked\r\n\r\n20\r\n{"value":"after"}`],
     ["before the last chunk", `transfer-encoding: chunked\r\n\r\n11\r\n{"value":"after"}\r\n`],
   ])("is never written when it ends %s", async (_name, rest) => {

@@ -53,7 +53,7 @@ test("a binary prefix can be deleted", async () => {
   expect(JSON.parse((await site.send(url, { method: "DELETE" })).text).deleted).toBe(2);
 });
 
-describe("the console of another member", () => {
+describe("the web console of another member", () => {
   const others = () => {
     const { id } = site.gate.open().raftStatus();
     return ["n1", "n2", "n3"].filter((name) => name !== id).map((n) => `http://${n}.test:4001`);

@@ -76,7 +76,7 @@ const TABLE: Readonly<Record<number, readonly Code[]>> = {
 /** The codes after which a write's outcome is unknown. */
 const UNKNOWN: readonly Code[] = ["COMMIT_TIMEOUT", "FORWARD_FAILED", "INTERNAL"];
 
-describe.each(Object.entries(TABLE))("%s", (status, codes) => {
+describe.each(Object.entries(TABLE))("HTTP status %s", (status, codes) => {
   test.each(codes)("%s has the documented status", (code) => {
     expect(STATUS_CODES[code]).toBe(Number(status));
   });

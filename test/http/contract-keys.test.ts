@@ -141,7 +141,7 @@ describe("Idempotency-Key: a retry of a rejected write replays the error", () =>
     [400, "POST", { method: "POST", body: { revision: 1_000_000 } }, "/v1/admin/compact"],
   ];
 
-  test.each(refused)("%i of %s %o %s", async (status, _method, options, path) => {
+  test.each(refused)("status %i from %s %o %s", async (status, _method, options, path) => {
     await put(`/keys/${key}/`, { value: "text" });
     const headers = { ...options.headers, "idempotency-key": `refused-${key}` };
     const url = path.endsWith("/") ? `${path}${key}` : path.replace("KEY", key);

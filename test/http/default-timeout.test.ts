@@ -7,7 +7,7 @@ test.each([
   { electionMs: 1_000, timeoutMs: 5_000 },
   { electionMs: 10_000, timeoutMs: 50_000 },
   { electionMs: 100_000, timeoutMs: 60_000 },
-])("is $timeoutMs ms for an election timeout of $electionMs ms", async (row) => {
+])("the default timeout is $timeoutMs ms with an election timeout of $electionMs", async (row) => {
   const { site, lab, node } = await Site.singleNode({
     lab: { limits: { electionMs: row.electionMs } },
   });

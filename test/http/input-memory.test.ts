@@ -51,7 +51,7 @@ test.for([
   ["incomplete headers", `${POLL}${MANY_LINES}`, 100_000],
   ["incomplete trailers", `${PUT}${CHUNKED}0\r\n${MANY_LINES}`, 100_000],
   ["a pipelined request", `${POLL}\r\nGET /none HTTP/1.1\r\n${MANY_LINES}\r\n`, 100_000],
-  ["an unknown expectation", `${POLL}\r\n${PUT}expect: x\r\n${MANY_LINES}\r\n`, 100_000],
+  ["an unknown Expect header", `${POLL}\r\n${PUT}expect: x\r\n${MANY_LINES}\r\n`, 100_000],
 ])("large headers count against the memory budget: %s", async ([, text, bytes]) => {
   await send(text);
   await untilCounted(bytes);
@@ -90,7 +90,7 @@ test("when memory is short, large headers are rejected and normal ones are serve
   await (await put(`cookie: ${"c".repeat(3_000)}\r\n`)).until(/^HTTP\/1.1 201/);
 });
 
-test("watches leave memory for the large headers of short requests", async () => {
+test("watches cannot use up the memory that other requests need for large headers", async () => {
   const watches = runRequest(site.requests, { name: "watches", client: "127.0.0.1", serve() {} });
   while (watches.keep(1_000) !== null);
   const connection = await send(`${PUT}${LONG_LINE}content-length: 1\r\n\r\nv`);

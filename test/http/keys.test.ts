@@ -106,7 +106,7 @@ describe("reading", () => {
     }
   });
 
-  test("HEAD is GET without the body", async () => {
+  test("HEAD returns the headers of GET without a body", async () => {
     await put("hello");
     const { headers: got, text } = await site.send(path);
     const head = await site.send(path, { method: "HEAD" });
@@ -159,7 +159,7 @@ describe("writing", () => {
     expect(JSON.parse((await site.send(path)).text)).toEqual({ value });
   });
 
-  test.each(SAVED_AS)("a JSON body is read with %s", async (_name, save) => {
+  test.each(SAVED_AS)("a JSON body is parsed when saved with %s", async (_name, save) => {
     const headers = { "content-type": "application/json" };
     const reply = await site.send(path, { method: "PUT", headers, body: save('{"value":"ö"}\n') });
     expect(JSON.parse(reply.text)).toEqual({ value: "ö" });

@@ -70,7 +70,7 @@ describe("writing", () => {
     expect(await bodyOf(put({ value: "c" }, "?prev=false"))).not.toHaveProperty("prev");
   });
 
-  test("a replayed response omits prev, because null would mean that the key was new", async () => {
+  test("an idempotent retry omits prev, because null would mean that the key was new", async () => {
     const ask = (method: "PUT" | "DELETE") =>
       site.send(`${path}?prev`, {
         method,
@@ -93,7 +93,7 @@ describe("writing", () => {
     ["base64", "", "", "utf8"],
     ["base64", "//4=", "//4=", "base64"],
   ])(
-    "a value sent as %s %j is read back as %j in %s",
+    "a %s value %j is read back as %j with the encoding %s",
     async (encoding, value, read, readEncoding) => {
       await put({ value, encoding });
       expect(await bodyOf(site.send(path))).toMatchObject({ value: read, encoding: readEncoding });
@@ -187,7 +187,7 @@ describe("reading", () => {
     }
   });
 
-  test("HEAD is GET without the body", async () => {
+  test("HEAD returns the headers of GET without a body", async () => {
     await put({ value: "a" });
     const head = await site.send(path, { method: "HEAD" });
     const got = await site.send(path);

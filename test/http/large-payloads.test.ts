@@ -112,7 +112,7 @@ describe("over a network", () => {
     expect(passes).toEqual([1, 2]);
   });
 
-  test("a HEAD has the headers, and no body", async () => {
+  test("a HEAD response has headers but no body", async () => {
     const reply = await site.sendOverTcp("/v1/kv/large/a", { method: "HEAD" });
     expect([reply.status, reply.text]).toEqual([200, ""]);
     expect(reply.headers["etag"]).toBeDefined();

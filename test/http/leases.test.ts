@@ -95,7 +95,7 @@ describe("a TTL", () => {
 });
 
 describe("the lease of a key with a ttl", () => {
-  test("never uses a client-chosen id, and can be read and renewed", async () => {
+  test("never collides with a client-chosen id, and can be read and renewed", async () => {
     const other = await Site.singleNode();
     const ask = async (url: string, options: RequestOptions = {}) => {
       const { status, text } = await other.site.send(url, options);

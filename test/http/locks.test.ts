@@ -244,7 +244,7 @@ describe("Idempotency-Key", () => {
     expect(failureIn(await take("other", { ttl: 30 }))).toMatchObject({ code: "LOCK_HELD" });
   });
 
-  test("a retry of a failed attempt acquires the lock, and is not a replay", async () => {
+  test("a retry after LOCK_HELD tries again instead of replaying the error", async () => {
     const held = await post(url(), { owner: "a", ttl: 30 });
     expect(failureIn(await take("k", { ttl: 30 }))).toMatchObject({ code: "LOCK_HELD" });
     await json(`${url()}?token=${String(held["token"])}`, { method: "DELETE" });
@@ -254,7 +254,7 @@ describe("Idempotency-Key", () => {
     expect(JSON.parse(again.text)).toMatchObject({ token: node.store.revision });
   });
 
-  test("reusing a key for another lock or other options fails with 409", async () => {
+  test("reusing an idempotency key with another lock or options fails with 409", async () => {
     await take("k", { ttl: 30 });
     const conflict = { status: 409, code: "IDEMPOTENCY_CONFLICT", outcome: "not_applied" };
     expect(failureIn(await take("k", { ttl: 30 }, `${url()}-too`))).toEqual(conflict);

@@ -117,12 +117,12 @@ describe("since", () => {
   });
 });
 
-describe("lists", () => {
+describe("long polls on a prefix", () => {
   const list = (query: string) => site.send(`/v1/kv?prefix=poll-${count}${query}`);
   const bodyOf = ({ text }: Reply) =>
     JSON.parse(text) as { items: { key: string }[]; revision: number };
 
-  test("get their full timeout for the read that follows the wait", async () => {
+  test("do not count the wait against the request timeout", async () => {
     const waiting = list(`&since=${node.store.revision}&wait=30s&timeout=300ms`);
     const reply = await meanwhile(waiting, async () => {
       await new Promise((resolve) => setTimeout(resolve, 350));
@@ -154,7 +154,7 @@ describe("lists", () => {
     expect(bodyOf(reply)).toMatchObject({ items: [], revision: since + 1 });
   });
 
-  test("return at once after an earlier change, and 304 when the wait ends", async () => {
+  test("return at once if a key has already changed, or 304 if none changes in time", async () => {
     await put("1");
     const since = node.store.revision;
     expect(bodyOf(await list(`&since=${since - 1}&wait=30s`)).items).toHaveLength(1);

@@ -150,7 +150,7 @@ const EFFECTS: Readonly<Record<RequestHeader, RequestOptions & { url: string; st
 };
 
 test.each(Object.keys(REQUEST_HEADERS) as RequestHeader[])(
-  "the header %s is read",
+  "the documented header %s takes effect",
   async (name) => {
     const { url, status, ...options } = EFFECTS[name];
     const reply = await site.send(url, options);

@@ -64,7 +64,7 @@ describe("the OpenAPI document", () => {
     const { status, text } = await site.send("/openapi.json");
     expect(status).toBe(200);
     const isCurrent = text.trim() === JSON.stringify(document);
-    expect(isCurrent, "docs/openapi.json is not of these routes: npm run openapi").toBe(true);
+    expect(isCurrent, "docs/openapi.json is out of date: run npm run openapi").toBe(true);
   });
 
   test("is served locally, even during startup and shutdown", async () => {
@@ -182,7 +182,7 @@ describe("the OpenAPI document", () => {
   });
 });
 
-describe("the pages", () => {
+describe("the web pages", () => {
   const docs = ["/docs", "/docs/start.js", "/docs/swagger-ui-bundle.js", "/docs/swagger-ui.css"];
   const ui = ["/ui", ...readdirSync(UI_FOLDER).map((name) => `/ui/${name}`)];
   const libraries = [...PACKAGE_FILES.keys()].filter((name) => name.startsWith("lib/"));

@@ -96,7 +96,7 @@ async function prepare(state: "there" | "missing"): Promise<number> {
 }
 
 describe.each(writes)("$method $prefix", ({ prefix, method }) => {
-  describe.each(["there", "missing"] as const)("of a key that is %s", (state) => {
+  describe.each(["there", "missing"] as const)("when the key is %s", (state) => {
     test.each(cases)("$name", async (about) => {
       const revision = await prepare(state);
       const headers = Object.fromEntries(

@@ -42,7 +42,7 @@ describe("a starting node", () => {
     expect(reply.headers).not.toHaveProperty("quorate-term");
   });
 
-  test.each(["/v1/watch?key=k", "/v1/kv/k"])("lets an EventSource on %s retry", async (url) => {
+  test.each(["/v1/watch?key=k", "/v1/kv/k"])("tells an EventSource on %s to retry", async (url) => {
     const reply = await site.send(url, { headers: { accept: "text/event-stream" } });
     expect(reply.status).toBe(200);
     expect(reply.headers["content-type"]).toMatch(/^text\/event-stream/);
@@ -50,7 +50,7 @@ describe("a starting node", () => {
     expect(JSON.parse(data)).toMatchObject({ code: "NOT_READY", retryable: true });
   });
 
-  test("checks can be excluded by their own names or by etcd's", async () => {
+  test("readiness checks can be excluded by their Quorate or etcd names", async () => {
     const reply = await site.send("/readyz?exclude=serializable_read&verbose&exclude=unknown");
     expect(reply).toMatchObject({ status: 200, text: "[+] same-state\nok\n" });
     expect((await site.send("/readyz?exclude=started")).status).toBe(200);

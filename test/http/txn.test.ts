@@ -80,7 +80,7 @@ describe("transactions", () => {
     [{ lease: 0 }, true],
     [{ create_revision: 1, op: ">" }, true],
     [{ mod_revision: 1, op: "<" }, false],
-  ])("compare %o", async (target, expected) => {
+  ])("evaluate the comparison %o", async (target, expected) => {
     await put("a", "1");
     const reply = await txn({ compare: [{ key: `${prefix}a`, ...target }] });
     expect(JSON.parse(reply.text)).toMatchObject({ succeeded: expected, results: [] });
@@ -88,9 +88,9 @@ describe("transactions", () => {
 
   test.each<[string, Json, RegExp]>([
     ["a key put twice", { success: [op("a"), op("a")] }, /twice/],
-    ["put and deleted", { success: [op("a"), { delete: { key: "a" } }] }, /twice/],
+    ["a put and a delete of one key", { success: [op("a"), { delete: { key: "a" } }] }, /twice/],
     [
-      "put below a deleted prefix",
+      "a put under a deleted prefix",
       { success: [op("ab"), { delete_prefix: { prefix: "a" } }] },
       /tw/,
     ],
@@ -100,8 +100,8 @@ describe("transactions", () => {
       /128/,
     ],
     ["an unknown operation", { success: [{ move: { key: "a" } }] }, /success.0/],
-    ["two targets", { compare: [{ key: "a", version: 1, exists: true }] }, /exactly one/],
-    ["no target", { compare: [{ key: "a" }] }, /exactly one/],
+    ["a two-target compare", { compare: [{ key: "a", version: 1, exists: true }] }, /exactly one/],
+    ["a compare without a target", { compare: [{ key: "a" }] }, /exactly one/],
     ["an unknown property", { success: [], fallback: [] }, /fallback/],
     ["a ttl and a lease", { success: [op("a", { ttl: 1, lease: 1 })] }, /not both/],
   ])("%s is refused, and nothing is written", async (_, body, says) => {

@@ -31,7 +31,7 @@ test("a lock accepts a sub-millisecond wait", async () => {
   expect(await json("/v1/locks/brief", { method: "POST", body })).toMatchObject({ owner: "a" });
 });
 
-test("a large value in a lock's queue is truncated in lists, and survives a renewal", async () => {
+test("a lock key's large value is truncated in the lock list, and kept on renewal", async () => {
   const body = Buffer.alloc(10_000, 0xff);
   const headers = { "content-type": "application/octet-stream" };
   const put = await json("/v1/kv/locks/large/a", { method: "PUT", body, headers });

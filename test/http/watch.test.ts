@@ -196,7 +196,7 @@ describe("a watch from a past revision", () => {
 });
 
 describe("limits and invalid input", () => {
-  test("429 at the watcher limit", async () => {
+  test("a watch beyond the watcher limit fails with 429", async () => {
     for (let i = 0; i < 5; i++) await watch(`/v1/watch?key=${key}`);
     const reply = await site.sendOverTcp(`/v1/watch?key=${key}`);
     expect(failureIn(reply)).toMatchObject({ status: 429, code: "TOO_MANY_WATCHERS" });
@@ -217,15 +217,15 @@ describe("limits and invalid input", () => {
 
   test.each([
     ["neither key nor prefix", "/v1/watch"],
-    ["both", "/v1/watch?key=a&prefix=b"],
-    ["an unknown kind", "/v1/watch?key=a&events=put,rename"],
+    ["both key and prefix", "/v1/watch?key=a&prefix=b"],
+    ["an unknown event type", "/v1/watch?key=a&events=put,rename"],
     ["a misspelt parameter", "/v1/watch?key=a&sicne=3"],
-  ])("400 for %s", async (_, path) => {
+  ])("a watch with %s fails with 400", async (_, path) => {
     const reply = await site.send(path);
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
   });
 
-  test("400 for an invalid Last-Event-ID", async () => {
+  test("an invalid Last-Event-ID fails with 400", async () => {
     const reply = await site.send("/v1/watch?key=a", { headers: { "last-event-id": "abc" } });
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_PARAM" });
   });
@@ -253,7 +253,7 @@ describe("limits and invalid input", () => {
   });
 });
 
-test("a failure in the middle of a revision is sent last, after complete events", async () => {
+test("a stream that fails mid-revision sends whole events, and then the error event", async () => {
   const { site: other, lab: otherLab, node: closing } = await Site.singleNode();
   const port = await other.listen();
   const names = Array.from({ length: 40 }, (_, at) => `large/${at}`);

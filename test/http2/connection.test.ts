@@ -61,7 +61,7 @@ describe("output", () => {
     expect(later).toEqual(["1: 16384", "3: 16384", "5: 10", "1: 16374"]);
   });
 
-  test("a blocked stream does not block others, and follows window size settings", () => {
+  test("a stream blocked by flow control does not block others, and resumes on SETTINGS", () => {
     const wire = new Wire();
     wire.send(setting(Setting.initialWindowSize, 10));
     wire.respond(1).write(bytes(100));
@@ -73,7 +73,7 @@ describe("output", () => {
     expect(sizesOf(wire.exchange(setting(Setting.initialWindowSize, 30)))).toEqual(["1: 30"]);
   });
 
-  test("discarded data is released, and trailers need no window", () => {
+  test("discarded data is released, and trailers are sent even with a zero window", () => {
     const wire = new Wire();
     const onSent = vi.fn();
     wire.exchange(setting(Setting.initialWindowSize, 0));
@@ -87,7 +87,7 @@ describe("output", () => {
     expect([onSent.mock.calls.length, wire.closedCount]).toEqual([1, 1]);
   });
 
-  test("after an early response, the rest of the request is discarded, then reset", () => {
+  test("after an early response, request data is discarded, and the stream is later reset", () => {
     const wire = new Wire();
     for (const id of [1, 3]) wire.respond(id, 0).end();
     const upload = Array<Frame>(20).fill(data(1, bytes(16_000)));
@@ -137,14 +137,14 @@ describe("input", () => {
   });
 
   test.each<[string, Record<string, string>]>([
-    ["an upper-case name", { Token: "x" }],
+    ["an upper-case header name", { Token: "x" }],
     ["a line break in a value", { x: "a\r\nhost: b" }],
     ["an HTTP/1 connection header", { "transfer-encoding": "chunked" }],
     ["a pseudo-header after a regular one", { x: "y", ":status": "200" }],
     ["an empty path", { ":path": "" }],
     ["an invalid content-length", { "content-length": "-1" }],
-    ["less data than its length", { "content-length": "4" }],
-    ["more data than its length", { "content-length": "2" }],
+    ["less data than its content-length", { "content-length": "4" }],
+    ["more data than its content-length", { "content-length": "2" }],
   ])("a request with %s is reset", (_what, fields) => {
     const frames = [headers(1, requestBlock(fields)), data(1, bytes(3), Flag.endStream)];
     expect(errorsIn(new Wire().exchange(...frames))).toEqual(["reset 1: 1"]);
@@ -171,7 +171,7 @@ describe("bounds", () => {
   const idOf = (at: number) => 2 * at + 1;
   test.each<[string, (at: number) => Frame[]]>([
     ["rapid resets", (at) => [headers(idOf(at)), cancel(idOf(at))]],
-    ["provoked resets", (at) => [headers(idOf(at)), windowUpdate(idOf(at), 0)]],
+    ["frames that provoke resets", (at) => [headers(idOf(at)), windowUpdate(idOf(at), 0)]],
     ["empty CONTINUATION", (at) => [at === 0 ? begun : { type: 9, stream: 1 }]],
     ["full CONTINUATION", (at) => [at === 0 ? begun : { type: 9, stream: 1, payload: bytes(99) }]],
     ["PING", () => [PING]],
@@ -244,7 +244,7 @@ describe("bounds", () => {
     expect(wire.streams).toHaveLength(1);
   });
 
-  test("a stalled stream is reset with INTERNAL_ERROR, after which clients resume", () => {
+  test("a stalled stream is reset with INTERNAL_ERROR, which clients retry", () => {
     const wire = new Wire();
     wire.send(setting(Setting.initialWindowSize, 0));
     for (const id of [1, 3]) wire.respond(id).write(bytes(10_000));
@@ -267,7 +267,7 @@ describe("bounds", () => {
     expect([onSent.mock.calls.length, wire.closedCount]).toEqual([2, 2]);
   });
 
-  test("the preface and a header block must arrive in time, unless this process was paused", () => {
+  test("a late preface or header block times out, not counting pauses of this process", () => {
     const silent = new Connection({ onStream() {}, onOutput() {} }, LIMITS, 0);
     silent.tick(1_000_000);
     expect(silent.isFinished).toBe(false);

@@ -8,7 +8,7 @@ import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 const hasDpkg = spawnSync("dpkg-divert", ["--version"]).status === 0;
 
-test.skipIf(!hasDpkg)("an installed etcd is kept, and returns when the package is removed", () => {
+test.skipIf(!hasDpkg)("the package diverts an installed etcd, and restores it on purge", () => {
   const mask = process.umask();
   onTestFinished(() => void process.umask(mask));
   const root = temporaryFolder();

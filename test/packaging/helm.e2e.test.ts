@@ -59,7 +59,7 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect(chart).toMatchObject({ version: about.version, appVersion: about.version });
   });
 
-  test("by default founds a cluster of three that serves clients on port 2379", () => {
+  test("by default bootstraps a three-node cluster that serves clients on port 2379", () => {
     const find = render({});
     const config = configWith({}, environmentOf(find, "kv-quorate-2"));
     expect(config.clientUrl).toBe("http://kv-quorate-2.kv-quorate-nodes.shop.svc:2379");
@@ -99,7 +99,7 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
   });
 
   test.each([{ replicaCount: 5 }, { tls: { enabled: true } }])(
-    "changes a field that Kubernetes keeps immutable for %j",
+    "changing the values to %j alters the immutable volumeClaimTemplates",
     (values) => {
       const claims = (each) => render(each)("StatefulSet").spec.volumeClaimTemplates;
       expect(claims(values)).not.toEqual(claims({}));

@@ -28,7 +28,7 @@ function environmentOf(pod: string): Readonly<Record<string, string>> {
   return Object.fromEntries(env);
 }
 
-test.each(["quorate-0", "quorate-1", "quorate-2"])("%s founds a cluster of three", (pod) => {
+test.each(["quorate-0", "quorate-1", "quorate-2"])("%s bootstraps a three-node cluster", (pod) => {
   const config = configWith({}, environmentOf(pod));
   expect(config).toMatchObject({
     name: pod,

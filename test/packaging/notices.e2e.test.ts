@@ -13,7 +13,7 @@ import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 const IN_SWAGGER_UI = ["swagger-ui-dist", "react", "dompurify", "normalize.css"];
 
-test("every package has the terms of its license", () => {
+test("the notices include the license text of every package", () => {
   const sections = packageLicenses().split(/^=== /m).slice(1);
   const texts = new Map(sections.map((section) => [section.split(" ")[0], section]));
   expect([...texts.keys()]).toEqual(expect.arrayContaining([...about.builtIn, ...IN_SWAGGER_UI]));

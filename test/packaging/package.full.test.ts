@@ -159,7 +159,7 @@ describe.skipIf(registryMissing !== null)(
     });
 
     // The real `prepare` script in a small project: installing all of Quorate's tools takes long.
-    test.for(["10", "11"])("npm %s builds it from git, globally or not", async (version) => {
+    test.for(["10", "11"])("npm %s installs from git, locally and globally", async (version) => {
       const cwd = mkdtempSync(join(folder, "git-"));
       const repository = join(cwd, "repository");
       const project = {

@@ -67,13 +67,13 @@ test("requests that grow their reservations never deadlock, and memory stays bou
   await fc.assert(property);
 });
 
-test("one address leaves room for others", () => {
+test("one client address cannot reserve the whole memory budget", () => {
   const { open } = budget();
   while (open("greedy").scope.reserve(50 * KB, FAR) === null);
   expect(open("other").scope.reserve(50 * KB, FAR)).toBe(null);
 });
 
-test("under memory pressure, only a stalled request of a client with high usage is evicted", () => {
+test("memory pressure evicts only stalled requests of clients that use much memory", () => {
   const { clock, open } = budget();
   const [small, large, reading] = [open("other"), open("greedy"), open("greedy")];
   small.scope.response.write(new Uint8Array(10 * KB));
@@ -133,7 +133,7 @@ test("memory stays reserved until the work of a disconnected client finishes", a
   expect([layer.memory.bytes, layer.open.taken]).toEqual([0, 0]);
 });
 
-test("long-lived state and the number of requests have limits", () => {
+test("long-lived reservations and the number of open requests are limited", () => {
   const { layer, open } = budget();
   const { scope } = open();
   const release = scope.keep(200 * KB);

@@ -100,7 +100,7 @@ test("an exception in the store's deferred work during a backup stops the node",
   expect(failStop).toHaveBeenCalledTimes(1);
 });
 
-test("a stream keeps the reservation for its next large request while handling one", async () => {
+test("a stream keeps its next request's reservation while it handles the current one", async () => {
   const handle = vi.fn();
   const served = { method: Watch.method.watch, unary: null, stream: (it) => it.receive(handle) };
   const gate = new Gate();

@@ -19,7 +19,7 @@ function loop() {
   return { scheduler, work, iterate, isIdle: () => deferred.length === 0 };
 }
 
-test("all kinds of work share each iteration's budget, round-robin", () => {
+test("task queues share the time budget of an event-loop iteration, round-robin", () => {
   const { scheduler, work, iterate, isIdle } = loop();
   for (const name of ["a1", "a2", "a3", "a4"]) scheduler.defer("a", work(name, 1));
   scheduler.defer("b", work("b1", 1));
@@ -27,14 +27,14 @@ test("all kinds of work share each iteration's budget, round-robin", () => {
   expect(isIdle()).toBe(true);
 });
 
-test("Raft runs before the slices, and does not use up their budget", () => {
+test("Raft work runs before other tasks, and does not use up their time budget", () => {
   const { scheduler, work, iterate } = loop();
   for (const name of ["a1", "a2"]) scheduler.defer("a", work(name, 0.5));
   scheduler.deferUrgent(work("raft", 10));
   expect(iterate()).toBe("raft,a1,a2");
 });
 
-test("an iteration has a bounded number of slices, even if no time passes", () => {
+test("an iteration runs a bounded number of tasks, even if no time passes", () => {
   const { scheduler, work, iterate } = loop();
   for (let at = 0; at < 100; at++) scheduler.defer("a", work("a", 0));
   expect([iterate(), iterate()].map((done) => done.split(",").length)).toEqual([64, 36]);

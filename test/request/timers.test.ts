@@ -36,7 +36,7 @@ test("an exception in a retry fails only that write or read", async () => {
   expect(await service.write(putOf("k", "v"), within())).toMatchObject({ revision: 2 });
 });
 
-test("timers, slices and listeners report their exceptions, and the next ones run", async () => {
+test("an exception in a timer, task or listener is reported, and the others run", async () => {
   const { guard, reported } = guarded();
   const scheduler = new Scheduler(nodeClock, undefined, guard);
   const leaders = new LeaderWatch("n1", guard);

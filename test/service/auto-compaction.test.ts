@@ -29,7 +29,7 @@ function nodeWith(autoCompaction: CompactionPolicy) {
   return { store, leaders, pass };
 }
 
-test("periodic compaction keeps between one and two periods", () => {
+test("periodic compaction keeps between one and two periods of history", () => {
   const { store, pass } = nodeWith({ mode: "periodic", keep: MINUTE * 1_000 });
   pass(MINUTE);
   for (let second = 0; second < 5 * MINUTE; second++) {
@@ -39,7 +39,7 @@ test("periodic compaction keeps between one and two periods", () => {
   }
 });
 
-test("periodic compaction continues without writes, as in a full cluster", () => {
+test("periodic compaction continues when there are no writes", () => {
   const { store, pass } = nodeWith({ mode: "periodic", keep: MINUTE * 1_000 });
   pass(10);
   pass(3 * MINUTE, false);

@@ -40,7 +40,7 @@ test("commands in a newer format are rejected until all members are upgraded", a
   expect(await service.renew(LARGEST_ID, within())).toMatchObject({ id: LARGEST_ID });
 });
 
-test("a value larger than the operator allows is refused, also in transactions", async () => {
+test("a value over the configured size limit is refused, also in transactions", async () => {
   const { service } = node;
   const large = putOf("k", "x".repeat(1024 * 1024 + 1));
   const inside = { ...large, key: keyFor("k"), lease: { kind: "none" } } as const;

@@ -388,7 +388,7 @@ export function stale(maxStaleMs: number | null = null): ReadCall {
 export async function failure(request: Promise<unknown>): Promise<unknown> {
   return request.then(
     (value) => {
-      throw new Error(`it did not fail: ${JSON.stringify(value)}`);
+      throw new Error(`expected a failure, but got: ${JSON.stringify(value)}`);
     },
     (error: unknown) => error,
   );

@@ -5,7 +5,7 @@ import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { findHeldSince } from "../../src/service/locks/holder.ts";
 
-test("a lock is held from its release by the previous holder, not from the request", () => {
+test("a lock's held-since revision is the previous holder's release, not the request", () => {
   const store = new KvStore();
   const apply = (command) => store.apply(encodeCommand(command), 0).revision;
   const write = { conditions: [], returnPrevious: false };

@@ -146,7 +146,7 @@ describe("a waiter is woken", () => {
     expect(token).toBeGreaterThan(held.token);
   });
 
-  test("by the deletion of its key, and queues again at the end", async () => {
+  test("by the deletion of its key, and rejoins the queue at the end", async () => {
     lab = await Lab.start(["n1"]);
     const node = await lab.leader();
     const held = await take(node, { owner: "a" });
@@ -182,7 +182,7 @@ describe("a waiter is woken", () => {
     });
 
     test.each([{ compacts: false }, { compacts: true }])(
-      "with compacted history: $forgets",
+      "with compacted history: $compacts",
       async ({ compacts }) => {
         const held = await take(leader, { owner: "a" });
         const wait = take(follower, { owner: "b", waitMs });

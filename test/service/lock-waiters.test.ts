@@ -52,7 +52,7 @@ test("while a member may run version 0.1, a waiter's key is renewed by a put", a
   expect(await waiting).toMatchObject({ token });
 });
 
-test("a keepsPlace waiter resumes at its position, and loses it on disconnect", async () => {
+test("a waiter with keepsPlace keeps its queue position until it disconnects", async () => {
   await start();
   const request = { owner: "b", waitMs: 1, keepsPlace: true };
   expect(await failure(acquire(request))).toMatchObject({ code: "LOCK_HELD" });
@@ -67,7 +67,7 @@ test("a keepsPlace waiter resumes at its position, and loses it on disconnect", 
   expect(keyOfB()).toBeNull();
 });
 
-test("deleting the key of a keepsPlace waiter ends its request", async () => {
+test("deleting the key of a waiter with keepsPlace ends its request", async () => {
   await start();
   const waiting = failure(acquire({ owner: "b", waitMs: LONG_MS, keepsPlace: true }));
   await eventually(() => expect(keyOfB()).not.toBeNull());

@@ -9,7 +9,7 @@ import {
   PASSWORD_CHARS_MAX,
 } from "../../src/service/auth/node-secrets.ts";
 
-test("a password that is too long is not normalized, which can take seconds", async () => {
+test("an overlong password skips Unicode normalization, which can take seconds", async () => {
   const hash = await hashPassword("right");
   const normalize = vi.spyOn(String.prototype, "normalize");
   onTestFinished(() => normalize.mockRestore());
@@ -17,7 +17,7 @@ test("a password that is too long is not normalized, which can take seconds", as
   expect(normalize.mock.contexts.map(String)).toEqual([""]);
 });
 
-test("no token has an id that the command line would read as an option", () => {
+test("a token id never looks like a command-line option", () => {
   const ids = Array.from({ length: 2_000 }, () => tokenId(hashToken(newToken())));
   expect(ids.filter((id) => id.startsWith("-"))).toEqual([]);
 });

@@ -93,7 +93,7 @@ test("a password cached for another address does not bypass the rate limit", asy
 const STOPPED_CLOCK = { ...nodeClock, now: () => 0 as Millis };
 const LIMITED = { code: "TOO_MANY_REQUESTS" };
 
-test("retries of an outdated password are rate limited, and block no other one", async () => {
+test("retries of an old password are rate limited without blocking the new password", async () => {
   const passwords = passwordsBy(STOPPED_CLOCK);
   const hash = hashOf("new");
   for (let count = 0; count < 10; count++) {

@@ -50,7 +50,7 @@ function twoMembers() {
   return { change };
 }
 
-test("an unresponsive member delays only the first change by the full timeout", async () => {
+test("only the first auth change waits the full timeout for an unresponsive member", async () => {
   const { change } = twoMembers();
   expect(await change("silent")).toBe(CATCH_UP_MS);
   expect(await change("silent")).toBe(SHORT_PROPAGATION_MS);
@@ -58,10 +58,10 @@ test("an unresponsive member delays only the first change by the full timeout", 
   expect(await change("silent")).toBe(CATCH_UP_MS);
 });
 
-test("a member that runs an older version delays a change only briefly", async () => {
+test("an auth change waits only briefly for a member that runs an older version", async () => {
   expect(await twoMembers().change("unknown path")).toBe(SHORT_PROPAGATION_MS);
 });
 
-test("the wait ends before the deadline of the request", async () => {
+test("the wait for other members ends before the request's deadline", async () => {
   expect(await twoMembers().change("silent", 1_000)).toBe(500);
 });

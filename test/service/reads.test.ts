@@ -42,7 +42,7 @@ describe("linearizable", () => {
     }
   });
 
-  test("a follower batches reads, but never adds one to a call in flight", async () => {
+  test("a follower batches reads, but never into a ReadIndex call already in flight", async () => {
     await start();
     const follower = await lab.follower();
     lab.calls.length = 0;
@@ -210,7 +210,7 @@ test("a node is ready when it knows a leader and has caught up with it", async (
   await eventually(() => expect(isReady()).toBe(false));
 });
 
-test("leases are listed in slices, because there may be very many", async () => {
+test("a large number of leases is listed in bounded batches", async () => {
   lab = await Lab.start(["n1"]);
   const { store, service } = await lab.leader();
   const ids = [...Array.from({ length: 600 }, (_, at) => 2 * at + 1), 2n ** 60n, 2n ** 64n - 1n];

@@ -59,7 +59,7 @@ type Request = (node: LabNode, call: ReadCall) => Promise<unknown>;
 const waiting: Readonly<Record<string, Request>> = {
   "a list": ({ service }, call) => service.reads.list(QUERY, 1_000, call),
   "a query": ({ service }, call) => service.reads.query(QUERY, 1_000, call),
-  "several keys": ({ service }, call) =>
+  "a batch read": ({ service }, call) =>
     service.reads.getMany({ keys: [keyFor("s/a")], revision: null, bytesMax: 1_000 }, call),
   "a hash": ({ service }, call) => service.reads.hash(null, call),
   "a backup": ({ store, service }, call) => {

@@ -21,7 +21,7 @@ const quota = (prefix, limits) => {
   return { type: "prefixQuota", change };
 };
 
-test("a refusal on a follower names the child, and raises no alarm", async () => {
+test("a prefix quota error from a follower names the prefix, and raises no alarm", async () => {
   const leader = await start(["n1", "n2", "n3"]);
   await leader.service.write(quota("t/"), within());
   const { service } = await lab.follower();
@@ -36,7 +36,7 @@ test("a refusal on a follower names the child, and raises no alarm", async () =>
   expect(service.space.fullestQuotaShare()).toBe(1);
 });
 
-test("a lock cannot be taken beyond a quota, but can be renewed", async () => {
+test("a full prefix quota blocks acquiring a lock, but not renewing one", async () => {
   const { service } = await start();
   const request = { owner: "me", ttlMs: 60_000, waitMs: 0 };
   const { token } = await service.locks.acquire({ ...request, name: "a" }, within());
@@ -53,7 +53,7 @@ test("quotas are refused while a member runs an earlier release", async () => {
   await expect(service.write(quota("t/"), within())).rejects.toMatchObject({ code: "NOT_READY" });
 });
 
-test("top adds up all members, and names those that do not respond", async () => {
+test("top sums the traffic of all members, and lists the unreachable ones", async () => {
   const leader = await start(["n1", "n2", "n3"]);
   for (const { service } of lab.nodes) await service.write(putOf("a/b/c", "v"), within());
   const [down] = lab.nodes.filter(({ id }) => id !== leader.id);
@@ -69,7 +69,7 @@ test("top adds up all members, and names those that do not respond", async () =>
   expect(missing).toEqual([down.id]);
 });
 
-test("an operator sees no names of keys or users without permission", async () => {
+test("usage reports hide key and user names that the operator may not read", async () => {
   const { service, store } = await start();
   for (const key of ["t/open/1", "u/secret/1"]) await service.write(putOf(key, "v"), within());
   await service.users.change({ type: "enable", passwordHash: "" }, within());
@@ -97,7 +97,7 @@ test("an operator sees no names of keys or users without permission", async () =
   expect((await usage("t/")).found.keys).toBe(1);
 });
 
-test("the log names the three largest prefixes, and the public check names none", async () => {
+test("the quota warning logs the largest prefixes, but the health check hides them", async () => {
   const { service, store } = await start();
   await service.write(putOf("compact_rev_key", "1"), within());
   for (const [kind, bytes] of Object.entries({ a: 2_000, b: 9_000, c: 1_000, d: 3_000 })) {

@@ -124,7 +124,7 @@ describe("in a healthy cluster", () => {
 });
 
 describe("without a leader", () => {
-  test("a write waits for one, and then is applied", async () => {
+  test("a write waits for a leader, and then is applied", async () => {
     await start();
     const [first] = lab.nodes; // No leader is elected yet.
     const { service } = must(first, "n1");
@@ -304,7 +304,9 @@ describe("under overload", () => {
     const large = service.write(putOf("large", "v".repeat(1_000)), within());
     expect(await outcomeOf(large)).toEqual({ code: "OVERLOADED", outcome: "not_applied" });
     const writes = Array.from({ length: 5 }, () => service.write(putOf("k", "v"), within()));
-    expect(await outcomeOf(must(writes[4], "the fifth"))).toMatchObject({ code: "OVERLOADED" });
+    expect(await outcomeOf(must(writes[4], "the fifth write"))).toMatchObject({
+      code: "OVERLOADED",
+    });
     await Promise.all(writes.slice(0, 4));
     await expect(service.write(putOf("k", "v"), within())).resolves.toMatchObject({ ok: true });
   });

@@ -8,7 +8,7 @@ import {
   applyEdit,
 } from "../../src/ui/exact-text.js";
 
-test("JSON keeps its digits, escapes, order and repeated names", () => {
+test("formatting JSON preserves digits, escapes, key order and duplicate keys", () => {
   const json = '{"b":1234567890123456789,"1":[1.0,{}],"b":"\\u00e4\\",]"}';
   expect(indentJson(jsonTree(json)).replace(/\s/g, "")).toBe(json);
   expect([jsonTree("{"), jsonTree("7"), jsonTree("[".repeat(500) + "]".repeat(500))]).toEqual([

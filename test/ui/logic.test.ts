@@ -23,7 +23,7 @@ const anyBytes = fc.oneof(
 const draftOf = (value: string) =>
   drafts.draftOf({ key: "k", value, revision: 3, expiresAt: null });
 
-describe("URLs", () => {
+describe("console URLs", () => {
   test("round-trip any key through a browser's URL parser", () => {
     fc.assert(
       fc.property(anyBytes, (key) => {
@@ -42,15 +42,18 @@ describe("URLs", () => {
     });
   });
 
-  test.each(["x/../victim", "victim/", "victim//", "a b?c#d%2F"])("curl reads %s", (key) => {
-    const route = { key, prefix: null, revision: null };
-    const [, url] = curlCommand({ route, user: null, origin: "http://n1" }).split("'");
-    expect(keyFromPath(new URL(url).pathname, "/v1/kv/")).toBe(key);
-  });
+  test.each(["x/../victim", "victim/", "victim//", "a b?c#d%2F"])(
+    "for curl preserve the key %s",
+    (key) => {
+      const route = { key, prefix: null, revision: null };
+      const [, url] = curlCommand({ route, user: null, origin: "http://n1" }).split("'");
+      expect(keyFromPath(new URL(url).pathname, "/v1/kv/")).toBe(key);
+    },
+  );
 });
 
-describe("bytes", () => {
-  test("survive escaping", () => {
+describe("key and value bytes", () => {
+  test("round-trip through escaping", () => {
     fc.assert(fc.property(anyBytes, (bytes) => unescapeBytes(escapeBytes(bytes)) === bytes));
   });
 
@@ -59,7 +62,7 @@ describe("bytes", () => {
     ["ü  b", "ü\\x20 b"],
     ["a\u00a0\u200bb", "a\\xc2\\xa0\\xe2\\x80\\x8bb"],
     ["\\x41 ", "\\x5cx41\\x20"],
-  ])("show the spaces of %j in a form that can be typed", (text, label) => {
+  ])("have ambiguous whitespace escaped reversibly: %j", (text, label) => {
     expect(keyLabel(bytesOfText(text))).toBe(label);
     expect(unescapeBytes(label)).toBe(bytesOfText(text));
   });
@@ -71,7 +74,7 @@ describe("bytes", () => {
   });
 });
 
-describe("a draft", () => {
+describe("a value in the editor", () => {
   test("saves the same bytes if it is untouched, also after a change of format", () => {
     fc.assert(
       fc.property(anyBytes, (value) => {
@@ -129,7 +132,7 @@ describe("a Kubernetes object", () => {
 });
 
 describe("a transaction", () => {
-  test("guards every key in a form that the server accepts", () => {
+  test("compares every key's revision, in a request that the server accepts", () => {
     const changes = [
       { key: "b", revision: 7, value: "new", ttl: "keep" },
       { key: "c", revision: 8, value: null },
@@ -157,7 +160,7 @@ describe("a transaction", () => {
 });
 
 describe("a prefix quota", () => {
-  test("for each child is drawn for the children that the store limits", () => {
+  test("with each_child is shown on exactly the sub-prefixes that it limits", () => {
     const name = fc.string({ unit: fc.constantFrom("a", "/"), maxLength: 4 });
     fc.assert(
       fc.property(name, name, (prefix, rest) => {
@@ -171,7 +174,7 @@ describe("a prefix quota", () => {
     );
   });
 
-  test("is described by its tightest limit", () => {
+  test("is shown by its most used limit, bytes or keys", () => {
     const quotas = [
       { prefix: "", each_child: true, max_bytes: 100, max_keys: null },
       { prefix: "a/", each_child: false, max_bytes: 200, max_keys: 4 },
@@ -182,7 +185,7 @@ describe("a prefix quota", () => {
   });
 });
 
-test("a local time is refused if a change of the clocks skips or repeats it", () => {
+test("a local time is rejected if daylight saving skips or repeats it", () => {
   vi.stubEnv("TZ", "Europe/Berlin");
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(parseLocalInput("2026-05-04T14:05").toISOString()).toBe("2026-05-04T12:05:00.000Z");

@@ -48,7 +48,7 @@ test("--version and --help print the formats that scripts parse", () => {
   expect(print("-h")).toContain("\n  --listen-client-urls ");
 });
 
-test("a node serves all its addresses, and a survivor can run --force-new-cluster", async () => {
+test("a node serves all its URLs, and --force-new-cluster recovers a lost quorum", async () => {
   const folder = temporaryFolder();
   linkIn(folder);
   const ports = await freePorts(6);

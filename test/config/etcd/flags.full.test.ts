@@ -5,7 +5,7 @@ import { etcdFlags } from "../../../src/config/etcd/flags.ts";
 
 const help = spawnSync("etcd", ["--help"], { encoding: "utf8" });
 
-test.skipIf(help.error !== undefined)("every flag of etcd is in the table", () => {
+test.skipIf(help.error !== undefined)("the flag table covers every etcd flag", () => {
   const text = help.stdout + help.stderr;
   const names = [...text.matchAll(/^ {2}--([a-z\d-]+)/gm)].map(([, name]) => name);
   expect(names.length).toBeGreaterThan(50);

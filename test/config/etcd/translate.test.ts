@@ -132,7 +132,7 @@ test.each([
       ]),
     },
   ],
-])("%s", (line, expected) => {
+])("the etcd flags %s are translated to Quorate settings", (line, expected) => {
   expect(run(line).config).toMatchObject(expected);
 });
 
@@ -299,7 +299,7 @@ peer-transport-security:
   allowed-cn: [y, z]
 `;
 
-  test.each(SAVED_AS)("is read with %s", (_, save) => {
+  test.each(SAVED_AS)("is parsed when saved with %s", (_, save) => {
     expect(fromFile(save(YAML))).toMatchObject({
       warnings: [],
       config: {
@@ -349,6 +349,6 @@ test.each([
   [["node", "/bin/etcd", "-h"], "node", ["-h"]],
   [["/bin/quorate", "/bin/quorate", "-h"], "etcd", ["-h"]],
   [["node", "/etcd/quorate", "get", "etcd"], "node", null],
-])("%j, invoked as %s, gives etcd the arguments %j", (argv, argv0, expected) => {
+])("argv %j with argv0 %s yields the etcd arguments %j", (argv, argv0, expected) => {
   expect(etcdArguments({ argv, argv0 })).toEqual(expected);
 });
