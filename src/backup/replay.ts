@@ -254,7 +254,7 @@ class Replay {
         // A failed prefetch is reported only when the replay reaches that part.
         download.catch(() => {});
       }
-      return must(downloads[0], "a part to download");
+      return must(downloads[0], "no archive file to download");
     };
   }
 }

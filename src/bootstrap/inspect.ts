@@ -132,6 +132,6 @@ export function inspectSnapshot(disk: ReadableDisk, name: string): InspectedSnap
     if (state.header === null) state.feed(chunk);
   };
   const file = verifySnapshot(disk, name, { onChunk });
-  const { revision, compactRevision } = must(state.header, "a snapshot begins with its header");
+  const { revision, compactRevision } = must(state.header, "the snapshot has no header");
   return { ...file, revision, compactRevision };
 }

@@ -36,7 +36,7 @@ export function attachTlsOptions(
       return other.isTls !== address.isTls && formatAddress(other) === formatAddress(address);
     });
     if (!address.isTls) return hasBoth ? [] : { address, tls: null };
-    const options = must(tls, "no TLS");
+    const options = must(tls, "TLS is not configured");
     return { address, tls: hasBoth ? { ...options, allowPlain: true } : options };
   });
 }

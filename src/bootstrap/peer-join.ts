@@ -113,7 +113,7 @@ function identityFrom(
   { cluster, id, configuration: bootstrap }: Extract<JoinReply, { type: "joined" }>,
   incarnation: string,
 ): NodeIdentity {
-  const member = must(memberOf(bootstrap, id), "the reply has this member");
+  const member = must(memberOf(bootstrap, id), "the join reply lacks this member");
   const since = member.incarnation === incarnation ? member.epoch : null;
   const voters = bootstrap.voters.length;
   return { cluster, id, incarnation, joined: false, since, voters, bootstrap };

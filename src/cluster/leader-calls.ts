@@ -133,7 +133,7 @@ export class LeaderCalls<Request, Reply> {
     const requests = taken.map(({ request }) => request);
     try {
       const replies = await this.#policy.call(leader, requests);
-      taken.forEach(({ done }, at) => done(must(replies[at], "a reply for each request")));
+      taken.forEach(({ done }, at) => done(must(replies[at], "a request has no reply")));
     } finally {
       // After an exception, requests without a reply fail at their deadlines.
       this.#calls.set(leader, this.#callsTo(leader) - 1);

@@ -66,7 +66,7 @@ export function* writeBolt(buckets: NewBuckets): Generator<Uint8Array, void> {
   );
   const written = new Layout();
   for (const page of written.pages(buckets)) yield page?.render() ?? EMPTY_CHUNK;
-  assert(written.pageCount === counted.pageCount, "the records have changed");
+  assert(written.pageCount === counted.pageCount, "the records changed between the two passes");
 }
 
 /** Gives each page the next free id. A tree is built from its leaves up, so its root comes last. */
@@ -181,7 +181,7 @@ function leafPage(id: number, { records, bytes }: Leaf, flags: number): Uint8Arr
     at += page.write(record.key, at, "latin1");
     const out = new ByteWriter(page.subarray(at));
     record.write(out);
-    assert(out.length === record.length, "a record has another length than it has announced");
+    assert(out.length === record.length, "a record differs from its declared length");
     at += record.length;
     element += ELEMENT_BYTES;
   }

@@ -110,7 +110,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   }
 
   get scope(): RequestScope {
-    return must(this.#scope, "a call is started before it is used");
+    return must(this.#scope, "the call has not started");
   }
 
   get name(): string {

@@ -34,7 +34,7 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
     ] as const;
     const txn = { type: "txn", compares, success: [operation], failure: [] } as const;
     const done = await backend.service.write(txn, call);
-    return must(done.txn, "a transaction has a result").succeeded;
+    return must(done.txn, "the transaction has no result").succeeded;
   };
   return {
     /** A client that campaigns again with the same lease keeps its place, with the new value. */

@@ -180,7 +180,7 @@ export class InboundQueue {
   /** Delivers the first request, or blocks the queue until it can be delivered. */
   #step(): void {
     const { scope } = this.#owner;
-    const next = must(this.#queue[0], "a request waits");
+    const next = must(this.#queue[0], "the request queue is empty");
     const { length } = next;
     const inFlight = this.#inFlight;
     if (inFlight !== null && inFlight.length >= IN_FLIGHT_MAX) {

@@ -32,11 +32,11 @@ export class JsonEncoder {
   push(piece: Uint8Array): string {
     const reader = new BinaryReader(piece);
     while (reader.pos < piece.length) {
-      const open = must(this.#open.at(-1), "a response is no longer than announced");
+      const open = must(this.#open.at(-1), "the response exceeds its declared length");
       const [number] = reader.tag();
       const field = must(
         open.schema.fields.find((each) => each.number === number),
-        "a response has only known fields",
+        "the response has an unknown field",
       );
       this.#text += separator(field, open.last);
       open.last = field;
@@ -84,7 +84,7 @@ function scalarOf(field: DescField, reader: BinaryReader): string {
   if (type === ScalarType.UINT32) return String(reader.uint32());
   if (type === ScalarType.BOOL) return String(reader.bool());
   if (type !== ScalarType.BYTES && type !== ScalarType.STRING) {
-    throw new AssertionError(`no JSON for the type of the field ${field.name}`);
+    throw new AssertionError(`field ${field.name} has no JSON mapping`);
   }
   const bytes = bufferOf(reader.bytes());
   return type === ScalarType.STRING

@@ -69,8 +69,8 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
     async deleteRange(request, { call }) {
       const txn = { compares: [], success: [deleteFromRequest(request)], failure: [] };
       const done = await backend.service.txn(txn, call);
-      const result = must(done.txn?.results[0], "a result for the delete");
-      if (result.type !== "delete") throw new Error("not the result of a delete");
+      const result = must(done.txn?.results[0], "the delete has no result");
+      if (result.type !== "delete") throw new Error("expected a delete result");
       const out = withHeader(backend.header(done.revision));
       return finishResponse(out, writeDeleted(out, result));
     },
@@ -81,7 +81,7 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
       return txnResponse(
         backend.header(revision),
         revision,
-        must(txn, "a transaction has a result"),
+        must(txn, "the transaction has no result"),
       );
     },
 

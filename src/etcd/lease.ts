@@ -32,7 +32,7 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
       const id = ID === 0n ? randomLeaseId() : toStoreLeaseId(ID);
       const grant = { type: "grant", id, ttlMs: seconds * 1_000 } as const;
       const done = await backend.service.write(grant, call);
-      const lease = must(done.leases?.[0], "a lease that was granted");
+      const lease = must(done.leases?.[0], "the grant returned no lease");
       const header = backend.header(done.revision);
       return { header, ID: toEtcdLeaseId(lease.id), TTL: BigInt(seconds) };
     },

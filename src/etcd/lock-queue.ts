@@ -61,7 +61,7 @@ export async function joinQueue(
     },
     call,
   );
-  const [result] = must(done.txn, "a transaction has a result").results;
+  const [result] = must(done.txn, "the transaction has no result").results;
   const place = { name, key, lease: id };
   if (result?.type === "put") {
     const { author, client } = call;
@@ -73,7 +73,7 @@ export async function joinQueue(
       );
     return { ...place, createRevision: done.revision, value, leave };
   }
-  const found = must(result?.type === "get" ? result.items[0] : undefined, "the key is there");
+  const found = must(result?.type === "get" ? result.items[0] : undefined, "the key is missing");
   const { createRevision, value: earlier } = found;
   return { ...place, createRevision, value: earlier, leave: async () => {} };
 }
@@ -169,7 +169,7 @@ async function grant(backend: Backend, call: Call): Promise<LeaseId> {
     { type: "grant", id: randomLeaseId(), ttlMs: TTL_MS },
     call,
   );
-  return must(done.leases?.[0], "a lease that was granted").id;
+  return must(done.leases?.[0], "the grant returned no lease").id;
 }
 
 interface ChangeSubscription {

@@ -64,7 +64,7 @@ export class HttpExchange implements RequestHandler {
   }
 
   get scope(): RequestScope {
-    return must(this.#scope, "a request is admitted before it is served");
+    return must(this.#scope, "the request has not been admitted");
   }
 
   admit(scope: RequestScope): Promise<unknown> | null {

@@ -187,7 +187,7 @@ export function addServiceRoutes(
       handler(request, reply) {
         const path = pathOf(urlOf(request)).replace(/\/$/, "");
         const match = choices.find(({ end }) => path.endsWith(end)) ?? choices[0];
-        return must(match, "a group has a route").serve(request, reply);
+        return must(match, "the route group is empty").serve(request, reply);
       },
     });
   }

@@ -115,7 +115,7 @@ export class IdempotencyTable {
   /** Appends a response. Its key must not be in the table. */
   load(response: CachedResponse): void {
     const key = unscopedIdempotencyKey(response.label);
-    assert(!this.places.has(key), "a response is cached once");
+    assert(!this.places.has(key), "the response is already cached");
     this.places.set(key, this.next);
     this.tree.set(this.next, response);
     this.next += 1;

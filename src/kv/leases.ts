@@ -93,7 +93,7 @@ export class Leases {
 
   /** Returns a lease that must exist, even a hidden one. */
   of(id: LeaseId): Lease {
-    return must(this.tree.get(id), "a key's lease is there");
+    return must(this.tree.get(id), "the key's lease does not exist");
   }
 
   has(id: LeaseId): boolean {
@@ -150,7 +150,7 @@ export class Leases {
 
   /** Attaches a key to a lease, which must exist. */
   attach(id: LeaseId, key: Key): void {
-    assert(this.tree.has(id), "a key's lease is there");
+    assert(this.tree.has(id), "the key's lease does not exist");
     this.keys.add(id, key);
   }
 
@@ -212,7 +212,7 @@ export class Leases {
 
   /** Inserts a lease with its existing deadline. */
   load(lease: Lease): void {
-    assert(!this.tree.has(lease.id), "a lease is granted once");
+    assert(!this.tree.has(lease.id), "the lease already exists");
     this.tree.set(lease.id, lease);
     this.queue.set([lease.deadline, lease.id], true);
   }

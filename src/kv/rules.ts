@@ -65,7 +65,7 @@ const FORMAT_4: Rules = { ...FORMAT_3 };
 const RULES = [FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4];
 
 export function rulesOfFormat(format: number): Rules {
-  return must(RULES[format - 1], "a format without rules");
+  return must(RULES[format - 1], "the command format has no rules");
 }
 
 /** The rules that are equal in all formats that use them. */

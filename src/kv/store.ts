@@ -121,7 +121,7 @@ export class KvStore {
    * immediately, because a later command may purge changes.
    */
   changesFrom(revision: number): Iterable<Change> {
-    assert(revision >= this.compactRevision, "these changes are compacted");
+    assert(revision >= this.compactRevision, "the requested changes are compacted");
     return this.keyspace.changesFrom(revision);
   }
 
@@ -245,7 +245,7 @@ export class KvStore {
 
   /** Reads a key at `revision`, which must be readable. */
   getAt(key: Key, revision: number): KeyValue | null {
-    assert(this.problemAt(revision) === null, "reading a revision that is not there");
+    assert(this.problemAt(revision) === null, "the revision is not available");
     const live = this.keyspace.index.at(key, revision);
     return live === null ? null : keyValueOf(live);
   }
@@ -267,7 +267,7 @@ export class KvStore {
 
   /** Runs a single-key query on the current state. */
   selectOne(query: Query): Selection {
-    assert(query.end === undefined, "a range is read in slices");
+    assert(query.end === undefined, "selectOne does not accept a range");
     return select(this.keyspace.liveIn(query), query);
   }
 
@@ -362,7 +362,7 @@ export class KvStore {
    * NewerFormatError as the `cause` if a newer version wrote it.
    */
   apply(bytes: Uint8Array, time: number): KvResult {
-    assert(time >= this.time, "cluster time goes back");
+    assert(time >= this.time, "cluster time decreased");
     this.time = time;
     const { revision, compactRevision, users } = this;
     const authRevision = users.revision;

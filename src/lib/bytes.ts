@@ -208,7 +208,7 @@ export class ByteWriter {
 
   /** Overwrites four bytes written before, such as a checksum known only at the end. */
   setU32(offset: number, value: number): void {
-    assert(offset + 4 <= this.used, "overwriting bytes that were never written");
+    assert(offset + 4 <= this.used, "cannot overwrite past the written bytes");
     putU32(this.buffer, offset, value);
   }
 

@@ -45,10 +45,10 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
   /**
    * Encodes an enum as its index, so append new values. `what` describes an unknown one in errors.
    */
-  const oneOf = <const Item>(items: readonly Item[], what = "a part of kind"): Of<Item> => ({
+  const oneOf = <const Item>(items: readonly Item[], what = "enum value"): Of<Item> => ({
     encode(out, item) {
       const at = items.indexOf(item);
-      assert(at >= 0, "a value that the format does not have");
+      assert(at >= 0, "the value is not in the enum");
       tag.encode(out, at);
     },
     decode(source) {

@@ -45,7 +45,7 @@ export class InputBuffer {
 
   /** The part must fit into `room`. The buffer grows to at most twice its content. */
   append(part: Uint8Array): void {
-    assert(part.length <= this.room, "input is checked against its limit");
+    assert(part.length <= this.room, "the input exceeds the buffer's limit");
     const length = this.#length + part.length;
     if (length > this.capacity) this.#grow(Math.min(this.#bytesMax, 2 * length));
     this.#buffer.set(part, this.#length);

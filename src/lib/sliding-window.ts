@@ -22,7 +22,7 @@ export class SlidingWindow {
     this.#seconds = Array.from({ length: WINDOW_S + 1 }, () => {
       return { at: Number.NEGATIVE_INFINITY, counts: new Float64Array(columns) };
     });
-    this.#now = must(this.#seconds[0], "there is a first second");
+    this.#now = must(this.#seconds[0], "the window is empty");
   }
 
   /** `now` is in milliseconds of a monotonic clock. */
@@ -47,7 +47,10 @@ export class SlidingWindow {
   }
 
   #begin(at: number): void {
-    this.#now = must(this.#seconds[at % this.#seconds.length], "the ring has all seconds");
+    this.#now = must(
+      this.#seconds[at % this.#seconds.length],
+      "the window has no bucket for this second",
+    );
     this.#now.at = at;
     this.#now.counts.fill(0);
   }

@@ -204,7 +204,7 @@ function assemble<Result>(
   const { onChange, onConfiguration, onApplied, beforeProposal } = options;
   const events = { onChange, onConfiguration, onApplied, beforeProposal, guard };
   const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...events });
-  const segment = must(wal.durable.at(-1), "the start has created a segment").sequence;
+  const segment = must(wal.durable.at(-1), "startup created no segment").sequence;
   const start = newStartNumber(segment, options.random);
   return { node, raft, wal, commit, start, scrub, headroom, notes: storage.notes };
 }

@@ -153,7 +153,7 @@ export class Snapshots {
    * Only one call may be in progress.
    */
   healFromMemory(damage: Damage, done: () => void): void {
-    assert(this.healing === null, "one damage at a time");
+    assert(this.healing === null, "a repair is already in progress");
     this.deps.onEvent({ type: "damaged", file: damage.name, what: damage.what });
     this.healing = { damage, done };
   }
@@ -163,7 +163,7 @@ export class Snapshots {
     // Requests that arrive while the snapshot is written need a newer one.
     const count = this.requests.length;
     const respond = () => {
-      const { meta, bytes } = must(store.newest, "a snapshot was saved");
+      const { meta, bytes } = must(store.newest, "no snapshot was saved");
       for (const done of this.requests.splice(0, count)) done({ index: meta.index, bytes });
     };
     const meta = raft.snapshotMeta();
@@ -286,7 +286,7 @@ export class Snapshots {
   /** Stores the chunk that was read, if this node still needs the snapshot. */
   private keep(chunk: SnapshotChunk, core: Core, respond: (respond: ChunkResponse) => void): void {
     const { from, term, data } = chunk;
-    const incoming = must(this.incoming, "the snapshot was just read");
+    const incoming = must(this.incoming, "no snapshot is being received");
     const { meta } = incoming;
     const message = meta && { type: "snapshot" as const, from, to: this.deps.id, term, meta };
     if (message !== null && implausibleReason(core, message) !== null) {
@@ -426,7 +426,7 @@ export class Snapshots {
     done: () => void,
   ): void {
     const { id, store, onEvent } = this.deps;
-    const meta = must(incoming.meta, "a complete snapshot has a head");
+    const meta = must(incoming.meta, "the received snapshot has no header");
     if (this.incoming === incoming) this.incoming = null;
     store.adopt(incoming.fileName, { meta, bytes }, () => {
       onEvent({ type: "received", index: meta.index, from });

@@ -148,5 +148,10 @@ function resolveOutcome<Result>(
 ): void {
   const { position, result } = applied;
   if (term !== position.term) done({ kind: "lost" });
-  else done({ kind: "applied", result: must(result, "a command"), index: position.index });
+  else
+    done({
+      kind: "applied",
+      result: must(result, "the entry has no result"),
+      index: position.index,
+    });
 }

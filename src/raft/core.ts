@@ -118,7 +118,7 @@ export class Core {
 
   constructor(options: RaftOptions, saved: SavedState, now: Millis) {
     // After `electionMs` without a heartbeat the followers may elect another leader.
-    assert(options.leaseMs < options.electionMs, "a lease that is longer than electionMs");
+    assert(options.leaseMs < options.electionMs, "the lease must not be longer than electionMs");
     this.options = options;
     this.id = options.id;
     this.epoch = memberOf(options.bootstrap, options.id)?.epoch ?? asIndex(0);
@@ -212,7 +212,7 @@ export class Core {
   // ---- term, vote and role
 
   setHardState(term: Term, vote: NodeId | null): void {
-    assert(term >= this.term, () => `the term goes back from ${this.term} to ${term}`);
+    assert(term >= this.term, () => `the term decreased from ${this.term} to ${term}`);
     assert(
       term > this.term || this.vote === null || this.vote === vote,
       () => `a second vote in term ${term}`,

@@ -76,7 +76,7 @@ function learnCommit(core: Core, commit: Index): void {
   core.acknowledged = asIndex(Math.max(core.acknowledged, commit));
   const { lastIndex: hint, lastTerm: hintTerm } = log;
   const prevIndex = asIndex(hint + 1);
-  core.reply(must(leader, "it was just heard"), {
+  core.reply(must(leader, "the leader is unknown"), {
     type: "appendRejected",
     prevIndex,
     hint,

@@ -24,7 +24,7 @@ const WATCHED_COMMIT_INTERVAL_MS = 5;
 const SPARE_BYTES_MAX = 2 * 1024 * 1024;
 
 export function becomeLeader(core: Core): void {
-  assert(core.termIsDurable, "leading a term that is not on disk");
+  assert(core.termIsDurable, "cannot lead a term that is not on disk");
   const progress = new Map<NodeId, Progress>();
   for (const id of membersOf(core.configuration)) {
     if (id !== core.id) progress.set(id, new Progress(asIndex(core.log.lastIndex + 1), core.now));

@@ -92,7 +92,7 @@ export class RaftLog {
 
   append(entry: Entry): void {
     assert(entry.index === this.lastIndex + 1, () => `entry ${entry.index} leaves a gap`);
-    assert(entry.term >= this.lastTerm, () => `the term goes back at ${entry.index}`);
+    assert(entry.term >= this.lastTerm, () => `the term decreases at ${entry.index}`);
     this.entries.push(entry);
     this.bytes += entry.bytes.length;
     this.unappliedBytes += entry.bytes.length;
@@ -139,7 +139,7 @@ export class RaftLog {
 
   /** Undoes `takeCommitted` from `index` on, for entries that the driver did not apply. */
   rewindAppliedFrom(index: Index): void {
-    assert(index > this.base.index && index <= this.applied, "entries that were not taken");
+    assert(index > this.base.index && index <= this.applied, "cannot rewind unapplied entries");
     const from = index - this.base.index - 1;
     this.unappliedBytes += sizeOf(this.entries.slice(from, this.applied - this.base.index));
     this.applied = asIndex(index - 1);
@@ -151,7 +151,7 @@ export class RaftLog {
     let bytes = 0;
     let end = first;
     while (end < this.entries.length) {
-      const entry = must(this.entries[end], "inside the log");
+      const entry = must(this.entries[end], "the index is outside the log");
       bytes += entry.bytes.length;
       const full = bytes > limits.bytes || end - first >= limits.entries;
       // End the batch before an entry with profiles, because older versions would reject the whole
@@ -171,7 +171,8 @@ export class RaftLog {
    */
   lastWithTermAtMost(index: Index, term: Term): Position {
     let at = Math.min(index, this.lastIndex);
-    while (at > this.base.index && must(this.termAt(at), "inside the log") > term) at -= 1;
+    while (at > this.base.index && must(this.termAt(at), "the index is outside the log") > term)
+      at -= 1;
     // Everything up to the base is committed, so all logs agree there.
     return at <= this.base.index
       ? this.base

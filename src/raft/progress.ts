@@ -131,7 +131,7 @@ export class Progress {
       this.waiting = true;
       return;
     }
-    assert(this.mode === "replicate", "appending during a snapshot");
+    assert(this.mode === "replicate", "cannot append during a snapshot transfer");
     if (last < this.nextIndex) return;
     this.inflight.push({ last, bytes });
     this.inflightBytes += bytes;

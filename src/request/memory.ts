@@ -129,7 +129,7 @@ export class MemoryBudget {
 
   unshare(shared: SharedBytes): void {
     const { bytes } = shared;
-    const holders = must(this.#shared.get(bytes), "released bytes were shared");
+    const holders = must(this.#shared.get(bytes), "the released bytes were not shared");
     const [first] = holders;
     holders.delete(shared);
     if (first !== shared) return;
@@ -216,7 +216,7 @@ export class MemoryBudget {
 
   #dequeue(waiter: Waiter, error: ServiceError | null): void {
     const { reservation } = waiter;
-    const queue = must(this.#queues.get(reservation.client), "a waiter is in a queue");
+    const queue = must(this.#queues.get(reservation.client), "the waiter's queue is missing");
     queue.splice(queue.indexOf(waiter), 1);
     if (queue.length === 0) this.#queues.delete(reservation.client);
     reservation.waiters.delete(waiter);

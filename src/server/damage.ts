@@ -84,7 +84,7 @@ export function endRecovery(
   now: RaftStatus,
   log: Log,
 ): void {
-  const since = must(now.recoveredIndex, "a recovery ends at an entry");
+  const since = must(now.recoveredIndex, "recovery ended without a recovery entry");
   opened.wal.write(null, () => {
     // The node may have detected another data loss while it waited.
     const { isRecovering, isRolledBack } = opened.node.status();

@@ -61,7 +61,10 @@ export class Renewals {
     try {
       const command = encodeCommand({ type: "renew", ids: all.map(({ id }) => id) });
       const result = await this.#deps.writer.write(command, deadline);
-      const leases = must(result.ok ? (result.leases ?? null) : null, "renewals are not refused");
+      const leases = must(
+        result.ok ? (result.leases ?? null) : null,
+        "a lease renewal was refused",
+      );
       all.forEach(({ resolve }, at) => resolve(leases[at] ?? null));
     } catch (error) {
       for (const { reject } of all) reject(error);

@@ -136,7 +136,7 @@ export function encodeBatch(batch: Batch, location: BatchLocation): EncodedBatch
   const state = encodeState(batch);
   let entriesLength = 0;
   for (const entry of batch.entries) entriesLength += entry.bytes.length;
-  assert(entriesLength < 2 ** 32, "a batch of more than 4 GiB");
+  assert(entriesLength < 2 ** 32, "the batch exceeds 4 GiB");
   const header = new ByteWriter(pool.take(HEADER_BYTES));
   header.u32(MAGIC);
   header.u32(0);

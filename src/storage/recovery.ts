@@ -262,7 +262,7 @@ class Replay {
   }
 
   private takeEntry(entry: Entry): void {
-    const base = must(this.base, "the first batch of a segment has a position");
+    const base = must(this.base, "the segment has no starting position");
     const end = this.end(base);
     if (entry.index > end.index + 1) {
       throw new MalformedError(`${show(entry)} does not follow ${show(end)}`);
@@ -285,7 +285,7 @@ class Replay {
 
   private takeCommit(batch: Batch): void {
     this.commit = commitRecordAfter(this.commit, batch);
-    const end = this.end(must(this.base, "the first batch of a segment has a position"));
+    const end = this.end(must(this.base, "the segment has no starting position"));
     if (this.commit !== null && this.commit.index > end.index) {
       throw new MalformedError(`the commit index ${this.commit.index} is beyond ${show(end)}`);
     }

@@ -52,7 +52,7 @@ export class SectorWriter {
   }
 
   finish(): Uint8Array {
-    assert(this.buffer.length - this.at < SECTOR_BYTES, "fewer bytes than announced");
+    assert(this.buffer.length - this.at < SECTOR_BYTES, "fewer bytes were written than declared");
     return this.buffer;
   }
 }
@@ -74,7 +74,7 @@ export class SectorReader {
     while (filled < count) {
       if (this.at % SECTOR_BYTES === 0) this.at += TAG_BYTES;
       const part = Math.min(SECTOR_BYTES - (this.at % SECTOR_BYTES), count - filled);
-      assert(this.at + part <= this.source.length, "reading sectors that are not there");
+      assert(this.at + part <= this.source.length, "cannot read past the last sector");
       bytes.set(this.source.subarray(this.at, this.at + part), filled);
       this.at += part;
       filled += part;
@@ -96,7 +96,7 @@ export class SectorReader {
       at += part;
       end += part;
     }
-    assert(at <= source.length, "reading sectors that are not there");
+    assert(at <= source.length, "cannot read past the last sector");
     this.at = at;
     return source.subarray(start, start + count);
   }

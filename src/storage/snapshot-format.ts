@@ -50,7 +50,7 @@ export class SnapshotEncoder {
 
   /** The length and checksum that precede `chunk`, which must not be empty. */
   chunkHead(chunk: Uint8Array): Uint8Array {
-    assert(chunk.length > 0 && chunk.length <= CHUNK_BYTES_MAX, "a chunk of no usable size");
+    assert(chunk.length > 0 && chunk.length <= CHUNK_BYTES_MAX, "the chunk is empty or too large");
     const crc = crc32c(chunk);
     this.count++;
     this.checksum = crcOfU32(crc, this.checksum);

@@ -100,9 +100,9 @@ export class HttpTransport {
 
   constructor(options: TransportOptions) {
     const { self, limits } = options;
-    assert(isPlainName(self.cluster), "not the name of a cluster");
-    assert(isPlainName(self.incarnation), "not the name of an incarnation");
-    assert(limits.outbox.bytes >= limits.batchBytesMax, "an outbox that holds not even a batch");
+    assert(isPlainName(self.cluster), "invalid cluster name");
+    assert(isPlainName(self.incarnation), "invalid incarnation");
+    assert(limits.outbox.bytes >= limits.batchBytesMax, "the outbox is smaller than one batch");
     this.#options = options;
     const callers = ALL_CALLS.map(([name, call]) => [name, this.#callerOf(call)]);
     this.calls = Object.fromEntries(callers) as PeerCalls;

@@ -35,7 +35,7 @@ export class Outbox {
 
   push(message: Message): void {
     const bytes = messageBytes(message);
-    assert(bytes <= MESSAGES_BODY_BYTES_MAX, "an append is larger than a body may be");
+    assert(bytes <= MESSAGES_BODY_BYTES_MAX, "an append exceeds the body size limit");
     if (this.#supersede(message)) return;
     this.#queue.push(message);
     this.#bytes += bytes;

@@ -88,7 +88,7 @@ export interface PeerServer {
 
 export function createPeerServer(options: PeerServerOptions): PeerServer {
   const { self, limits } = options;
-  assert(isPlainName(self.cluster), "not the name of a cluster");
+  assert(isPlainName(self.cluster), "invalid cluster name");
   const { app, listener, trust } = createServer(limits, options.requests);
   app.decorateRequest(SENDER, null);
   app.addHook("onRequest", (request, reply, done) => {

@@ -53,7 +53,7 @@ export class SnapshotStream {
   #finished = false;
 
   constructor(options: SnapshotStreamOptions) {
-    assert(options.snapshot.bytes > 0, "an empty snapshot");
+    assert(options.snapshot.bytes > 0, "the snapshot is empty");
     this.#options = options;
     this.#connection = options.link.connect(1);
   }

@@ -31,7 +31,10 @@ export class DeleteRun {
     let left = this.count - index;
     for (const version of this.#range.fromIndex(this.#skipped + index)) {
       if (left-- <= 0) return;
-      yield must(eventOf(this.#selection, version, this.#compactRevision), "its kind is wanted");
+      yield must(
+        eventOf(this.#selection, version, this.#compactRevision),
+        "deletes are filtered out",
+      );
     }
   }
 }

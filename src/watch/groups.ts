@@ -38,11 +38,11 @@ export class GroupIndex {
 
   /** Removes a watcher from the count of its group, and drops the group once it is empty. */
   leave(group: WatcherGroup): void {
-    assert(group.size > 0, "a group without watchers loses one");
+    assert(group.size > 0, "cannot remove a watcher from an empty group");
     group.size -= 1;
     if (group.size > 0) return;
     const name = groupName(group);
-    this.#byRange.delete(must(this.#byName.get(name), "a group with watchers is known"));
+    this.#byRange.delete(must(this.#byName.get(name), "the watcher's group is missing"));
     this.#byName.delete(name);
   }
 

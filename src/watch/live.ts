@@ -72,7 +72,10 @@ export class LiveDelivery {
   }
 
   add(watcher: Watcher): void {
-    assert(watcher.cursor >= this.#appliedTo, "an unsynced watcher is added to the synced ones");
+    assert(
+      watcher.cursor >= this.#appliedTo,
+      "cannot add a lagging watcher to the synced watchers",
+    );
     watcher.state = "synced";
     watcher.group.synced.add(watcher);
     if (watcher.progressFrom !== null) this.sendProgress(watcher);

@@ -44,7 +44,8 @@ async function start(
       const real = target[method].bind(target);
       target[method] = async (...args) => {
         while (faults.get(id) === "hanging" && !jobs.signal.aborted) await sleep(5);
-        if (faults.get(id) === "refused" || jobs.signal.aborted) throw new Error("it is down");
+        if (faults.get(id) === "refused" || jobs.signal.aborted)
+          throw new Error("the target is down");
         const call = real(...args);
         pending.add(call);
         const result = await call;
@@ -133,7 +134,7 @@ test.for(sized([1], [1, 2, 3, 4, 5]))(
       if (random.chance(50)) await sleep(random.below(60));
       // An outage of the only nodes with the entries is a gap, which the next test covers.
       const others = lab.nodes.filter(({ id }) => id !== victim);
-      await until("others take over", () =>
+      await until("another node takes over archiving", () =>
         others.some((one) => one.service.backups.archive.lagMs === 0),
       );
       lab.heal();
@@ -149,7 +150,7 @@ test.for(sized([1], [1, 2, 3, 4, 5]))(
 );
 
 test.for(["refused", "hanging"])(
-  "a target that is %s blocks no write, and the queue stays bounded",
+  "a failing backup target (%s) blocks no writes, and the archive queue stays bounded",
   async (fault) => {
     const cluster = await start(["n1"], { archiveLimits: { queueBytesMax: 20_000 } });
     cluster.faults.set("n1", fault);
@@ -172,7 +173,7 @@ test.for(["refused", "hanging"])(
 );
 
 test.for([false, true])(
-  "peers archive the entries that a node skipped via a snapshot (after a new generation: %s)",
+  "peers archive the entries that a snapshot made a node skip (new generation first: %s)",
   async (isLate) => {
     const cluster = await start(THREE, { snapshotEntries: 10 });
     const { lab, faults, ranks } = cluster;
@@ -184,10 +185,13 @@ test.for([false, true])(
     const missed = await cluster.write();
     await cluster.write(40);
     lab.heal();
-    await until("it has the snapshot", () => core.log.base.index > before + 10);
+    await until("the follower has installed the snapshot", () => core.log.base.index > before + 10);
     if (isLate) {
       faults.delete(id);
-      await until("it begins a generation", () => service.backups.archive.lagMs === 0);
+      await until(
+        "the follower starts a new generation",
+        () => service.backups.archive.lagMs === 0,
+      );
       await expect(cluster.expectRestorable(missed)).rejects.toThrow("lacks the log entries");
     }
     for (const each of THREE) ranks.set(each, 0);
@@ -200,7 +204,7 @@ test.for([false, true])(
   },
 );
 
-test("a node that stops archives its queue whatever its rank, or gives up", async () => {
+test("at shutdown, a node flushes its archive queue out of turn, or times out", async () => {
   const cluster = await start(["n1"]);
   const { archive } = cluster.lab.nodes[0].service.backups;
   cluster.ranks.set("n1", 1e9);
@@ -214,7 +218,7 @@ test("a node that stops archives its queue whatever its rank, or gives up", asyn
   expect(archive.lagMs).toBeGreaterThan(0);
 });
 
-test("a large archive triggers an extra full backup, and older backups are kept", async () => {
+test("a large log archive triggers an extra full backup, and older backups are kept", async () => {
   const cluster = await start(["n1"], {
     config: { backupKeep: 1 },
     archiveLimits: { replayBytes: 10_000 },
@@ -232,7 +236,7 @@ test("old archive files are pruned with their backups, and the rest stays restor
   const cluster = await start(["n1"], { config: { backupEvery: "1s", backupKeep: 2 } });
   await cluster.writeArchived();
   const [oldest] = cluster.listing().parts;
-  await until("the first part is gone", async () => {
+  await until("the first archive file is pruned", async () => {
     await cluster.writeArchived();
     return cluster.listing().parts[0]?.name !== oldest.name;
   });

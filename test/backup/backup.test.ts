@@ -7,7 +7,7 @@ import { backupPriorityOf } from "../../src/backup/schedule.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as NodeId[] as [NodeId, NodeId, NodeId];
 
-test("followers are ranked by name, and the leader is last", () => {
+test("followers get backup priority in name order, and the leader comes last", () => {
   const ranks = [n1, n2, n3].map((self) => backupPriorityOf(self, n1, [n3, n1, n2]));
   expect(ranks).toEqual([2, 0, 1]);
   expect(backupPriorityOf(n3, n1, [n1, n3])).toBe(0);
@@ -28,7 +28,7 @@ test("a backup name encodes the cluster and the time, and other names are ignore
   expect(others.map((other) => parseBackupName(other, 7))).toEqual([null, null, null]);
 });
 
-test("the backups of a cluster with etcd's id are recognized", () => {
+test("backup names are parsed for a cluster whose id comes from etcd", () => {
   const cluster = clusterIdFromEtcdId(7n, "origin");
   const backup = parseBackupName(backupName(cluster, 5_000), 7);
   expect(backup?.at).toBe(5_000);

@@ -38,7 +38,7 @@ test("concurrent backups with the same name do not corrupt each other", async ()
   expect(readFileSync(join(folder, name), "utf8")).toBe("the first half, and the second");
 });
 
-test("the unfinished file of a node that crashed is removed", async () => {
+test("a crashed node's unfinished backup file is removed", async () => {
   const folder = temporaryFolder();
   const left = join(folder, `${backupName("abcd", 0)}-1.tmp`);
   writeFileSync(left, "half");
@@ -48,7 +48,7 @@ test("the unfinished file of a node that crashed is removed", async () => {
   expect(readdirSync(folder)).toEqual([name]);
 });
 
-test("a backup that another node removes during a listing is left out", async () => {
+test("a listing skips a backup that another node removes concurrently", async () => {
   const folder = temporaryFolder();
   // A dangling link is listed by `readdir`, but `stat` fails on it.
   symlinkSync("gone", join(folder, backupName("abcd", 0)));

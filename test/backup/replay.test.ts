@@ -89,7 +89,7 @@ function flip(file: string, offset: number): void {
   writeFileSync(file, bytes);
 }
 
-test("every revision is restored by its number and by its time", async () => {
+test("every revision can be restored by revision number and by time", async () => {
   const { revisionAt, warnings } = await archive();
   for (let revision = 2; revision <= 9; revision++) {
     expect(await revisionAt({ revision })).toBe(revision);
@@ -112,7 +112,7 @@ test("a restore point outside the archive is refused, but a later time only warn
   ]);
 });
 
-test("a time in an outage is restored as of that time, not of the outage's end", async () => {
+test("restoring to a time during an outage excludes the writes after the outage", async () => {
   const { folder, add, writePart } = await archive();
   add(90_000, "command", encodeCommand({ type: "time", unixMs: NOON + 3_600_000 }));
   add(90_000, "command", encodeCommand(put("a", "after the outage")));
@@ -122,7 +122,7 @@ test("a time in an outage is restored as of that time, not of the outage's end",
   expect([revision, time]).toEqual([9, NOON + 1_000_000]);
 });
 
-test("without the archive, a state between two backups is refused", async () => {
+test("without the log archive, restoring to a point between two backups is refused", async () => {
   const { backups, parts, revisionAt } = await archive();
   rmSync(dirname(parts[3]), { recursive: true });
   const lacks = `lacks the log entries after 4, before ${basename(backups[6])}`;
@@ -156,7 +156,7 @@ describe("a missing or damaged archive file", () => {
     }
   });
 
-  test("fails a restore of the latest state, unless another file has its entries", async () => {
+  test("fails a restore of the latest state, unless another file has those entries", async () => {
     const { parts, revisionAt, writePart } = await archive();
     flip(parts[9], -1);
     await expect(revisionAt("latest")).rejects.toThrow(`${parts[9]} is damaged`);
@@ -164,7 +164,7 @@ describe("a missing or damaged archive file", () => {
     expect(await revisionAt("latest")).toBe(9);
   });
 
-  test("is refused if it comes from another log", async () => {
+  test("is also detected if it was replaced by a file from a different log", async () => {
     const [own, other] = [await archive(), await archive({ cluster: "ef01" })];
     writeFileSync(own.parts[5], readFileSync(other.parts[5]));
     await expect(own.revisionAt(at(55))).rejects.toThrow("does not lead to the state");
@@ -182,7 +182,7 @@ test("if a backup is damaged, the restore replays the archive from an older back
   await expect(revisionAt("latest")).rejects.toThrow(`${backups[6]} is damaged`);
 });
 
-test("an earlier release's backup stays restorable without an archive label", async () => {
+test("a backup from an earlier release, which has no archive label, stays restorable", async () => {
   const { folder, target, backups, labels, revisionAt } = await archive();
   for (const file of [labels[6], backups[2]]) rmSync(file);
   for (const path of await obsoleteFiles(target, "abcd", await target.list())) {
@@ -209,7 +209,7 @@ test("a backup name or cluster id selects one of several clusters in a location"
   expect(await revisionAt("latest", { cluster: "abcd" })).toBe(9);
 });
 
-test("a single backup file is readable at past revisions, but not by restore --to", async () => {
+test("a lone backup file is readable at past revisions, but restore --to refuses it", async () => {
   const { backups } = await archive();
   const file = join(temporaryFolder(), "monday.backup");
   writeFileSync(file, readFileSync(backups[6]));
@@ -223,7 +223,7 @@ test("a single backup file is readable at past revisions, but not by restore --t
   ]);
 });
 
-describe("an encrypted location", () => {
+describe("an encrypted backup location", () => {
   async function encrypted() {
     const key = await generateIdentity();
     const identityFile = join(temporaryFolder(), "key.txt");
@@ -246,7 +246,7 @@ describe("an encrypted location", () => {
     expect(await refusal(`\n${key.slice(0, -1)}`)).toMatch(/^line 2 of \S+ is not a secret key/);
   });
 
-  test("explains an encrypted identity file, and a key in place of a file", async () => {
+  test("gives clear errors for an encrypted identity file and for an inline key", async () => {
     const { key, identityFile, revisionAt } = await encrypted();
     const encrypter = new Encrypter();
     encrypter.setScryptWorkFactor(1);
@@ -261,7 +261,7 @@ describe("an encrypted location", () => {
     expect(message).not.toContain(key);
   });
 
-  test("has backups that du reads", async () => {
+  test("can be read by quorate du", async () => {
     const { identityFile, backups } = await encrypted();
     const { stdout } = await inProcess(["du", "--file", backups[6], "--identity", identityFile]);
     expect(JSON.parse(stdout)).toMatchObject({ prefix: "a", keys: 1 });

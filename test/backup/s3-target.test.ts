@@ -100,7 +100,7 @@ test("parts are numbered from 1, and the completion response may omit Location",
   ]);
 });
 
-test("an error in a 200 response fails the backup with its message", async () => {
+test("an error in a 200 response fails the backup with the server's message", async () => {
   vi.stubEnv("AWS_MAX_ATTEMPTS", "1");
   const error = "<Error><Code>InternalError</Code><Message>disk failed</Message></Error>";
   const { target, seen } = await serve(multipart(error));
@@ -119,7 +119,7 @@ test("a backup whose source fails is not stored", async () => {
   expect(seen).toEqual([]);
 });
 
-test("AWS_ENDPOINT_URL_S3 has precedence, and its path is used", async () => {
+test("AWS_ENDPOINT_URL_S3 takes precedence, including its path", async () => {
   const { url, seen } = await serve((_, response) => response.end());
   vi.stubEnv("AWS_ENDPOINT_URL", `${url}/other`);
   vi.stubEnv("AWS_ENDPOINT_URL_S3", `${url}/storage/s3`);
@@ -205,7 +205,7 @@ test("the region comes from the environment, or else from the AWS profile", asyn
   expect(regions).toEqual(["us-east-1", "eu-west-1", "ap-south-1", "eu-north-1"]);
 });
 
-test("each part has its MD5, and the source is read only as fast as it is sent", async () => {
+test("each part is sent with its MD5, and the upload applies back pressure", async () => {
   let yielded = 0;
   const parts: unknown[] = [];
   const { target } = await serve((request, response) => {

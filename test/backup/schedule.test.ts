@@ -33,7 +33,7 @@ test("a failed backup is retried even if the wall clock is set back", async () =
   expect(list).toHaveBeenCalledTimes(2);
 });
 
-test("an old backup that cannot be removed does not stop the pruning", async () => {
+test("pruning continues past an old backup that cannot be removed", async () => {
   const stored = [0, 1_000, 2_000].map((at) => ({ name: backupName("abcd", at), at, bytes: 1 }));
   const [locked, old] = stored.map(({ name }) => name);
   const remove = vi.fn(async (name: string) => {

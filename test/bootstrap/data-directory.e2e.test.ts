@@ -24,7 +24,7 @@ describe("retiring etcd's data directory", () => {
   const etcdFiles = ({ database, wal }) => [hashesIn(dirname(database)), hashesIn(wal, "*")];
 
   test.for(["member/wal", "--wal-dir", "a link"] as const)(
-    "survives a crash at every step, with the log in %s",
+    "survives a crash at every step (WAL location: %s)",
     async (log) => {
       const { root, walDir } = await preparedMember(log);
       const original = pathsIn(root, walDir);
@@ -64,22 +64,25 @@ describe("migrating a node's files into member/quorate", () => {
     else expect(() => readIdentity(new ReadOnlyNodeDisk(dataDir))).toThrow("newer");
   }
 
-  test.for(Object.entries(SOURCES))("survives a crash at every step: %s", async ([, make]) => {
-    const source = await make();
-    create(source, "config", "of an installer");
-    const original = hashesIn(source, NODE_FILES);
-    let count = 0;
-    for (let hasCrashed = true; hasCrashed; count++) {
-      const dataDir = copyOf(source);
-      hasCrashed = await crashAfter(count, (files) => prepare(dataDir, { files }));
-      expectNoPartialNode(dataDir, original);
-      const { path, action } = await prepare(dataDir);
-      expect([action, hashesIn(path, NODE_FILES)]).toEqual(["open", original]);
-      expect(readdirSync(dataDir).toSorted()).toEqual(["config", "member"]);
-      expectGuard(dataDir);
-    }
-    expect(count).toBeGreaterThan(15);
-  });
+  test.for(Object.entries(SOURCES))(
+    "survives a crash at every step (old directory: %s)",
+    async ([, make]) => {
+      const source = await make();
+      create(source, "config", "of an installer");
+      const original = hashesIn(source, NODE_FILES);
+      let count = 0;
+      for (let hasCrashed = true; hasCrashed; count++) {
+        const dataDir = copyOf(source);
+        hasCrashed = await crashAfter(count, (files) => prepare(dataDir, { files }));
+        expectNoPartialNode(dataDir, original);
+        const { path, action } = await prepare(dataDir);
+        expect([action, hashesIn(path, NODE_FILES)]).toEqual(["open", original]);
+        expect(readdirSync(dataDir).toSorted()).toEqual(["config", "member"]);
+        expectGuard(dataDir);
+      }
+      expect(count).toBeGreaterThan(15);
+    },
+  );
 
   test("prefers a restored member/ to the old files, after a crash at any step", async () => {
     const source = await oldDirectory("restored");

@@ -40,14 +40,14 @@ describe("quorate serve", () => {
     "raft/raft.db",
     "version-2/log.1",
     "n1/identity.json",
-  ])("refuses to start with an empty state next to %s", async (file) => {
+  ])("refuses to create an empty store in a directory that contains %s", async (file) => {
     const dataDir = temporaryFolder();
     create(dataDir, file);
     await expect(serve(dataDir)).rejects.toThrow(`${dataDir} contains ${file}`);
     expect(Object.keys(hashesIn(dataDir))).toEqual([file]);
   });
 
-  test("ignores system directories, empty ones, certificates, logs and backups", async () => {
+  test("ignores system and empty directories, certificates, logs and backups", async () => {
     const dataDir = temporaryFolder();
     const files = ["lost+found/#12", ".snapshot/daily/db", "auto-tls/node.key", "tls/ca.pem"];
     for (const file of [...files, "logs/audit.jsonl.1.gz", "backups/monday.backup"]) {
@@ -91,7 +91,7 @@ describe("quorate etcd", () => {
     },
   );
 
-  test("converts again if etcd data replaces member/, and starts empty without it", async () => {
+  test("converts etcd data put into member/, and starts empty without member/", async () => {
     const dataDir = await migratedDirectory();
     expect(readdirSync(dataDir)).toEqual(["member"]);
     rmSync(join(dataDir, "member"), { recursive: true });
@@ -115,7 +115,7 @@ describe("quorate etcd", () => {
     expect((await prepare(dataDir)).action).toBe("convert");
   });
 
-  test("refuses a newer layout", async () => {
+  test("refuses a directory layout from a newer version", async () => {
     const dataDir = await migratedDirectory();
     create(dataDir, "member/quorate/layout.json", '{"version":3}');
     await expect(prepare(dataDir)).rejects.toThrow("newer version");
@@ -132,7 +132,7 @@ describe("quorate etcd", () => {
 });
 
 describe("retiring etcd's data directory", () => {
-  test("leftovers in --wal-dir do not block a deleted or replaced member/", async () => {
+  test("leftovers in --wal-dir do not block startup with a new or missing member/", async () => {
     const { root, walDir } = await preparedMember("--wal-dir");
     const paths = pathsIn(root, walDir);
     const start = () => prepare(paths.dataDir, { walDir: paths.etcd.wal });
@@ -178,7 +178,7 @@ describe("migrating a node's files into member/quorate", () => {
     expect((await prepare(dataDir)).action).toBe("open");
   });
 
-  test("is refused if etcd wrote after the conversion, until one copy is moved away", async () => {
+  test("is refused if etcd wrote after the conversion, until either copy is moved", async () => {
     const dataDir = await oldDirectory("ranAgain");
     const before = hashesIn(dataDir);
     await expect(prepare(dataDir)).rejects.toThrow("was used by etcd again");
@@ -207,7 +207,7 @@ describe("migrating a node's files into member/quorate", () => {
     expect((await prepare(waiting)).action).toBe("convert");
   });
 
-  test("does not replace the log of a node that has lost its identity", async () => {
+  test("keeps the log of a node whose identity.json is missing", async () => {
     const dataDir = await oldDirectory("stopped");
     rmSync(join(dataDir, "identity.json"));
     const before = hashesIn(dataDir, NODE_FILES);
@@ -233,7 +233,7 @@ describe("migrating a node's files into member/quorate", () => {
     expect([readdirSync(dataDir), hashesIn(path, NODE_FILES)]).toEqual([["member"], original]);
   });
 
-  test("is refused while a node runs on the files", async () => {
+  test("is refused while a running node uses the files", async () => {
     const dataDir = await oldDirectory("stopped");
     await expect(withLockedDisk(dataDir, () => prepare(dataDir))).rejects.toThrow("is in use");
     expect(readdirSync(join(dataDir, "member")).toSorted()).toEqual(["snap", "wal"]);

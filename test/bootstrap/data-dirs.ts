@@ -52,7 +52,7 @@ export async function contentsOf(path: string) {
       throw error;
     },
   });
-  const identity = must(readIdentity(disk), "an identity");
+  const identity = must(readIdentity(disk), "the identity file is missing");
   const { saved, notes, snapshotName } = openStorage(disk, { segmentBytesMax: 1e6 });
   await disk.close();
   return { identity, saved, notes, snapshotName };

@@ -29,7 +29,7 @@ describe("the member that builds the initial state", () => {
     expect(nextSwapStep(a, [b, c])).toEqual({ type: "wait", why: "busy", members: ["b"] });
   });
 
-  test("has the log with the highest term, even if another is longer", () => {
+  test("is the one whose log has the highest term, even if another log is longer", () => {
     const newer = waiting("a", 7, { last: { term: 3, index: 7 }, term: 4 });
     expect(nextSwapStep(newer, [b, c])).toEqual({ type: "build", term: 4 });
   });
@@ -59,7 +59,7 @@ describe("the member that builds the initial state", () => {
 });
 
 test.for([{ isLearner: true }, { name: "" }])(
-  "the swap does not wait for a member with %o",
+  "replacing etcd does not wait for a member with %o",
   (kind) => {
     const members = [...VOTERS, member("d", kind)];
     const [a, b, c, d] = ["a", "b", "c", "d"].map((id) => waiting(id, 7, { members }));
@@ -69,13 +69,13 @@ test.for([{ isLearner: true }, { name: "" }])(
   },
 );
 
-test("the swap waits for voters that never started if a majority needs them", () => {
+test("replacing etcd waits for unstarted voters if they are needed for a majority", () => {
   const a = waiting("a", 7, { members: [member("a"), member("b", { name: "" })] });
   expect(nextSwapStep(a, [])).toMatchObject({ why: "absent", members: ["b"] });
 });
 
 test.for([{ keysHash: "other" }, { revision: 8 }])(
-  "databases that differ in %o are refused",
+  "etcd databases that differ in %o are refused",
   (it) => {
     const [a, b] = [waiting("a", 7), waiting("b", 7, it)];
     expect(nextSwapStep(a, [b])).toEqual({ type: "refuse", why: "differs", member: "b" });
@@ -83,13 +83,13 @@ test.for([{ keysHash: "other" }, { revision: 8 }])(
   },
 );
 
-test("one member's failure aborts the swap, except on members that have retired etcd", () => {
+test("one member's failure aborts the migration, except where etcd is already retired", () => {
   const [a, failed] = [waiting("a", 7), { ...waiting("b", 7), stage: "failed" }];
   expect(nextSwapStep(a, [failed])).toEqual({ type: "refuse", why: "failed", member: "b" });
   expect(nextSwapStep(at("retired", a, planOf(a)), [failed]).type).not.toBe("refuse");
 });
 
-test("a restored voter does not join members that still serve the pre-restore data", () => {
+test("a voter restored from a snapshot does not join members that serve the old data", () => {
   const b = waiting("b", 9);
   const step = nextSwapStep(waiting("a", 3), [at("running", b, planOf(b))]);
   expect(step).toEqual({ type: "wait", why: "otherData", members: ["b"] });
@@ -153,8 +153,11 @@ class Simulation {
   check(): void {
     const running = this.nodes.filter(({ status }) => status.stage === "running");
     for (const { status } of running) {
-      assert(comparePositions(status.plan.last, this.acknowledged) >= 0, "a write is lost");
-      assert(status.plan === running[0].status.plan, "two clusters run");
+      assert(
+        comparePositions(status.plan.last, this.acknowledged) >= 0,
+        "an acknowledged write was lost",
+      );
+      assert(status.plan === running[0].status.plan, "the members formed two separate clusters");
     }
   }
 }

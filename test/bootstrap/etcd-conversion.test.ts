@@ -56,7 +56,7 @@ function directoryOf(
   };
 }
 
-describe.for(VERSIONS)("the directory of etcd %s", (version) => {
+describe.for(VERSIONS)("a data directory of etcd %s", (version) => {
   test("is converted with the same ids, and etcd's files are set aside unchanged", async () => {
     const it = directoryOf(version, "stopped");
     const before = it.etcdFiles();
@@ -109,23 +109,26 @@ function abortsAt(it: ReturnType<typeof directoryOf>, stage: string) {
   };
 }
 
-test.for(["prepared", "retired"])("a conversion resumes from the stage %s", async (stage) => {
-  const it = directoryOf("3.7", "stopped");
-  writeFileSync(join(it.dataDir, "member_id"), "of an installer");
-  await expect(it.convert(abortsAt(it, stage))).rejects.toThrow("stopped");
-  expect(readIdentity(it.disk)).toBeNull();
-  expect(existsSync(it.database)).toBe(stage === "prepared");
-  const { plan } = readStatus(it.disk);
-  const config = { dataDir: it.dataDir, walDir: null, convertsEtcdData: true, join: [] };
-  const prepare = () =>
-    prepareDataDirectory({ ...withoutPeers, config, signal: AbortSignal.any([]) });
-  expect((await prepare()).action).toBe("convert");
-  await it.convert();
-  expect(await it.converted()).toEqual(it.history);
-  expect(readIdentity(it.disk).cluster).toBe(plan.cluster);
-  expect((await prepare()).action).toBe("open");
-  expect(existsSync(join(it.dataDir, "member_id"))).toBe(true);
-});
+test.for(["prepared", "retired"])(
+  "an interrupted conversion resumes from the stage %s",
+  async (stage) => {
+    const it = directoryOf("3.7", "stopped");
+    writeFileSync(join(it.dataDir, "member_id"), "of an installer");
+    await expect(it.convert(abortsAt(it, stage))).rejects.toThrow("stopped");
+    expect(readIdentity(it.disk)).toBeNull();
+    expect(existsSync(it.database)).toBe(stage === "prepared");
+    const { plan } = readStatus(it.disk);
+    const config = { dataDir: it.dataDir, walDir: null, convertsEtcdData: true, join: [] };
+    const prepare = () =>
+      prepareDataDirectory({ ...withoutPeers, config, signal: AbortSignal.any([]) });
+    expect((await prepare()).action).toBe("convert");
+    await it.convert();
+    expect(await it.converted()).toEqual(it.history);
+    expect(readIdentity(it.disk).cluster).toBe(plan.cluster);
+    expect((await prepare()).action).toBe("open");
+    expect(existsSync(join(it.dataDir, "member_id"))).toBe(true);
+  },
+);
 
 test("a prepared conversion starts over if etcd has written in the meantime", async () => {
   const it = directoryOf("3.7", "stopped");

@@ -43,7 +43,7 @@ describe.skipIf(!hasEtcd).for([false, true])("with --wal-dir: %s", (hasWalDir) =
     expect(await keysAt(await members.startAll(quorate))).toHaveLength(1);
   });
 
-  test("after a crash during retirement, etcd either has all its data or fails to start", {
+  test("after a crash while its directory is retired, etcd has all its data or cannot start", {
     timeout: 300_000,
   }, async () => {
     const { members, walDir, etcd, expectEtcdToFail } = await loneMember(hasWalDir);

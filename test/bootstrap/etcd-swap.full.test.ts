@@ -86,7 +86,7 @@ describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () 
     await expectEverywhere(members, keys);
   });
 
-  test("a waiting member logs the missing peer, and keeps etcd's later writes", async () => {
+  test("a member that waits for a peer logs its name, and later etcd writes are kept", async () => {
     const members = await membersOf(3);
     await (await members.startAll(ETCD)).put("a", "1");
     await members.stop(0);

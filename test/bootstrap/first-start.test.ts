@@ -52,7 +52,7 @@ test("the cluster id depends on the members, but not on their order", () => {
   expect(idOf({ ...URLS, n3: "http://h:5009" })).not.toBe(idOf(URLS));
 });
 
-test("a single founder gets a new random cluster id each time", () => {
+test("a single-node cluster gets a new random cluster id at each bootstrap", () => {
   const { n1 } = URLS;
   const alone = () => clusterIdOf(configOf("n1", { n1 }).initialCluster ?? new Map());
   expect(alone()).toMatch(/^[0-9a-f]{16}$/);
@@ -68,7 +68,7 @@ test("a single-node directory is refused if --initial-cluster lists more members
   );
 });
 
-test("a new directory gets an identity, and keeps it", async () => {
+test("a new data directory gets an identity that persists across restarts", async () => {
   const made = await loadOrCreateIdentity(disk, configOf("n1"), start);
   expect(made).toMatchObject({ id: "n1", joined: false });
   expect(await loadOrCreateIdentity(disk, configOf("n1"), start)).toEqual(made);
@@ -101,14 +101,14 @@ test("under quorate etcd, a sole member can change its name and address permanen
   expect(identityMatchesSettings(readIdentity(disk), { name: "n2" })).toBe(true);
 });
 
-test("under quorate etcd, one of several members cannot change name and address", async () => {
+test("under quorate etcd, a member that has peers cannot change name and address", async () => {
   await loadOrCreateIdentity(disk, configOf("n1"), start);
   await expect(loadOrCreateIdentity(disk, asEtcd(configOf("n2")), start)).rejects.toThrow(
     "belongs to node n1",
   );
 });
 
-test("too many founders are refused before anything is written", async () => {
+test("too many initial members are refused before anything is written", async () => {
   const urls = Array.from({ length: 256 }, (_, at) => [`n${at}`, `http://h${at}:5001`] as const);
   const config = configOf("n1", Object.fromEntries(urls));
   await expect(loadOrCreateIdentity(disk, config, start)).rejects.toThrow(
@@ -142,14 +142,14 @@ async function ask(rounds: readonly Record<string, PeerHello | null>[], signal?:
 
 const noRecord: PeerHello = { knowsAnother: false, silentMs: null };
 
-test("a new directory may start once enough peers report no earlier incarnation", async () => {
+test("a node with an empty directory starts once enough peers report it as new", async () => {
   const { asked, waits, answer } = await ask([{ n2: noRecord, n3: noRecord }]);
   expect(answer).toBe("new");
   expect([...asked.keys()]).toEqual(["n2", "n3"]);
   expect(waits).toBe(0);
 });
 
-test("the node retries until enough peers respond, and reports waiting once", async () => {
+test("the node retries until enough peers respond, and logs the wait only once", async () => {
   const { asked, waits } = await ask([{}, { n2: noRecord }, { n3: noRecord }]);
   expect(asked.get("n2" as NodeId)).toBe(3);
   expect(waits).toBe(1);
@@ -164,7 +164,7 @@ test("a response from only one of two peers is not enough to start", async () =>
 
 const known = (silentMs: number | null): PeerHello => ({ knowsAnother: true, silentMs });
 
-test("the node has lost its data if one peer knows an earlier incarnation", async () => {
+test("data loss is detected if any peer knows an earlier incarnation of the node", async () => {
   const { answer } = await ask([{ n2: noRecord, n3: known(null) }]);
   expect(answer).toBe("lost");
 });
@@ -186,7 +186,7 @@ test("a name that is in use is refused", async () => {
   );
 });
 
-test("a damaged identity sets the old files aside, and the node starts recovering", async () => {
+test("a node with a damaged identity file sets its data aside and starts recovery", async () => {
   const made = await loadOrCreateIdentity(disk, configOf("n1"), start);
   const damaged = readFileSync(join(path, "identity.json"), "utf8").replace("n1", "n2");
   writeFileSync(join(path, "identity.json"), damaged);

@@ -89,11 +89,11 @@ test("damaged files are reported, and the intact data is still shown", async () 
 });
 
 test.each<[string, (folder: string) => void, RegExp]>([
-  ["is not there", (folder) => rmSync(folder, { recursive: true }), /\S+ does not exist$/],
+  ["does not exist", (folder) => rmSync(folder, { recursive: true }), /\S+ does not exist$/],
   ["is empty", emptied, /\S+ is not a node's data directory$/],
   ["is a file", fileInstead, /\S+ is a file, not a data directory$/],
-  ["is of a newer version", ofNewerVersion, /"mood" is from a newer version of Quorate: upgrade/],
-])("a directory that %s is refused in one line", async (_what, change, text) => {
+  ["is from a newer version", ofNewerVersion, /"mood" is from a newer version of Quorate: upgrade/],
+])("a directory that %s is refused with a one-line error", async (_what, change, text) => {
   const folder = dataDirectory();
   change(folder);
   const { code, stdout, stderr } = await quorate(["inspect", folder]);

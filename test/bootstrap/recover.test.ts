@@ -34,7 +34,7 @@ function recovered(options: { readonly name?: NodeId; readonly dataDir?: string 
 test("recover keeps the state and the log, and makes the node the only voter", async () => {
   writeFileSync(join(dataDir, "peers.json"), "whom it knew");
   const before = await contentsOf(dataDir);
-  const { index, term: lastTerm } = must(before.saved.entries.at(-1), "a log");
+  const { index, term: lastTerm } = must(before.saved.entries.at(-1), "the log is empty");
   const { term } = before.saved.hardState;
   const { cluster, ...about } = await recovered();
   expect(about).toEqual({ lastIndex: index, lastTerm, wasRecovering: false });
@@ -86,9 +86,9 @@ test.each([
   ["term", MAX, 5],
   ["time", 9, MAX],
   ["term and time", MAX, MAX],
-])("recover lowers a %s that is about to overflow", async (_what, term, time) => {
+])("recover resets a %s that is about to overflow to a lower value", async (_what, term, time) => {
   const { saved: before } = await contentsOf(dataDir);
-  const { index } = must(before.entries.at(-1), "a log");
+  const { index } = must(before.entries.at(-1), "the log is empty");
   const kind = "command" as const;
   const entries = [time - 1, time].map((at, i) =>
     makeEntry({
@@ -154,7 +154,7 @@ test("recover refuses a wrong name or an unusable directory, and changes nothing
 async function append(...commands: readonly Uint8Array[]): Promise<number> {
   return withLockedDisk(dataDir, async (disk) => {
     const { saved, wal } = openStorage(disk, { segmentBytesMax: 1e6 });
-    const { index, term, time } = must(saved.entries.at(-1), "a log");
+    const { index, term, time } = must(saved.entries.at(-1), "the log is empty");
     const entries = commands.map((data, at) =>
       makeEntry({ index: asIndex(index + 1 + at), term, time, kind: "command", data }),
     );
@@ -165,7 +165,7 @@ async function append(...commands: readonly Uint8Array[]): Promise<number> {
   });
 }
 
-test("recover invalidates a commit record that covers dropped entries", async () => {
+test("recover invalidates a saved commit index that covers dropped entries", async () => {
   const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
   const commit = { index: index + 2, isFinal: true };
   const open = (disk) => openStorage(disk, { segmentBytesMax: 1e6 });
@@ -178,7 +178,7 @@ test("recover invalidates a commit record that covers dropped entries", async ()
   expect(await recorded()).toBe(null);
 });
 
-test("--before-entry truncates the log there, and rejects an index outside the log", async () => {
+test("--before-entry truncates the log, and rejects an index outside the log", async () => {
   const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
   const before = await contentsOf(dataDir);
   const from = (beforeEntry: number) => recover({ name, dataDir }, { beforeEntry });
@@ -191,10 +191,13 @@ test("--before-entry truncates the log there, and rejects an index outside the l
   expect(entries.at(-2)).toMatchObject({ index: index + 1, kind: "config" });
 });
 
-test("recover raises the revision above an earlier version's clock-based bump", async () => {
+test("recover raises a revision that an earlier version had set to a timestamp", async () => {
   const revision = (Date.now() - 86_400_000) * 1_000;
   await append(encodeCommand({ type: "bump", revision }));
   await recovered();
-  const bump = must((await contentsOf(dataDir)).saved.entries.at(-1), "a bump");
+  const bump = must(
+    (await contentsOf(dataDir)).saved.entries.at(-1),
+    "the revision bump entry is missing",
+  );
   expect(decodeCommand(bump.data).revision).toBeGreaterThan(revision + 86_000_000_000);
 });

@@ -88,7 +88,7 @@ test("restored members have identical snapshots and distinct incarnations", asyn
   expect(new Set(identities.map(({ identity }) => identity.incarnation)).size).toBe(3);
 });
 
-test("each member has a revision bump in its own term, far above the old revisions", async () => {
+test("each restored member logs a large revision bump in a distinct term", async () => {
   const { meta } = await readBackup(backup.file);
   const terms: number[] = [];
   for (const name of ["n1", "n2", "n3"]) {
@@ -112,14 +112,14 @@ test("each member has a revision bump in its own term, far above the old revisio
   expect(terms).toEqual([meta.term + 1, meta.term + 2, meta.term + 3]);
 });
 
-test("a 16-digit revision is bumped to the current Unix time in microseconds", async () => {
+test("a revision that already has 16 digits is raised to Unix time in microseconds", async () => {
   const { meta } = await readBackup(backup.file);
   const before = Date.now() * 1_000;
   const bump = decodeCommand(revisionBumpEntry(meta, before - 86_400_000_000).data);
   expect(bump.type === "bump" && bump.revision).toBeGreaterThanOrEqual(before);
 });
 
-test("--keep-revisions leaves the log empty, and yields a different cluster id", async () => {
+test("--keep-revisions logs no revision bump, and yields a different cluster id", async () => {
   const config = configOf("n1");
   const { cluster } = await restore(backup.file, config, { keepRevisions: true });
   const { saved } = await contentsOf(config.dataDir);
@@ -154,34 +154,40 @@ test("trailing bytes after a backup are rejected, except etcd's padding and chec
 test.for([
   ["compressed with gzip", gzipSync("anything")],
   ["JSON", Buffer.from('{"result":{"blob":"UVNOUA=="}}')],
-] as const)("the error for a file that is %s names its format", async ([kind, bytes]) => {
-  writeFileSync(backup.file, bytes);
-  await expect(readBackup(backup.file)).rejects.toThrow(`${backup.file} is ${kind}`);
-});
+] as const)(
+  "the error for a backup file that is %s names the actual format",
+  async ([kind, bytes]) => {
+    writeFileSync(backup.file, bytes);
+    await expect(readBackup(backup.file)).rejects.toThrow(`${backup.file} is ${kind}`);
+  },
+);
 
 test.for([
   ["file", (bytes: Buffer) => bytes],
-  ["file of etcdctl", withChecksum],
-] as const)("a %s that is damaged or truncated anywhere restores nothing", async ([, saved]) => {
-  const whole = saved(readFileSync(backup.file));
-  const bad = join(folder, "bad");
-  const config = configOf("n1");
-  const places = Array.from({ length: 40 }, (_, at) => Math.floor((at * whole.length) / 40));
-  for (const place of [...places, whole.length - 1]) {
-    const flipped = Buffer.from(whole);
-    flipped[place] = (flipped[place] ?? 0) ^ 1;
-    for (const bytes of [flipped, whole.subarray(0, place)]) {
-      writeFileSync(bad, bytes);
-      const error = await restore(bad, config).then(
-        () => null,
-        (reason: unknown) => reason,
-      );
-      expect(error).toBeInstanceOf(StartError);
-      expect((error as Error).message).toMatch(/^\S+ is damaged or incomplete \(.+\): nothing/);
+  ["file saved by etcdctl", withChecksum],
+] as const)(
+  "restoring a %s fails if it is damaged or truncated at any point",
+  async ([, saved]) => {
+    const whole = saved(readFileSync(backup.file));
+    const bad = join(folder, "bad");
+    const config = configOf("n1");
+    const places = Array.from({ length: 40 }, (_, at) => Math.floor((at * whole.length) / 40));
+    for (const place of [...places, whole.length - 1]) {
+      const flipped = Buffer.from(whole);
+      flipped[place] = (flipped[place] ?? 0) ^ 1;
+      for (const bytes of [flipped, whole.subarray(0, place)]) {
+        writeFileSync(bad, bytes);
+        const error = await restore(bad, config).then(
+          () => null,
+          (reason: unknown) => reason,
+        );
+        expect(error).toBeInstanceOf(StartError);
+        expect((error as Error).message).toMatch(/^\S+ is damaged or incomplete \(.+\): nothing/);
+      }
     }
-  }
-  expect(existsSync(config.dataDir)).toBe(false);
-});
+    expect(existsSync(config.dataDir)).toBe(false);
+  },
+);
 
 test("a single member can be restored without --initial-cluster", async () => {
   const alone = { ...configOf("n1"), initialCluster: null };

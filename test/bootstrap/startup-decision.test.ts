@@ -77,10 +77,13 @@ const TABLE: [keyof typeof COMMANDS, Partial<DirectoryContents>, string][] = [
   ["etcd", { top: "abandoned", etcd: "data" }, "repair set-aside"],
 ];
 
-test.for(TABLE)("quorate %s on %j: %s", ([command, contents, expected]) => {
-  const decision = decideStartup({ ...EMPTY, ...contents }, COMMANDS[command]);
-  expect(Object.values(decision).join(" ")).toBe(expected);
-});
+test.for(TABLE)(
+  "startup decision of quorate %s for a directory with %j: %s",
+  ([command, contents, expected]) => {
+    const decision = decideStartup({ ...EMPTY, ...contents }, COMMANDS[command]);
+    expect(Object.values(decision).join(" ")).toBe(expected);
+  },
+);
 
 function everyDirectory(): DirectoryContents[] {
   const files = ["none", "joining", "no-identity", "complete"];
@@ -97,7 +100,7 @@ function everyDirectory(): DirectoryContents[] {
   );
 }
 
-test("quorate etcd starts only with the guard file, and never ignores existing data", () => {
+test("quorate etcd never starts without the guard file, and never ignores existing data", () => {
   for (const settings of [COMMANDS.etcd, COMMANDS["etcd existing"]]) {
     const starts = everyDirectory().flatMap((contents) => {
       const decision = decideStartup(contents, settings);

@@ -27,7 +27,7 @@ async function builtState() {
   }).finally(() => source.close());
 }
 
-test("a damaged transfer is discarded, and repeated or misplaced chunks are ignored", async () => {
+test("a state transfer discards damaged data, and ignores out-of-order chunks", async () => {
   const { plan, file } = await builtState();
   const path = temporaryFolder();
   await withLockedDisk(path, async (disk) => {

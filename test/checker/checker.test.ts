@@ -45,7 +45,7 @@ describe("single-key histories", () => {
       "illegal",
     ],
     [
-      "a read of the new state, then the old, during a write",
+      "a read of the new value and then of the old value during a write",
       [put([0, 9], "a", 1), get([1, 2], "a", 1), get([3, 4], null, 0)],
       "illegal",
     ],
@@ -60,14 +60,18 @@ describe("single-key histories", () => {
       ],
       "illegal",
     ],
-    ["an unknown write that is read later", [put([0, null], "a", 1), get([50, 51], "a", 1)], "ok"],
     [
-      "an unknown write that is read and then disappears",
+      "a write of unknown outcome that is read later",
+      [put([0, null], "a", 1), get([50, 51], "a", 1)],
+      "ok",
+    ],
+    [
+      "a write of unknown outcome that is read and then disappears",
       [put([0, null], "a", 1), get([10, 11], "a", 1), get([20, 21], null, 0)],
       "illegal",
     ],
     [
-      "an unknown write that was never applied",
+      "a write of unknown outcome that was never applied",
       [put([0, null], "a", 1), get([9, 10], null, 0)],
       "ok",
     ],
@@ -80,7 +84,7 @@ describe("single-key histories", () => {
       "illegal",
     ],
     [
-      "a refusal that reports a version that never existed",
+      "a failed condition that reports a version that never existed",
       [
         put([0, 1], "a", 1),
         op([2, 3], "put", {
@@ -91,7 +95,7 @@ describe("single-key histories", () => {
       ],
       "illegal",
     ],
-  ] as const)("verdict for %s", (_name, operations, verdict) => {
+  ] as const)("the checker gives the expected verdict for %s", (_name, operations, verdict) => {
     expect(checkHistory(operations).verdict).toBe(verdict);
     expect(isLinearizable(operations)).toBe(verdict === "ok");
   });
@@ -111,7 +115,7 @@ describe("the revision-based check", () => {
     const history = [putAt([0, 1], "a", [1, 3]), later];
     expect(checkHistory(history).verdict).toBe("ok");
     expect(checkWitness(history)?.what).toBe(
-      "what is at revision 3 had ended before what is at 2 began",
+      "the call at revision 3 ended before the call at 2 began",
     );
   });
 
@@ -136,7 +140,7 @@ test("accepts a valid history with thousands of operations", () => {
   expect(checkHistory(history, { ignoreRevisions: true }).verdict).toBe("ok");
 });
 
-test("an exhausted search returns unknown, and does not hide a violation on another key", () => {
+test("a search that runs out of budget returns unknown, but still checks other keys", () => {
   const unknown = Array.from({ length: 40 }, (_, at) => put([at, null], `v${at}`, 0));
   const hard = [...unknown, get([100, 101], "never", 30)];
   expect(checkHistory(hard, { stepsMax: 200_000 })).toEqual({ verdict: "unknown", keys: ["k0"] });

@@ -33,7 +33,7 @@ const ALL_MUTATIONS = { ...KEY_MUTATIONS, ...MULTI_KEY_MUTATIONS };
 /** The fraction of the generated histories that this test tier checks. */
 const SHARE = sized(0.04, 1);
 
-test("the search agrees with brute force on small valid and mutated histories", () => {
+test("the linearizability search agrees with brute force on small histories", () => {
   const random = new Prng("small");
   const mutations = Object.values(ALL_MUTATIONS);
   const count = { ok: 0, illegal: 0 };
@@ -60,8 +60,8 @@ test("valid histories pass, with and without revisions", () => {
   }
 });
 
-describe.each(Object.entries(ALL_MUTATIONS))("%s", (name, mutate) => {
-  test("is detected", () => {
+describe.each(Object.entries(ALL_MUTATIONS))("injected anomaly (%s)", (name, mutate) => {
+  test("is detected by the checker", () => {
     const random = new Prng(name);
     const found = { mutations: 0, bySearch: 0, byWitness: 0 };
     for (let round = 0; round < sized(10, 150); round++) {
@@ -73,7 +73,7 @@ describe.each(Object.entries(ALL_MUTATIONS))("%s", (name, mutate) => {
       if (isFound) found.bySearch++;
       if (isWitnessed) found.byWitness++;
       // The witness has more information, so it must detect whatever the search detects.
-      if (isFound && !isWitnessed) throw new Error(`unseen, in round ${round}`);
+      if (isFound && !isWitnessed) throw new Error(`only the search found it in round ${round}`);
     }
     expect(found.mutations).toBeGreaterThan(sized(2, 40));
     // A mutated history can still be valid, such as an old response for a key that has not changed.
@@ -89,7 +89,7 @@ test("a failing history is shrunk and rendered as an HTML timeline", () => {
   const fails = (operations: readonly AnyOperation[]) => checkWitness(operations) !== null;
   expect(shrink(history, fails).length).toBeLessThan(4);
   const result = checkHistory(history);
-  if (result.verdict !== "illegal") throw new Error("not found");
+  if (result.verdict !== "illegal") throw new Error("the anomaly was not detected");
   const page = timeline({ ...result.failure, key: "<key>" });
   expect(page).toContain("&lt;key>");
   expect(page).not.toMatch(/https?:/);

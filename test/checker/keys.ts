@@ -21,7 +21,7 @@ export class Keys {
   }
 
   numberOf(name: string): number {
-    return must(this.numbers.get(name), "a key that the history names");
+    return must(this.numbers.get(name), "the key is not in the history");
   }
 
   /** Returns the keys' numbers, sorted and without duplicates. */

@@ -60,7 +60,7 @@ function check(
   const about = { operations: operations.length, covered };
   if (result.verdict === "illegal") {
     const { failure } = result;
-    const what = contradiction?.what ?? `no order explains the answers about ${failure.key}`;
+    const what = contradiction?.what ?? `no order explains the responses for ${failure.key}`;
     const involved = contradiction?.operations ?? firstUnexplained(failure);
     return { report: { ...about, verdict: "illegal", what, involved }, failure };
   }

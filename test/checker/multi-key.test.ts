@@ -87,7 +87,7 @@ describe("multi-key histories", () => {
 
   test.each<[string, AnyOperation[], "ok" | "illegal"]>([
     [
-      "a replayed response whose version an unknown write explains",
+      "a replayed response whose version is explained by a write of unknown outcome",
       [puts([0, null], 2, { ka: 1 }), replayed(2)],
       "ok",
     ],
@@ -149,7 +149,7 @@ describe("multi-key histories", () => {
       [put([0, 1], 2), expire, list([150, 151], 3, [])],
       "illegal",
     ],
-  ])("verdict for %s", (_name, operations, verdict) => {
+  ])("the checker gives the expected verdict for %s", (_name, operations, verdict) => {
     expect(checkHistory(operations).verdict).toBe(verdict);
     expect(checkWitness(operations) === null ? "ok" : "illegal").toBe(verdict);
   });
@@ -176,7 +176,7 @@ test("keys linked by a transaction are searched together, even without revisions
   if (verdict.verdict === "illegal") expect(verdict.failure.key).toBe("ka, kb");
 });
 
-test("an oversized key group is checked by revisions alone, if it has them", () => {
+test("too many linked keys for a search are checked by revisions alone, if available", () => {
   const shape = { operations: 6_000, clients: 4, groups: 1, keys: 2 };
   const history = generate(new Prng("wide"), { ...shape, multiKeyPercent: 30, unknownPercent: 0 });
   expect(checkHistory(history)).toEqual({ verdict: "ok", leftToWitness: ["g0/k0, g0/k1, g0/n"] });
@@ -204,17 +204,17 @@ describe("a history file", () => {
   });
 
   test.each([
-    ["a result for each step", { ...both, out: { ...both.out, results: [] } }],
-    ["either a prefix or keys", { ...list([0, 1], 1, []), in: {} }],
-    ["an expire whose outcome is known", { ...expire, return: 101, outcome: "failed" }],
+    ["each step needs a result", { ...both, out: { ...both.out, results: [] } }],
+    ["a range needs prefix or keys", { ...list([0, 1], 1, []), in: {} }],
+    ["an expire must have an unknown outcome", { ...expire, return: 101, outcome: "failed" }],
     [
-      "a value is compared with a text",
+      "value compares need a string",
       {
         ...both,
         in: { ...both.in, compare: [{ key: "ka", target: "value", relation: "=", to: 1 }] },
       },
     ],
-  ])("is rejected when invalid: %s", (problem, fields) => {
+  ])("is rejected if it breaks the rule that %s", (problem, fields) => {
     const read = () => parseLine(JSON.stringify(fields), "file:1");
     expect(read).toThrow(HistoryError);
     expect(read).toThrow(problem);

@@ -133,11 +133,11 @@ export function parseLine(line: string, where: string): AnyOperation {
 /** Validates the fields common to all operations. Returns the problem, or null. */
 function commonProblem({ op, call, return: end, outcome, out }: AnyOperation): string | null {
   if ((outcome === "ok" || outcome === "refused") !== (out !== undefined)) {
-    return "out belongs to ok and refused, and to nothing else";
+    return "out must be present exactly if the outcome is ok or refused";
   }
-  if (op === "expire" && outcome !== "unknown") return "an expire whose outcome is known";
-  if (end === null && outcome !== "unknown") return "no end, but an outcome";
-  return end !== null && end < call ? "it ends before it begins" : null;
+  if (op === "expire" && outcome !== "unknown") return "an expire must have an unknown outcome";
+  if (end === null && outcome !== "unknown") return "a known outcome needs a return time";
+  return end !== null && end < call ? "the return time is before the call time" : null;
 }
 
 /** Validates the fields specific to the operation's type. Returns the problem, or null. */
@@ -146,22 +146,22 @@ function specificProblem(operation: AnyOperation): string | null {
   if (op === "expire") return null;
   if (op === "range") {
     const { prefix, keys } = operation.in;
-    return (prefix === undefined) === (keys === undefined) ? "either a prefix or keys" : null;
+    return (prefix === undefined) === (keys === undefined) ? "a range needs prefix or keys" : null;
   }
   if (op === "txn") {
     const { in: input, out } = operation;
-    if (outcome === "refused") return "a transaction is not refused: its compares do not hold";
+    if (outcome === "refused") return "a transaction cannot have the outcome refused";
     const done = out?.succeeded === true ? input.success : input.failure;
-    if (out !== undefined && out.results.length !== done.length) return "a result for each step";
+    if (out !== undefined && out.results.length !== done.length) return "each step needs a result";
     const isOdd = input.compare.some((each) => {
       return (each.target === "value") !== (typeof each.to === "string");
     });
-    return isOdd ? "a value is compared with a text, and the rest with a number" : null;
+    return isOdd ? "value compares need a string, and other compares a number" : null;
   }
   const { in: input, out } = operation;
   if (op === "put" && input.value === undefined) return "a put without a value";
   if (op !== "put" && input.value !== undefined) return `a ${op} with a value`;
-  if (op === "increment" && input.by === undefined) return "an increment by nothing";
+  if (op === "increment" && input.by === undefined) return "an increment needs an amount";
   if (outcome === "refused" && input.ifVersion === undefined) return "refused without a condition";
   if (op === "get" && outcome === "ok" && out?.value === undefined) return "a get without a value";
   return null;

@@ -132,7 +132,7 @@ export class Replay {
     }
     const isWrong = succeeded === false && (allHold || !this.narrowSingle(turn));
     if (!isWrong) return null;
-    const what = `at revision ${turn.revision} all compares held, and the answer says they did not`;
+    const what = `all compares held at revision ${turn.revision}, but were reported as failed`;
     return { what, by: null };
   }
 
@@ -197,7 +197,7 @@ export class Replay {
     const { key, by } = tracked;
     const before = key.example;
     if (!key.narrow(learn)) {
-      const reported = `${step.kind} with the answer ${describe(step.reported ?? {})}`;
+      const reported = `${step.kind} with the response ${describe(step.reported ?? {})}`;
       return this.mismatch(step.at, { before, by, reported });
     }
     if (step.kind === "put") key.adopt({ ...reported, value: step.value }, step.lease);
@@ -232,7 +232,7 @@ export class Replay {
     }
     const isForeign = [...step.items.keys()].some((at) => !step.keys.includes(at));
     if (isForeign || step.items.size > step.limit) {
-      return { what: "a list tells of more than was asked for", by: null };
+      return { what: "a list returned more than was requested", by: null };
     }
     return checkCount(turn, this.count(turn, step.keys), step.count, "counted");
   }
@@ -248,7 +248,7 @@ export class Replay {
     at: number,
     { before, by, reported }: { before: KeyState | null; by: Task | null; reported: string },
   ) {
-    const name = must(this.deps.keys.names[at], "a key of the history");
+    const name = must(this.deps.keys.names[at], "the key is not in the history");
     const was = before === null ? "perhaps anything" : describe(before);
     return { what: `key ${name} was ${was}, but ${reported}`, by };
   }

@@ -59,7 +59,7 @@ export function attributeUnseenWrites(
       (task) => isInTime(task, reader) && mayHaveWritten(task, at, reported),
     );
     if (mayBe) continue;
-    const what = `revision ${revision} of the key was read, but nobody can have written it`;
+    const what = `revision ${revision} of the key was read, but no write can have created it`;
     return { what, operations: [reader.operation] };
   }
   return { found, left: [...left] };

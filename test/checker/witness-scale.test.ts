@@ -12,6 +12,6 @@ function workFor(operations: number): number {
   return workOf(() => expect(checkWitness(history)).toBeNull());
 }
 
-test("four times as many operations take less than six times the work", () => {
+test("checking four times as many operations takes less than six times the work", () => {
   expect(workFor(8_000)).toBeLessThan(6 * workFor(2_000));
 });

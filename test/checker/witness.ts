@@ -93,7 +93,7 @@ function checkRealTimeOrder(tasks: readonly Task[]): Contradiction | null {
     const end = place.operation.return ?? Number.POSITIVE_INFINITY;
     if (latest !== null && end < latest.operation.call) {
       const [later, earlier] = [Math.floor(place.at), Math.floor(latest.at)];
-      const what = `what is at revision ${later} had ended before what is at ${earlier} began`;
+      const what = `the call at revision ${later} ended before the call at ${earlier} began`;
       return { what, operations: [place.operation, latest.operation] };
     }
   }

@@ -81,11 +81,11 @@ test("rejects a removed member, and does not record its address", () => {
   expect([addresses.size, accepted.length]).toEqual([0, 0]);
 });
 
-test("admits a node that was added after the known configuration", () => {
+test("admits a node that was added after the latest known configuration", () => {
   expect(node({ committed: three, at: 9 }).admitMember("n4", 10)).toBe("yes");
 });
 
-test("rejects an earlier member with a reused name, and admits the current one", () => {
+test("rejects a former member whose name was reused, and admits the current member", () => {
   const { admitMember } = node({
     committed: { ...three, learners: ["n4"] },
     at: 9,
@@ -96,7 +96,7 @@ test("rejects an earlier member with a reused name, and admits the current one",
   expect(admitMember("n4", 9, "another")).toBe("no");
 });
 
-test("admits a leader that removes itself until the removal is committed", () => {
+test("admits a self-removing leader until its removal is committed", () => {
   const left = { voters: ["n1", "n2"] };
   expect(node({ committed: three, current: left, at: 9 }).admitMember("n3", 0)).toBe("yes");
   expect(node({ committed: left, at: 10 }).admitMember("n3", 0)).toBe("removed");
@@ -109,7 +109,7 @@ test("admits a recovering sender only if it is a member", () => {
   expect([...addresses.keys()]).toEqual(["n2"]);
 });
 
-test("rejects an earlier member with a reused name, even while it is recovering", () => {
+test("rejects a former member whose name was reused, even while it is recovering", () => {
   const at20 = { committed: { ...three, learners: ["n4"] }, at: 20, since: { n4: 20 } };
   const { admitRecovering, admit, addresses } = node(at20);
   expect(admitRecovering("n4", 5)).toBe("removed");
@@ -119,7 +119,7 @@ test("rejects an earlier member with a reused name, even while it is recovering"
   expect(admit("n4", { incarnation: "later", since: 31, epoch: 20 })).toBe("yes");
 });
 
-test("admits a member whose epoch is newer than the log after a forced recovery", () => {
+test("after a forced recovery, admits a member that was added beyond the end of the log", () => {
   const rescued = { incarnation: "rescued", since: 12, epoch: 12 };
   for (const since of [0, 2]) {
     const { admit } = node({ committed: { voters: ["n1", "n3"] }, at: 4, since: { n3: since } });
@@ -136,13 +136,13 @@ test("never admits or records a sender with an unverified incarnation", () => {
   expect([addresses.size, accepted.length]).toEqual([0, 0]);
 });
 
-test("rejects a member's name with a different data directory", () => {
+test("rejects a node that uses a member's name with a different data directory", () => {
   const { admitMember, addresses, accepted } = node({ committed: three, at: 9 });
   expect(admitMember("n2", 0, "wrong")).toBe("no");
   expect([addresses.size, accepted.length]).toEqual([0, 0]);
 });
 
-test("rejects a rolled-back copy as in use while the newer copy may be running", () => {
+test("rejects a stale copy of a data directory while the original may still be running", () => {
   const { admitMember, admitRecovering, accepted } = node({ committed: three, at: 9 });
   expect(admitMember("n2", RECENTLY_ACTIVE_EPOCH, "copied")).toBe("in use");
   expect(admitMember("n2", 0, "copied")).toBe("older");

@@ -54,7 +54,7 @@ class TestClock implements Clock {
 
   /** Fires the timer, and waits until the next one is set. */
   async tick(): Promise<void> {
-    const timer = must(this.#timer, "a timer is set");
+    const timer = must(this.#timer, "no timer is set");
     const next = new Promise<void>((resolve) => {
       this.#onTimer = resolve;
     });
@@ -152,7 +152,7 @@ const THREE: Plan = { voters: [n1, n2, n3] };
 /** At four rounds per second, this is under five seconds, with time for one node failure. */
 const ROUNDS_MAX = 16;
 
-test("identical states never diverge during writes and compactions", async () => {
+test("no divergence is reported for identical states during writes and compactions", async () => {
   const members = new Members(THREE);
   for (let i = 0; i < 40; i++) {
     for (let j = 0; j < 30 * (i % 20); j++) members.write(`key/${j}`, `value ${i}`);
@@ -167,18 +167,21 @@ test("identical states never diverge during writes and compactions", async () =>
     expect(consistencyCheck.agreed).toBe(store.commands);
 });
 
-test.each([n1, n2])("detects a corrupted value of an idle key on %s", async (id) => {
-  const members = new Members(THREE);
-  for (let i = 0; i < 100; i++) members.write(`key/${i}`, "a");
-  await members.rounds(4);
-  corruptStore(members.node(id).store, "key/50", { stored: "b" });
-  expect(await members.roundsUntilWrong(ROUNDS_MAX)).toBeLessThanOrEqual(ROUNDS_MAX);
-  await members.rounds(4);
-  expect(members.wrong).toEqual([id]);
-  expect(members.stalemates).toEqual([]);
-});
+test.each([n1, n2])(
+  "a corrupted value of a key that is never rewritten is detected on %s",
+  async (id) => {
+    const members = new Members(THREE);
+    for (let i = 0; i < 100; i++) members.write(`key/${i}`, "a");
+    await members.rounds(4);
+    corruptStore(members.node(id).store, "key/50", { stored: "b" });
+    expect(await members.roundsUntilWrong(ROUNDS_MAX)).toBeLessThanOrEqual(ROUNDS_MAX);
+    await members.rounds(4);
+    expect(members.wrong).toEqual([id]);
+    expect(members.stalemates).toEqual([]);
+  },
+);
 
-test.each([n1, n3])("detects a different write result on %s", async (id) => {
+test.each([n1, n3])("a write result that differs between nodes is detected on %s", async (id) => {
   const members = new Members(THREE);
   members.write("key", "a");
   await members.rounds(4);
@@ -190,7 +193,7 @@ test.each([n1, n3])("detects a different write result on %s", async (id) => {
 });
 
 test.each(["key/00000", "key/08999"])(
-  "the page-by-page comparison wraps around and reaches %s while other keys change",
+  "the page-by-page state comparison reaches %s even while other keys change",
   async (victim) => {
     const members = new Members(THREE);
     const name = (i: number) => `key/${String(i).padStart(5, "0")}`;
@@ -246,7 +249,7 @@ test("three different states have no majority, and no node is marked as corrupt"
   expect(members.stalemates.length).toBeGreaterThan(0);
 });
 
-test("learners do not count toward the majority, but are checked", async () => {
+test("learners' digests are checked, but do not count toward the majority", async () => {
   const members = new Members({ voters: [n1, n2], learners: [n3, n4, n5] });
   members.write("key", "a");
   corruptStore(members.node(n2).store, "key", { stored: "b" });
@@ -258,7 +261,7 @@ test("learners do not count toward the majority, but are checked", async () => {
   expect(members.wrong).toEqual([n4]);
 });
 
-test("a lagging or restored node is compared once it has caught up", async () => {
+test("a lagging or restored node's digest is compared once the node has caught up", async () => {
   const members = new Members(THREE);
   for (let i = 0; i < 1_000; i++) members.write("key", String(i), [n1, n2]);
   await members.rounds(8);
@@ -301,7 +304,7 @@ test("majority digests from another round or term are ignored", async () => {
   expect(members.wrong).toEqual([n2]);
 });
 
-test("only the leader requests digests, and a new term restarts the rounds", async () => {
+test("only the leader requests digests, and a new term restarts the comparison", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
   await members.rounds(3);

@@ -28,7 +28,7 @@ function follower(create) {
   return { sent, replies, submitAt };
 }
 
-test("a read does not wait for an earlier call, and never takes its index", async () => {
+test("a ReadIndex request neither waits for an earlier call nor reuses its result", async () => {
   const { sent, replies, submitAt } = follower(readIndexCalls);
   submitAt([0, 0.5, 1, 10], "quorum");
   expect(sent.map(({ at }) => at)).toEqual([0, 2, 10]);
@@ -36,7 +36,7 @@ test("a read does not wait for an earlier call, and never takes its index", asyn
   await expect.poll(() => replies.map(({ index }) => index)).toEqual([0, 1, 1, 2]);
 });
 
-test("two forwarded calls start at once, and up to eight at intervals", () => {
+test("a follower starts two forwarding calls at once, and paces the rest up to eight", () => {
   const { sent, submitAt } = follower(forwardCalls);
   submitAt([0, 1, 2, 10, 20, 30, 40, 50, 60, 70], new Uint8Array(1));
   expect(sent.map(({ at }) => at)).toEqual([0, 1, 3, 10, 20, 30, 40, 50]);

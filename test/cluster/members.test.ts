@@ -96,7 +96,7 @@ test("the outcome is unknown if a snapshot covers the change's index", async () 
   expect(isMember(requester, "n8")).toBe(false);
 });
 
-test("a change that is already in effect succeeds on every node without a new entry", async () => {
+test("a change that is already in effect succeeds on every node without a log entry", async () => {
   lab = await Lab.start(["n1", "n2", "n3"], { snapshotEntries: 20 });
   const leader = await lab.leader();
   const move = { type: "move", id: "n1" as NodeId, peerUrl: "http://n1.test:5009" } as const;
@@ -129,14 +129,14 @@ function leave({ node, service }: LabNode): void {
   service.onRemoved();
 }
 
-test("a pending change has an unknown outcome when the requester is removed", async () => {
+test("a pending change has an unknown outcome when the requesting node is removed", async () => {
   lab = await Lab.start(FIVE);
   const { requester, result } = await startUnreplicated(learner("n8"));
   leave(requester);
   expect(await outcomeOf(result)).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
 });
 
-test("the outcome is unknown if the change does more than remove the requester", async () => {
+test("a removed node reports an unknown outcome if its request had other changes too", async () => {
   lab = await Lab.start(FIVE);
   const requester = await lab.follower();
   const own = { type: "remove", id: requester.id } as const;
@@ -145,7 +145,7 @@ test("the outcome is unknown if the change does more than remove the requester",
   expect(await outcomeOf(result)).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
 });
 
-test("a request for the node's own removal succeeds when the node is removed", async () => {
+test("a node's request to remove itself succeeds once the node is removed", async () => {
   lab = await Lab.start(FIVE);
   const requester = await lab.follower();
   const { result } = await startUnreplicated({ type: "remove", id: requester.id });
@@ -153,7 +153,7 @@ test("a request for the node's own removal succeeds when the node is removed", a
   await result;
 });
 
-test("a change known to be committed succeeds when the requester is removed", async () => {
+test("a change known to be committed succeeds even if the requesting node is removed", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const leader = await lab.leader();
   const isLeaving = () => !isMember(leader, leader.id);

@@ -34,7 +34,7 @@ beforeEach(async () => {
 afterEach(() => lab.close());
 
 function overviewAt(at: LabNode): Promise<Overview> {
-  return must(overviews.get(at.id), "every node has one").read();
+  return must(overviews.get(at.id), "the node has no overview").read();
 }
 
 function others(): readonly LabNode[] {
@@ -61,7 +61,7 @@ describe("a healthy cluster", () => {
     }
   });
 
-  test("makes one report call per member, even for concurrent requests", async () => {
+  test("asks each member for its status only once, even for concurrent requests", async () => {
     await Promise.all(Array.from({ length: 5 }, () => overviewAt(leader)));
     expect(asked.toSorted()).toEqual(
       others()
@@ -87,13 +87,13 @@ describe("with unreachable voters", () => {
     });
   });
 
-  test("the lag of a member that never responded to the leader is null", async () => {
+  test("the lag is null for a member that never responded to the leader", async () => {
     const dead = leader.id;
     lab.cut(dead);
     silent = [dead];
     await eventually(async () => {
       const next = lab.nodes.find(({ id, node }) => id !== dead && node.status().role === "leader");
-      const { leader: told, members } = await overviewAt(must(next, "another one leads"));
+      const { leader: told, members } = await overviewAt(must(next, "there is no new leader"));
       expect(told).not.toBe(dead);
       expect(members.find(({ name }) => name === dead)).toMatchObject({ lag: null });
     });
@@ -122,7 +122,7 @@ test("the overview names the member whose quota is nearly used up", async () => 
 
 test("a completed write counts toward the write rate", async () => {
   const [follower] = others();
-  const { service } = must(follower, "there are followers");
+  const { service } = must(follower, "there is no follower");
   await service.write(putOf("k", "v"), within());
   await eventually(async () => {
     const { writes } = service.load;

@@ -58,7 +58,7 @@ test("an unconfirmed incarnation is reported, and checked again on the next requ
   expect(calls).toHaveLength(4);
 });
 
-test("a flood of forged incarnations causes a bounded number of calls", async () => {
+test("a flood of forged incarnation ids causes a bounded number of calls to peers", async () => {
   const { proofs, calls } = node();
   for (let i = 0; i < 1_000; i++) proofs.isVerified(sender(`made-up-${i}`));
   expect(calls.length).toBeLessThan(100);

@@ -46,7 +46,7 @@ test("a removed member keeps its URL until the removal is committed", () => {
   expect(urls).toEqual({ n2: "http://n2.test" });
 });
 
-test("the current configuration overrides the committed one", () => {
+test("peer URLs in the latest configuration override those in the committed one", () => {
   const before = members({ n1: "http://n1.test", n2: "http://old.test" });
   peers.applyConfiguration(members({ n1: "http://n1.test", n2: "http://new.test" }), before);
   expect(urls).toEqual({ n2: "http://new.test" });
@@ -63,7 +63,7 @@ test("an advertised address is used until the configured address changes", () =>
   expect(urls).toEqual({ n2: "http://newer.test" });
 });
 
-test("a member that returns to its configured address is reached there", () => {
+test("a member that moves back to its configured address is reached at that address", () => {
   follow({ n1: "http://n1.test", n2: "http://n2.test" });
   meet("n2", "http://other.test");
   meet("n2", "http://n2.test");
@@ -97,7 +97,7 @@ test("the limit on stored addresses does not apply to members that moved", () =>
   expect(peers.moved.map(({ id }) => id)).toEqual(ids);
 });
 
-describe("a member with suggested addresses", () => {
+describe("a member with alternative addresses suggested by peers", () => {
   const [old, found, wrong] = ["http://old.test", "http://found.test", "http://wrong.test"];
   const n2 = "n2" as NodeId;
 
@@ -116,7 +116,7 @@ describe("a member with suggested addresses", () => {
     expect(tried).toEqual([old, wrong, found, old, wrong]);
   });
 
-  test("drops an address at which a different node responded, unless it is the only one", () => {
+  test("loses an address where a different node responds, unless it has no other", () => {
     peers.tryNextAddress(n2);
     peers.dropAddress(n2);
     expect(urls).toEqual({ n2: found });
@@ -150,7 +150,7 @@ describe("a member with suggested addresses", () => {
     expect(peers.get(n2)?.candidates).toEqual([old, wrong, found]);
   });
 
-  test("keeps at most four addresses, and suggestions for non-members are ignored", () => {
+  test("has at most four addresses, and suggestions for non-members are ignored", () => {
     for (let at = 0; at < 9; at++) peers.suggest(n2, `http://x${at}.test`);
     const tried = Array.from({ length: 9 }, () => {
       peers.tryNextAddress(n2);
@@ -177,7 +177,7 @@ function withEpoch(since: number): Configuration {
   return { ...founded, members: lived };
 }
 
-describe("a member's epoch", () => {
+describe("a member's epoch (the index of the entry that added it)", () => {
   const epoch = () => peers.get("n2" as NodeId)?.epoch ?? null;
   const meetAtEpoch = (since: number) => meet("n2", "http://n2.test", since);
 
@@ -198,12 +198,12 @@ describe("a member's epoch", () => {
     expect(epoch()).toBe(7);
   });
 
-  test("follows the current configuration before it is committed", () => {
+  test("comes from the latest configuration, even if that is uncommitted", () => {
     peers.applyConfiguration(withEpoch(9), withEpoch(7));
     expect(epoch()).toBe(9);
   });
 
-  test("is the highest value seen, in any order", () => {
+  test("is the highest value seen, regardless of the order of updates", () => {
     meetAtEpoch(9);
     meetAtEpoch(7);
     expect(epoch()).toBe(9);
@@ -241,7 +241,7 @@ describe("detecting another process with the same name", () => {
     expect(peers.silentMs(n2("new"))).toBe(70);
   });
 
-  test("the sender's own requests do not count", () => {
+  test("a process's own requests do not count as another process's activity", () => {
     now += 70;
     peers.recordRequest(n2("new"));
     now += 5;
@@ -249,7 +249,7 @@ describe("detecting another process with the same name", () => {
     expect(peers.silentMs(n2("old"))).toBe(5);
   });
 
-  test("two alternating processes each detect the other", () => {
+  test("two processes that send requests alternately detect each other", () => {
     for (let turn = 0; turn < 3; turn++) {
       peers.recordRequest(n2("a"));
       now += 10;
@@ -260,7 +260,7 @@ describe("detecting another process with the same name", () => {
     }
   });
 
-  test("a process that changes its incarnation during recovery is still the same process", () => {
+  test("a process that gets a new incarnation during recovery is not a second process", () => {
     peers.recordRequest(n2("a", 7));
     now += 10;
     expect(peers.silentMs(n2("b", 7))).toBe(10);

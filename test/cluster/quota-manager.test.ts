@@ -65,7 +65,7 @@ test("the quota tracks the smallest capacity of all members", () => {
   expect(fixture.report([capacity(9), capacity(8), capacity(7)])).toEqual(capacity(7));
 });
 
-test("an unresponsive member's last capacity counts for one minute", () => {
+test("an unresponsive member's last reported capacity stays in effect for one minute", () => {
   const fixture = new Fixture();
   fixture.report([capacity(9), capacity(5, true), capacity(7)]);
   fixture.now = SILENCE_MS - 1;
@@ -92,7 +92,7 @@ test("a new leader does not raise the quota until all members have responded", (
   expect(fixture.report([capacity(9), null, capacity(6)], 4 as Term)).toEqual(capacity(6));
 });
 
-test("a new cluster has the newest format at once, unless a member is known to be older", () => {
+test("a new cluster starts at the newest command format unless a member is older", () => {
   const [same, mixed] = [new Fixture(1), new Fixture(1)];
   same.formats = [FORMAT, null, null];
   mixed.formats = [FORMAT, null, 1];
@@ -100,7 +100,7 @@ test("a new cluster has the newest format at once, unless a member is known to b
   expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
 });
 
-test("a new cluster gets its ids only if all members support them, and snapshots keep them", () => {
+test("a new cluster stores its cluster ids only if all members support the format", () => {
   const clusterIds = { founding: "f0", drawn: "d0" };
   const [created, mixed, upgraded] = [new Fixture(1), new Fixture(1), new Fixture(2)];
   for (const fixture of [created, mixed, upgraded]) {
@@ -117,7 +117,7 @@ test("a new cluster gets its ids only if all members support them, and snapshots
   expect(copies.map((copy) => copy.clusterIds)).toEqual([clusterIds, null, null]);
 });
 
-test("the format is raised once all members have responded and support it", () => {
+test("the command format is raised once all members have responded and support it", () => {
   const here = capacity(9);
   const fixture = new Fixture(1);
   const report = (formats: Fixture["formats"], capacities: readonly (Quota | null)[]) => {
@@ -154,7 +154,7 @@ test("keepsHistory follows the leader's setting once all members support format 
   expect(fixture.report(all)).toEqual(capacity(9));
 });
 
-test("no quota is written while a member may run version 0.1", () => {
+test("no quota command is proposed while any member might run version 0.1", () => {
   const fixture = new Fixture(1);
   fixture.formats = [FORMAT, FORMAT, 1];
   fixture.report([capacity(9), capacity(9), null]);
@@ -177,7 +177,7 @@ describe("an upgraded cluster whose data exceeds the default quota", () => {
     return fixture;
   }
 
-  test("accepts writes, and keeps that quota across a snapshot and a new leader", () => {
+  test("accepts writes, and keeps its higher quota across a snapshot and a leader change", () => {
     const fixture = upgraded();
     expect(fixture.store.apply(encodeCommand(put("more", "x".repeat(4_000))), 1).ok).toBe(true);
     restore(fixture.store, chunksOf(fixture.store));
@@ -188,7 +188,7 @@ describe("an upgraded cluster whose data exceeds the default quota", () => {
     expect(fixture.store.commands).toBe(commands);
   });
 
-  test("gets the default quota once its data fits, and keeps it", () => {
+  test("switches permanently to the default quota once its data fits", () => {
     const fixture = upgraded();
     fixture.store.apply(encodeCommand(del("k")), 1);
     expect(fixture.report(all(5_000))).toEqual(capacity(5_000));
@@ -204,7 +204,7 @@ describe("an upgraded cluster whose data exceeds the default quota", () => {
   });
 });
 
-test("a quota from etcd's flag uses etcd's accounting once all members support format 4", () => {
+test("a quota set by etcd's flag uses etcd's accounting once all members support format 4", () => {
   const fixture = new Fixture(3);
   const capacities = [capacity(9), capacity(9), capacity(9)];
   fixture.keeper = new QuotaManager({ ...fixture.deps, isQuotaSet: true, countsLikeEtcd: true });

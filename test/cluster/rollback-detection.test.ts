@@ -37,7 +37,7 @@ function detectsRollback({ epoch, known = {}, self = {}, voters = [n1] }: Case):
   return provesRollback(sender, { ...founder, ...self }, current);
 }
 
-test("a member that joined later, or saw a later start number, reveals a rollback", () => {
+test("a peer that joined later or saw a later restart reveals a data directory rollback", () => {
   expect(detectsRollback({ epoch: CONFIGURED_AT + 1 })).toBe(true);
   expect(detectsRollback({ epoch: 4, known: { start: startIn(5) } })).toBe(true);
 });
@@ -45,15 +45,18 @@ test("a member that joined later, or saw a later start number, reveals a rollbac
 test.each<[string, Case]>([
   ["a removed member or a learner", { epoch: 4 }],
   ["a caller that guesses the incarnation", { epoch: 99, known: { incarnation: "guess" } }],
-  ["a caller without a proof", { epoch: 99, known: null }],
-  ["a new member, if this node is one of three", { epoch: 99, voters: [n1, n2, n3] }],
+  ["a caller that does not send this node's incarnation", { epoch: 99, known: null }],
+  ["a new member, if this node is one of three voters", { epoch: 99, voters: [n1, n2, n3] }],
   ["a member, while this node recovers", { epoch: 99, self: { since: null } }],
-  ["a member, while this node replays an earlier member's log", { epoch: 99, self: { epoch: 50 } }],
-])("no rollback is detected from %s", (_, each) => {
+  [
+    "a member, while this node replays entries from before it joined",
+    { epoch: 99, self: { epoch: 50 } },
+  ],
+])("no data directory rollback is inferred from a request by %s", (_, each) => {
   expect(detectsRollback(each)).toBe(false);
 });
 
-test("of two clusters in contact, only the one without a quorum is advised to join", () => {
+test("when two clusters meet, only the one without a quorum is advised to join the other", () => {
   const messageOf = (leader: NodeId | null, voters: readonly NodeId[]) =>
     clusterMismatchMessage("c2", { id: n1, leader, configuration: configurationOf({ voters }) });
   const healthy = messageOf(n2, [n1, n2, n3]);

@@ -13,7 +13,7 @@ function start() {
   return { clock, traffic, rows };
 }
 
-test("requests count for their client and for the first two levels of their key", () => {
+test("requests are counted by client and by two-level key prefix", () => {
   const { traffic, rows } = start();
   traffic.onWrite(ANN, put("/registry/pods/ns/a", "value"));
   const failure = [put("app/x", "12")];
@@ -40,7 +40,7 @@ test("requests older than a minute are dropped", () => {
   expect(rows("prefix")).toEqual({});
 });
 
-test("a flood of names fills a bounded table, which keeps the totals and the busiest", () => {
+test("the traffic table stays bounded, but keeps the totals and the busiest rows", () => {
   const { clock, traffic, rows } = start();
   traffic.onRead(ANN, "large/list/", 1e9);
   for (let n = 0; n < 20_000; n++, clock.time += 2) {

@@ -52,7 +52,7 @@ function assertStatus(status: number, what: string): void {
 function assertError(payload: string, what: string): { code: string; outcome: string } {
   const error = JSON.parse(payload) as { code: string; outcome: string };
   const fields = Object.keys(error).join();
-  assert(fields === ERROR_FIELDS.join(), () => `an error of ${fields}: ${what}`);
+  assert(fields === ERROR_FIELDS.join(), () => `unexpected error fields ${fields}: ${what}`);
   assert(Object.hasOwn(STATUS_CODES, error.code), () => `unknown code ${error.code}: ${what}`);
   return error;
 }
@@ -82,18 +82,19 @@ async function sendAndCheck(request: RandomRequest): Promise<CheckedResponse> {
   const { statusCode: status } = reply;
   assertStatus(status, what);
   if (status < 400) return { status, suspicion: null };
-  assert(reply.payload !== "" || method === "HEAD", () => `a refusal without a word: ${what}`);
+  assert(reply.payload !== "" || method === "HEAD", () => `an error without a body: ${what}`);
   // These responses have no JSON error body: /readyz responds in plain text.
   const isPlainText = reply.payload === "" || (status === 503 && url.startsWith("/readyz"));
   if (isPlainText) return { status, suspicion: null };
   const { code, outcome } = assertError(reply.payload, what);
   // A failed lock request changes the store, because it joins the queue and leaves it again.
   if (outcome !== "not_applied" || code === "LOCK_HELD") return { status, suspicion: null };
-  if (node.store.revision !== revision) return { status, suspicion: "refused, and yet applied" };
+  if (node.store.revision !== revision)
+    return { status, suspicion: "a refused request was applied" };
   // A failed condition goes through the log, but a malformed request must not.
   const isConditionFailure = [404, 409, 412].includes(status);
   const isInLog = !isConditionFailure && node.store.digest !== digest;
-  return { status, suspicion: isInLog ? "refused, yet in the log" : null };
+  return { status, suspicion: isInLog ? "a refused request was logged" : null };
 }
 
 async function sendRequests(total: number): Promise<void> {
@@ -146,7 +147,7 @@ async function exchange(port: number, bytes: Uint8Array, isEnded: boolean): Prom
 /** Checks that every response on a connection has a documented status, and counts them. */
 function assertResponses(text: string, request: string): number {
   if (text === "") return 0;
-  assert(/^HTTP\/1\.1 \d{3} /.test(text), () => `not an answer: ${text.slice(0, 200)}`);
+  assert(/^HTTP\/1\.1 \d{3} /.test(text), () => `not an HTTP response: ${text.slice(0, 200)}`);
   const statuses = [...text.matchAll(/(?:^|\r\n\r\n|[}\n]|)HTTP\/1\.1 (\d{3}) /g)].map(([, s]) =>
     Number(s),
   );

@@ -16,15 +16,15 @@ const MIB = 1024 * 1024;
 export function assertRecovers(input: Uint8Array): boolean {
   const found = recoverLog([{ sequence: SEGMENT, read: () => input }]);
   if (found.kind === "problem") {
-    assert(/^[\x20-\x7e]{10,200}$/.test(found.line), "a problem is one line");
+    assert(/^[\x20-\x7e]{10,200}$/.test(found.line), "the error message is not a single line");
     return false;
   }
   const { hardState, base, entries, next } = found;
   assertSafeNumbers({ hardState, base, entries, next });
   let before: { readonly index: number; readonly term: number } = base;
   for (const entry of entries) {
-    assert(entry.index === before.index + 1, "entries leave a gap");
-    assert(entry.term >= before.term, "the term goes back");
+    assert(entry.index === before.index + 1, "the entries have a gap");
+    assert(entry.term >= before.term, "the term decreased");
     before = entry;
   }
   if (base.index === 0) start(found);

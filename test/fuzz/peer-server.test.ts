@@ -65,7 +65,7 @@ function randomPeerRequest(mutator: Mutator): { readonly path: string; readonly 
 
 function checkReceived(): void {
   for (const message of server.received) {
-    assert(message.to === n2 && /^n\d$|^2$/.test(message.from), "the body said who speaks");
+    assert(message.to === n2 && /^n\d$|^2$/.test(message.from), "a forged sender was accepted");
     assertSafeNumbers(message);
   }
   server.received.length = 0;
@@ -147,7 +147,7 @@ async function sendBytes(total: number): Promise<void> {
   expect((await transport.calls.hello(n2, null, 60_000)).name).toBe(n2);
 }
 
-test("mutated peer requests get known statuses, and only valid messages arrive", () =>
+test("mutated peer requests get known statuses, and only valid messages are delivered", () =>
   sendRequests(sized(800, 12_000)));
 test("the peer listener survives malformed HTTP on concurrent connections", () =>
   sendBytes(sized(150, 4_000)));

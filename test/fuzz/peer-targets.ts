@@ -113,7 +113,7 @@ const messages = target({
   decode: (body) => {
     const found = decodeMessages(body, { from: n1, to: n2 });
     for (const m of found) {
-      assert(m.from === n1 && m.to === n2, "a body says who speaks");
+      assert(m.from === n1 && m.to === n2, "the body overrode the sender or the receiver");
       if (m.type !== "append") continue;
       for (const { kind, data } of m.entries) if (kind === "config") decodeConfiguration(data);
     }

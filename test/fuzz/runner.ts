@@ -131,7 +131,7 @@ export function assertPrototypesAreClean(): void {
   for (const prototype of [Object.prototype, Array.prototype, Uint8Array.prototype]) {
     assert(Object.keys(prototype).length === 0, "a prototype was changed");
   }
-  assert(!("x" in {}) && !("a" in {}), "every object has a new property");
+  assert(!("x" in {}) && !("a" in {}), "Object.prototype was polluted");
 }
 
 /** Detects leaks by comparing memory use after garbage collection with a warmed-up baseline. */

@@ -195,7 +195,7 @@ const batch: Target = {
     assertSafeNumbers(read.batch);
     const { bytes } = encodeBatch(read.batch, place);
     const again = readBatch(bytes, place);
-    assert(again.kind === "whole", "what was read cannot be read again");
+    assert(again.kind === "whole", "decoded data does not survive a round trip");
     assertSame(again.batch, read.batch, "batch");
     return true;
   },
@@ -221,7 +221,7 @@ function storeToSave(): KvStore {
   }
   const [granted, once] = [commands[4], allCommands.at(-1)];
   for (const each of [granted, txn, once]) {
-    assert(each !== undefined, "a command of the list");
+    assert(each !== undefined, "the command index is out of range");
     store.apply(encodeCommand(each), 100);
   }
   return store;
@@ -261,7 +261,7 @@ function assertMeta(found: SnapshotMeta): void {
   const { voters: deciding, outgoing, learners } = found.configuration;
   assert(deciding.length > 0, "a configuration without voters");
   for (const group of [deciding, outgoing, learners]) {
-    assert(new Set(group).size === group.length, "a node that counts twice");
+    assert(new Set(group).size === group.length, "a node is listed twice");
   }
 }
 
@@ -348,7 +348,7 @@ function assertSameStore(store: KvStore): void {
   const all = allAt(store, store.revision);
   assertSame(allAt(copy, copy.revision), all, "state");
   assertSafeNumbers(all);
-  assert(copy.digest === store.digest, "another digest after a round trip");
+  assert(copy.digest === store.digest, "the digest changed in a round trip");
   if (store.revision >= 2 ** 53 - 1 || store.clusterTime >= 2 ** 53 - 1) return;
   const bytes = encodedCommands[1] ?? new Uint8Array();
   assertSame(copy.apply(bytes, copy.clusterTime), store.apply(bytes, store.clusterTime), "a write");

@@ -36,5 +36,5 @@ export function assertSafeNumbers(value: unknown): void {
 }
 
 export function assertSame(actual: unknown, expected: unknown, what: string): void {
-  assert(isDeepStrictEqual(actual, expected), () => `${what}: another meaning after a round trip`);
+  assert(isDeepStrictEqual(actual, expected), () => `${what}: the value changed in a round trip`);
 }

@@ -43,7 +43,7 @@ function copyOf(version: string): string {
 const silent: Transport = { send: () => {}, sendSnapshot: () => {} };
 
 function open(disk: Disk, store: KvStore): Promise<OpenNode<KvResult>> {
-  const identity = must(readIdentity(disk), "an identity");
+  const identity = must(readIdentity(disk), "the identity file is missing");
   const config = configWith({ name: identity.id });
   return new Promise((resolve, reject) => {
     const options = {
@@ -78,7 +78,7 @@ test("golden directories exist for v0.1 and v0.2", () => {
   expect(versions).toEqual(expect.arrayContaining(["v0.1", "v0.2"]));
 });
 
-describe.each(versions)("the data directories of %s", (version) => {
+describe.each(versions)("the data directories written by %s", (version) => {
   const { digest, ...expected } = expectedOf(version);
 
   test.each(KEPT)("%s is small, has a snapshot, and holds only data files", (name) => {
@@ -99,7 +99,7 @@ describe.each(versions)("the data directories of %s", (version) => {
       // Without a leader the log is never committed, so read it again and apply it here.
       const { saved, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
       await waitUntilDurable((done) => wal.write(null, done));
-      const snapshot = must(saved.snapshot, "a snapshot");
+      const snapshot = must(saved.snapshot, "the snapshot is missing");
       const behind = saved.entries.filter(({ index }) => index > snapshot.index);
       // Entries after the snapshot ensure that the log format is tested too.
       expect(behind.length).toBeGreaterThan(3);
@@ -126,7 +126,7 @@ describe.each(versions)("the data directories of %s", (version) => {
     });
   });
 
-  test("start a cluster that serves the recorded data and accepts writes", async () => {
+  test("can start a cluster that serves the recorded data and accepts writes", async () => {
     const nodes = new GoldenNodes(copyOf(version));
     onTestFinished(() => nodes.kill());
     for (const name of KEPT) nodes.start(name);

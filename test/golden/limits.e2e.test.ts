@@ -30,16 +30,19 @@ function stateOf(store: KvStore) {
   return { commands, digest, revision, compactRevision, hash: hash.finish() };
 }
 
-test.each(RELEASES)("the log of $commit replays to its state", async ({ commit }) => {
-  const { directory } = recordedBy(commit);
-  const commands = (await commandsOf(commit)).slice(0, directory.commands);
-  const straight = new KvStore();
-  let viaSnapshots = new KvStore();
-  for (const { data, time } of commands) {
-    // A node restored from a snapshot just before a rejected command must reject it too.
-    if (!straight.apply(data, time).ok) viaSnapshots = restored(chunksOf(viaSnapshots));
-    viaSnapshots.apply(data, time);
-  }
-  expect(stateOf(straight)).toEqual(directory);
-  expect(stateOf(viaSnapshots)).toEqual(directory);
-});
+test.each(RELEASES)(
+  "the log written by release $commit replays to the recorded state",
+  async ({ commit }) => {
+    const { directory } = recordedBy(commit);
+    const commands = (await commandsOf(commit)).slice(0, directory.commands);
+    const straight = new KvStore();
+    let viaSnapshots = new KvStore();
+    for (const { data, time } of commands) {
+      // A node restored from a snapshot just before a rejected command must reject it too.
+      if (!straight.apply(data, time).ok) viaSnapshots = restored(chunksOf(viaSnapshots));
+      viaSnapshots.apply(data, time);
+    }
+    expect(stateOf(straight)).toEqual(directory);
+    expect(stateOf(viaSnapshots)).toEqual(directory);
+  },
+);

@@ -20,7 +20,7 @@ const QUOTA_BYTES = 64 * 1024;
 const [commit = "", checkout = ""] = process.argv.slice(2);
 const release = must(
   RELEASES.find((each) => each.commit === commit),
-  "name a commit of releases.ts, and its checkout",
+  "specify a commit from releases.ts and its checkout",
 );
 const folder = mkdtempSync(join(tmpdir(), "quorate-golden-"));
 const node = new Requests(`http://${CLIENT}`);

@@ -143,10 +143,10 @@ async function make(folder: string, target: string): Promise<void> {
 
 const [version] = process.argv.slice(2);
 if (version === undefined || !/^v\d+\.\d+$/.test(version)) {
-  throw new Error("name the version, such as v0.1");
+  throw new Error("specify a version, such as v0.1");
 }
 const target = join(import.meta.dirname, version);
-if (existsSync(target)) throw new Error(`${target} is there already: it must not change any more`);
+if (existsSync(target)) throw new Error(`${target} already exists, and must never change`);
 const folder = mkdtempSync(join(tmpdir(), "quorate-golden-"));
 try {
   await make(folder, target);

@@ -82,7 +82,7 @@ function configurationOfFormat4(): Uint8Array {
 /** The header of a state in the next format. */
 const STATE_OF_FORMAT_8 = Uint8Array.of(1, 8, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0);
 
-describe("data from a newer version", () => {
+describe("decoding data from a newer version", () => {
   test.each<[string, () => unknown]>([
     ["a command in a newer format", () => decodeCommand(Uint8Array.of(5, 3, 1))],
     ["a command with an unknown op", () => decodeCommand(Uint8Array.of(2, 99))],
@@ -103,7 +103,7 @@ describe("data from a newer version", () => {
     expect(read).toThrow(UPGRADE);
   });
 
-  test("a log batch with an unknown entry kind is reported as newer, not corrupt", () => {
+  test("reports an unknown entry kind in the log as newer data, not as corruption", () => {
     const place = { segment: 1, offset: 0, chain: 0 };
     const nothing = { hardState: null, position: null, reset: null };
     const { bytes } = encodeBatch({ ...nothing, entries: [entryOfKind4()] }, place);
@@ -195,7 +195,7 @@ function openError(folder: string): Promise<Error> {
   return withLockedDisk(folder, async (disk) => {
     const config = configWith({ name: n1 });
     const opened = await new Promise((resolve) => {
-      const found = must(readIdentity(disk), "an identity");
+      const found = must(readIdentity(disk), "the identity file is missing");
       new PeerRegistry(disk).incarnationOf(n2);
       const options = {
         identity: found,
@@ -214,7 +214,7 @@ function openError(folder: string): Promise<Error> {
       };
       openOrRepair(options, resolve);
     });
-    throw opened instanceof Error ? opened : new Error("it was opened");
+    throw opened instanceof Error ? opened : new Error("opening did not fail");
   }).catch((error: unknown) => error as Error);
 }
 
@@ -247,7 +247,7 @@ describe("a data directory from a newer version is rejected and left unchanged",
       nothing,
     ],
     ["a snapshot whose state has a newer format", stateOfFormat8, nothing],
-  ])("%s", async (_what, write, change) => {
+  ])("if it has %s", async (_what, write, change) => {
     const folder = temporaryFolder();
     await memberIn(folder, write);
     change(folder);

@@ -88,7 +88,7 @@ test("version 0.1 applies format 1 commands identically, and rejects newer forma
   expect(Math.min(same, refused)).toBeGreaterThan(1_000);
 });
 
-test("version 0.1 rejects a snapshot taken after the format was raised", () => {
+test("version 0.1 rejects a snapshot taken after the command format was raised", () => {
   const store = new KvStore();
   const raise: Command = { type: "format", format: 2 };
   store.apply(encodeCommand(raise), 1);

@@ -56,7 +56,7 @@ test("a manually raised NOSPACE alarm blocks puts until disarmed, and survives a
   expect(apply(store, put).ok).toBe(true);
 });
 
-test("alarms are limited in number, need format 3, and are cleared by a restore", () => {
+test("alarms are limited in number, need command format 3, and are cleared by a restore", () => {
   const many = Array.from({ length: 70 }, (_, at) => ({ ...noSpace, member: String(at) }));
   const store = storeWith(...many);
   expect(store.alarms).toHaveLength(64);

@@ -57,7 +57,7 @@ test("a store that is over quota after an upgrade still allows deletes and login
   for (const each of others) expect(change(store, each), each.type).toBe("ok");
 });
 
-test("the quota usage of auth data survives a restore, and returns to zero after deletes", () => {
+test("auth data counts toward the quota after a restore, and not after it is deleted", () => {
   const store = storeOf(3, 1e9);
   const changes: readonly AuthChange[] = [
     role("r", 3),
@@ -79,7 +79,7 @@ test("the quota usage of auth data survives a restore, and returns to zero after
   expect(store.usedBytes).toBe(0);
 });
 
-test("a login flood evicts no session, blocks no other user, and is freed on expiry", () => {
+test("a flood of logins evicts no session and blocks no other user", () => {
   const store = storeOf(3, 1e6);
   for (const each of [role("r", 0), ANN, { ...ANN, user: "bob" }]) change(store, each);
   const { usedBytes } = store;

@@ -68,9 +68,9 @@ const putNow = {
 const putA: Operation = { type: "put", key: key("a"), ...plain };
 const operations: Readonly<Record<string, readonly [Operation, readonly ("read" | "write")[]]>> = {
   put: [putA, ["write"]],
-  "put that returns the old value": [{ ...putA, returnPrevious: true }, ["read", "write"]],
+  "put with previous value": [{ ...putA, returnPrevious: true }, ["read", "write"]],
   delete: [{ type: "delete", key: key("a"), returnPrevious: false }, ["write"]],
-  "delete that returns the old value": [
+  "delete with previous value": [
     { type: "delete", key: key("a"), returnPrevious: true },
     ["read", "write"],
   ],
@@ -101,7 +101,7 @@ const cells = Object.keys(operations).flatMap((operation) =>
 
 describe("permissions", () => {
   test.each(cells)(
-    "authorizes $operation in $place with the permission $right",
+    "$operation in $place is checked against the permission $right",
     ({ operation, place, right }) => {
       withAnn(...(right === "none" ? [] : [{ key: key("a"), right }]));
       const [wanted, needs] = operations[operation] ?? expect.unreachable();
@@ -116,7 +116,7 @@ describe("permissions", () => {
     },
   );
 
-  test("conditions, compares, leases and replays also require key permissions", () => {
+  test("conditions, compares, leases and idempotent retries also need key permissions", () => {
     withAnn({ key: key("a"), right: "write" }, { key: key("c"), right: "readwrite" });
     expect(statusOf("ann", putNow)).toBe("ok");
     const isNew = { target: "createRevision", relation: "=", number: 0 } as const;
@@ -134,7 +134,7 @@ describe("permissions", () => {
     expect(statusOf("ann", { type: "revoke", id: 7 })).toBe("PERMISSION_DENIED");
   });
 
-  test("compaction needs an operator, and auth changes need root, except for own tokens", () => {
+  test("compaction needs operator rights, and auth changes need root except for own tokens", () => {
     withAnn({ key: key("a"), right: "readwrite" });
     const permissions = [{ key: key("a"), right: "readwrite" }] as const;
     const role = { type: "putRole", role: "r", permissions, isOperator: true } as const;
@@ -167,7 +167,7 @@ describe("permissions", () => {
     });
   });
 
-  test("a recreated user or a changed password invalidates earlier logins", () => {
+  test("recreating a user or changing a password invalidates earlier logins", () => {
     withAnn({ key: key("a"), right: "write" });
     const before = now("ann");
     const put = { type: "txn", ...EMPTY, success: [putA] } as const;
@@ -185,7 +185,7 @@ describe("permissions", () => {
     expect(statusOf(after, put)).toBe("AUTH_OUTDATED");
   });
 
-  test("enabling auth creates root, which is protected while auth is on", () => {
+  test("enabling auth creates the root user, which is protected while auth is on", () => {
     const enable = { type: "auth", change: { type: "enable", passwordHash: null } } as const;
     expect(apply(store, enable)).toMatchObject({ code: "ROOT_NOT_FOUND" });
     change({ type: "addUser", user: "root", passwordHash: "h" });
@@ -216,7 +216,7 @@ describe("permissions", () => {
   });
 });
 
-test("in format 2, one user cannot exhaust the token limit", () => {
+test("in command format 2, a single user cannot exhaust the token limit", () => {
   withAnn();
   const add = (user: string, at: number, purpose: string | null) => {
     const about = { type: "addToken", user, hash: `${user}-${at}`, purpose, ttlMs: 1e9 } as const;
@@ -232,7 +232,7 @@ test("in format 2, one user cannot exhaust the token limit", () => {
   expect(add("root", 1, "mine")).toBe("ok");
 });
 
-test("a cached response is replayed only to the same user, unless it was anonymous", () => {
+test("a cached response is replayed only to its user, unless the request was anonymous", () => {
   const grant = {
     type: "once",
     key: "x",
@@ -296,7 +296,7 @@ function unionOf(ranges: readonly KeyRange[]): KeyRanges {
   return new KeyRanges([0, 1].map((role) => spansOf(ranges.filter((_, at) => at % 2 === role))));
 }
 
-test("a union of ranges covers a range exactly if it contains all its keys", () => {
+test("permission ranges cover a range if and only if they contain all its keys", () => {
   const all = [
     "\0",
     "\0\0",
@@ -326,7 +326,7 @@ test("a union of ranges covers a range exactly if it contains all its keys", () 
   );
 });
 
-test("using a lease needs permission for its attached keys, not for keys in between", () => {
+test("using a lease needs permission for its attached keys, not for keys between them", () => {
   withAnn(
     { key: key("a"), end: key("b"), right: "readwrite" },
     { key: key("c"), end: key("d"), right: "readwrite" },
@@ -344,7 +344,7 @@ test("using a lease needs permission for its attached keys, not for keys in betw
   expect(statusOf("ann", { type: "revoke", id: 7 })).toBe("ok");
 });
 
-test("a union of ranges covers a key set exactly if it contains each key", () => {
+test("permission ranges cover a set of keys if and only if they contain each key", () => {
   fc.assert(
     fc.property(fc.array(someRange), fc.uniqueArray(someKey), (ranges, found) => {
       const keys = found.filter((each) => each !== "").toSorted();

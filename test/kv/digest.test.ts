@@ -89,7 +89,7 @@ describe("a digest", () => {
 });
 
 describe("the state hash", () => {
-  test("is equal after equal commands, and available for recent commands", () => {
+  test("is equal after equal commands, and can be looked up for recent commands", () => {
     const [one, other] = identicalStores();
     expect(one.commands).toBe(43);
     expect(other.digest).toBe(one.digest);
@@ -101,10 +101,10 @@ describe("the state hash", () => {
   });
 
   test.each<[string, Partial<Version>]>([
-    ["a version", { version: 9 }],
-    ["the create revision", { createRevision: 3 }],
-    ["a value that is longer", { stored: "value 13 and more" }],
-  ])("diverges at the next write to a corrupted key: %s", (_what, change) => {
+    ["version", { version: 9 }],
+    ["create revision", { createRevision: 3 }],
+    ["value length", { stored: "value 13 and more" }],
+  ])("diverges at the next write to a key with a corrupted %s", (_what, change) => {
     const [one, other] = identicalStores();
     corruptStore(other, "key/13", change);
     expect(other.digest).toBe(one.digest);
@@ -141,7 +141,7 @@ describe("the state hash", () => {
     expect(restored(chunks).digest).toBe(one.digest);
   });
 
-  test("is retained for recent commands, and longer at checkpoint intervals", () => {
+  test("is retained for recent commands, and for longer at checkpoints", () => {
     const store = new KvStore();
     const count = 3 * CHECKPOINTS_MAX + 7;
     for (let i = 0; i < count; i++) apply(store, put("k", "v"));
@@ -165,7 +165,7 @@ describe("the state hash", () => {
   });
 });
 
-describe("the digest of a page", () => {
+describe("the digest of a page of keys", () => {
   const pageAt = (store: KvStore, start: string, revision: number) => {
     const slices = store.readPage(pageQuery({ key: key(start), limit: 8 }), revision, 6_000);
     let step = slices.next();
@@ -201,11 +201,11 @@ describe("the digest of a page", () => {
   });
 
   test.each<[string, Partial<Version>]>([
-    ["one bit of a value", { stored: "value 32" }],
-    ["the version", { version: 9 }],
-    ["the create revision", { createRevision: 3 }],
-    ["the lease", { lease: 12 }],
-  ])("detects memory corruption without a write: %s", (_what, change) => {
+    ["value", { stored: "value 32" }],
+    ["version", { version: 9 }],
+    ["create revision", { createRevision: 3 }],
+    ["lease", { lease: 12 }],
+  ])("detects a corrupted %s in memory, without a write", (_what, change) => {
     const [one, other] = identicalStores();
     corruptStore(other, "key/13", change);
     expect(walk(other, other.revision)).not.toEqual(walk(one, one.revision));

@@ -62,7 +62,7 @@ export function runQuery(
 ): RangeResult {
   const range = start === undefined ? prefixRange(key("")) : { key: start };
   const query = { limit: 0, keysOnly: false, countOnly: false, ...range, ...given };
-  const found = must(run(store.readQuery(query, revision, 1e9)), "it is not too large");
+  const found = must(run(store.readQuery(query, revision, 1e9)), "the result is too large");
   const items = found.versions.map((version) => toResultItem(version, query));
   return { items, count: found.count, more: found.more };
 }

@@ -89,7 +89,7 @@ function keysOn(store: KvStore, lease: LeaseId): readonly Key[] {
     if (!more) return found;
     expect(keys).not.toEqual([]);
   }
-  throw new Error("the keys of a lease have no end");
+  throw new Error("paging through the keys of a lease does not end");
 }
 
 function expectEqual(store: KvStore, model: FullModel, time: number): void {

@@ -160,7 +160,7 @@ export class FullModel {
         return this.done({});
       case "compact":
       case "quota":
-        throw new Error("model.ts has these");
+        throw new Error("this command is handled in model.ts");
       case "alarm":
       case "prefixQuota":
       case "import":

@@ -87,7 +87,7 @@ describe("idempotency keys", () => {
   };
   const putOnce = (name: string) => once(name, put("k", name) as PlainCommand);
 
-  test("the oldest response is evicted at the count limit, also after a restore", () => {
+  test("the oldest cached response is evicted at the count limit, also after a restore", () => {
     const store = new KvStore();
     for (let i = 0; i < TABLE_SIZE_SOFT; i++) apply(store, once(`i${i}`, { type: "clock" }));
     const other = restored(chunksOf(store));
@@ -138,7 +138,7 @@ describe("idempotency keys", () => {
     expect(rest - responses.size).toBeLessThanOrEqual(100);
   });
 
-  test("a retry within a minute is replayed, even above the soft limit", () => {
+  test("a retry within a minute gets the cached response, even above the soft limit", () => {
     const { ask, responses } = stateOf();
     const increment = { type: "increment", key: key("n"), by: 1, initial: 0 } as const;
     const count = { type: "txn", compares: [], success: [increment], failure: [] } as const;
@@ -155,7 +155,7 @@ describe("idempotency keys", () => {
     expect(ask(once("mine", count), time + 1)).toMatchObject({ txn: { results: [{ value: 2 }] } });
   });
 
-  test("a command is refused while the cache is full, and succeeds later", () => {
+  test("a command is refused while the response cache is full, and succeeds later", () => {
     const { ask, keyspace, responses } = stateOf();
     fill(responses, { from: 0, time: 1 });
     const refused = { ok: false, code: "TOO_MANY_REPLIES", revision: 1 };

@@ -104,7 +104,7 @@ export function manyKeysOnOneLease(count: number, meter: Meter): void {
   }
   meter("list no keys", () => {
     const { keys, more } = store.leases.keysIn(1, { after: null, entries: 0, bytes: 1e6 });
-    assert(keys.length === 0 && more, "a page of no keys is wrong");
+    assert(keys.length === 0 && more, "a page with limit 0 must be empty and have more keys");
   });
 }
 

@@ -55,13 +55,13 @@ test("writes far below the quota skip measuring the prefix, yet the limit stays 
   expect(store.liveKeys).toBe(1_000);
 });
 
-test("a failed condition takes precedence over the quota", () => {
+test("a failed condition is reported instead of an exceeded quota", () => {
   const store = storeAfter(set("", { keysMax: 0 }));
   const exists = { target: "version", relation: "=", number: 1 };
   expect(apply(store, put("a", "v", exists)).code).toBe("KEY_NOT_FOUND");
 });
 
-test("a refused write can be retried once it fits, and a replay ignores the quota", () => {
+test("a refused write can be retried once it fits, and a cached response ignores the quota", () => {
   const store = storeAfter(set("a/", { keysMax: 0 }));
   const once = { type: "once", key: "k", command: put("a/1", "v") };
   expect(apply(store, once).code).toBe("NO_SPACE");
@@ -70,7 +70,7 @@ test("a refused write can be retried once it fits, and a replay ignores the quot
   expect(replay).toMatchObject({ ok: true, isReplay: true });
 });
 
-test("at the limit on quotas, adding one fails but updating one succeeds", () => {
+test("at the maximum number of quotas, adding one fails but updating one succeeds", () => {
   const store = storeAfter(
     ...Array.from({ length: 1_000 }, (_, n) => set(`${n}/`, { keysMax: 1 })),
   );
@@ -78,7 +78,7 @@ test("at the limit on quotas, adding one fails but updating one succeeds", () =>
   expect(apply(store, set("7/", { keysMax: 2 })).ok).toBe(true);
 });
 
-test("a quota needs format 4, and a valid limit and prefix", () => {
+test("a prefix quota needs command format 4, and a valid limit and prefix", () => {
   expect(formatOf(encodeCommand(set("a/", { keysMax: 1 })))).toBe(4);
   const invalid = [set("a/"), set("a/", { keysMax: -1 }), set("a".repeat(4_097), { keysMax: 1 })];
   for (const command of invalid) expect(validateCommand(command)?.code).toBe("INVALID_PARAM");
@@ -109,7 +109,7 @@ function filled(count, nameOf): KvStore {
   return store;
 }
 
-test("measuring a few sub-prefixes takes one slice, however many keys they have", () => {
+test("usage of a few sub-prefixes is measured in one step, however many keys they have", () => {
   const store = filled(20_000, (n) => `${n % 3}/${n}`);
   apply(store, put("0/0", "new"), put("x", ""), compact(store.revision + 2), put("0/0", "newer"));
   const first = store.readUsage({ prefix: "", depth: 1, limit: 9 }).next();

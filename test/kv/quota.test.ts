@@ -39,9 +39,9 @@ function fullStore(isDiskLow = false): KvStore {
 }
 
 describe.each([
-  ["memory", false],
-  ["a disk", true],
-])("with no space left in %s", (_what, isDiskLow) => {
+  ["in memory", false],
+  ["on disk", true],
+])("with no space left %s", (_what, isDiskLow) => {
   const increment = { type: "increment", key: key("n"), by: 1, initial: 0 } as const;
   const add = {
     type: "put",
@@ -54,10 +54,10 @@ describe.each([
   test.each<[string, Command]>([
     ["a put", put("new", "v")],
     ["an overwrite", put("k1", "v")],
-    ["a counter", txn(increment)],
-    ["a transaction that puts", txn({ ...add, lease: { kind: "none" } })],
-    ["a transaction that may put", txn(inner)],
-    ["a lease", { type: "grant", id: 0, ttlMs: 1_000 }],
+    ["an increment", txn(increment)],
+    ["a transaction with a put", txn({ ...add, lease: { kind: "none" } })],
+    ["a transaction with a write in its failure branch", txn(inner)],
+    ["a lease grant", { type: "grant", id: 0, ttlMs: 1_000 }],
     ["a put with an idempotency key", { type: "once", key: "i", command: put("k", "v") as never }],
   ])("%s is refused, and changes nothing", (_name, command) => {
     const store = fullStore(isDiskLow);
@@ -73,10 +73,10 @@ describe.each([
     ["a delete with an idempotency key", { type: "once", key: "i", command: remove("k1") }],
     ["a range delete", txn(range)],
     ["a compaction", { type: "compact", revision: 50 }],
-    ["a renewal", { type: "renew", ids: [7] }],
+    ["a lease renewal", { type: "renew", ids: [7] }],
     ["the renewal of a lock", putWith("held", "owner", { kind: "ttl", ttlMs: 9_000 })],
-    ["a revocation", { type: "revoke", id: 7 }],
-    ["an expiry", { type: "expire", ids: [7] }],
+    ["a lease revocation", { type: "revoke", id: 7 }],
+    ["a lease expiry", { type: "expire", ids: [7] }],
     ["a clock command", { type: "clock" }],
   ])("%s succeeds", (_name, command) => {
     const store = fullStore(isDiskLow);
@@ -84,7 +84,7 @@ describe.each([
     expect(apply(store, command)).toMatchObject({ ok: true });
   });
 
-  test("a restored store also refuses writes until the quota is raised", () => {
+  test("a store restored from a snapshot also refuses writes until the quota is raised", () => {
     const store = fullStore(isDiskLow);
     const other = restored(chunksOf(store));
     expect([other.quota, other.usedBytes]).toEqual([store.quota, store.usedBytes]);
@@ -209,7 +209,7 @@ test("a full store still keeps some history", () => {
   expect(store.problemAt(revision)).toBeNull();
 });
 
-test("a restored store trims history identically, regardless of purging", () => {
+test("a restored store trims the same history, whether or not the original has purged", () => {
   const store = new KvStore();
   apply(store, quota(100_000));
   const fill = (each: KvStore, at: number) => {

@@ -136,7 +136,7 @@ const OTHER_NUMBERS = {
   ],
 };
 
-test("the rules of every format match the recorded values", () => {
+test("the limits of every command format match the recorded values", () => {
   const all = Array.from({ length: FORMAT }, (_, at) => ({
     ...FIXED_RULES,
     ...rulesOfFormat(at + 1),
@@ -167,33 +167,30 @@ test("every numeric constant outside rules.ts is listed as not affecting results
 const QUOTA: Command = { type: "quota", bytes: 2 ** 40, isDiskLow: false };
 
 test.each<[string, readonly Command[], number]>([
-  ["the first release", [], 8],
-  ["a quota", [QUOTA], 2],
-  ["a bump", [{ type: "bump", revision: 2 }], 2],
+  ["a store of the first release", [], 8],
+  ["after a quota command", [QUOTA], 2],
+  ["after a revision bump", [{ type: "bump", revision: 2 }], 2],
   ["format 2", [{ type: "format", format: 2 }], 2],
-  ["a quota and format 3", [QUOTA, { type: "format", format: 3 }], 16],
-])(
-  "the read limit of a transaction depends on the state's format: %s",
-  (_, commands, mebibytes) => {
-    const first = new KvStore();
-    apply(first, put("k", "x".repeat(MIB - 129)), ...commands);
-    const get = {
-      type: "get",
-      key: key("k"),
-      limit: 0,
-      keysOnly: false,
-      countOnly: false,
-    } as const;
-    const reading = (count: number): Command => {
-      const success = Array.from({ length: count }, () => get);
-      return { type: "txn", compares: [], success, failure: [] };
-    };
-    for (const store of [restored(chunksOf(first)), first]) {
-      expect(apply(store, reading(mebibytes)).ok).toBe(true);
-      expect(apply(store, reading(mebibytes + 1))).toMatchObject({ code: "TXN_TOO_LARGE" });
-    }
-  },
-);
+  ["after a quota command in format 3", [QUOTA, { type: "format", format: 3 }], 16],
+])("the transaction read limit depends on the command format: %s", (_, commands, mebibytes) => {
+  const first = new KvStore();
+  apply(first, put("k", "x".repeat(MIB - 129)), ...commands);
+  const get = {
+    type: "get",
+    key: key("k"),
+    limit: 0,
+    keysOnly: false,
+    countOnly: false,
+  } as const;
+  const reading = (count: number): Command => {
+    const success = Array.from({ length: count }, () => get);
+    return { type: "txn", compares: [], success, failure: [] };
+  };
+  for (const store of [restored(chunksOf(first)), first]) {
+    expect(apply(store, reading(mebibytes)).ok).toBe(true);
+    expect(apply(store, reading(mebibytes + 1))).toMatchObject({ code: "TXN_TOO_LARGE" });
+  }
+});
 
 test("a node cannot decode a command that raises the format beyond what it supports", () => {
   expect(formatOf(encodeCommand({ type: "format", format: FORMAT }))).toBe(FORMAT);

@@ -31,7 +31,7 @@ test.each([
   ["keys", manyKeys],
   ["keys on one lease", manyKeysOnOneLease],
   ["leases", (count: number, meter: Meter) => manyLeases(count, meter, 1_000)],
-])("with four times as many %s, no step does twice the work", (_, run) => {
+])("with four times as many %s, the work of each step less than doubles", (_, run) => {
   const small = largestSteps(run, SMALL);
   for (const [kind, work] of largestSteps(run, LARGE)) {
     expect(work, kind).toBeLessThan(2 * (small.get(kind) ?? 0) + SLACK);

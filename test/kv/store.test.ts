@@ -22,19 +22,27 @@ const missing = null;
 describe("revision and key metadata after commands", () => {
   const once = { version: 1, createRevision: 2, modRevision: 2 };
   test.each<[string, Command[], { revision: number; key: typeof once | null }]>([
-    ["nothing was written", [compact(1)], { revision: 1, key: missing }],
-    ["a put is the next revision", [put("k", "a")], { revision: 2, key: once }],
+    ["an empty store is at revision 1", [compact(1)], { revision: 1, key: missing }],
+    ["a put creates the next revision", [put("k", "a")], { revision: 2, key: once }],
     [
-      "a put of the same value too",
+      "a put of the same value also creates a revision",
       [put("k", "a"), put("k", "a")],
       { revision: 3, key: { version: 2, createRevision: 2, modRevision: 3 } },
     ],
-    ["an empty value is a value", [put("k", "")], { revision: 2, key: once }],
-    ["a put of another key", [put("k", "a"), put("l", "a")], { revision: 3, key: once }],
-    ["a delete", [put("k", "a"), del("k")], { revision: 3, key: missing }],
-    ["a delete of a missing key: nothing", [del("k")], { revision: 1, key: missing }],
+    ["a put of an empty value creates the key", [put("k", "")], { revision: 2, key: once }],
     [
-      "a second delete: nothing",
+      "a put of another key leaves this key unchanged",
+      [put("k", "a"), put("l", "a")],
+      { revision: 3, key: once },
+    ],
+    [
+      "a delete creates the next revision",
+      [put("k", "a"), del("k")],
+      { revision: 3, key: missing },
+    ],
+    ["deleting a missing key creates no revision", [del("k")], { revision: 1, key: missing }],
+    [
+      "a second delete creates no revision",
       [put("k", "a"), del("k"), del("k")],
       { revision: 3, key: missing },
     ],
@@ -43,9 +51,9 @@ describe("revision and key metadata after commands", () => {
       [put("k", "a"), put("k", "b"), del("k"), put("k", "c")],
       { revision: 5, key: { version: 1, createRevision: 5, modRevision: 5 } },
     ],
-    ["a refused put: nothing", [put("k", "a", EXISTS)], { revision: 1, key: missing }],
+    ["a refused put creates no revision", [put("k", "a", EXISTS)], { revision: 1, key: missing }],
     [
-      "a compaction: nothing",
+      "a compaction creates no revision",
       [put("k", "a"), put("l", "b"), compact(3)],
       { revision: 3, key: once },
     ],
@@ -68,25 +76,25 @@ describe("conditions", () => {
   const notAt = (n: number): Condition => ({ target: "modRevision", relation: "!=", number: n });
 
   test.each<[string, readonly [Command, ...Command[]], Condition[], KvRefusal | "ok"]>([
-    ["the current version", exists, [version(2)], "ok"],
-    ["an old version", exists, [version(1)], "VERSION_MISMATCH"],
-    ["create only, and it is there", exists, [version(0)], "VERSION_MISMATCH"],
-    ["create only, and it is gone", gone, [version(0)], "ok"],
-    ["a version of a key that is gone", gone, [version(1)], "KEY_NOT_FOUND"],
-    ["the current revision", exists, [at(3)], "ok"],
-    ["an old revision", exists, [at(2)], "PRECONDITION_FAILED"],
-    ["the revision of its delete", gone, [at(3)], "PRECONDITION_FAILED"],
-    ["revision 0 of a key that is gone", gone, [at(0)], "ok"],
-    ["not the current revision", exists, [notAt(3)], "PRECONDITION_FAILED"],
-    ["not an old revision", exists, [notAt(2)], "ok"],
-    ["not some revision, and it is gone", gone, [notAt(2)], "ok"],
-    ["exists", exists, [EXISTS], "ok"],
-    ["exists, and it is gone", gone, [EXISTS], "PRECONDITION_FAILED"],
-    ["absent", gone, [ABSENT], "ok"],
-    ["absent, and it is there", exists, [ABSENT], "PRECONDITION_FAILED"],
-    ["all of several", exists, [version(2), at(3), EXISTS], "ok"],
+    ["matching the current version succeeds", exists, [version(2)], "ok"],
+    ["matching an old version fails", exists, [version(1)], "VERSION_MISMATCH"],
+    ["create-only fails if the key exists", exists, [version(0)], "VERSION_MISMATCH"],
+    ["create-only succeeds if the key was deleted", gone, [version(0)], "ok"],
+    ["matching a version of a deleted key fails", gone, [version(1)], "KEY_NOT_FOUND"],
+    ["matching the current revision succeeds", exists, [at(3)], "ok"],
+    ["matching an old revision fails", exists, [at(2)], "PRECONDITION_FAILED"],
+    ["matching the revision of the key's deletion fails", gone, [at(3)], "PRECONDITION_FAILED"],
+    ["matching revision 0 succeeds for a deleted key", gone, [at(0)], "ok"],
+    ["excluding the current revision fails", exists, [notAt(3)], "PRECONDITION_FAILED"],
+    ["excluding an old revision succeeds", exists, [notAt(2)], "ok"],
+    ["excluding a revision succeeds for a deleted key", gone, [notAt(2)], "ok"],
+    ["requiring existence succeeds if the key exists", exists, [EXISTS], "ok"],
+    ["requiring existence fails for a deleted key", gone, [EXISTS], "PRECONDITION_FAILED"],
+    ["requiring absence succeeds for a deleted key", gone, [ABSENT], "ok"],
+    ["requiring absence fails if the key exists", exists, [ABSENT], "PRECONDITION_FAILED"],
+    ["several conditions succeed if all hold", exists, [version(2), at(3), EXISTS], "ok"],
     [
-      "the first that fails decides",
+      "the first failed condition determines the error",
       exists,
       [version(2), at(1), version(9)],
       "PRECONDITION_FAILED",
@@ -145,13 +153,16 @@ describe("compaction", () => {
     [5, "ok"],
     [6, "ok"],
     [7, "REVISION_IN_FUTURE"],
-  ])("compacting to %i after a compaction to 4: %s", (revision, expected) => {
-    const store = written();
-    apply(store, compact(4));
-    const result = apply(store, compact(revision));
-    expect(result.ok ? "ok" : result.code).toBe(expected);
-    expect(store.compactRevision).toBe(expected === "ok" ? revision : 4);
-  });
+  ])(
+    "compacting to revision %i after compacting to revision 4 returns %s",
+    (revision, expected) => {
+      const store = written();
+      apply(store, compact(4));
+      const result = apply(store, compact(revision));
+      expect(result.ok ? "ok" : result.code).toBe(expected);
+      expect(store.compactRevision).toBe(expected === "ok" ? revision : 4);
+    },
+  );
 
   test("only revisions from the compaction revision on are readable", () => {
     const store = written();
@@ -185,17 +196,29 @@ describe("ranges", () => {
   apply(store, put("a", "1"), put("b", "2"), put("c", "3"), put("d", "4"), del("b"), put("e", "5"));
 
   test.each<[string, { start: string; end: string | null; at: number; limit: number }, string]>([
-    ["all", { start: "", end: null, at: 7, limit: 9 }, "a c d e"],
-    ["the end is exclusive", { start: "a", end: "d", at: 7, limit: 9 }, "a c"],
-    ["from a key that is not there", { start: "b", end: null, at: 7, limit: 9 }, "c d e"],
-    ["before a delete", { start: "", end: null, at: 5, limit: 9 }, "a b c d"],
-    ["before the first write", { start: "", end: null, at: 1, limit: 9 }, ""],
-    ["as many as the limit: no more", { start: "", end: null, at: 7, limit: 4 }, "a c d e"],
-    ["one more than the limit", { start: "", end: null, at: 7, limit: 3 }, "a c d …"],
-    ["more only beyond the end", { start: "", end: "d", at: 7, limit: 2 }, "a c"],
-    ["more only in another revision", { start: "", end: null, at: 3, limit: 2 }, "a b"],
-    ["an end before the start", { start: "d", end: "b", at: 7, limit: 9 }, ""],
-    ["an end that is the start", { start: "c", end: "c", at: 7, limit: 9 }, ""],
+    ["an unbounded range returns all keys", { start: "", end: null, at: 7, limit: 9 }, "a c d e"],
+    ["the end key is exclusive", { start: "a", end: "d", at: 7, limit: 9 }, "a c"],
+    ["a range can start at a missing key", { start: "b", end: null, at: 7, limit: 9 }, "c d e"],
+    [
+      "a read at an old revision includes a key deleted later",
+      { start: "", end: null, at: 5, limit: 9 },
+      "a b c d",
+    ],
+    ["a read before the first write is empty", { start: "", end: null, at: 1, limit: 9 }, ""],
+    [
+      "`more` is unset if the keys exactly fill the limit",
+      { start: "", end: null, at: 7, limit: 4 },
+      "a c d e",
+    ],
+    [
+      "`more` is set if one key exceeds the limit",
+      { start: "", end: null, at: 7, limit: 3 },
+      "a c d …",
+    ],
+    ["`more` ignores keys beyond the end", { start: "", end: "d", at: 7, limit: 2 }, "a c"],
+    ["`more` ignores keys of other revisions", { start: "", end: null, at: 3, limit: 2 }, "a b"],
+    ["a range that ends before its start is empty", { start: "d", end: "b", at: 7, limit: 9 }, ""],
+    ["a range that ends at its start is empty", { start: "c", end: "c", at: 7, limit: 9 }, ""],
   ])("%s", (_, { start, end, at, limit }, expected) => {
     const query = { key: key(start), end: end === null ? null : key(end), limit };
     const { items, more } = runQuery(store, at, query);
@@ -222,10 +245,13 @@ describe("ranges", () => {
 
 describe("the digest", () => {
   test.each<[string, (store: KvStore) => void]>([
-    ["another command", (store) => apply(store, put("k", "b"))],
-    ["another time", (store) => store.apply(new Uint8Array([1, 3, 1]), store.clusterTime + 2)],
+    ["a different command", (store) => apply(store, put("k", "b"))],
+    [
+      "a command at a different time",
+      (store) => store.apply(new Uint8Array([1, 3, 1]), store.clusterTime + 2),
+    ],
     ["an extra command", (store) => apply(store, compact(1), compact(1))],
-    ["a refusal", (store) => apply(store, compact(9))],
+    ["a refused command", (store) => apply(store, compact(9))],
   ])("differs after %s", (_, change) => {
     const [one, other] = [new KvStore(), new KvStore()];
     apply(one, compact(1));

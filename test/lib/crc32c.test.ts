@@ -10,7 +10,7 @@ import { Prng } from "../support/prng.ts";
 const random = new Prng("crc32c");
 const noise = Uint8Array.from({ length: 3 * REDUCED_BYTES_MAX }, () => random.below(256));
 
-test("matches the standard's check value", () => {
+test("CRC-32C matches the standard check value", () => {
   expect(crc32c(byteStringToBytes("123456789"))).toBe(0xe3069283);
 });
 
@@ -26,7 +26,7 @@ test("the SIMD fast path matches the table-based CRC at any length and seed", ()
   }
 });
 
-test("is the same in a process without WebAssembly", () => {
+test("the CRC is the same in a process without WebAssembly", () => {
   const urlOf = (name: string) => JSON.stringify(new URL(`../../src/lib/${name}`, import.meta.url));
   // Node.js needs WebAssembly to load TypeScript, but keeps its own reference after the first file.
   const script = `await import(${urlOf("assert.ts")});

@@ -13,7 +13,7 @@ test.each([
   [3, 2],
   [11, 10],
   [12_288, 11_170],
-])("of %i units, one client gets %i, and another client can still get some", (max, most) => {
+])("with %i units in total, one client gets at most %i, leaving some for others", (max, most) => {
   const shares = new FairShares(max);
   expect(takeAll(shares, "greedy")).toBe(most);
   expect(shares.hasRoom("other")).toBe(true);

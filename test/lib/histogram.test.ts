@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { Histogram } from "../../src/lib/histogram.ts";
 import { Meter } from "../../src/lib/sliding-window.ts";
 
-describe("durations", () => {
+describe("durations in a histogram", () => {
   test("are counted in cumulative buckets with inclusive bounds", () => {
     const histogram = new Histogram(1);
     for (const ms of [0, 0.5, 1, 1.001, 2, 3, 4, 4.1, 1e12]) histogram.observe(0, ms);
@@ -18,14 +18,17 @@ describe("durations", () => {
     expect(histogram.sumMs).toBeCloseTo(1e12 + 15.601, 2);
   });
 
-  test.each([0.02, 0.3, 1, 3.1, 77, 5_000])("of %d ms give a p99 within 25 percent", (ms) => {
-    const histogram = new Histogram(1);
-    for (let count = 0; count < 100; count++) histogram.observe(500, ms);
-    histogram.observe(500, 60_000);
-    const { p99Ms } = histogram.recent(1_500);
-    expect(p99Ms).toBeGreaterThanOrEqual(ms);
-    expect(p99Ms).toBeLessThanOrEqual(1.25 * ms + 1 / 64);
-  });
+  test.each([0.02, 0.3, 1, 3.1, 77, 5_000])(
+    "of %d ms yield a p99 estimate that is accurate to 25 percent",
+    (ms) => {
+      const histogram = new Histogram(1);
+      for (let count = 0; count < 100; count++) histogram.observe(500, ms);
+      histogram.observe(500, 60_000);
+      const { p99Ms } = histogram.recent(1_500);
+      expect(p99Ms).toBeGreaterThanOrEqual(ms);
+      expect(p99Ms).toBeLessThanOrEqual(1.25 * ms + 1 / 64);
+    },
+  );
 
   test("drop out of the sliding window without a timer", () => {
     const histogram = new Histogram(1);

@@ -12,7 +12,7 @@ test("the buffer grows with its content, and never beyond its limit", () => {
   expect(() => buffer.append(Uint8Array.of(0))).toThrow("limit");
 });
 
-test("preallocation keeps the content, and no further allocation follows", () => {
+test("preallocating keeps the content, and avoids further allocations", () => {
   const sizes: number[] = [];
   const buffer = new InputBuffer(5, (length) => {
     sizes.push(length);

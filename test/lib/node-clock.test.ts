@@ -67,7 +67,7 @@ test("after a pause, pending socket data is read before a tick runs", async () =
   ]);
 });
 
-test("control: a plain setInterval fires before the socket data", async () => {
+test("control case: after a pause, a plain setInterval runs before sockets are read", async () => {
   const bare = (ms: number, run: () => void) => {
     const timer = setInterval(run, ms);
     return () => clearInterval(timer);

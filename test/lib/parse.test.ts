@@ -12,7 +12,7 @@ test.each([
   [parseDuration, { "500ms": 500, "4.03s": 4030, "1h30m": 5_400_000, "1m0s": 60_000, "1d": 864e5 }],
   [parseDuration, { "": null, 5: null, "1h30": null, "1M": null, "-1s": null, "1,5s": null }],
   [parseBoolean, { TRUE: true, 1: true, yes: true, Off: false, 0: false, "": null, 2: null }],
-])("%o reads %j", (parse, cases) => {
+])("%o parses these inputs: %j", (parse, cases) => {
   expect(Object.keys(cases).map((text) => parse(text))).toEqual(Object.values(cases));
 });
 
@@ -27,7 +27,7 @@ test.each([
   ["[::1]", "https://[::1]:4001"],
   [":4002", "https://127.0.0.1:4002"],
   ...["http://a", "ftp://a", "4001", "/a", ""].map((text) => [text, text]),
-])("%j is completed to %j", (text, expected) => {
+])("the address %j is expanded to the URL %j", (text, expected) => {
   expect(withScheme(text, "https")).toBe(expected);
 });
 

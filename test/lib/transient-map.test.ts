@@ -23,7 +23,7 @@ test("a transient map has the same entries and order as a Map", () => {
   );
 });
 
-test("an iteration sees the items that are added and deleted during it", () => {
+test("iteration reflects items that are added or deleted while it runs", () => {
   const visit = (set) => {
     const seen = [];
     set.add(0);

@@ -334,6 +334,6 @@ function spendBudget(left: number, { type }: Event): number {
   const name = COSTS[type];
   if (name === undefined) return left;
   const budget = budgetOf(left);
-  assert(budget[name] > 0, "more happened than is allowed");
+  assert(budget[name] > 0, "a bound of the scenario was exceeded");
   return left - COUNT_MAX ** (BUDGET.length - 1 - BUDGET.indexOf(name));
 }

@@ -18,7 +18,7 @@ const { values } = parseArgs({
 const all = [...scenarios, ...largeScenarios];
 const wanted = all.filter(({ name }) => values.scenario === undefined || name === values.scenario);
 if (wanted.length === 0) {
-  throw new Error(`name one of: ${all.map(({ name }) => name).join("; ")}`);
+  throw new Error(`specify one of: ${all.map(({ name }) => name).join("; ")}`);
 }
 const startedAt = performance.now();
 

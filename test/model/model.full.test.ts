@@ -27,7 +27,7 @@ function scenario(name: string): Scenario {
 
 describe("the safety invariants hold in every reachable state", () => {
   test.each(scenarios)(
-    "$name",
+    "in the scenario with $name",
     ({ name, options }) => {
       const found = new Explorer(options).run({ states: STATES_MAX });
       console.info(`${name}: ${found.states} states, ${found.steps} steps, depth ${found.depth}`);
@@ -41,24 +41,24 @@ describe("the safety invariants hold in every reachable state", () => {
   );
 });
 
-describe("the checker finds messages sent before their state is durable", () => {
+describe("the model checker finds messages sent before their state is durable", () => {
   const plant = (planted: PlantedBug, promises: boolean): Exploration => {
     const { options } = scenario("two elections, a crash");
     return new Explorer({ ...options, promises, plant: planted }).run({ states: STATES_MAX });
   };
 
-  test("an early vote breaks durability, and leads to two leaders", () => {
+  test("a vote sent before fsync leads to two leaders", () => {
     expect(plant("votes at once", true).violation?.at(-1)).toMatch(/may (vote|forget)/);
     expect(plant("votes at once", false).violation?.at(-1)).toMatch(/two leaders/);
   });
 
-  test("an early acknowledgement breaks durability, and commits without a quorum", () => {
+  test("an acknowledgement sent before fsync leads to a commit without a quorum", () => {
     expect(plant("acknowledges at once", true).violation?.at(-1)).toMatch(/may forget/);
     expect(plant("acknowledges at once", false).violation?.at(-1)).toMatch(/^I6: .* on \d disks/);
   });
 });
 
-describe("the checker finds a bug planted in the Raft core", () => {
+describe("the model checker finds a bug planted in the Raft core", () => {
   const copies: string[] = [];
   afterAll(() => {
     for (const copy of copies) rmSync(copy, { recursive: true });
@@ -99,7 +99,7 @@ describe("the checker finds a bug planted in the Raft core", () => {
         "if (candidate.lastTerm !== lastTerm) return candidate.lastTerm > lastTerm;",
         "if (lastTerm < 0) return false;",
       ] as const;
-      const output = explore("an older log that is longer", "src/raft/follower.ts", change);
+      const output = explore("a longer log from an older term", "src/raft/follower.ts", change);
       expect(output).toContain("I4: the leader of term 4 lacks committed entry 1");
     },
     TIMEOUT_MS,

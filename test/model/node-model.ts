@@ -265,7 +265,7 @@ class RunningNode {
 
   private persist(): void {
     const [write, ...rest] = this.writes;
-    assert(write !== undefined, "nothing is being written");
+    assert(write !== undefined, "no write is in flight");
     this.disk = afterWrite(this.disk, write);
     this.writes = rest;
     for (const message of write.after) this.send(message);
@@ -316,12 +316,12 @@ class RunningNode {
 /** Invariants I7, I8: whatever a message promises must be durable on its sender. */
 function checkPromise(m: Message, { hardState, entries }: Disk): void {
   const { term, vote } = hardState;
-  assert(term >= m.term, () => `may forget term ${m.term}`);
+  assert(term >= m.term, () => `may forget term ${m.term} after a crash`);
   const knows = (granted: NodeId) => term > m.term || vote === granted;
-  if (m.type === "vote") assert(knows(m.from), "may vote for another");
-  if (m.type === "voteResponse" && m.granted) assert(knows(m.to), "may vote again");
+  if (m.type === "vote") assert(knows(m.from), "may vote for another node after a crash");
+  if (m.type === "voteResponse" && m.granted) assert(knows(m.to), "may vote again after a crash");
   if (m.type === "appended")
-    assert(entries.length >= m.matchIndex, "may forget what it acknowledges");
+    assert(entries.length >= m.matchIndex, "may forget acknowledged entries after a crash");
 }
 
 function afterWrite(

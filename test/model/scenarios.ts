@@ -58,7 +58,7 @@ export const scenarios: readonly Scenario[] = [
     options: { ...options, bounds: { ...bounds, proposals: 1 } },
   },
   {
-    name: "an older log that is longer",
+    name: "a longer log from an older term",
     options: { ...options, bounds: later, disks: conflictingLogs(3) },
   },
 ];
@@ -66,7 +66,7 @@ export const scenarios: readonly Scenario[] = [
 /** These take minutes. */
 export const largeScenarios: readonly Scenario[] = [
   {
-    name: "a leader's beats and silence",
+    name: "heartbeats and a leader that steps down",
     options: {
       ...options,
       bounds: { ...bounds, proposals: 1, heartbeats: 1, stepDowns: 1, elections: 1 },

@@ -61,7 +61,7 @@ function observeCommits(witness: Witness, nodes: readonly View[], node: View): W
   for (const [i, entry] of newlyCommitted.entries()) {
     const holders = nodes.filter(({ diskLog }) => diskLog[committed.length + i] === entry).length;
     if (holders < majority(nodes.length)) {
-      return `I6: entry ${committed.length + i + 1} is committed, and on ${holders} disks`;
+      return `I6: entry ${committed.length + i + 1} is committed, but only on ${holders} disks`;
     }
   }
   return {
@@ -80,7 +80,7 @@ function logsMatch(nodes: readonly View[], node: View): string | null {
       const [mine, theirs] = [node.log[i] as string, other.log[i] as string];
       if (matches && mine !== theirs) return `I3: logs differ at ${i + 1}, and agree after it`;
       matches ||= Number.parseInt(mine, 10) === Number.parseInt(theirs, 10);
-      if (matches && mine !== theirs) return `I3: two entries ${i + 1} of one term`;
+      if (matches && mine !== theirs) return `I3: entries at ${i + 1} differ in one term`;
     }
   }
   return null;

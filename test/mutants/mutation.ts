@@ -37,7 +37,7 @@ export function mutate({ id, edits }: Mutation, file: string, source: string): s
     const parts = text.split(edit.from);
     assert(
       parts.length === 2,
-      () => `${id} no longer fits: ${file} holds its text ${parts.length - 1} times`,
+      () => `${id} no longer applies: its text occurs ${parts.length - 1} times in ${file}`,
     );
     text = parts.join(edit.to);
   }

@@ -99,7 +99,7 @@ test("large bodies pass in both directions, with and without a length", async ()
   await dispatcher.close();
 });
 
-test("a request that is reset before its end writes nothing", async () => {
+test("a request that is reset before its body ends writes nothing", async () => {
   const { open, listener } = await start();
   const controller = new AbortController();
   const stream = open().request(put("cut"), { signal: controller.signal });
@@ -146,7 +146,7 @@ test("the HTTP server sees the client's address and certificate", async () => {
   expect(tlsConnectionOf(socket)?.certificate?.toString().trim()).toBe(cert.trim());
 });
 
-test("without a required certificate, probes are served and gRPC is not", async () => {
+test("a client without the required certificate gets health probes, but no gRPC", async () => {
   const onRefused = vi.fn();
   const { open } = await start({ tls: { ...tls, clientCertificates: "required" }, onRefused });
   const [probe, silent] = [open(), open()];
@@ -163,7 +163,7 @@ test("without a required certificate, probes are served and gRPC is not", async 
   expect(onRefused.mock.calls).toEqual(Array(2).fill(["127.0.0.1", expect.any(String)]));
 });
 
-test("while the node starts, gRPC clients wait, and others are served", async () => {
+test("during startup, gRPC clients wait while HTTP clients are served", async () => {
   const waiting: (() => void)[] = [];
   const { open } = await start({ whenStarted: (run) => waiting.push(run) });
   const onSettings = vi.fn();
@@ -212,7 +212,7 @@ test("an unexpected exception is reported, and closes only its connection", asyn
   expect(await send(other, { ":path": "/livez" })).toMatchObject({ status: 200 });
 });
 
-test("closing lets a running request finish", async () => {
+test("closing the server lets an in-flight request finish", async () => {
   const { open, listener } = await start();
   const session = open();
   const stream = session.request(put("last"));

@@ -54,7 +54,7 @@ async function expectSettings(socket: Socket): Promise<void> {
   expect(frame[3]).toBe(FrameType.settings);
 }
 
-test("one server has plain and TLS addresses, each with both protocols", async () => {
+test("one server listens on plain and TLS addresses, each with HTTP/1.1 and HTTP/2", async () => {
   const { listener } = start();
   const plain = await listener.listen({ host, port: 0 });
   const port = await listener.listen({ host, port: 0 }, tls);
@@ -73,7 +73,7 @@ test("one server has plain and TLS addresses, each with both protocols", async (
   expect(await exchange(connect(port, host), GET)).toMatch(/TLS_REQUIRED$/);
 });
 
-test("the preface of HTTP/2 may arrive byte by byte", async () => {
+test("the HTTP/2 preface may arrive byte by byte", async () => {
   const socket = connect({ host, port: await start().listener.listen({ host, port: 0 }) });
   await once(socket.setNoDelay(), "connect");
   for (const byte of PREFACE) await setImmediate(socket.write(byte));

@@ -9,7 +9,7 @@ import { socketForStream } from "../../src/net/stream-socket.ts";
 import { eventually } from "../support/eventually.ts";
 
 test.for([null, 1_000])(
-  "tiny frames of a paused upload are coalesced: length %s",
+  "tiny frames of a paused upload are coalesced (content length: %s)",
   async (length) => {
     const fields = length === null ? [] : [{ name: "content-length", value: String(length) }];
     const head = { method: "PUT", path: "/", authority: "a", contentLength: length, fields };

@@ -27,7 +27,7 @@ const identity: NodeIdentity = {
 const first = { incarnation: "first", since: 0, start: 0 };
 const second = { incarnation: "second", since: 0, start: 0 };
 
-test("a peer is admitted once its incarnation is durable, and only with that incarnation", () => {
+test("a peer is admitted only after its incarnation is saved, and only with that one", () => {
   const { disk, scheduler } = openRig();
   const registry = new PeerRegistry(disk);
   expect(registry.admit(n2, first)).toBe("later");
@@ -46,7 +46,7 @@ test("a peer is admitted once its incarnation is durable, and only with that inc
   expect(new PeerRegistry(disk).incarnationOf(n2)).toBe("first");
 });
 
-test("a recovered incarnation replaces the previous one", () => {
+test("a peer's new incarnation replaces the previous one after it recovers", () => {
   const { disk, scheduler } = openRig();
   const registry = new PeerRegistry(disk);
   registry.record(n2, first, () => {});
@@ -71,7 +71,7 @@ function startOf(segment: number, chance: number): number {
   return newStartNumber(segment, { below: () => chance });
 }
 
-test("a rolled-back data directory is detected by its start number", () => {
+test("a rolled-back data directory is detected by its lower start counter", () => {
   const { disk, scheduler } = openRig();
   const registry = new PeerRegistry(disk);
   const second = { ...first, start: startOf(2, 7) };
@@ -97,7 +97,7 @@ test("any flipped bit in identity.json or peers.json is detected or harmless", (
   new PeerRegistry(disk).record(n2, first, () => {});
   markJoined(disk, identity, () => {});
   scheduler.settle();
-  const found = must(readIdentity(disk), "the identity is there");
+  const found = must(readIdentity(disk), "the identity file is missing");
   expect(found).toEqual({ ...identity, joined: true });
   for (const name of ["identity.json", "peers.json"]) {
     const bytes = disk.read(name);

@@ -55,7 +55,7 @@ test("a clean shutdown keeps an entry that was applied before it was on disk", (
   expect(restart()).toBe("new");
 });
 
-test("a crash under load loses at most the last write", () => {
+test("after a crash under load, a node without a leader lacks at most the last write", () => {
   const { write, restart } = serving();
   for (let i = 0; i < 5; i++) write(`v${i}`);
   expect(restart()).toBeOneOf(["v3", "v4"]);
@@ -71,7 +71,7 @@ test("an idle node saves its commit index once", () => {
   expect(restart()).toBe("new");
 });
 
-test("steady writes need no extra batch for the commit record", () => {
+test("saving the commit index adds no WAL batches under steady writes", () => {
   const { node, idle, write } = serving();
   const before = node.life.wal.counters().batches;
   for (let i = 0; i < 20; i++) {
@@ -81,7 +81,7 @@ test("steady writes need no extra batch for the commit record", () => {
   expect(node.life.wal.counters().batches).toBe(before + 20);
 });
 
-test("the state is restored even if a batch has no padding left for the commit record", () => {
+test("the state is restored even if a WAL batch has no room left for the commit index", () => {
   for (let bytes = 400; bytes < 440; bytes += 4) {
     const { idle, write, restart } = serving();
     write("a".repeat(bytes));
@@ -91,7 +91,7 @@ test("the state is restored even if a batch has no padding left for the commit r
   }
 });
 
-test("running a release without commit records invalidates the last commit record", () => {
+test("the saved commit index is invalidated once a release that ignores it has run", () => {
   const { node, idle, write, shutDown, cutPower, restart } = serving();
   write("new");
   shutDown();

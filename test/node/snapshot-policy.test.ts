@@ -52,13 +52,13 @@ test("no snapshot is taken while the log holds only live data", () => {
   expect(filled().snapshots).toBe(0);
 });
 
-test("a snapshot is taken when the log is half full, even if it holds only live data", () => {
+test("a snapshot is taken at half the log size limit, even if all data is live", () => {
   const node = filled(new Node(DEFAULTS, 2 * GIB));
   expect(node.snapshots).toBe(2);
   expect(node.logBytesPeak).toBeLessThan(GIB + MIB);
 });
 
-test("under overwrites, snapshots write about twice the data, and keep the log bounded", () => {
+test("under overwrites, snapshots bound the log at a write amplification of about two", () => {
   const node = filled().apply(100_000, 15_150, 0);
   Object.assign(node, { snapshots: 0, snapshotBytesWritten: 0, logBytesPeak: 0 });
   node.apply(1_000_000, 15_150, 0);
@@ -71,7 +71,7 @@ test("many small entries cause snapshots, because they are slow to replay", () =
   expect(new Node().apply(100_000, 100, 200).snapshots).toBe(1);
 });
 
-test("a large compaction or delete causes one snapshot, even if the log is short", () => {
+test("a large compaction or delete triggers one snapshot, even if the log is short", () => {
   const node = filled().apply(1, 50, -GIB);
   expect(node.snapshots).toBe(1);
   expect(node.apply(1, 50, -GIB).apply(1_000, 50, 0).snapshots).toBe(2);
@@ -94,7 +94,7 @@ test("configured snapshot thresholds apply even if the log holds only live data"
   expect(node.apply(30, 15_150, 15_170).snapshots).toBe(3);
 });
 
-test("the entries that stay in memory after a snapshot are limited by number and by size", () => {
+test("entries kept in memory after a snapshot are limited by count and by size", () => {
   const entries = Array.from({ length: 100 }, (_, at) => entry(at + 1, 1, new Uint8Array(967)));
   const log = new RaftLog({ ...emptySavedState, entries });
   const limits = { ...DEFAULTS, trailingEntries: 50 };

@@ -153,7 +153,9 @@ test("a received snapshot reaches Raft only after its last chunk and rename are 
   expect(state).toEqual([]);
   const [input] = inputs;
   const message = input?.type === "message" ? input.message : null;
-  snapshots.install(must(message?.type === "snapshot" ? message.meta : null, "a snapshot"));
+  snapshots.install(
+    must(message?.type === "snapshot" ? message.meta : null, "no snapshot was received"),
+  );
   expect(state).toEqual(["the state", "and more of it"]);
 });
 
@@ -169,7 +171,7 @@ test("a large state is freed before the received snapshot is loaded from disk", 
   expect(state).toEqual(["the state", "and more of it"]);
 });
 
-test("a large chunk is decoded over several turns, and duplicates are ignored", () => {
+test("a large chunk is decoded over several event loop turns, and duplicates are ignored", () => {
   const other = openRig();
   const chunks = ["a", "b", "c"].map((letter) => letter.repeat(60_000));
   saveNow(other, meta(5, 1), chunks);
@@ -234,7 +236,7 @@ test("an oversized log is compacted even if no new snapshot fits on the disk", (
   ]);
 });
 
-test("entries that a follower needs after a snapshot are kept until the log is half full", () => {
+test("entries that a follower needs outlive a snapshot, up to half the log size limit", () => {
   const grownBy = (count: number) => {
     const large = new Uint8Array(LIMITS.logBytes / 4);
     const indexes = Array.from({ length: count }, (_, at) => at + 1);
@@ -248,8 +250,8 @@ test("entries that a follower needs after a snapshot are kept until the log is h
     raft = new Raft(options, saved, 0 as Millis);
     becomeLeader(raft.core);
     const { role } = raft.core;
-    if (role.kind !== "leader") throw new Error("it does not lead");
-    const follower = must(role.progress.get(n2), "the follower");
+    if (role.kind !== "leader") throw new Error("the node is not the leader");
+    const follower = must(role.progress.get(n2), "the follower has no progress record");
     follower.startSnapshot(1, asIndex(2));
     snapshots.afterTurn(raft);
     return inputs.splice(0);
@@ -258,7 +260,7 @@ test("entries that a follower needs after a snapshot are kept until the log is h
   expect(grownBy(8)).toMatchObject([{ type: "snapshotSaved", compactTo: 3, isUrgent: true }]);
 });
 
-test("a snapshot that repairs damage does not reset the log after a newer one arrives", () => {
+test("a repair snapshot does not reset the log if a newer snapshot was installed first", () => {
   const at = meta(3, 1);
   const saved = { ...emptySavedState, snapshot: at, base: { index: at.index, term: at.term } };
   raft = new Raft(raftOptions, saved, 0 as Millis);
@@ -278,11 +280,14 @@ test("a snapshot that repairs damage does not reset the log after a newer one ar
   rig.scheduler.settle();
   const [input] = inputs;
   const message = input?.type === "message" ? input.message : null;
-  const theirs = must(message?.type === "snapshot" ? message.meta : null, "a snapshot");
+  const theirs = must(
+    message?.type === "snapshot" ? message.meta : null,
+    "no snapshot was received",
+  );
   snapshots.install(theirs);
   writeNow(rig, { reset: theirs });
 
-  must(rename, "the own snapshot").complete();
+  must(rename, "the repair snapshot was not renamed").complete();
   rig.scheduler.settle();
   expect(isHealed).toBe(false);
   const found = openRig(rig.disk).storage.saved;

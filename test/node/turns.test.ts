@@ -70,7 +70,7 @@ class SingleNode {
       },
     );
     this.#scheduler.settle();
-    const opened = must(found as OpenNode<KvResult> | StorageError | null, "it opens");
+    const opened = must(found as OpenNode<KvResult> | StorageError | null, "the node did not open");
     if (opened instanceof StorageError) throw opened;
     return opened;
   }
@@ -97,7 +97,7 @@ class SingleNode {
   }
 }
 
-test("a turn stops applying at its time limit, and the next turn continues", () => {
+test("applying entries stops at the turn's time limit, and continues in the next turn", () => {
   const single = new SingleNode();
   const node = single.lead();
   const commands = Array.from({ length: COMMANDS }, (_, i) => encodeCommand(put(`k${i}`, "v")));
@@ -114,7 +114,7 @@ test("a turn stops applying at its time limit, and the next turn continues", () 
   expect(Math.max(...single.applied)).toBe(3);
 });
 
-test("postponed work is spread over turns, and finishes before a snapshot starts", () => {
+test("deferred work is spread over turns, and finishes before a snapshot starts", () => {
   const single = new SingleNode();
   const node = single.lead();
   let left = 0;
@@ -174,7 +174,7 @@ test("requests are batched while a log write is in flight", () => {
   expect(others.taken).toBe(5);
 });
 
-test("a lone request does not delay the next one", () => {
+test("a single request does not trigger a batching delay for the next request", () => {
   const single = new SingleNode();
   const node = single.lead();
   submitted(node, 1);
@@ -208,7 +208,7 @@ test("later turns do not extend the batching delay", () => {
   expect(late.taken).toBe(1);
 });
 
-test("each slice of a received snapshot is labeled separately for the event loop monitor", () => {
+test("the event loop monitor measures each slice of a received snapshot separately", () => {
   const sender = openRig();
   saveNow(sender, meta(5, 1), ["x".repeat(300_000)]);
   const file = sender.disk.read(snapshotName(meta(5, 1)));
@@ -261,7 +261,7 @@ test("a throwing callback affects neither other callbacks nor the node", () => {
 });
 
 test.each(["apply", "settle"] as const)(
-  "a failure of %s stops the node, and names the entry",
+  "an exception in %s() stops the node with an error that names the log entry",
   (step) => {
     const { single, node, stops, turns } = guarded();
     const { machine } = single;

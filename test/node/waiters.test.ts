@@ -28,7 +28,7 @@ test("each proposal gets the result of its own entry", () => {
   });
 });
 
-test("a proposal whose entry was replaced is lost, and never gets another entry's result", () => {
+test("a proposal whose entry was overwritten is reported lost, not given another result", () => {
   waiters.addProposal(position(4, 1), record("old"));
   waiters.addProposal(position(4, 2), record("new"));
   waiters.addProposal(position(5, 1), record("by an entry that is no command"));
@@ -41,7 +41,7 @@ test("a proposal whose entry was replaced is lost, and never gets another entry'
   });
 });
 
-test("a proposal registered after its entry was applied gets the same outcome", () => {
+test("a proposal registered after its entry was applied still gets the right outcome", () => {
   for (const index of [3, 4, 5]) waiters.applied(position(index, 2), `of ${index}`);
   waiters.resolveApplied(position(4, 2), record("mine"));
   waiters.resolveApplied(position(4, 1), record("replaced"));
@@ -62,7 +62,7 @@ test("a proposal covered by an installed snapshot has an unknown outcome", () =>
   expect(outcomes).toHaveProperty("still to come");
 });
 
-test("an index waiter is called only once its index is applied", () => {
+test("a callback waiting for an index runs only after that index is applied", () => {
   const reached: number[] = [];
   for (const index of [6, 4, 5]) waiters.addIndex(asIndex(index), () => reached.push(index));
   const cancel = waiters.addIndex(asIndex(4), () => reached.push(0));

@@ -58,7 +58,7 @@ function stepBy(config: Configuration, change: MemberChange, at: number): Config
   return isJoint(first) ? leaveJoint(first) : first;
 }
 
-test("a joint change and the same changes made one by one reach the same configuration", () => {
+test("a joint change gives the same configuration as its changes applied one by one", () => {
   const random = new Prng("changes");
   let taken = 0;
   let config = configurationOf({ voters: NAMES.slice(0, 3) });

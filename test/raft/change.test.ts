@@ -42,7 +42,7 @@ function problemOf(config: Configuration, changes: readonly MemberChange[]): Cha
   return "problem" in result ? result : null;
 }
 
-describe("an invalid change is rejected with its problem and member", () => {
+describe("a membership change is rejected, naming the problem and the member, if", () => {
   const config = cluster("{n1,n2,n3+n4}");
   const move = (id: string, peerUrl: string) =>
     ({ type: "move", id: id as NodeId, peerUrl }) as const;
@@ -94,7 +94,7 @@ describe("an invalid change is rejected with its problem and member", () => {
   });
 });
 
-describe("a change", () => {
+describe("a membership change", () => {
   test.each([
     ["{n1,n2,n3}", ["+n4"], "{n1,n2,n3+n4}"],
     ["{n1,n2,n3+n4}", ["^n4"], "{n1,n2,n3,n4}"],
@@ -143,7 +143,7 @@ describe("a member that was added before its first start", () => {
   const announced = after(cluster("{n1}"), [added("n2", { isJoining: true })]);
   const claim = added("n2", { incarnation: "x" });
 
-  test("can be claimed by a joining node only once, and keeps its joining flag", () => {
+  test("can be taken over by only one joining node, and keeps its joining flag", () => {
     const claimed = configurationAfter(announced, [claim], asIndex(9)) as Configuration;
     expect(memberOf(claimed, "n2" as NodeId)).toEqual({
       id: "n2",
@@ -156,13 +156,13 @@ describe("a member that was added before its first start", () => {
     expect(problemOf(claimed, [claim])?.problem).toBe("exists");
   });
 
-  test("cannot be claimed from another peer URL, or added twice", () => {
+  test("cannot be joined from another peer URL, or added twice", () => {
     const elsewhere = added("n2", { incarnation: "x", peerUrl: "http://else" });
     expect(problemOf(announced, [elsewhere])?.problem).toBe("exists");
     expect(problemOf(announced, [added("n2")])?.problem).toBe("exists");
   });
 
-  test("cannot be claimed if it is a voter or a founding member", () => {
+  test("cannot be joined if it is a voter or an initial member", () => {
     const voting = after(announced, [parseChange("^n2")]);
     expect(problemOf(voting, [claim])?.problem).toBe("exists");
     const founder = added("n1", { incarnation: "x" });
@@ -171,19 +171,19 @@ describe("a member that was added before its first start", () => {
 });
 
 // Like etcd's joint_idempotency and simple_idempotency: repeating a change is a no-op.
-describe("isDone detects changes that are already applied", () => {
+describe("isChangeApplied recognizes whether a change is already in effect", () => {
   const additions = [added("n5", { incarnation: "x" }), added("n6")];
   const config = after(cluster("{n1,n2,n3+n4}"), additions);
   const url = (id: string) => ({ peerUrl: `http://${id}` });
 
   test.each<[string, MemberChange, boolean]>([
-    ["^n1", parseChange("^n1"), true],
-    ["^n4", parseChange("^n4"), false],
-    ["^n9", parseChange("^n9"), false],
-    ["_n4", parseChange("_n4"), true],
-    ["_n1", parseChange("_n1"), false],
-    ["-n4", parseChange("-n4"), false],
-    ["-n9", parseChange("-n9"), false],
+    ["promoting the voter n1", parseChange("^n1"), true],
+    ["promoting the learner n4", parseChange("^n4"), false],
+    ["promoting an unknown member", parseChange("^n9"), false],
+    ["demoting the learner n4", parseChange("_n4"), true],
+    ["demoting the voter n1", parseChange("_n1"), false],
+    ["removing the learner n4", parseChange("-n4"), false],
+    ["removing an unknown member", parseChange("-n9"), false],
     ["adding n5 with the same incarnation", added("n5", { incarnation: "x" }), true],
     ["adding n5 with another incarnation", added("n5", { incarnation: "y" }), false],
     [
@@ -191,27 +191,27 @@ describe("isDone detects changes that are already applied", () => {
       added("n5", { incarnation: "x", peerUrl: "http://else" }),
       false,
     ],
-    ["announcing n5, which has already joined", added("n5"), false],
-    ["announcing n6 again", added("n6"), true],
-    ["announcing n6 with another peer URL", added("n6", { peerUrl: "http://else" }), false],
-    ["announcing n6 as a future voter", added("n6", { isJoining: true }), false],
+    ["pre-registering n5, which has already joined", added("n5"), false],
+    ["pre-registering n6 again", added("n6"), true],
+    ["pre-registering n6 with another peer URL", added("n6", { peerUrl: "http://else" }), false],
+    ["pre-registering n6 as a future voter", added("n6", { isJoining: true }), false],
     ["adding n6 with an incarnation", added("n6", { incarnation: "y" }), false],
-    ["announcing the founding member n4", added("n4"), false],
+    ["pre-registering the initial member n4", added("n4"), false],
     ["moving n1 to its current peer URL", { type: "move", id: "n1" as NodeId, ...url("n1") }, true],
     ["moving n1 to another peer URL", { type: "move", id: "n1" as NodeId, ...url("n2") }, false],
     ["moving an unknown member", { type: "move", id: "n9" as NodeId, ...url("n9") }, false],
-  ])("%s", (_, change, done) => {
+  ])("for %s", (_, change, done) => {
     expect(isChangeApplied(config, change)).toBe(done);
   });
 
-  test("no change counts as done in a joint configuration", () => {
+  test("no change counts as applied in a joint configuration", () => {
     const joint = nextConfiguration(config, after(config, [parseChange("^n4")]));
     expect(isChangeApplied(joint, parseChange("^n1"))).toBe(false);
     expect(isChangeApplied(joint, parseChange("^n4"))).toBe(false);
   });
 });
 
-describe("the steps of a change", () => {
+describe("the steps of a membership change", () => {
   test.each([
     ["{n1,n2,n3}", ["+n4"], "{n1,n2,n3+n4}"],
     ["{n1,n2,n3+n4}", ["-n4"], "{n1,n2,n3}"],
@@ -219,7 +219,7 @@ describe("the steps of a change", () => {
     ["{n1,n2,n3}", ["-n1"], "{n2,n3|n1,n2,n3}"],
     ["{n1,n2,n3}", ["_n1"], "{n2,n3|n1,n2,n3+n1}"],
     ["{n1,n2,n3+n4,n5}", ["^n4", "-n5"], "{n1,n2,n3,n4|n1,n2,n3}"],
-  ])("from %s, %j first yields %s", (from, changes, first) => {
+  ])("from %s, the changes %j first lead to %s", (from, changes, first) => {
     const config = cluster(from);
     const target = after(config, changes.map(parseChange));
     const step = nextConfiguration(config, target);

@@ -9,7 +9,7 @@ const PEER = "n2" as NodeId;
 const commitsIn = ({ messages }: Ready) =>
   messages.flatMap((message) => (message.type === "commit" ? [message.commit] : []));
 
-test("a commit that no client waits for is sent once, a tick later", () => {
+test("a commit index that no client waits for is sent once, on the next tick", () => {
   const leader = new TestLeader("n1,n2");
   const index = leader.propose();
   leader.drain();
@@ -54,7 +54,7 @@ test("a follower is sent the commit index at once for as long as it has watchers
   expect(commitsIn(commitOne(leader, false))).toEqual([]);
 });
 
-test("watchers add no message to back-to-back writes, and the last commit follows soon", () => {
+test("watchers cause no extra commit messages between back-to-back writes", () => {
   const leader = new TestLeader("n1,n2");
   leader.tick();
   commitOne(leader, true);
@@ -65,7 +65,7 @@ test("watchers add no message to back-to-back writes, and the last commit follow
   expect(commitsIn(leader.tick(5))).toEqual([22]);
 });
 
-test("a follower that returns is contacted before the next heartbeat", () => {
+test("a follower that becomes reachable again is contacted before the next heartbeat", () => {
   const leader = new TestLeader("n1,n2");
   leader.propose();
   leader.raft.step({ type: "unreachable", peer: PEER }, leader.now);

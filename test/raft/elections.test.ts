@@ -51,7 +51,7 @@ test("a leader lease must be shorter than the election timeout", () => {
   );
 });
 
-test("a process that stalls repeatedly still campaigns", () => {
+test("a node whose process stalls repeatedly still starts an election", () => {
   const raft = new Raft(options("n1", "n1,n2,n3", "slow"), emptySavedState, at(0));
   let now = 0;
   while (raft.core.role.kind === "follower" && now < 7 * ELECTION_MS) {
@@ -64,7 +64,7 @@ test("a process that stalls repeatedly still campaigns", () => {
 });
 
 describe("election timeouts", () => {
-  test("are between electionMs and twice that, and are redrawn for each campaign", () => {
+  test("are between electionMs and twice that, and are randomized for each election", () => {
     const raft = new Raft(options("n1", "n1,n2,n3", "timeouts"), emptySavedState, at(0));
     const timeouts: number[] = [];
     let before = 0;
@@ -175,7 +175,7 @@ describe("cluster time", () => {
   });
 });
 
-test("drain returns committed entries in batches, and sets moreCommitted", () => {
+test("drain() returns committed entries in batches, and reports when more remain", () => {
   const raft = new Raft(
     options("n2", "n1,n2,n3", "portion"),
     { ...emptySavedState, entries: parseEntries("1@1,2@1,3@1,4@1") },

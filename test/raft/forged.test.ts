@@ -101,7 +101,7 @@ test("an implausible term, index or time is rejected", () => {
   );
 });
 
-test("many small increments cannot bypass the plausibility limits", () => {
+test("many small increments cannot bypass the limits on implausible values", () => {
   /** The node's term and time after 100 appends per minute, each ahead of the node by `step`. */
   const reached = (step: { readonly terms: number; readonly ms: number }, minutes: number) => {
     const options = {

@@ -82,7 +82,7 @@ function leader(): Raft {
 }
 
 function persist(raft: Raft, now: Millis): void {
-  const write = must(raft.drain().write, "nothing to write");
+  const write = must(raft.drain().write, "there is no pending write");
   raft.step({ type: "persisted", write: write.number }, now);
 }
 
@@ -92,7 +92,7 @@ function leading(core: Core) {
 }
 
 function progressOf(core: Core) {
-  return must(leading(core).progress.get(n2), "n2 is a member");
+  return must(leading(core).progress.get(n2), "n2 has no progress record");
 }
 
 function later(core: Core, ms: number): Millis {
@@ -108,7 +108,7 @@ describe("a healthy node", () => {
   });
 });
 
-describe("checkBasic", () => {
+describe("the single-state invariant check", () => {
   test.each<[string, (core: Core) => void, string]>([
     ["applied beyond the commit index", ({ log }) => (log.applied = asIndex(4)), "not committed"],
     ["compacted unapplied entries", ({ log }) => (log.applied = asIndex(1)), "not applied"],
@@ -121,7 +121,7 @@ describe("checkBasic", () => {
     [
       "marked an unwritten entry as durable",
       ({ log }) => (log.unwritten = asIndex(5)),
-      "never handed out",
+      "marked as durable",
     ],
     [
       "applied an unwritten entry",
@@ -129,9 +129,9 @@ describe("checkBasic", () => {
         log.durable = asIndex(2);
         log.unwritten = asIndex(3);
       },
-      "never handed out to be written",
+      "unwritten entry was applied",
     ],
-    ["has an entry from a future term", (core) => (core.term = asTerm(2)), "term still to come"],
+    ["has an entry from a future term", (core) => (core.term = asTerm(2)), "future term"],
     ["lost its snapshot", (core) => (core.snapshot = null), "without a snapshot"],
     [
       "has a snapshot older than its log",
@@ -159,14 +159,14 @@ describe("checkBasic", () => {
         core.configurations.truncateFrom(asIndex(5));
         change(core);
       },
-      "not in force",
+      "not in use",
     ],
     ["follows itself", (core) => (core.role = { kind: "follower", leader: core.id }), "itself"],
-    ["has pending reads", ({ reads }) => reads.add(1, false), "holds reads"],
+    ["has pending reads", ({ reads }) => reads.add(1, false), "pending reads"],
     [
       "counts a non-member's vote",
       (core) => (core.role = { kind: "candidate", votes: new Map([["n9" as NodeId, true]]) }),
-      "has no vote",
+      "non-voter n9",
     ],
     [
       "campaigns without voting for itself",
@@ -190,7 +190,7 @@ describe("checkBasic", () => {
     [
       "has ackedIndex above matchIndex",
       (core) => (progressOf(core).ackedIndex = asIndex(9)),
-      "counts more",
+      "exceeds matchIndex",
     ],
     [
       "counts a recovering follower",
@@ -199,22 +199,22 @@ describe("checkBasic", () => {
         progress.noteAck(asIndex(2));
         progress.recoveringAs = "x";
       },
-      "counts in doubt",
+      "recovering follower counts",
     ],
     [
       "would resend matched entries",
       (core) => (progressOf(core).nextIndex = asIndex(0)),
-      "send again",
+      "not above matchIndex",
     ],
     [
       "has nextIndex beyond its log",
       (core) => (progressOf(core).nextIndex = asIndex(9)),
-      "not there",
+      "beyond the log",
     ],
     [
       "counts a read round that it never sent",
       (core) => (progressOf(core).readAcked = 9),
-      "never sent",
+      "unsent read round",
     ],
     [
       "sent an uncommitted index as committed",
@@ -229,13 +229,13 @@ describe("checkBasic", () => {
     [
       "replicates to a non-member",
       (core) => core.role.kind === "leader" && core.role.progress.set(n9, progressOf(core)),
-      "other than the members",
+      "differ from the members",
     ],
     ["leads a term that is not durable", (core) => (core.term = asTerm(5)), "not on disk"],
     [
       "has a lease longer than leaseMs",
       (core) => (leading(core).leaseUntil = later(core, 91)),
-      "any lasts",
+      "longer than leaseMs",
     ],
     [
       "holds a lease after starting a transfer",
@@ -243,12 +243,12 @@ describe("checkBasic", () => {
         leading(core).leaseUntil = later(core, 1);
         leading(core).mayLease = false;
       },
-      "must not have",
+      "lease after a transfer",
     ],
     [
       "allows leases during a transfer",
       (core) => startTransfer(core, "n2", true),
-      "may have a lease",
+      "allowed during a transfer",
     ],
     [
       "transfers leadership to a non-member",
@@ -273,23 +273,23 @@ describe("checkBasic", () => {
   }
 
   test.each<[string, (config: Configuration) => Configuration, string]>([
-    ["there are no voters", (config) => ({ ...config, voters: [] }), "nobody decides"],
+    ["there are no voters", (config) => ({ ...config, voters: [] }), "no voters"],
     ["a member has no role", (config) => ({ ...config, voters: ["n1" as NodeId] }), "disagree"],
     ["a non-member is an outgoing voter", (config) => ({ ...config, outgoing: [n9] }), "disagree"],
     [
       "a voter is also a learner",
       (config) => ({ ...config, learners: [n2] }),
-      "n2 votes and learns",
+      "n2 is both voter and learner",
     ],
     [
       "a voter is marked as joining",
       (config) => withAll(config, { isJoining: true }),
-      "n1 has joined already",
+      "n1 is joining, but is not a learner",
     ],
     [
       "a member's epoch is a future index",
       (config) => withAll(config, { epoch: asIndex(6) }),
-      "n1 is a member since",
+      "n1 has an epoch in the future",
     ],
   ])("detects a configuration in which %s", (_, damage, message) => {
     const raft = follower();
@@ -308,17 +308,17 @@ describe("checkBasic", () => {
   }
 });
 
-describe("checkDelta", () => {
+describe("the state-transition invariant check", () => {
   test.each<[string, (core: Core) => void, string]>([
-    ["lowers its term", (core) => (core.term = asTerm(2)), "term goes back"],
-    ["lowers its commit index", ({ log }) => (log.committed = asIndex(2)), "committed goes back"],
-    ["lowers its applied index", ({ log }) => (log.applied = asIndex(2)), "applied goes back"],
+    ["lowers its term", (core) => (core.term = asTerm(2)), "term decreased"],
+    ["lowers its commit index", ({ log }) => (log.committed = asIndex(2)), "committed decreased"],
+    ["lowers its applied index", ({ log }) => (log.applied = asIndex(2)), "applied decreased"],
     [
       "reverts to an older snapshot",
       (core) => (core.snapshot = metaAt(2, 1)),
-      "snapshot goes back",
+      "snapshot decreased",
     ],
-    ["resets its campaign round", (core) => (core.round = 0), "round goes back"],
+    ["resets its campaign round", (core) => (core.round = 0), "round decreased"],
     ["changes its vote", (core) => (core.vote = null), "vote changes"],
     ["leads without an election", (core) => (core.role = leader().core.role), "election"],
     [
@@ -354,12 +354,12 @@ describe("checkDelta", () => {
         core.term = asTerm(9);
         core.vote = n2;
       },
-      "votes in doubt",
+      "recovering node voted",
     ],
     [
       "ends recovery without a recovery entry",
       (core) => (core.recovering = null),
-      "without an answer",
+      "without a recovery entry",
     ],
     [
       "ends recovery before its entry is committed",
@@ -400,7 +400,7 @@ describe("checkDelta", () => {
     const raft = follower();
     const before = captureState(raft);
     raft.core.recovering = new Recovering({ id: raft.core.id, incarnation: "x" });
-    expect(() => checkDelta(before, raft)).toThrow("nothing was lost");
+    expect(() => checkDelta(before, raft)).toThrow("without data loss");
   });
 
   test("detects a follower that changes its leader within a term", () => {
@@ -411,7 +411,7 @@ describe("checkDelta", () => {
     expect(() => checkDelta(before, raft)).toThrow("two leaders");
   });
 
-  describe("a leader", () => {
+  describe("for a leader that", () => {
     const settled = parseConfiguration("{n1,n2}");
     const joint = parseConfiguration("{n1,n3|n1,n2}");
 
@@ -430,7 +430,7 @@ describe("checkDelta", () => {
       ["starts a joint change", settled, joint],
       ["completes a joint change", joint, parseConfiguration("{n1,n3}")],
       ["adds a learner", settled, parseConfiguration("{n1,n2+n3}")],
-    ])("that %s passes", (_, from, to) => {
+    ])("%s, passes", (_, from, to) => {
       const { before, raft } = changed(from, to, 6);
       checkDelta(before, raft);
     });
@@ -451,20 +451,20 @@ describe("checkDelta", () => {
         "without a joint",
       ],
       ["omits an outgoing voter", settled, parseConfiguration("{n1,n3|n1}"), 6, "without a joint"],
-      ["reverts a joint change", joint, settled, 6, "ends with other voters"],
+      ["reverts a joint change", joint, settled, 6, "not followed by its target"],
       [
         "starts a change in a joint configuration",
         joint,
         parseConfiguration("{n1|n1,n3}"),
         6,
-        "ends with other voters",
+        "not followed by its target",
       ],
-    ] as const)("that %s is detected", (_, from, to, committed, message) => {
+    ] as const)("%s, fails", (_, from, to, committed, message) => {
       const { before, raft } = changed(from, to, committed);
       expect(() => checkDelta(before, raft)).toThrow(message);
     });
 
-    test("that changes members before committing an entry of its term is detected", () => {
+    test("changes members before committing an entry of its term, fails", () => {
       const raft = leader();
       const before = captureState(raft);
       raft.core.configurations.append(asIndex(7), joint);
@@ -472,10 +472,10 @@ describe("checkDelta", () => {
       expect(() => checkDelta(before, raft)).toThrow("entry of its own");
     });
 
-    test("that re-enables its lease is detected", () => {
+    test("re-enables its lease, fails", () => {
       const raft = leader();
       const before = { ...captureState(raft), mayLease: false };
-      expect(() => checkDelta(before, raft)).toThrow("lease again");
+      expect(() => checkDelta(before, raft)).toThrow("lease was re-enabled");
     });
   });
 
@@ -484,6 +484,6 @@ describe("checkDelta", () => {
     const before = captureState(raft);
     raft.core.log.truncateFrom(asIndex(6));
     expect(() => checkDelta(before, raft)).toThrow("own entry 6 changes");
-    expect(() => checkDelta({ ...before, readSeq: 1 }, leader())).toThrow("used again");
+    expect(() => checkDelta({ ...before, readSeq: 1 }, leader())).toThrow("was reused");
   });
 });

@@ -51,7 +51,7 @@ export function captureState(raft: Raft): NodeState {
     snapshot: core.snapshot?.index ?? (0 as Index),
     applied: log.applied,
     committed: log.committed,
-    committedTerm: must(log.termAt(log.committed), "the committed entry is in the log"),
+    committedTerm: must(log.termAt(log.committed), "the committed entry is missing"),
     lastIndex: log.lastIndex,
     lastTerm: log.lastTerm,
     round: core.round,
@@ -76,15 +76,15 @@ export function checkBasic(raft: Raft): void {
 export function checkDelta(before: NodeState, raft: Raft): void {
   const after = captureState(raft);
   for (const key of ["term", "base", "snapshot", "applied", "committed", "round"] as const) {
-    assert(after[key] >= before[key], () => `${key} goes back: ${before[key]} to ${after[key]}`);
+    assert(after[key] >= before[key], () => `${key} decreased: ${before[key]} to ${after[key]}`);
   }
-  assert(after.readSeq >= before.readSeq, "a read round's number is used again");
+  assert(after.readSeq >= before.readSeq, "a read round number was reused");
   checkTermDelta(before, after);
   checkRecoveryDelta(before, raft.core);
   checkLogDelta(before, raft.core);
   const { core } = raft;
   if (before.role !== "leader" || core.role.kind !== "leader" || before.term !== core.term) return;
-  assert(before.mayLease || !core.role.mayLease, "may have a lease again, though it handed over");
+  assert(before.mayLease || !core.role.mayLease, "the lease was re-enabled after a transfer");
   if (before.configurationIndex !== core.configurations.index) checkChange(before, core);
 }
 
@@ -92,12 +92,12 @@ export function checkDelta(before: NodeState, raft: Raft): void {
 function checkChange(before: NodeState, core: Core): void {
   const { configuration: old, configurationIndex } = before;
   const { log, configuration } = core;
-  assert(configurationIndex <= log.committed, "another change is not committed yet");
+  assert(configurationIndex <= log.committed, "the previous change is not committed yet");
   const hasOwn = log.termAt(log.committed) === core.term;
-  assert(hasOwn, "changes members before an entry of its own is committed");
+  assert(hasOwn, "membership changed before the leader committed an entry of its own term");
   if (isJoint(old)) {
     const isEnd = !isJoint(configuration) && isSame(configuration.voters, old.voters);
-    return assert(isEnd, "a change ends with other voters than it began with");
+    return assert(isEnd, "the joint configuration is not followed by its target");
   }
   const decidesOn = isJoint(configuration) ? configuration.outgoing : configuration.voters;
   assert(isSame(decidesOn, old.voters), "voters change without a joint configuration");
@@ -108,24 +108,24 @@ function checkRecoveryDelta(before: NodeState, core: Core): void {
   if (!before.isRecovering) {
     return assert(
       core.recovering === null || before.isRolledBack,
-      "in doubt though nothing was lost",
+      "recovery started without data loss",
     );
   }
   if (core.recovering !== null) {
     const voted = core.vote !== null && (core.term > before.term || before.vote === null);
-    return assert(!voted, "votes in doubt");
+    return assert(!voted, "a recovering node voted");
   }
-  const recovered = must(core.recoveredIndex, "certain without an answer");
-  assert(recovered <= core.log.committed, "certain by what is not committed");
-  assert(recovered <= core.log.durable, "certain by what is not on disk");
+  const recovered = must(core.recoveredIndex, "recovery ended without a recovery entry");
+  assert(recovered <= core.log.committed, "the recovery entry is not committed");
+  assert(recovered <= core.log.durable, "the recovery entry is not on disk");
   // It must have voted for the leader under which it recovered, unless the term has since changed.
-  assert(core.vote !== null || core.term > before.term, "certain without a vote");
+  assert(core.vote !== null || core.term > before.term, "recovery ended without a vote");
 }
 
 /** §5.2: one vote and one leader per term, and leadership only by election. */
 function checkTermDelta(before: NodeState, after: NodeState): void {
   if (after.term > before.term) {
-    assert(after.role !== "leader", "leading a term without having been its candidate");
+    assert(after.role !== "leader", "a node leads a term in which it was not a candidate");
     return;
   }
   assert(before.vote === null || before.vote === after.vote, "the vote changes within a term");
@@ -134,7 +134,10 @@ function checkTermDelta(before: NodeState, after: NodeState): void {
     () => `two leaders in term ${after.term}: ${before.leader}, ${after.leader}`,
   );
   if (after.role !== "leader") return;
-  assert(before.role === "leader" || before.role === "candidate", "leads without an election");
+  assert(
+    before.role === "leader" || before.role === "candidate",
+    "a node leads without an election",
+  );
 }
 
 /** Committed entries never change, and a leader only appends (Leader Append-Only, §5.3). */
@@ -153,14 +156,14 @@ function checkLogDelta(before: NodeState, core: Core): void {
 function checkLog(core: Core): void {
   const { log } = core;
   const base = log.base.index;
-  assert(base <= log.applied, "compacted what was not applied");
-  assert(log.applied <= log.committed, "applied what is not committed");
-  assert(log.committed <= log.lastIndex, "committed past the end of the log");
-  assert(log.durable <= log.lastIndex, "on disk past the end of the log");
-  assert(log.durable < log.unwritten, "on disk what was never handed out to be written");
-  assert(log.unwritten > base && log.unwritten <= log.lastIndex + 1, "written outside the log");
-  assert(log.applied < log.unwritten, "applied what was never handed out to be written");
-  assert(log.lastTerm <= core.term, "an entry of a term still to come");
+  assert(base <= log.applied, "compacted entries are not applied");
+  assert(log.applied <= log.committed, "applied entries are not committed");
+  assert(log.committed <= log.lastIndex, "the commit index is past the end of the log");
+  assert(log.durable <= log.lastIndex, "the durable index is past the end of the log");
+  assert(log.durable < log.unwritten, "an unwritten entry is marked as durable");
+  assert(log.unwritten > base && log.unwritten <= log.lastIndex + 1, "invalid write position");
+  assert(log.applied < log.unwritten, "an unwritten entry was applied");
+  assert(log.lastTerm <= core.term, "the log has an entry from a future term");
 }
 
 /** Terms and times never decrease, and the newest configuration is the one in use (§6). */
@@ -171,19 +174,19 @@ function checkUncommitted(core: Core): void {
   let time = 0;
   for (let index = from; index <= log.lastIndex; index++) {
     const entry = log.entryAt(index as Index);
-    assert(entry.index === index, () => `entry ${entry.index} stands at ${index}`);
-    const term = must(log.termAt(index - 1), "the entry before");
-    assert(entry.term >= term, () => `the term goes back at ${index}`);
-    assert(entry.time >= time, () => `cluster time goes back at ${index}`);
+    assert(entry.index === index, () => `entry ${entry.index} is stored at index ${index}`);
+    const term = must(log.termAt(index - 1), "the previous entry is missing");
+    assert(entry.term >= term, () => `the term decreases at ${index}`);
+    assert(entry.time >= time, () => `cluster time decreases at ${index}`);
     time = entry.time;
     if (entry.kind === "config") newest = entry.data;
   }
   const current = configurations.current;
   const { configuration: last } = configurations.at(log.lastIndex);
-  assert(last === current, "a configuration past the log's end");
+  assert(last === current, "a configuration is past the log's end");
   if (newest !== null) {
     const isInForce = Buffer.compare(newest, encodeConfiguration(current)) === 0;
-    assert(isInForce, "the newest configuration is not in force");
+    assert(isInForce, "the newest configuration is not in use");
   }
 }
 
@@ -196,19 +199,19 @@ function checkConfiguration({ configuration, configurations }: Core): void {
   // A joining node starts with a bootstrap configuration that is ahead of its log.
   if (configurations.index === 0) return;
   for (const { id, epoch } of configuration.members) {
-    assert(epoch <= configurations.index, () => `${id} is a member since an entry to come`);
+    assert(epoch <= configurations.index, () => `${id} has an epoch in the future`);
   }
 }
 
 /** Every member has a role, every role holder is a member, and no roles conflict. */
 function checkMembers(configuration: Configuration): void {
   const { voters, outgoing, learners, members } = configuration;
-  assert(voters.length > 0, "nobody decides");
+  assert(voters.length > 0, "the configuration has no voters");
   const parts = [...new Set([...voters, ...outgoing, ...learners])].sort();
-  assert(isSame(parts, [...membersOf(configuration)].sort()), "parts and members disagree");
-  for (const id of learners) assert(!voters.includes(id), () => `${id} votes and learns`);
+  assert(isSame(parts, [...membersOf(configuration)].sort()), "roles and members disagree");
+  for (const id of learners) assert(!voters.includes(id), () => `${id} is both voter and learner`);
   for (const { id, isJoining } of members) {
-    assert(!isJoining || learners.includes(id), () => `${id} has joined already`);
+    assert(!isJoining || learners.includes(id), () => `${id} is joining, but is not a learner`);
   }
 }
 
@@ -222,7 +225,7 @@ function checkSnapshot(core: Core): void {
     assert(log.base.index === 0, "the log was compacted without a snapshot");
     return;
   }
-  assert(log.base.index <= snapshot.index, "entries are gone that no snapshot covers");
+  assert(log.base.index <= snapshot.index, "no snapshot covers the compacted entries");
   assert(snapshot.index <= log.applied, "the snapshot is ahead of the state");
   assert(log.has(snapshot.index, snapshot.term), "the snapshot and the log disagree");
   assert(log.lastTime >= snapshot.time, "cluster time is behind the snapshot");
@@ -231,20 +234,26 @@ function checkSnapshot(core: Core): void {
 function checkRole(core: Core): void {
   const { role } = core;
   const idle = !core.reads.hasRound && !core.reads.hasWaiting;
-  assert(core.recovering === null || role.kind === "follower", "stands or leads in doubt");
+  assert(
+    core.recovering === null || role.kind === "follower",
+    "a recovering node campaigns or leads",
+  );
   switch (role.kind) {
     case "follower":
-      assert(role.leader !== core.id, "follows itself");
-      return assert(idle, "a follower holds reads");
+      assert(role.leader !== core.id, "a node follows itself");
+      return assert(idle, "a follower has pending reads");
     case "precandidate":
     case "candidate":
       for (const id of role.votes.keys()) {
         const mayVote = id === core.id || isVoter(core.configuration, id);
-        assert(mayVote, () => `${id} has no vote`);
+        assert(mayVote, () => `a vote of the non-voter ${id} was counted`);
       }
-      assert(core.mayCampaign, "stands though it is no voter");
-      assert(role.kind === "precandidate" || core.vote === core.id, "stands without its own vote");
-      return assert(idle, "a candidate holds reads");
+      assert(core.mayCampaign, "a non-voter campaigns");
+      assert(
+        role.kind === "precandidate" || core.vote === core.id,
+        "a candidate lacks its own vote",
+      );
+      return assert(idle, "a candidate has pending reads");
     case "leader":
       return checkLeader(core, role);
   }
@@ -253,28 +262,25 @@ function checkRole(core: Core): void {
 function checkLeader(core: Core, role: Leader): void {
   checkLease(core, role);
   const { log } = core;
-  assert(core.vote === core.id, "leads without its own vote");
-  assert(core.termIsDurable, "leads a term that is not on disk");
-  assert(log.lastTerm === core.term, "leads without an entry of its own");
+  assert(core.vote === core.id, "the leader lacks its own vote");
+  assert(core.termIsDurable, "the leader's term is not on disk");
+  assert(log.lastTerm === core.term, "the leader has no entry of its own term");
   const peers = membersOf(core.configuration).filter((id) => id !== core.id);
   const isToMembers = isSame([...role.progress.keys()].sort(), [...peers].sort());
-  assert(isToMembers, "replicates to other than the members");
+  assert(isToMembers, "replication targets differ from the members");
   for (const [id, progress] of role.progress) {
     const { matchIndex, nextIndex } = progress;
-    assert(progress.ackedIndex <= matchIndex, () => `${id}: counts more than matches`);
+    assert(progress.ackedIndex <= matchIndex, () => `${id}: ackedIndex exceeds matchIndex`);
     assert(
       progress.recoveringAs === null || progress.ackedIndex === 0,
-      () => `${id}: counts in doubt`,
+      () => `${id}: a recovering follower counts toward commits`,
     );
     assert(
       matchIndex < nextIndex,
-      () => `${id}: would send again what matches: ${matchIndex}, ${nextIndex}`,
+      () => `${id}: nextIndex ${nextIndex} is not above matchIndex ${matchIndex}`,
     );
-    assert(
-      nextIndex <= log.lastIndex + 1,
-      () => `${id}: would send what is not there: ${nextIndex}`,
-    );
-    assert(progress.readAcked <= core.reads.seq, () => `${id}: confirmed a round never sent`);
+    assert(nextIndex <= log.lastIndex + 1, () => `${id}: nextIndex ${nextIndex} is beyond the log`);
+    assert(progress.readAcked <= core.reads.seq, () => `${id}: confirmed an unsent read round`);
     assert(progress.commitSent <= log.committed, () => `${id}: sent index is not committed`);
     const streams = progress.mode === "snapshot" && progress.hasUnacked;
     assert(!streams, () => `${id}: sends entries during a snapshot`);
@@ -283,11 +289,11 @@ function checkLeader(core: Core, role: Leader): void {
 
 /** A lease lasts at most `leaseMs`, and ends when a leadership transfer starts. */
 function checkLease(core: Core, { transfer, leaseUntil, mayLease }: Leader): void {
-  assert(mayLease || leaseUntil <= core.now, "has a lease that it must not have");
-  assert(leaseUntil <= core.now + core.options.leaseMs, "has a lease for longer than any lasts");
+  assert(mayLease || leaseUntil <= core.now, "the leader holds a lease after a transfer");
+  assert(leaseUntil <= core.now + core.options.leaseMs, "the lease is longer than leaseMs");
   if (transfer === null) return;
-  assert(!mayLease, "may have a lease while it hands over");
+  assert(!mayLease, "leases are allowed during a transfer");
   const canLead =
     core.configuration.voters.includes(transfer.target) && transfer.target !== core.id;
-  assert(canLead, () => `hands over to ${transfer.target}, which cannot lead`);
+  assert(canLead, () => `leadership is transferred to ${transfer.target}, which cannot lead`);
 }

@@ -82,7 +82,7 @@ test("a leader that lost its quorum reports its last contact with a quorum", () 
   expect(raft.core.hasLiveLeader).toBe(false);
 });
 
-test("a deposed leader reports its last quorum contact until it hears from the new leader", () => {
+test("a deposed leader reports its last quorum contact until the new leader contacts it", () => {
   lead();
   const heardAt = now;
   now += 50;

@@ -69,7 +69,7 @@ describe("a log", () => {
   test("rejects a gap or a decreasing term", () => {
     const log = new RaftLog(saved("1@2"));
     expect(() => log.append(parseEntry("3@2"))).toThrow("leaves a gap");
-    expect(() => log.append(parseEntry("2@1"))).toThrow("term goes back");
+    expect(() => log.append(parseEntry("2@1"))).toThrow("term decreases");
   });
 
   test("never drops committed entries, and commits only existing ones", () => {
@@ -83,7 +83,7 @@ describe("a log", () => {
     expect(() => log.resetTo(metaAt(parsePosition("2@1")))).toThrow("older than the log");
   });
 
-  test("returns each entry for writing once, including replacements", () => {
+  test("returns each entry for writing once, including entries that overwrite others", () => {
     const log = new RaftLog(saved("1@1"));
     log.append(parseEntry("2@1"));
     log.append(parseEntry("3@1"));
@@ -133,7 +133,7 @@ describe("a log", () => {
   });
 });
 
-describe("a batch", () => {
+describe("a batch of entries", () => {
   const log = new RaftLog(saved("1@1:aaaa,2@1:bbbb,3@1:cccc,4@1:dddd", undefined));
   const bytes = parseEntry("1@1:aaaa").bytes.length;
 
@@ -161,7 +161,7 @@ describe("lastWithTermAtMost", () => {
     [99, 9, "8@7"],
     [8, 1, "3@2"],
     [2, 9, "3@2"],
-  ])("at or below %i with a term of at most %i is %s", (index, term, expected) => {
+  ])("finds, at or below index %i and term %i, the entry %s", (index, term, expected) => {
     const found = log.lastWithTermAtMost(asIndex(index), asTerm(term));
     expect(found).toEqual(parsePosition(expected));
   });

@@ -32,7 +32,7 @@ function isChanging({ raft }: TestLeader): boolean {
   return isJoint(raft.core.configuration);
 }
 
-test("the joint configuration lasts until the removed member is sent the commit it awaits", () => {
+test("a removal completes only after the member learns that its write committed", () => {
   const leader = new TestLeader("n1,n2,n3");
   const joint = removeAfterWrite(leader);
   expect(leader.raft.core.log.committed).toBe(joint);
@@ -58,7 +58,7 @@ test("the leader waits at most an election timeout for a lagging removed member"
   expect(isChanging(leader)).toBe(false);
 });
 
-test("a remaining member that awaits a commit does not delay the change", () => {
+test("a member that is not being removed does not delay the change by awaiting a commit", () => {
   const leader = new TestLeader("n1,n2,n3");
   leader.raft.awaitCommit("n2" as NodeId, 5 as Index);
   remove(leader);

@@ -120,7 +120,7 @@ describe("a configuration", () => {
     expect(membersOf(joint)).toEqual(["n1", "n2", "n3", "n4", "n9"]);
   });
 
-  test("is sorted at bootstrap, so that it is identical on all nodes", () => {
+  test("is sorted at bootstrap, which makes it identical on all nodes", () => {
     expect(configurationOf({ voters: ["n3", "n1", "n2"] as NodeId[] })).toEqual(
       parseConfiguration("{n1,n2,n3}"),
     );
@@ -136,7 +136,7 @@ describe("a configuration", () => {
     ["a/b", false],
     ["ä", false],
     ["a\n", false],
-  ])("treats the node id %j as valid: %j", (text, valid) => {
+  ])("validates the node id %j (expected valid: %j)", (text, valid) => {
     expect(isNodeId(text)).toBe(valid);
   });
 });
@@ -177,7 +177,7 @@ describe("the history of configurations", () => {
     expect(() => made.truncateFrom(asIndex(0))).toThrow("first configuration");
   });
 
-  test("compacts only configurations that truncation cannot restore", () => {
+  test("compacts only configurations that a log truncation cannot bring back", () => {
     const made = history();
     made.compactTo(asIndex(8));
     expect(made.at(asIndex(8)).configuration).toBe(second);

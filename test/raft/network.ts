@@ -19,7 +19,7 @@ export function parsePattern(words: readonly string[]): Pattern {
     if (link !== null) pattern = { ...pattern, ...link };
     else if (/^#\d+$/.test(word)) pattern = { ...pattern, nth: Number(word.slice(1)) };
     else if (MESSAGE_TYPES.some((type) => type === word)) pattern = { ...pattern, type: word };
-    else throw new Error(`not a pattern of messages: ${word}`);
+    else throw new Error(`invalid message pattern: ${word}`);
   }
   return pattern;
 }

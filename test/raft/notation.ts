@@ -88,7 +88,7 @@ export function showRefusal(refusal: ChangeRefusal): string {
 
 export function parsePosition(text: string): Position {
   const match = /^(\d+)@(\d+)$/.exec(text);
-  if (match === null) throw new Error(`not a place in the log: ${text}`);
+  if (match === null) throw new Error(`invalid log position: ${text}`);
   return { index: asIndex(Number(match[1])), term: asTerm(Number(match[2])) };
 }
 

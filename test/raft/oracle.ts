@@ -44,7 +44,7 @@ export class Oracle {
     const known = this.applied.get(index);
     assert(
       known === undefined || Buffer.compare(known.bytes, entry.bytes) === 0,
-      () => `index ${index} is of term ${known?.term} here and ${term} there, or not the same`,
+      () => `different entries were applied at ${index}, of terms ${known?.term} and ${term}`,
     );
     if (known !== undefined) return;
     this.applied.set(index, entry);
@@ -65,12 +65,18 @@ export class Oracle {
     if (disk === undefined) return;
     const { term, vote } = disk.hardState;
     const knows = (granted: NodeId) => term > m.term || (term === m.term && vote === granted);
-    assert(m.type === "preVote" || term >= m.term, () => `${m.from} may forget term ${m.term}`);
+    assert(
+      m.type === "preVote" || term >= m.term,
+      () => `${m.from}: term ${m.term} is not durable`,
+    );
     if (m.type === "voteResponse" && m.granted)
-      assert(knows(m.to), () => `${m.from} may vote again`);
-    if (m.type === "vote") assert(knows(m.from), () => `${m.from} may vote for another`);
+      assert(knows(m.to), () => `${m.from} sends a vote that is not durable`);
+    if (m.type === "vote") assert(knows(m.from), () => `${m.from}'s own vote is not durable`);
     if (m.type === "appended") {
-      assert(disk.lastIndex >= m.matchIndex, () => `${m.from} does not hold ${m.matchIndex} yet`);
+      assert(
+        disk.lastIndex >= m.matchIndex,
+        () => `${m.from}: entry ${m.matchIndex} is not durable`,
+      );
     }
   }
 }

@@ -22,21 +22,24 @@ const own = truncatedProfile({ memberId: "f".repeat(16), name: "é 1", clientUrl
 const arrival = { id: "chosen", peerUrl: urlA, incarnation: "first", profile: own };
 const claim = { type: "claim", ...arrival };
 
-test("only a configuration with a profile has the new format", () => {
+test("a configuration is encoded in format 3 only if it has a member profile", () => {
   const claimed = configurationAfter(announce(""), [claim], 6);
   expect([founded, claimed].map((each) => encodeConfiguration(each)[0])).toEqual([2, 3]);
   expect(decodeConfiguration(encodeConfiguration(claimed))).toEqual(claimed);
 });
 
-test.each(["x".repeat(5_000), "€".repeat(500), "\ud800"])("any name can be stored", (name) => {
-  const profile = truncatedProfile({ name, clientUrls: ["a b", "http://c", "d".repeat(2_000)] });
-  const described = configurationAfter(founded, [{ type: "describe", id: "n1", profile }], 5);
-  expect(decodeConfiguration(encodeConfiguration(described))).toEqual(described);
-  expect(profile.clientUrls).toEqual(["http://c"]);
-});
+test.each(["x".repeat(5_000), "€".repeat(500), "\ud800"])(
+  "a profile with an oversized or malformed name is truncated and round-trips",
+  (name) => {
+    const profile = truncatedProfile({ name, clientUrls: ["a b", "http://c", "d".repeat(2_000)] });
+    const described = configurationAfter(founded, [{ type: "describe", id: "n1", profile }], 5);
+    expect(decodeConfiguration(encodeConfiguration(described))).toEqual(described);
+    expect(profile.clientUrls).toEqual(["http://c"]);
+  },
+);
 
 test.each([claim, { ...arrival, type: "add", isJoining: true }])(
-  "a member without a name keeps its id, URLs and role when it joins: $type",
+  "an unnamed member keeps its id, URLs and role when a node joins as it (by $type)",
   (change) => {
     const after = configurationAfter(announce(""), [change], 6);
     expect(after.learners).toEqual(["chosen"]);
@@ -50,7 +53,7 @@ test.each([claim, { ...arrival, type: "add", isJoining: true }])(
   },
 );
 
-test("a joining node can claim only a matching member that has not started yet", () => {
+test("a node can join only as a matching member that has not started yet", () => {
   const claimed = configurationAfter(announce(""), [claim], 6);
   const second = { ...claim, incarnation: "second" };
   for (const before of [founded, claimed]) {
@@ -70,7 +73,7 @@ test("a node cannot take the peer URLs of an unstarted member with another name"
   }
 });
 
-test("a change for an earlier member of the same name is refused", () => {
+test("a change that targets a former member of the same name is refused", () => {
   const removal = (id: string) => [
     { type: "remove", id: "a", profile: truncatedProfile({ memberId: id }) },
   ];

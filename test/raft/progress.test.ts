@@ -50,7 +50,7 @@ describe("probe mode", () => {
     expect([shown(progress), progress.hasUnacked]).toEqual(["replicate 7→8", false]);
   });
 
-  test("continues after an acknowledgement below the probed index", () => {
+  test("stays in probe mode after an acknowledgement below the probed index", () => {
     const progress = probing(9);
     progress.probeFrom(6);
     progress.sent(asIndex(8), 10);
@@ -88,7 +88,7 @@ describe("replicate mode", () => {
     expect(progress.mayAppend(WINDOW)).toBe(false);
   });
 
-  test("frees the window up to what was acknowledged", () => {
+  test("frees the in-flight window up to the acknowledged index", () => {
     const progress = replicating(1);
     for (const last of [2, 4, 6]) progress.sent(asIndex(last), 40);
     progress.noteAck(asIndex(5));
@@ -97,7 +97,7 @@ describe("replicate mode", () => {
     expect(progress.hasUnacked).toBe(false);
   });
 
-  test("keeps the highest acknowledgement if they are reordered", () => {
+  test("keeps the highest index if acknowledgements are reordered", () => {
     const progress = replicating(1);
     for (const last of [2, 3, 4]) progress.sent(asIndex(last), 1);
     progress.noteAck(asIndex(3));
@@ -112,7 +112,7 @@ describe("replicate mode", () => {
     expect(shown(progress)).toBe("replicate 8→9");
   });
 
-  test("does not count a message without entries", () => {
+  test("does not count an empty append toward the window", () => {
     const progress = replicating(4);
     progress.sent(asIndex(4), 0);
     expect([shown(progress), progress.hasUnacked]).toEqual(["replicate 4→5", false]);
@@ -129,7 +129,7 @@ describe("a recovering follower", () => {
     ]);
   });
 
-  test("counts again only up to the index that it acknowledges after recovery", () => {
+  test("counts toward commits again only up to the index acknowledged after recovery", () => {
     const progress = recovering(8);
     progress.noteAck(asIndex(5));
     expect([shown(progress), progress.ackedIndex, progress.recoveringAs]).toEqual([
@@ -148,13 +148,13 @@ describe("snapshot mode", () => {
     progress.sent(asIndex(4), 50);
     progress.startSnapshot(1, asIndex(3));
     expect([progress.mayAppend(WINDOW), progress.hasUnacked]).toEqual([false, false]);
-    expect(() => progress.sent(asIndex(5), 1)).toThrow("appending during a snapshot");
+    expect(() => progress.sent(asIndex(5), 1)).toThrow("cannot append during a snapshot");
     progress.probeFrom(9);
     expect([shown(progress), progress.mayAppend(WINDOW)]).toEqual(["probe 1→9", true]);
   });
 });
 
-describe("keepsUp", () => {
+describe("keepsUp, the check that a learner has caught up,", () => {
   const LIMIT = 100;
   const note = (progress: Progress, last: number, now: number) => {
     progress.measureCatchUp(asIndex(last), now as Millis, LIMIT);
@@ -202,7 +202,7 @@ describe("keepsUp", () => {
     ]);
   });
 
-  test("counts entries replicated while recovering, until a new recovery starts", () => {
+  test("counts entries replicated during recovery, until another recovery starts", () => {
     const progress = recovering(8);
     expect(note(progress, 8, 10)).toBe(true);
     progress.startRecovering("y");

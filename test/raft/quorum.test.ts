@@ -90,7 +90,7 @@ describe("majority", () => {
 });
 
 describe("a simple configuration", () => {
-  test.each([1, 2, 3, 4, 5])("of %i members agrees with the model in every case", (count) => {
+  test.each([1, 2, 3, 4, 5])("of %i members computes the same quorums as the model", (count) => {
     const config = configuration(names.slice(0, count), []);
     const found: string[] = [];
     for (const values of assignments([null, 0, 1, 2], count)) {
@@ -101,7 +101,7 @@ describe("a simple configuration", () => {
 });
 
 describe("joint configurations", () => {
-  test("agree with the model in every case of four members, in both orders", () => {
+  test("match the model in every case of four members, in both orders", () => {
     const four = names.slice(0, 4);
     const found: string[] = [];
     for (const voters of subsetsOf(four)) {
@@ -114,7 +114,7 @@ describe("joint configurations", () => {
     expect(found).toEqual([]);
   });
 
-  test(`agree with the model in ${RANDOM_CASES} random cases of up to nine members`, () => {
+  test(`match the model in ${RANDOM_CASES} random cases of up to nine members`, () => {
     const random = new Prng("quorum");
     const some = () => names.filter(() => random.chance(50));
     const found: string[] = [];

@@ -26,7 +26,7 @@ function leaderAfterRound(nodes: string, ...quick: string[]): TestLeader {
   return leader;
 }
 
-test("a read round goes only to the fastest quorum, and waits for its responses", () => {
+test("a ReadIndex round goes only to the fastest quorum, and waits for its responses", () => {
   const leader = leaderAfterRound("n1,n2,n3", "n3");
   respond(leader, "n2");
   const asked = read(leader);
@@ -36,7 +36,7 @@ test("a read round goes only to the fastest quorum, and waits for its responses"
   expect(recipientsIn(leader.tick())).toEqual([]);
 });
 
-test("if the fastest follower does not respond, the read round falls back to the others", () => {
+test("a ReadIndex round falls back to other followers if the fastest does not respond", () => {
   const leader = leaderAfterRound("n1,n2,n3", "n3");
   expect(read(leader).tickAt).toBe(leader.now + HEDGE_MS);
   const hedged = leader.tick();
@@ -45,7 +45,7 @@ test("if the fastest follower does not respond, the read round falls back to the
   expect(recipientsIn(read(leader))).toEqual(["n2"]);
 });
 
-test("a read round also goes to a follower that lacks the commit index", () => {
+test("a ReadIndex round also goes to a follower that lacks the commit index", () => {
   const leader = leaderAfterRound("n1,n2,n3", "n3");
   const matchIndex = leader.propose();
   leader.drain();

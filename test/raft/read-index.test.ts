@@ -6,7 +6,7 @@ import { asIndex } from "../../src/raft/types.ts";
 
 const NOW = 5 as Millis;
 
-test("a round confirms only earlier reads, at the commit index of its start", () => {
+test("a ReadIndex round confirms only earlier reads, at the commit index of its start", () => {
   const queue = new ReadQueue();
   queue.add(1, false);
   queue.add(2, false);
@@ -22,7 +22,7 @@ test("a round confirms only earlier reads, at the commit index of its start", ()
   expect(queue.hasWaiting).toBe(true);
 });
 
-test("a later round confirms the earlier ones too, each at its own index", () => {
+test("a later ReadIndex round also confirms earlier rounds, each at its own index", () => {
   const queue = new ReadQueue();
   queue.add(1, false);
   queue.startRound(NOW, asIndex(7));
@@ -34,7 +34,7 @@ test("a later round confirms the earlier ones too, each at its own index", () =>
   ]);
 });
 
-test("abandoned reads are returned once, and their round numbers are not reused", () => {
+test("abandoned reads are reported once, and their round numbers are not reused", () => {
   const queue = new ReadQueue();
   queue.add(1, false);
   queue.startRound(NOW, asIndex(7));

@@ -18,7 +18,7 @@ function read(leader: TestLeader, token: number): Ready {
 const respond = (leader: TestLeader, readSeq: number) =>
   leader.receive("n2", { type: "heartbeatResponse", readSeq });
 
-test("a second round starts after the overlap delay, and each confirms only its own reads", () => {
+test("a second ReadIndex round starts after a delay, and each confirms only its own reads", () => {
   const leader = new TestLeader("n1,n2", { readOverlapMs: OVERLAP_MS });
   expect(roundsIn(read(leader, 1))).toEqual(["n2:1"]);
   const early = read(leader, 2);
@@ -30,7 +30,7 @@ test("a second round starts after the overlap delay, and each confirms only its 
   expect([tokensIn(second), roundsIn(second)]).toEqual([[2], ["n2:3"]]);
 });
 
-test("each round has the commit index of its own start, and a later one confirms all", () => {
+test("a later ReadIndex round confirms earlier ones, each at its own commit index", () => {
   const leader = new TestLeader("n1,n2", { readOverlapMs: OVERLAP_MS });
   read(leader, 1);
   const matchIndex = leader.propose();
@@ -40,7 +40,7 @@ test("each round has the commit index of its own start, and a later one confirms
   expect(respond(leader, 2).reads.map(({ index }) => index)).toEqual([matchIndex - 1, matchIndex]);
 });
 
-test("a silent quorum gets a bounded number of rounds", () => {
+test("ReadIndex rounds in flight are limited while the quorum does not respond", () => {
   const leader = new TestLeader("n1,n2", { readOverlapMs: OVERLAP_MS });
   for (let token = 0; token < 100; token++) {
     read(leader, token);
@@ -59,13 +59,13 @@ function hedgingLeader(): TestLeader {
   return leader;
 }
 
-test("new rounds do not postpone the hedge for a silent follower", () => {
+test("new ReadIndex rounds do not postpone the fallback to another follower", () => {
   const leader = hedgingLeader();
   const sent = [1, 2, 3].flatMap((token) => [read(leader, token), leader.tick(OVERLAP_MS)]);
   expect(sent.flatMap(roundsIn)).toContain("n3:4");
 });
 
-test("a confirmed round does not cancel the hedge for a later one", () => {
+test("a confirmed ReadIndex round does not cancel the fallback for a later round", () => {
   const leader = hedgingLeader();
   read(leader, 1);
   leader.tick(OVERLAP_MS);

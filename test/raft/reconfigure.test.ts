@@ -14,14 +14,14 @@ function committed(): { configuration: Configuration; index: ReturnType<typeof a
 }
 
 test.each<[string, string, number, boolean]>([
-  ["a current founding member is not removed", "n1", 0, false],
-  ["a member with the current epoch is not removed", "n2", 6, false],
-  ["a member with an earlier epoch is removed", "n2", 5, true],
-  ["a founding member whose name was reused is removed", "n2", 0, true],
-  ["a member with a later epoch is not removed", "n2", 12, false],
-  ["a founding member that is no longer listed is removed", "n3", 0, true],
-  ["a member that was added earlier and is no longer listed is removed", "n3", 9, true],
-  ["a member added after this configuration is not removed", "n3", 11, false],
+  ["an initial member that is listed does not count as removed", "n1", 0, false],
+  ["a member with the listed epoch does not count as removed", "n2", 6, false],
+  ["a member with an earlier epoch counts as removed", "n2", 5, true],
+  ["an initial member whose name was reused counts as removed", "n2", 0, true],
+  ["a member with a later epoch does not count as removed", "n2", 12, false],
+  ["an initial member that is no longer listed counts as removed", "n3", 0, true],
+  ["an added member that is no longer listed counts as removed", "n3", 9, true],
+  ["a member added after this configuration does not count as removed", "n3", 11, false],
 ])("%s", (_, id, epoch, isOver) => {
   const life = { id: id as NodeId, epoch: asIndex(epoch) };
   expect(wasRemoved(committed(), life)).toBe(isOver);

@@ -13,7 +13,7 @@ function requestEntry(index: number, request: RecoveryRequest) {
   return makeEntry({ ...position, kind: "recovery", data: encodeRecoveryRequest(request) });
 }
 
-test("recovery requests of another node or an earlier incarnation are ignored", () => {
+test("recovery entries of another node or an earlier incarnation are ignored", () => {
   const recovering = new Recovering({ id: n1, incarnation: "second" });
   recovering.entryAppended(requestEntry(1, { id: n1, incarnation: "first" }));
   recovering.entryAppended(requestEntry(2, { id: n2, incarnation: "second" }));
@@ -22,7 +22,7 @@ test("recovery requests of another node or an earlier incarnation are ignored", 
   expect(recovering.requestIndex).toBe(3);
 });
 
-test("a truncated recovery request is forgotten", () => {
+test("a recovery entry is forgotten when the log is truncated at its index", () => {
   const recovering = new Recovering({ id: n1, incarnation: "second" });
   recovering.entryAppended(requestEntry(3, { id: n1, incarnation: "second" }));
   recovering.logTruncated(4);

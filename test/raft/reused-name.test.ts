@@ -99,7 +99,7 @@ test("a joining node acknowledges nothing before its log reaches the entry that 
   expect(deliver(raft, heartbeat, 60)).toMatchObject([{ type: "heartbeatResponse", readSeq: 7 }]);
 });
 
-test("a joining node neither votes nor campaigns as an earlier voter of the same name", () => {
+test("a joining node does not vote or campaign as a former voter of the same name", () => {
   const raft = joining();
   deliver(raft, append(1, 2), 10);
   expect(raft.core.configuration.voters).toContain(n4);
@@ -119,7 +119,7 @@ test("a snapshot that covers the entry that added the node completes the join", 
   expect(deliver(raft, heartbeat, 10)).toMatchObject([{ type: "heartbeatResponse" }]);
 });
 
-test("a founding member counts as joined from the start", () => {
+test("an initial member counts as joined from the start", () => {
   const founded = configurationOf({ voters: parseNodes("n1,n2,n4") });
   const raft = new Raft(
     { ...joining().core.options, bootstrap: founded },

@@ -260,7 +260,7 @@ export class ScriptNode {
     for (const { peer: to, transfer } of ready.snapshotsTo) {
       this.transfers.set(to, [...(this.transfers.get(to) ?? []), transfer]);
       const meta = core.snapshot;
-      if (meta === null) throw new Error("a snapshot is wanted where there is none");
+      if (meta === null) throw new Error("a snapshot was requested, but none exists");
       this.release({ from: this.id, to, term: core.term, type: "snapshot", meta }, report);
     }
     return ready.moreCommitted;

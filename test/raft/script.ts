@@ -391,7 +391,7 @@ class Script implements ScriptContext {
       if (messages.length === 0) return;
       this.deliverAll(messages);
     }
-    throw new Error("it never gets quiet");
+    throw new Error("the nodes never stop sending messages");
   }
 
   /** Unlike `hold`, `dup` and `release`, this may match no message. */

@@ -63,7 +63,7 @@ export class RepairCluster {
   }
 
   node(id: string): SimNode {
-    return must(this.nodes.find((node) => node.id === id) ?? null, "one of three");
+    return must(this.nodes.find((node) => node.id === id) ?? null, "unknown node");
   }
 
   startAll(): void {
@@ -81,7 +81,10 @@ export class RepairCluster {
 
   /** Like `runUntil`, but throws with the recent trace on a timeout. */
   waitFor(what: string, condition: () => boolean): void {
-    assert(this.runUntil(condition), () => `never: ${what}\n${this.lines.slice(-60).join("\n")}`);
+    assert(
+      this.runUntil(condition),
+      () => `timed out: ${what}\n${this.lines.slice(-60).join("\n")}`,
+    );
   }
 
   /** The leader with the highest term, if any. */
@@ -100,7 +103,7 @@ export class RepairCluster {
       const { leader } = this;
       if (isSubmitted || leader === null) return isDone;
       isSubmitted = true;
-      const life = must(leader.life, "it leads");
+      const life = must(leader.life, "the leader is not running");
       life.node.submit([data], (taken) => {
         if (typeof taken === "string") isSubmitted = false;
         else {
@@ -121,7 +124,9 @@ export class RepairCluster {
 
   /** Reads a key from a node's local store. */
   read(node: SimNode, key: string): string | null {
-    const found = must(node.life, "it runs").store.get(keyFromBytes(byteStringToBytes(key)));
+    const found = must(node.life, "the node is not running").store.get(
+      keyFromBytes(byteStringToBytes(key)),
+    );
     return found === null ? null : byteString(found.value);
   }
 
@@ -141,9 +146,9 @@ export class RepairCluster {
 
   private checkState(node: SimNode): void {
     const { applied } = coreOf(node).log;
-    const { digest } = must(node.life, "it runs").store;
+    const { digest } = must(node.life, "the node is not running").store;
     const known = this.digests.get(applied) ?? digest;
-    assert(known === digest, () => `${node.id}: another state after ${applied}`);
+    assert(known === digest, () => `${node.id}: the state differs at index ${applied}`);
     this.digests.set(applied, digest);
   }
 

@@ -23,7 +23,7 @@ const VOTERS = ["n1", "n2", "n3"] as NodeId[];
 const loseAll: Random = { below: (bound) => bound - 1 };
 
 const intact: Files = must(populatedCluster().disks[0] ?? null, "three");
-const original = must(readIdentity(diskOf(intact)), "it has run");
+const original = must(readIdentity(diskOf(intact)), "the identity file is missing");
 const segments = [...intact.keys()].filter((name) => name.startsWith("wal-"));
 const middle = new RegExp(must(segments[segments.length >> 1] ?? null, "some"));
 let names = 0;
@@ -46,7 +46,7 @@ class Start {
     const fresh = { ...original, incarnation: newIncarnation(), joined: false };
     recoverIdentity(this.disk, fresh, (found) => {
       const options = { ...optionsOf(this.disk, voters), newIncarnation };
-      const identity = { ...must(found, "it has run"), voters: voters.length };
+      const identity = { ...must(found, "the identity file is missing"), voters: voters.length };
       openOrRepair({ ...options, identity }, (result) => {
         this.result = result;
       });
@@ -169,7 +169,7 @@ test("an intact directory is unchanged at startup, except for a new segment", ()
   expect(start.disk.list().filter(isNew)).toEqual([expect.stringMatching(/^wal-\d+\.log$/)]);
 });
 
-test("only the latest set of damaged files is kept", () => {
+test("only the most recent set of damaged files is kept on disk", () => {
   const first = new Start(diskOf(damaged(/^wal-/, "flip")));
   first.finish();
   const setAside = () => first.disk.list().filter((name) => name.endsWith(".damaged"));
@@ -179,7 +179,7 @@ test("only the latest set of damaged files is kept", () => {
   opened.wal.write({ number: 1, hardState: null, reset: null, entries: [] }, () => {});
   first.scheduler.settle();
   const [log] = first.disk.list().filter((name) => /^wal-\d+\.log$/.test(name));
-  const name = must(log ?? null, "a new log");
+  const name = must(log ?? null, "no new log was created");
   first.disk.corrupt(name, new Uint8Array(700).fill(1));
   const second = new Start(first.disk);
   second.finish();
@@ -188,7 +188,7 @@ test("only the latest set of damaged files is kept", () => {
   ]);
 });
 
-test("a recovering node that loses its log again takes a new incarnation", () => {
+test("a recovering node that loses its log again gets a new incarnation", () => {
   const first = new Start(diskOf(damaged(/^wal-/, "flip")));
   const recovering = first.finish();
   // The node may have completed recovery meanwhile without recording that.
@@ -200,13 +200,16 @@ test("a recovering node that loses its log again takes a new incarnation", () =>
   expect(again.incarnation).not.toBe(recovering.incarnation);
 });
 
-test.each([1, 2])("a cluster of %i cannot recover, so startup fails without changes", (count) => {
-  const disk = diskOf(damaged(middle, "flip"));
-  const before = disk.list().map((name) => [name, disk.read(name)]);
-  const start = new Start(disk, VOTERS.slice(0, count));
-  start.scheduler.settle();
-  const { result } = start;
-  const message = result instanceof StorageError ? result.message : "it starts";
-  expect(message).toMatch(/with \d members the others cannot restore them/);
-  expect(start.disk.list().map((name) => [name, start.disk.read(name)])).toEqual(before);
-});
+test.each([1, 2])(
+  "in a cluster of %i, recovery is impossible and startup changes nothing",
+  (count) => {
+    const disk = diskOf(damaged(middle, "flip"));
+    const before = disk.list().map((name) => [name, disk.read(name)]);
+    const start = new Start(disk, VOTERS.slice(0, count));
+    start.scheduler.settle();
+    const { result } = start;
+    const message = result instanceof StorageError ? result.message : "it starts";
+    expect(message).toMatch(/with \d members the others cannot restore them/);
+    expect(start.disk.list().map((name) => [name, start.disk.read(name)])).toEqual(before);
+  },
+);

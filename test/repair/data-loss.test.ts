@@ -35,7 +35,7 @@ function clusterAfterLoss(
 ): RepairCluster {
   const cluster = healthyCluster(`${wiped}${stopped}${how}`);
   const [lost, holder, away] = [wiped, stopped, absent].map((id) => cluster.node(id));
-  if (!lost || !holder || !away) throw new Error("three nodes");
+  if (!lost || !holder || !away) throw new Error("expected three nodes");
   cluster.network.partition(linksOf(cluster, away));
   const isFollowed = () => cluster.leader !== null && cluster.leader !== away;
   cluster.waitFor("one of the other two nodes leads", isFollowed);
@@ -59,10 +59,10 @@ function damageLog({ disk }: SimNode): void {
 }
 
 describe.each(["disk", "bit"] as const)(
-  "one node has %s damage while another is stopped",
+  "one node loses data (damage: %s) while another is stopped",
   (how) => {
     test.each(parts)(
-      "%o: the cluster is unavailable until the stopped node returns, and loses nothing",
+      "the cluster waits for the stopped node, and loses no write (roles: %o)",
       (part) => {
         const cluster = clusterAfterLoss(part, how);
         const absent = cluster.node(part.absent);
@@ -85,12 +85,12 @@ describe.each(["disk", "bit"] as const)(
 
 describe("two of three nodes lose data", () => {
   test.each(["disk", "bit"] as const)(
-    "with %s damage, the cluster elects no leader and accepts no writes",
+    "the cluster elects no leader and accepts no writes (damage: %s)",
     (how) => {
       const cluster = healthyCluster(`two/${how}`);
       for (const node of cluster.nodes) node.stop("power");
       const [first, second, third] = cluster.nodes;
-      if (!first || !second || !third) throw new Error("three nodes");
+      if (!first || !second || !third) throw new Error("expected three nodes");
       for (const node of [first, second]) {
         if (how === "disk") node.lose("disk");
         else damageLog(node);
@@ -150,7 +150,7 @@ describe("a disk is rolled back to an older copy", () => {
   });
 
   test.each(parts)(
-    "%o: the node does not vote for a candidate that lacks its lost entries",
+    "the node does not vote for a candidate that lacks its lost entries (roles: %o)",
     (part) => {
       const { cluster, node } = clusterWithCopy(`copy/${part.wiped}/${part.stopped}`, part.wiped);
       const [holder, behind] = [cluster.node(part.stopped), cluster.node(part.absent)];

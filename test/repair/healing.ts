@@ -24,7 +24,7 @@ export function expectRecovery(seed: string, damaged: Files): void {
   cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   expectAll(cluster, more);
   const n1 = cluster.node("n1");
-  const { scrub } = must(n1.life, "it runs");
+  const { scrub } = must(n1.life, "the node is not running");
   cluster.waitFor("a scrub round is complete", () => scrub.counters().rounds > 0);
   expectNoDamage(n1);
 }

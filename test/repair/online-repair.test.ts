@@ -42,13 +42,13 @@ function flip({ disk }: SimNode, name: string, at: number): void {
 }
 
 function damagesOf(node: SimNode): number {
-  return must(node.life, "it runs").scrub.counters().damages;
+  return must(node.life, "the node is not running").scrub.counters().damages;
 }
 
 /** Runs until the damage is found and repaired, and another scrub round has completed. */
 function awaitRepair(cluster: RepairCluster, node: SimNode): void {
   cluster.waitFor("the damage is found", () => damagesOf(node) > 0);
-  const { scrub } = must(node.life, "it never stopped");
+  const { scrub } = must(node.life, "the node has stopped");
   const { rounds } = scrub.counters();
   cluster.waitFor("another scrub round is complete", () => scrub.counters().rounds > rounds);
   expect(scrub.counters().damages).toBe(1);
@@ -92,7 +92,7 @@ function expectCleanRestart(cluster: RepairCluster, node: SimNode): void {
   cluster.waitFor("all nodes have converged", () => cluster.isConverged);
 }
 
-describe("a crash during repair leaves either detectable damage or all acknowledged data", () => {
+describe("a crash during repair never loses acknowledged data undetected", () => {
   test.each(["oldest segment", "newest segment", "newest snapshot", "older snapshot"])(
     "with damage in the %s",
     (what) => {

@@ -9,7 +9,7 @@ export function expectNoDamage(node: SimNode): void {
   const { disk, scheduler, storage } = openRig(node.disk);
   scheduler.settle();
   if (storage.notes.length > 0) throw new Error(storage.notes.join("; "));
-  if (readIdentity(disk)?.since === null) throw new Error("it is in doubt");
+  if (readIdentity(disk)?.since === null) throw new Error("the node is still recovering");
   const scrub = new Scrub({
     disk,
     wal: storage.wal,

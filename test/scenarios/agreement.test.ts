@@ -17,7 +17,7 @@ function submitTo(cluster: Cluster, leader: SimNode): number {
   return cluster.commandCount + 1;
 }
 
-test("BasicAgree", () => {
+test("each command commits on all nodes, in order (BasicAgree)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   for (let number = 1; number <= 3; number++) {
     expect(cluster.nCommitted(number)).toBe(0);
@@ -25,7 +25,7 @@ test("BasicAgree", () => {
   }
 });
 
-test("RPCBytes", () => {
+test("each command is sent to each follower about once (RPCBytes)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   cluster.one(3);
   const before = cluster.network.traffic.bytes;
@@ -35,11 +35,11 @@ test("RPCBytes", () => {
   expect(bytes).toBeLessThanOrEqual(3 * 50_000 + 50_000);
 });
 
-test("FollowerFailure", () => {
+test("commits continue without one follower, but not without both (FollowerFailure)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   cluster.one(3);
   const first = cluster.checkOneLeader();
-  cluster.disconnect(must(cluster.others(first)[0], "a follower"));
+  cluster.disconnect(must(cluster.others(first)[0], "there is no follower"));
   cluster.one(2);
   cluster.run(ELECTION_TIMEOUT_MS);
   expect(cluster.one(2)).toBe(3);
@@ -51,7 +51,7 @@ test("FollowerFailure", () => {
   expect(cluster.nCommitted(4)).toBe(0);
 });
 
-test("LeaderFailure", () => {
+test("commits continue after one leader fails, but not after two (LeaderFailure)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   cluster.one(3);
   cluster.disconnect(cluster.checkOneLeader());
@@ -65,10 +65,10 @@ test("LeaderFailure", () => {
   expect(cluster.nCommitted(4)).toBe(0);
 });
 
-test("FailAgree", () => {
+test("a disconnected follower catches up when it reconnects (FailAgree)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   cluster.one(3);
-  const follower = must(cluster.others(cluster.checkOneLeader())[0], "a follower");
+  const follower = must(cluster.others(cluster.checkOneLeader())[0], "there is no follower");
   cluster.disconnect(follower);
   cluster.one(2);
   cluster.one(2);
@@ -82,7 +82,7 @@ test("FailAgree", () => {
   expect(cluster.one(3)).toBe(7);
 });
 
-test("FailNoAgree", () => {
+test("nothing commits until a majority reconnects (FailNoAgree)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 5 });
   cluster.one(5);
   const leader = cluster.checkOneLeader();
@@ -100,7 +100,7 @@ test("FailNoAgree", () => {
   expect([2, 3]).toContain(cluster.applied.indexOf(text) + 1);
 });
 
-test("ConcurrentStarts", () => {
+test("concurrent commands all commit, in order (ConcurrentStarts)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   const leader = cluster.checkOneLeader();
   const outcomes: string[] = [];
@@ -114,7 +114,7 @@ test("ConcurrentStarts", () => {
   expect(cluster.applied).toEqual(texts);
 });
 
-test("Rejoin", () => {
+test("a partitioned leader's uncommitted entries are discarded (Rejoin)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   cluster.one(3);
   const first = cluster.checkOneLeader();
@@ -132,45 +132,48 @@ test("Rejoin", () => {
   expect(cluster.applied.filter((text) => bad.includes(text))).toEqual([]);
 });
 
-test.each(sized(["a"], ["a", "b", "c", "d"]))("Backup (%s)", (seed) => {
-  const cluster = new Cluster({ seed, nodes: 5 });
-  const submitBad = (leader: SimNode) => {
-    for (let i = 0; i < BAD_ENTRIES; i++) submitTo(cluster, leader);
-  };
-  const submitGood = () => {
-    const leader = cluster.checkOneLeader();
-    for (let i = 0; i < BAD_ENTRIES; i++) submitTo(cluster, leader);
+test.each(sized(["a"], ["a", "b", "c", "d"]))(
+  "long conflicting logs are repaired quickly (Backup, seed %s)",
+  (seed) => {
+    const cluster = new Cluster({ seed, nodes: 5 });
+    const submitBad = (leader: SimNode) => {
+      for (let i = 0; i < BAD_ENTRIES; i++) submitTo(cluster, leader);
+    };
+    const submitGood = () => {
+      const leader = cluster.checkOneLeader();
+      for (let i = 0; i < BAD_ENTRIES; i++) submitTo(cluster, leader);
+      cluster.run(HALF_ELECTION_MS);
+      return leader;
+    };
+    cluster.one(5);
+    const first = cluster.checkOneLeader();
+    const [follower, ...majority] = cluster.others(first) as [SimNode, ...SimNode[]];
+    cluster.disconnect(...majority);
+    submitBad(first);
     cluster.run(HALF_ELECTION_MS);
-    return leader;
-  };
-  cluster.one(5);
-  const first = cluster.checkOneLeader();
-  const [follower, ...majority] = cluster.others(first) as [SimNode, ...SimNode[]];
-  cluster.disconnect(...majority);
-  submitBad(first);
-  cluster.run(HALF_ELECTION_MS);
 
-  cluster.disconnect(first, follower);
-  cluster.connect(...majority);
-  submitGood();
-  const second = cluster.checkOneLeader();
-  const [other, last] = majority.filter((node) => node !== second) as [SimNode, SimNode];
-  cluster.disconnect(other);
-  submitBad(second);
-  cluster.run(HALF_ELECTION_MS);
+    cluster.disconnect(first, follower);
+    cluster.connect(...majority);
+    submitGood();
+    const second = cluster.checkOneLeader();
+    const [other, last] = majority.filter((node) => node !== second) as [SimNode, SimNode];
+    cluster.disconnect(other);
+    submitBad(second);
+    cluster.run(HALF_ELECTION_MS);
 
-  cluster.disconnect(...cluster.nodes);
-  cluster.connect(first, follower, other);
-  submitGood();
-  cluster.connect(second, last);
-  const startedAt = cluster.events.now;
-  const number = cluster.one(5);
-  expect(number).toBe(1 + 2 * BAD_ENTRIES + 1);
-  // Log repair skips whole terms, so it takes a few round trips instead of fifty.
-  expect(cluster.events.now - startedAt).toBeLessThan(HALF_ELECTION_MS);
-});
+    cluster.disconnect(...cluster.nodes);
+    cluster.connect(first, follower, other);
+    submitGood();
+    cluster.connect(second, last);
+    const startedAt = cluster.events.now;
+    const number = cluster.one(5);
+    expect(number).toBe(1 + 2 * BAD_ENTRIES + 1);
+    // Log repair skips whole terms, so it takes a few round trips instead of fifty.
+    expect(cluster.events.now - startedAt).toBeLessThan(HALF_ELECTION_MS);
+  },
+);
 
-test("Count", () => {
+test("elections, commits and idle time need few requests (Count)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   const requests = () => cluster.network.traffic.requests;
   const leader = cluster.checkOneLeader();

@@ -46,26 +46,29 @@ test.each([
   { name: "ReliableChurn", unreliable: false, seed: "b" },
   { name: "UnreliableChurn", unreliable: true, seed: "a" },
   { name: "UnreliableChurn", unreliable: true, seed: "b" },
-])("$name ($seed)", ({ unreliable, seed }) => {
-  const cluster = new Cluster({ seed, nodes: 5, unreliable });
-  cluster.checkOneLeader();
-  const clients = Array.from({ length: CLIENTS }, (_, i) => startClient(cluster, 79 + i * 17));
-  for (let round = 0; round < ROUNDS; round++) {
-    injectFault(cluster);
-    cluster.run(ROUND_MS);
-  }
-  cluster.run(ELECTION_TIMEOUT_MS);
-  cluster.network.setReliable(true);
-  for (const node of cluster.nodes) {
-    if (cluster.isRunning(node)) cluster.connect(node);
-    else cluster.restart(node);
-  }
-  for (const { end } of clients) end();
-  cluster.run(ELECTION_TIMEOUT_MS);
-  cluster.one(5);
+])(
+  "acknowledged writes survive constant crashes and disconnects ($name, seed $seed)",
+  ({ unreliable, seed }) => {
+    const cluster = new Cluster({ seed, nodes: 5, unreliable });
+    cluster.checkOneLeader();
+    const clients = Array.from({ length: CLIENTS }, (_, i) => startClient(cluster, 79 + i * 17));
+    for (let round = 0; round < ROUNDS; round++) {
+      injectFault(cluster);
+      cluster.run(ROUND_MS);
+    }
+    cluster.run(ELECTION_TIMEOUT_MS);
+    cluster.network.setReliable(true);
+    for (const node of cluster.nodes) {
+      if (cluster.isRunning(node)) cluster.connect(node);
+      else cluster.restart(node);
+    }
+    for (const { end } of clients) end();
+    cluster.run(ELECTION_TIMEOUT_MS);
+    cluster.one(5);
 
-  const appliedTexts = new Set(cluster.applied);
-  const acknowledged = clients.flatMap(({ values }) => values);
-  expect(acknowledged.length).toBeGreaterThan(20);
-  expect(acknowledged.filter((text) => !appliedTexts.has(text))).toEqual([]);
-});
+    const appliedTexts = new Set(cluster.applied);
+    const acknowledged = clients.flatMap(({ values }) => values);
+    expect(acknowledged.length).toBeGreaterThan(20);
+    expect(acknowledged.filter((text) => !appliedTexts.has(text))).toEqual([]);
+  },
+);

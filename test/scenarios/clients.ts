@@ -81,7 +81,7 @@ export class Clients {
     this.track({ client: client.name, key, op: "get", in: {} }, done, (response) => {
       if (!node.isUp) return response(failed);
       node.run(node.generation, () => {
-        const life = must(node.life, "it runs");
+        const life = must(node.life, "the node is not running");
         life.node.readIndex((index) => {
           if (index === null) response(failed);
           else life.node.whenReached(index, () => response(readAt(node, key)));
@@ -159,7 +159,7 @@ function toResponse(submitted: SubmitOutcome, value: string): ClientResponse {
 }
 
 function readAt(node: SimNode, key: string): ClientResponse {
-  const { store } = must(node.life, "it runs");
+  const { store } = must(node.life, "the node is not running");
   const found = store.get(keyFor(key));
   const out: KeyResult = {
     version: found?.version ?? 0,

@@ -5,7 +5,7 @@ import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 const TWO_ELECTIONS_MS = 2 * ELECTION_TIMEOUT_MS;
 const SEEDS = ["a", "b", "c"];
 
-test.each(SEEDS)("InitialElection (%s)", (seed) => {
+test.each(SEEDS)("one leader is elected and keeps its term (InitialElection, seed %s)", (seed) => {
   const cluster = new Cluster({ seed, nodes: 3 });
   cluster.checkOneLeader();
   cluster.run(50);
@@ -16,7 +16,7 @@ test.each(SEEDS)("InitialElection (%s)", (seed) => {
   cluster.checkOneLeader();
 });
 
-test.each(SEEDS)("ReElection (%s)", (seed) => {
+test.each(SEEDS)("a new leader is elected only with a quorum (ReElection, seed %s)", (seed) => {
   const cluster = new Cluster({ seed, nodes: 3 });
   const first = cluster.checkOneLeader();
 
@@ -41,15 +41,18 @@ test.each(SEEDS)("ReElection (%s)", (seed) => {
   expect(cluster.checkOneLeader()).toBe(last);
 });
 
-test.each(SEEDS)("ManyElections (%s)", (seed) => {
-  const cluster = new Cluster({ seed, nodes: 7 });
-  cluster.checkOneLeader();
-  for (let round = 1; round < 10; round++) {
-    // The same node may be picked twice, as in the lab.
-    const cut = [0, 1, 2].map(() => cluster.random.pick(cluster.nodes));
-    cluster.disconnect(...cut);
+test.each(SEEDS)(
+  "a leader is elected after each random disconnect (ManyElections, seed %s)",
+  (seed) => {
+    const cluster = new Cluster({ seed, nodes: 7 });
     cluster.checkOneLeader();
-    cluster.connect(...cut);
-  }
-  cluster.checkOneLeader();
-});
+    for (let round = 1; round < 10; round++) {
+      // The same node may be picked twice, as in the lab.
+      const cut = [0, 1, 2].map(() => cluster.random.pick(cluster.nodes));
+      cluster.disconnect(...cut);
+      cluster.checkOneLeader();
+      cluster.connect(...cut);
+    }
+    cluster.checkOneLeader();
+  },
+);

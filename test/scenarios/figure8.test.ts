@@ -19,7 +19,7 @@ function matched(leader: SimNode, peer: NodeId): number {
   return role.kind === "leader" ? (role.progress.get(peer)?.matchIndex ?? 0) : 0;
 }
 
-test("Figure8Exact", () => {
+test("an entry of an older term is not committed by counting replicas (Figure8Exact)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 5, appendEntriesMax: 1 });
   cluster.one(5);
   // (a) The first leader replicates an entry to one follower.

@@ -110,7 +110,7 @@ export class Cluster {
   }
 
   node(i: number): SimNode {
-    return must(this.nodes[i % this.nodes.length], "a node");
+    return must(this.nodes[i % this.nodes.length], "there is no such node");
   }
 
   /** Advances simulated time by `ms`. */
@@ -124,8 +124,8 @@ export class Cluster {
     this.events.after(ms, () => {
       over = true;
     });
-    while (!over && !holds()) assert(this.events.step(), "nothing happens any more");
-    assert(this.events.now <= TEST_MS, "a scenario takes at most 120 s");
+    while (!over && !holds()) assert(this.events.step(), "the event queue is empty");
+    assert(this.events.now <= TEST_MS, "the scenario took more than 120 s");
     return holds();
   }
 
@@ -264,8 +264,8 @@ export class Cluster {
   checkTerms(): number {
     const up = this.nodes.filter((node) => node.isUp && this.isConnected(node));
     const terms = new Set(up.map((node) => coreOf(node).term));
-    assert(terms.size === 1, () => `they are in the terms ${[...terms].join(", ")}`);
-    return must([...terms][0], "a term");
+    assert(terms.size === 1, () => `the nodes are in different terms: ${[...terms].join(", ")}`);
+    return must([...terms][0], "no node has a term");
   }
 
   others(...nodes: readonly SimNode[]): readonly SimNode[] {
@@ -287,7 +287,7 @@ export class Cluster {
   /** Like `compact`, but does not wait. */
   compactLater(): void {
     for (const leader of this.leaders()) {
-      const { revision } = must(leader.life, "it leads").store;
+      const { revision } = must(leader.life, "the leader is not running").store;
       this.propose(leader, encodeCommand({ type: "compact", revision }), () => {});
     }
   }
@@ -330,14 +330,20 @@ export class Cluster {
     const known = this.seen.get(node.id);
     // After a restart, the node's applied index comes from its snapshot.
     const before = known?.generation === generation ? known.applied : log.applied;
-    assert(before <= this.ledger.length, () => `${node.id} begins with what nobody has applied`);
+    assert(
+      before <= this.ledger.length,
+      () => `${node.id} starts from a state that no node has applied`,
+    );
     for (let index = Math.max(before, log.base.index) + 1; index <= log.applied; index++) {
       const text = textOf(log.entryAt(index as Index));
       if (index === this.ledger.length + 1) {
         this.ledger.push(text);
         if (text !== null) this.commands.push(index);
       }
-      assert(this.ledger[index - 1] === text, () => `${node.id} applies something else: ${text}`);
+      assert(
+        this.ledger[index - 1] === text,
+        () => `${node.id} applied a different command: ${text}`,
+      );
     }
     this.seen.set(node.id, { generation, applied: log.applied });
   }

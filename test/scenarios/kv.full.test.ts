@@ -102,7 +102,7 @@ function expectLinearizable(operations: readonly Operation[]): void {
   expect(checkWitness(operations)).toBe(null);
 }
 
-test.each(VARIANTS)("$name", (variant) => {
+test.each(VARIANTS)("client histories are linearizable ($name)", (variant) => {
   const { name, nodes = 5, clients: count, keys = 1, unreliable = false } = variant;
   const snapshots = variant.snapshots === true ? { snapshotEntries: 10 } : {};
   const cluster = new Cluster({ seed: name, nodes, unreliable, ...snapshots });
@@ -126,7 +126,7 @@ test.each(VARIANTS)("$name", (variant) => {
   if (variant.snapshots === true) expect(cluster.logBytes()).toBeLessThanOrEqual(LOG_BYTES_MAX);
 });
 
-test("KV Speed: 1000 sequential puts average at most 33.3 ms of simulated time", () => {
+test("1000 sequential puts average at most 33.3 ms of simulated time (KV Speed)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   const node = cluster.nodes.indexOf(cluster.checkOneLeader());
   const clients = new Clients(cluster, { clients: 0, keys: 1 });
@@ -141,7 +141,7 @@ test("KV Speed: 1000 sequential puts average at most 33.3 ms of simulated time",
   expect((cluster.events.now - startedAt) / 1_000).toBeLessThanOrEqual(PUT_MS_MAX);
 });
 
-test("KV Race: with ten clients, the final version matches the number of applied puts", () => {
+test("with ten racing clients, the final version equals the applied puts (KV Race)", () => {
   for (const unreliable of [false, true]) {
     const cluster = new Cluster({ seed: `race ${unreliable}`, nodes: 5, unreliable });
     cluster.checkOneLeader();
@@ -151,7 +151,7 @@ test("KV Race: with ten clients, the final version matches the number of applied
     const puts = clients.operations.filter(({ op }) => op === "put");
     const acknowledged = puts.filter(({ outcome }) => outcome === "ok").length;
     const maybe = puts.filter(({ outcome }) => outcome === "unknown").length;
-    const { store } = must(cluster.node(0).life, "it runs");
+    const { store } = must(cluster.node(0).life, "the node is not running");
     const version = store.get(keyFor("key0"))?.version ?? 0;
     expect(version).toBeGreaterThan(10);
     expect(version).toBeGreaterThanOrEqual(acknowledged);
@@ -159,11 +159,11 @@ test("KV Race: with ten clients, the final version matches the number of applied
   }
 });
 
-test("KV OnePartition", () => {
+test("a minority partition serves no reads or writes until it heals (KV OnePartition)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 5 });
   cluster.one(5);
   const old = cluster.checkOneLeader();
-  const other = must(cluster.others(old)[0], "a follower");
+  const other = must(cluster.others(old)[0], "there is no follower");
   const majority = cluster.others(old, other);
   cluster.partition([old, other], majority);
   cluster.one(3);
@@ -191,25 +191,25 @@ test("KV OnePartition", () => {
   expectLinearizable(clients.operations);
 });
 
-test("KV SnapshotRPC", () => {
+test("a lagging follower catches up from a snapshot (KV SnapshotRPC)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3, snapshotEntries: 10 });
   cluster.one(3);
-  const late = must(cluster.others(cluster.checkOneLeader())[0], "a follower");
+  const late = must(cluster.others(cluster.checkOneLeader())[0], "there is no follower");
   cluster.disconnect(late);
   for (let i = 0; i < 50; i++) cluster.one(2);
   cluster.compact();
   cluster.one(2);
   expect(cluster.logBytes()).toBeLessThanOrEqual(LOG_BYTES_MAX);
 
-  const gone = must(cluster.others(late, cluster.checkOneLeader())[0], "the third");
+  const gone = must(cluster.others(late, cluster.checkOneLeader())[0], "there is no third node");
   cluster.disconnect(gone);
   cluster.connect(late);
   cluster.one(2);
   expect(cluster.network.traffic.snapshots).toBeGreaterThan(0);
-  expect(must(late.life, "it runs").store.get(keyFor("k"))?.version).toBe(53);
+  expect(must(late.life, "the node is not running").store.get(keyFor("k"))?.version).toBe(53);
 });
 
-test("KV SnapshotSize: a snapshot of one small key is at most 500 bytes", () => {
+test("a snapshot of one small key is at most 500 bytes (KV SnapshotSize)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3, snapshotEntries: 10 });
   for (let i = 0; i < 200; i++) {
     cluster.one(3);
@@ -218,7 +218,7 @@ test("KV SnapshotSize: a snapshot of one small key is at most 500 bytes", () => 
   for (const { disk } of cluster.nodes) {
     const files = disk.list().filter((name) => name.endsWith(".snap"));
     expect(files.length).toBeGreaterThan(0);
-    const newest = must(files.sort().at(-1), "a snapshot");
+    const newest = must(files.sort().at(-1), "there is no snapshot file");
     expect(disk.read(newest).length).toBeLessThanOrEqual(SNAPSHOT_BYTES_MAX);
   }
 });

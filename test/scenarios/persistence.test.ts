@@ -33,71 +33,80 @@ function runAWhile(cluster: Cluster): void {
   cluster.run(random.chance(10) ? random.below(ELECTION_TIMEOUT_MS / 2) : random.below(13));
 }
 
-test.each(SEEDS)("Persist1 (%s)", (seed) => {
-  const cluster = new Cluster({ seed, nodes: 3 });
-  cluster.one(3);
-  restartAll(cluster, cluster.nodes);
-  cluster.one(3);
+test.each(SEEDS)(
+  "the log survives restarts of leaders and followers (Persist1, seed %s)",
+  (seed) => {
+    const cluster = new Cluster({ seed, nodes: 3 });
+    cluster.one(3);
+    restartAll(cluster, cluster.nodes);
+    cluster.one(3);
 
-  const first = cluster.checkOneLeader();
-  cluster.restart(first);
-  cluster.one(3);
+    const first = cluster.checkOneLeader();
+    cluster.restart(first);
+    cluster.one(3);
 
-  const second = cluster.checkOneLeader();
-  cluster.crash(second);
-  cluster.one(2);
-  cluster.restart(second);
-  // The restarted node must catch up before the next command.
-  expect(cluster.until(() => cluster.nCommitted(4) === 3, ELECTION_TIMEOUT_MS)).toBe(true);
+    const second = cluster.checkOneLeader();
+    cluster.crash(second);
+    cluster.one(2);
+    cluster.restart(second);
+    // The restarted node must catch up before the next command.
+    expect(cluster.until(() => cluster.nCommitted(4) === 3, ELECTION_TIMEOUT_MS)).toBe(true);
 
-  const follower = must(cluster.others(cluster.checkOneLeader())[0], "a follower");
-  cluster.crash(follower);
-  cluster.one(2);
-  cluster.restart(follower);
-  expect(cluster.one(3)).toBe(6);
-});
+    const follower = must(cluster.others(cluster.checkOneLeader())[0], "there is no follower");
+    cluster.crash(follower);
+    cluster.one(2);
+    cluster.restart(follower);
+    expect(cluster.one(3)).toBe(6);
+  },
+);
 
-test.each(SEEDS)("Persist2 (%s)", (seed) => {
-  const cluster = new Cluster({ seed, nodes: 5 });
-  let number = 0;
-  for (let round = 0; round < 5; round++) {
-    expect(cluster.one(5)).toBe(++number);
-    const leader = cluster.nodes.indexOf(cluster.checkOneLeader());
-    const after = [1, 2, 3, 4].map((i) => cluster.node(leader + i)) as Four;
-    const [a, b, c, d] = after;
-    cluster.disconnect(a, b);
-    expect(cluster.one(3)).toBe(++number);
+test.each(SEEDS)(
+  "the log survives restarts combined with partitions (Persist2, seed %s)",
+  (seed) => {
+    const cluster = new Cluster({ seed, nodes: 5 });
+    let number = 0;
+    for (let round = 0; round < 5; round++) {
+      expect(cluster.one(5)).toBe(++number);
+      const leader = cluster.nodes.indexOf(cluster.checkOneLeader());
+      const after = [1, 2, 3, 4].map((i) => cluster.node(leader + i)) as Four;
+      const [a, b, c, d] = after;
+      cluster.disconnect(a, b);
+      expect(cluster.one(3)).toBe(++number);
 
-    cluster.disconnect(cluster.node(leader), c, d);
-    restartAll(cluster, [a, b]);
-    cluster.run(ELECTION_TIMEOUT_MS);
-    cluster.restart(c);
-    expect(cluster.one(3)).toBe(++number);
-    cluster.connect(d, cluster.node(leader));
-  }
-  expect(cluster.one(5)).toBe(16);
-});
+      cluster.disconnect(cluster.node(leader), c, d);
+      restartAll(cluster, [a, b]);
+      cluster.run(ELECTION_TIMEOUT_MS);
+      cluster.restart(c);
+      expect(cluster.one(3)).toBe(++number);
+      cluster.connect(d, cluster.node(leader));
+    }
+    expect(cluster.one(5)).toBe(16);
+  },
+);
 
 type Four = [SimNode, SimNode, SimNode, SimNode];
 
-test.each(SEEDS)("Persist3 (%s)", (seed) => {
-  const cluster = new Cluster({ seed, nodes: 3 });
-  cluster.one(3);
-  const leader = cluster.checkOneLeader();
-  const [cut, crashed] = cluster.others(leader) as [SimNode, SimNode];
-  cluster.disconnect(cut);
-  cluster.one(2);
+test.each(SEEDS)(
+  "a commit survives a crash of both nodes that have it (Persist3, seed %s)",
+  (seed) => {
+    const cluster = new Cluster({ seed, nodes: 3 });
+    cluster.one(3);
+    const leader = cluster.checkOneLeader();
+    const [cut, crashed] = cluster.others(leader) as [SimNode, SimNode];
+    cluster.disconnect(cut);
+    cluster.one(2);
 
-  cluster.crash(leader);
-  cluster.crash(crashed);
-  cluster.connect(cut);
-  cluster.restart(leader);
-  expect(cluster.one(2)).toBe(3);
-  cluster.restart(crashed);
-  expect(cluster.one(3)).toBe(4);
-});
+    cluster.crash(leader);
+    cluster.crash(crashed);
+    cluster.connect(cut);
+    cluster.restart(leader);
+    expect(cluster.one(2)).toBe(3);
+    cluster.restart(crashed);
+    expect(cluster.one(3)).toBe(4);
+  },
+);
 
-test.each(SEEDS)("Figure8 (%s)", (seed) => {
+test.each(SEEDS)("logs agree after repeated leader crashes (Figure8, seed %s)", (seed) => {
   // With one entry per message, entries of older terms replicate before the leader's first entry.
   const cluster = new Cluster({ seed, nodes: 5, appendEntriesMax: 1 });
   cluster.one(1);
@@ -118,7 +127,7 @@ test.each(SEEDS)("Figure8 (%s)", (seed) => {
   cluster.one(5);
 });
 
-test.each(SEEDS)("UnreliableAgree (%s)", (seed) => {
+test.each(SEEDS)("all commands commit on a lossy network (UnreliableAgree, seed %s)", (seed) => {
   const cluster = new Cluster({ seed, nodes: 5, unreliable: true });
   const texts: string[] = [];
   const submit = (): void => {
@@ -144,25 +153,28 @@ test.each(SEEDS)("UnreliableAgree (%s)", (seed) => {
   expect(cluster.commandCount).toBe(49 * 5 + 1);
 });
 
-test.each(SEEDS)("Figure8Unreliable (%s)", (seed) => {
-  const cluster = new Cluster({ seed, nodes: 5, unreliable: true, appendEntriesMax: 1 });
-  cluster.one(1);
-  let cuts = 0;
-  // There is often no connected quorum, so some seeds need extra rounds.
-  for (let round = 0; round < ROUNDS || (cuts < CUTS_MIN && round < 3 * ROUNDS); round++) {
-    if (round === 200) cluster.network.longReordering = true;
-    const leader = submitEverywhere(cluster);
-    runAWhile(cluster);
-    const isHit = cluster.random.chance(50);
-    if (leader !== null && cluster.isConnected(leader) && isHit) {
-      cluster.disconnect(leader);
-      cuts += 1;
+test.each(SEEDS)(
+  "logs agree after leader changes on a lossy network (Figure8Unreliable, seed %s)",
+  (seed) => {
+    const cluster = new Cluster({ seed, nodes: 5, unreliable: true, appendEntriesMax: 1 });
+    cluster.one(1);
+    let cuts = 0;
+    // There is often no connected quorum, so some seeds need extra rounds.
+    for (let round = 0; round < ROUNDS || (cuts < CUTS_MIN && round < 3 * ROUNDS); round++) {
+      if (round === 200) cluster.network.longReordering = true;
+      const leader = submitEverywhere(cluster);
+      runAWhile(cluster);
+      const isHit = cluster.random.chance(50);
+      if (leader !== null && cluster.isConnected(leader) && isHit) {
+        cluster.disconnect(leader);
+        cuts += 1;
+      }
+      const connected = cluster.nodes.filter((node) => cluster.isConnected(node));
+      if (connected.length < QUORUM) cluster.connect(cluster.random.pick(cluster.nodes));
     }
-    const connected = cluster.nodes.filter((node) => cluster.isConnected(node));
-    if (connected.length < QUORUM) cluster.connect(cluster.random.pick(cluster.nodes));
-  }
-  expect(cuts).toBeGreaterThanOrEqual(CUTS_MIN);
-  cluster.connect(...cluster.nodes);
-  // The network stays unreliable, as in the lab.
-  cluster.one(5);
-});
+    expect(cuts).toBeGreaterThanOrEqual(CUTS_MIN);
+    cluster.connect(...cluster.nodes);
+    // The network stays unreliable, as in the lab.
+    cluster.one(5);
+  },
+);

@@ -10,7 +10,7 @@ const RETURN_MS = 1_000;
 
 /** Every command writes the same key, so that key's version serves as a replicated counter. */
 function countAt(node: SimNode): number {
-  return must(node.life, "it runs").store.get(COUNTER)?.version ?? 0;
+  return must(node.life, "the node is not running").store.get(COUNTER)?.version ?? 0;
 }
 
 function counts(cluster: Cluster): number[] {
@@ -36,7 +36,7 @@ function upTo(count: number): number[] {
   return Array.from({ length: count }, (_, i) => i + 1);
 }
 
-test("RSM Basic", () => {
+test("every node applies each command once (RSM Basic)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   for (const number of upTo(10)) {
     expect(cluster.one(3)).toBe(number);
@@ -44,7 +44,7 @@ test("RSM Basic", () => {
   }
 });
 
-test("RSM Concurrent", () => {
+test("concurrent commands each get a distinct result (RSM Concurrent)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   const outcomes = submitMany(cluster, cluster.checkOneLeader(), 50);
   cluster.until(() => counts(cluster).every((count) => count === 50), RETURN_MS);
@@ -52,7 +52,7 @@ test("RSM Concurrent", () => {
   expect(counted(outcomes)).toEqual(upTo(50));
 });
 
-test("RSM LeaderFailure", () => {
+test("a disconnected leader catches up when it returns (RSM LeaderFailure)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   cluster.one(3);
   const leader = cluster.checkOneLeader();
@@ -63,7 +63,7 @@ test("RSM LeaderFailure", () => {
   expect(counts(cluster)).toEqual([3, 3, 3]);
 });
 
-test("RSM Partition", () => {
+test("commands sent to a partitioned leader are never applied (RSM Partition)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   cluster.one(3);
   const leader = cluster.checkOneLeader();
@@ -80,7 +80,7 @@ test("RSM Partition", () => {
   expect(counts(cluster)).toEqual([103, 103, 103]);
 });
 
-test("RSM RestartReplay", () => {
+test("restarted nodes rebuild their state from the log (RSM RestartReplay)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   for (let i = 0; i < 100; i++) cluster.one(3);
   for (const node of cluster.nodes) cluster.crash(node);
@@ -91,7 +91,7 @@ test("RSM RestartReplay", () => {
   expect(counts(cluster)).toEqual([101, 101, 101]);
 });
 
-test("RSM Snapshot", () => {
+test("snapshots bound the log, and restore the state after a restart (RSM Snapshot)", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3, snapshotEntries: 10 });
   for (let i = 0; i < 100; i++) {
     cluster.one(3);

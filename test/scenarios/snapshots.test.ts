@@ -43,35 +43,38 @@ function restartAll(cluster: Cluster): void {
 const SEEDS = sized(["a"], ["a", "b", "c", "d"]);
 const RUNS = SCENARIOS.flatMap((kind) => SEEDS.map((seed) => ({ ...kind, seed })));
 
-test.each(RUNS)("$name ($seed)", ({ name, unreliable, fault, seed }) => {
-  const cluster = newCluster(`${name} ${seed}`, unreliable);
-  cluster.one(3);
-  let leader = cluster.nodes.indexOf(cluster.checkOneLeader());
-  const expected = fault === "none" ? 3 : 2;
-  for (let round = 0; round < ROUNDS; round++) {
-    const isLeaderVictim = round % 3 === 1;
-    const victim = cluster.node(isLeaderVictim ? leader : leader + 1);
-    const sender = cluster.node(isLeaderVictim ? leader + 1 : leader);
-    if (fault === "cut") cluster.disconnect(victim);
-    if (fault === "crash") cluster.crash(victim);
-    if (fault !== "none") cluster.one(2);
-    submitSome(cluster, sender);
-    cluster.one(expected);
-    cluster.compact();
-    cluster.one(expected);
-    expect(cluster.logBytes()).toBeLessThan(LOG_BYTES_MAX);
-
-    if (fault === "cut") cluster.connect(victim);
-    if (fault === "crash") cluster.restart(victim);
+test.each(RUNS)(
+  "snapshots bound the log, and all nodes catch up ($name, seed $seed)",
+  ({ name, unreliable, fault, seed }) => {
+    const cluster = newCluster(`${name} ${seed}`, unreliable);
     cluster.one(3);
-    if (fault !== "none") leader = cluster.nodes.indexOf(cluster.checkOneLeader());
-  }
-  const { snapshots } = cluster.network.traffic;
-  if (fault === "none") expect(snapshots).toBe(0);
-  else expect(snapshots).toBeGreaterThan(0);
-});
+    let leader = cluster.nodes.indexOf(cluster.checkOneLeader());
+    const expected = fault === "none" ? 3 : 2;
+    for (let round = 0; round < ROUNDS; round++) {
+      const isLeaderVictim = round % 3 === 1;
+      const victim = cluster.node(isLeaderVictim ? leader : leader + 1);
+      const sender = cluster.node(isLeaderVictim ? leader + 1 : leader);
+      if (fault === "cut") cluster.disconnect(victim);
+      if (fault === "crash") cluster.crash(victim);
+      if (fault !== "none") cluster.one(2);
+      submitSome(cluster, sender);
+      cluster.one(expected);
+      cluster.compact();
+      cluster.one(expected);
+      expect(cluster.logBytes()).toBeLessThan(LOG_BYTES_MAX);
 
-test("SnapshotAllCrash", () => {
+      if (fault === "cut") cluster.connect(victim);
+      if (fault === "crash") cluster.restart(victim);
+      cluster.one(3);
+      if (fault !== "none") leader = cluster.nodes.indexOf(cluster.checkOneLeader());
+    }
+    const { snapshots } = cluster.network.traffic;
+    if (fault === "none") expect(snapshots).toBe(0);
+    else expect(snapshots).toBeGreaterThan(0);
+  },
+);
+
+test("no command is lost when all nodes restart from snapshots (SnapshotAllCrash)", () => {
   const cluster = newCluster("a");
   cluster.one(3);
   for (let round = 0; round < 5; round++) {
@@ -83,7 +86,7 @@ test("SnapshotAllCrash", () => {
   }
 });
 
-test("SnapshotInit", () => {
+test("entries appended after a snapshot survive another restart (SnapshotInit)", () => {
   const cluster = newCluster("a");
   for (let i = 0; i < SNAPSHOT_ENTRIES + 2; i++) cluster.one(3);
   restartAll(cluster);
@@ -100,7 +103,7 @@ test("a follower acknowledges a resent snapshot that it already has", () => {
   const cluster = newCluster("a");
   for (let i = 0; i < SNAPSHOT_ENTRIES + 2; i++) cluster.one(3);
   const leader = cluster.checkOneLeader();
-  const follower = must(cluster.others(leader)[0], "a follower");
+  const follower = must(cluster.others(leader)[0], "there is no follower");
   const name = must(
     leader.disk.list().find((file) => file.endsWith(".snap")),
     "a snapshot",
@@ -109,7 +112,7 @@ test("a follower acknowledges a resent snapshot that it already has", () => {
   const { term } = coreOf(leader);
   const chunk = { from: leader.id, term, name, bytes: data.length, offset: 0, data };
   const responses: ChunkResponse[] = [];
-  must(follower.life, "it runs").node.receiveSnapshot(chunk, (response) =>
+  must(follower.life, "the node is not running").node.receiveSnapshot(chunk, (response) =>
     responses.push(response),
   );
   cluster.run(100);

@@ -85,7 +85,7 @@ test("a rollback detected while recovery completes keeps the node recovering", (
   expect(readIdentity(disk)?.since).toBe(7);
 });
 
-test("recovery starts unless both the identity and the log show a two-voter cluster", () => {
+test("recovery is refused only if both the identity and the log show a two-voter cluster", () => {
   for (const { voters, names } of [
     { voters: 1, names: ["n1"] },
     { voters: 3, names: ["n1", "n2"] },
@@ -98,7 +98,7 @@ test("recovery starts unless both the identity and the log show a two-voter clus
   }
 });
 
-test("NAME_IN_USE and OLDER_COPY refusals reveal data loss", () => {
+test("a peer's NAME_IN_USE or OLDER_COPY error tells a node that it has lost data", () => {
   expect(revealsDataLoss("NAME_IN_USE", { since: 0 })).toBe(true);
   expect(revealsDataLoss("NAME_IN_USE", { since: null })).toBe(false);
   // The copy was made during a recovery that has since finished.

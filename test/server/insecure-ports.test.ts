@@ -33,7 +33,7 @@ async function start(dataDir: string, command: Command): Promise<string> {
   return warn.mock.calls.join();
 }
 
-test("a 0.1.0 data directory starts with a warning, until its marker is deleted", async () => {
+test("a 0.1.0 directory only warns about missing TLS, until its marker is deleted", async () => {
   const folder = oldDirectory();
   expect(await start(folder, { type: "clock" })).toContain(NO_TLS);
   writeFileSync(join(folder, "reserve"), "");
@@ -47,7 +47,7 @@ test.each<Command>([
   { type: "quota", bytes: 1_000_000, isDiskLow: false },
   { type: "bump", revision: 1_000 },
 ])(
-  "a directory without a reserve file needs --insecure if its log has a $type command",
+  "a log with a $type command is not from 0.1.0, and needs --insecure without TLS",
   async (command) => {
     const folder = oldDirectory();
     await expect(start(folder, command)).rejects.toThrow(NO_TLS);

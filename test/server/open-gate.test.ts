@@ -67,7 +67,7 @@ function start(options = {}) {
   return { gate, core, parts, commitRecorder, catchUp: () => caughtUp[0]() };
 }
 
-test("with a quorum, requests wait for catch-up, or time out with the reason", async () => {
+test("with a quorum, requests wait for the node to catch up, or time out", async () => {
   const { gate, catchUp, commitRecorder } = start({ peers: "voting" });
   const quick = start({ peers: "voting" });
   const wait = quick.gate.catchingUp();
@@ -86,7 +86,7 @@ test("with a quorum, requests wait for catch-up, or time out with the reason", a
   expect(commitRecorder.start).toHaveBeenCalled();
 });
 
-test("queued requests resume in slices, so that they do not block the event loop", async () => {
+test("queued requests resume gradually, without blocking the event loop", async () => {
   vi.useRealTimers();
   const { gate, catchUp } = start({ peers: "voting" });
   let gone = 0;
@@ -110,7 +110,7 @@ test("queued connections are accepted one by one, or all at once at shutdown", a
 });
 
 test.each(["down", "new", "recovering"])(
-  "opens to clients after replaying its log if peers are %s",
+  "a node serves clients after replaying its log if its peers are %s",
   async (peers) => {
     const { gate, core } = start({ peers, commit: { index: 2, isFinal: true } });
     await waitLong();
@@ -121,7 +121,7 @@ test.each(["down", "new", "recovering"])(
   },
 );
 
-test("without a commit record, only the status is served until the node catches up", async () => {
+test("without a saved commit index, a node serves only status until it catches up", async () => {
   const { gate, catchUp, commitRecorder } = start({ commit: null });
   await waitLong();
   expect(gate.service).not.toBe(null);
@@ -144,7 +144,7 @@ test("the node stops serving clients again when a peer reveals a rollback", asyn
   expect(gate.isOpen).toBe(false);
 });
 
-test("an unapplied auth change keeps clients out, except after a clean shutdown", async () => {
+test("an unapplied auth change blocks clients at startup, except after a clean stop", async () => {
   const tail = { type: "as", author: { user: "root", authRevision: 1 }, command: enable };
   const commits = [null, CRASHED, { index: 1, isFinal: true }];
   const gates = commits.map((commit) => start({ commit, tail }).gate);
@@ -185,7 +185,7 @@ test("with --root-password, a node without a quorum never serves unauthenticated
   expect(gate.isOpen).toBe(true);
 });
 
-test("a node that cannot apply --root-password says why", async () => {
+test("a node that cannot apply --root-password reports the reason", async () => {
   const { gate, parts, catchUp } = start({ peers: "voting", rootPassword: "secret" });
   const refusal = new ServiceError("NO_SPACE", "the quota is used up");
   parts.service.users = { enable: () => Promise.reject(refusal) };

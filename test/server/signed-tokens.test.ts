@@ -45,7 +45,7 @@ test("mismatched keys are rejected at startup, not at first use", async () => {
   expect(await openSignedTokens(setting("ES256", "own.pub"))).not.toBeNull();
 });
 
-test("the key may be saved as UTF-16, and the ttl may have several units", async () => {
+test("the key file may be UTF-16, and the TTL may combine several units", async () => {
   writeFileSync(join(folder, "wide.key"), `\ufeff${own.privateKey}`, "utf16le");
   const tokens = await openSignedTokens(`${setting("ES256", "own.pub", "wide.key")},ttl=1h30m`);
   const verified = await tokens?.verify(await tokens.sign({ user: "ann", authRevision: 3 }));
@@ -79,7 +79,7 @@ test("only unexpired tokens signed with the configured key are accepted", async 
   for (const token of forged) expect(await tokens?.verify(token), token).toBeNull();
 });
 
-test("a private key alone signs and verifies", async () => {
+test("a private key is enough to both sign and verify tokens", async () => {
   const tokens = await openSignedTokens(`jwt, priv-key=${folder}/own.key,sign-method=ES256,ttl=,`);
   const verifier = await openSignedTokens(setting("ES256", "own.pub"));
   const author = { user: "ann", authRevision: 3 };
@@ -88,7 +88,7 @@ test("a private key alone signs and verifies", async () => {
   expect(await verifier.verify(token)).toMatchObject({ author });
 });
 
-test("the secret of HS256 is the exact bytes of its file, which must not be empty", async () => {
+test("the HS256 secret is the exact content of its file, which must not be empty", async () => {
   const path = join(folder, "a=secret");
   writeFileSync(path, "secret\n");
   const tokens = await openSignedTokens(`jwt,priv-key=${path},sign-method=HS256`);

@@ -10,7 +10,7 @@ import { type Failure, runScenario, traceHash } from "./run.ts";
 const DETERMINISM_CHECK_EVERY = 50;
 const REPORT_MS = 1_000;
 
-const port = must(parentPort, "a thread");
+const port = must(parentPort, "not running in a worker thread");
 const { base, from, step, seconds } = workerData as SeedShare;
 const endsAt = cpuTimeMs() + seconds * 1_000;
 let reportAt = performance.now() + REPORT_MS;
@@ -31,7 +31,12 @@ function postProgress(): void {
 /** Returns null if two runs of the scenario produce the same trace. */
 async function checkDeterminism(scenario: Scenario): Promise<Failure | null> {
   if ((await traceHash(scenario)) === (await traceHash(scenario))) return null;
-  return { kind: "failure", scenario, error: "AssertionError: one seed, two histories", lines: [] };
+  return {
+    kind: "failure",
+    scenario,
+    error: "AssertionError: the same seed produced two different histories",
+    lines: [],
+  };
 }
 
 for (let seed = from; cpuTimeMs() < endsAt; seed += step) {

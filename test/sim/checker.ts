@@ -84,7 +84,7 @@ export class Checker {
    * separately.
    */
   private checkCommitMonotonic(node: SimNode, core: Core, seen: ObservedState): void {
-    assert(core.log.committed >= seen.committed, () => `${node.id}: the commit index went back`);
+    assert(core.log.committed >= seen.committed, () => `${node.id}: the commit index decreased`);
   }
 
   /**
@@ -104,7 +104,7 @@ export class Checker {
         const entry = this.committedEntries.get(index);
         if (entry === undefined || entry.seenIn >= core.term) continue;
         const has = core.log.termAt(index) === entry.term;
-        assert(has, () => `${name} leads term ${core.term} without committed ${index}`);
+        assert(has, () => `${name} leads term ${core.term} without committed entry ${index}`);
       }
     }
     seen.wasLeader = leads;
@@ -122,7 +122,7 @@ export class Checker {
       if (voter.recovering !== null || voter.term !== term || voter.vote !== node.id) continue;
       const { lastTerm: theirs, lastIndex } = voter.log;
       const isUpToDate = lastTerm > theirs || (lastTerm === theirs && last >= lastIndex);
-      assert(isUpToDate, () => `${id} voted for ${node.id}, whose log lacks what it has`);
+      assert(isUpToDate, () => `${id} voted for ${node.id}, whose log is less up to date`);
     }
   }
 
@@ -142,7 +142,7 @@ export class Checker {
       const known = this.entries.get(name);
       if (known === undefined && entry.kind === "config") this.checkChange(core, entry);
       const same = (known ?? mine).crc === mine.crc && (known ?? mine).prevTerm === mine.prevTerm;
-      assert(same, () => `${node.id}: another entry ${name}`);
+      assert(same, () => `${node.id}: entry ${name} differs between nodes`);
       this.entries.set(name, mine);
     }
     seen.lastIndex = log.lastIndex;
@@ -153,7 +153,7 @@ export class Checker {
   private checkChange({ log }: Core, { index, data }: Entry): void {
     for (let at = Math.max(this.committed, log.committed) + 1; at < index; at++) {
       const isOpen = log.entryAt(at as Index).kind === "config";
-      assert(!isOpen, () => `configurations ${at} and ${index} are both open`);
+      assert(!isOpen, () => `configurations ${at} and ${index} are both uncommitted`);
     }
     this.configurations.appended({ index, configuration: decodeConfiguration(data) });
   }
@@ -193,7 +193,7 @@ export class Checker {
     if (core.role.kind === "leader" && log.committed > seen.committed) {
       // §5.4.2, figure 8: a leader must not commit an entry of an older term by counting replicas.
       const isOwn = log.termAt(log.committed) === core.term;
-      assert(isOwn, () => `${node.id} commits ${log.committed}, of an older term, by counting`);
+      assert(isOwn, () => `${node.id} commits older-term entry ${log.committed} by counting`);
     }
     for (
       let index = Math.max(seen.committed, log.base.index) + 1;
@@ -206,7 +206,7 @@ export class Checker {
       if (known === undefined) this.firstCommit(entry, counted);
       assert(
         (known ?? mine).crc === mine.crc,
-        () => `${node.id}: other entry committed at ${index}`,
+        () => `${node.id}: a different entry was committed at ${index}`,
       );
       if (known === undefined) this.committedEntries.set(index, mine);
     }
@@ -216,7 +216,7 @@ export class Checker {
 
   private firstCommit({ index, term, kind, data }: Entry, counted: Configuration): void {
     const isDurableOnQuorum = this.isDurableOnQuorum(index, term, counted);
-    assert(isDurableOnQuorum, () => `${index}@${term} is committed, and no quorum has it on disk`);
+    assert(isDurableOnQuorum, () => `${index}@${term} is committed, but not durable on a quorum`);
     if (kind === "config") {
       this.configurations.committed({ index, configuration: decodeConfiguration(data) });
     }
@@ -245,7 +245,7 @@ export class Checker {
     const { applied } = coreOf(node).log;
     const digest = String(node.life?.store.digest);
     const known = this.digests.get(applied) ?? digest;
-    assert(known === digest, () => `${node.id}: another state after ${applied}`);
+    assert(known === digest, () => `${node.id}: the state differs at index ${applied}`);
     this.digests.set(applied, digest);
   }
 
@@ -300,9 +300,9 @@ function checkMemory({ log, options }: Core): void {
 /** Invariant I11: durable entries survive a restart, unless the disk was lost. */
 function checkRecovered(node: SimNode, { durable, durableIndex }: ObservedState): void {
   const { log } = coreOf(node);
-  assert(log.lastIndex >= durableIndex, () => `${node.id}: lost what was durable before`);
+  assert(log.lastIndex >= durableIndex, () => `${node.id}: durable entries were lost`);
   for (let index = log.base.index + 1; index <= durableIndex; index++) {
     const term = durable.get(index) ?? log.termAt(index);
-    assert(log.termAt(index) === term, () => `${node.id}: durable ${index} is not what it was`);
+    assert(log.termAt(index) === term, () => `${node.id}: durable entry ${index} has changed`);
   }
 }

@@ -174,15 +174,15 @@ export class Clients {
   ): void {
     const { sometimes } = this.deps;
     const isPast = request.op === "range" && request.in.at !== undefined;
-    if (isPast && outcome === "ok") sometimes.saw("a list of the past was read");
-    if (code === "REVISION_COMPACTED") sometimes.saw("a list of a forgotten past was refused");
-    if (outcome === "refused") sometimes.saw("a condition was refused");
+    if (isPast && outcome === "ok") sometimes.saw("a list was read at a past revision");
+    if (code === "REVISION_COMPACTED") sometimes.saw("a list at a compacted revision was refused");
+    if (outcome === "refused") sometimes.saw("a condition failed");
     const kind = isRead(request) ? "read" : "write";
     if (outcome === "ok" && isOtherTerm) {
-      sometimes.saw(`a ${kind} outlived the leader that it began under`);
+      sometimes.saw(`a ${kind} spanned a leader change`);
     }
     if (kind === "read") return;
-    if (outcome === "failed") sometimes.saw("a write was certainly not done");
+    if (outcome === "failed") sometimes.saw("a write was reported as not applied");
     if (outcome === "unknown") sometimes.saw("a write had an unknown outcome");
   }
 
@@ -214,7 +214,7 @@ export class Clients {
       const { outcome, out, code } = ending;
       // With an idempotency key, OVERLOADED can also mean that the response cache is full.
       if (code === "OVERLOADED" && clientCall.idempotencyKey === null) {
-        sometimes.saw("a write was refused as others were under way");
+        sometimes.saw("a write was refused as busy");
       }
       const told = out === undefined ? { outcome } : { outcome, out };
       const end = outcome === "unknown" ? null : events.now;

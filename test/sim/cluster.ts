@@ -167,7 +167,11 @@ export class SimCluster {
             this.promises.start(node, life);
             observeRaft(life.raft, configurations, sometimes);
             this.services.start(node, life);
-            this.restarts.start(node, life, must(this.services.serviceOf(node), "it has started"));
+            this.restarts.start(
+              node,
+              life,
+              must(this.services.serviceOf(node), "the node has no service"),
+            );
             this.watchers.start(life);
           },
           onSend: (node, message) => this.promises.sent(node, message),
@@ -220,8 +224,8 @@ export class SimCluster {
 
   private async runWhile(shouldContinue: () => boolean): Promise<void> {
     while (shouldContinue()) {
-      assert(this.events.step(), "nothing happens any more");
-      assert(this.events.count < EVENTS_MAX, "the events never end");
+      assert(this.events.step(), "the event queue is empty");
+      assert(this.events.count < EVENTS_MAX, "the event limit was exceeded");
       if (!this.services.hasSettled) continue;
       // Run pending promise callbacks before the next event, to keep the run deterministic.
       this.services.hasSettled = false;
@@ -238,13 +242,13 @@ export class SimCluster {
     await this.runWhile(() => !hasProgressed(this.nodes, target) && this.events.now <= deadline);
     const timeouts = RECOVERY_TIMEOUT_MS / ELECTION_MS;
     const isReached = hasProgressed(this.nodes, target);
-    assert(isReached, () => `no progress ${timeouts} election timeouts after the trouble`);
+    assert(isReached, () => `no progress ${timeouts} election timeouts after the faults ended`);
   }
 
   private async runUntilConverged(): Promise<void> {
     const deadline = this.events.now + RECOVERY_TIMEOUT_MS;
     await this.runWhile(() => !hasConverged(this.nodes) && this.events.now <= deadline);
-    assert(hasConverged(this.nodes), "members do not come to the same state");
+    assert(hasConverged(this.nodes), "the members did not converge");
   }
 
   /** Ends the history with a read of every key, which exposes lost acknowledged writes. */
@@ -253,11 +257,11 @@ export class SimCluster {
     let hasRead = false;
     this.clients.stop();
     this.sessions.stop();
-    this.clients.readAll(must(leaderOf(this.nodes), "somebody leads"), () => {
+    this.clients.readAll(must(leaderOf(this.nodes), "there is no leader"), () => {
       hasRead = true;
     });
     await this.runWhile(() => !hasRead && this.events.now <= deadline);
-    assert(hasRead, "keys cannot be read after the trouble");
+    assert(hasRead, "keys cannot be read after the faults ended");
   }
 
   /** Waits for watchers to receive all events that their nodes have applied, then checks them. */

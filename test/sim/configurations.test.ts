@@ -35,7 +35,7 @@ function committing(...list: readonly Configuration[]): () => void {
   };
 }
 
-describe("committed configurations", () => {
+describe("the simulator's checks of committed configurations", () => {
   const target = after(three, [{ type: "remove", id: n3 }], 1);
   const joint = nextConfiguration(three, target);
 
@@ -44,26 +44,26 @@ describe("committed configurations", () => {
   });
 
   test("reject a change of voters without a joint configuration", () => {
-    expect(committing(target)).toThrow("voters change in one step");
+    expect(committing(target)).toThrow("without a joint configuration");
   });
 
   test("reject a joint configuration that is not followed by its target", () => {
-    expect(committing(joint, three)).toThrow("a change ends with other voters than it began");
-    expect(committing(joint, joint)).toThrow("a change begins before another has ended");
+    expect(committing(joint, three)).toThrow("other voters than its target");
+    expect(committing(joint, joint)).toThrow("began before the previous one ended");
   });
 
   test("reject a joint configuration that omits an old voter", () => {
     const other = { ...joint, outgoing: [n1, n2] };
-    expect(committing(other)).toThrow("the voters before do not decide about a change");
+    expect(committing(other)).toThrow("outgoing voters are not the previous voters");
   });
 
   test("treat a reused name as a different machine", () => {
     const members = three.members.map((member) => ({ ...member, epoch: asIndex(1) }));
-    expect(committing({ ...three, members })).toThrow("could decide without each other");
+    expect(committing({ ...three, members })).toThrow("disjoint quorums");
   });
 });
 
-test("a snapshot carries the configuration of its index", () => {
+test("a snapshot must have the configuration that was in effect at its index", () => {
   const configurations = new Configurations(three);
   const four = after(three, [{ ...addition, isJoining: false }], 5);
   configurations.committed({ index: asIndex(5), configuration: four });
@@ -72,7 +72,7 @@ test("a snapshot carries the configuration of its index", () => {
   configurations.checkSnapshot({ index: asIndex(6), configuration: four });
 });
 
-test("a machine counts as gone once its name is removed or reused", () => {
+test("a machine counts as removed once its name is removed or reused", () => {
   const configurations = new Configurations(three);
   expect(configurations.hasLeft({ id: n4, epoch: asIndex(0) })).toBe(false);
   const four = after(three, [{ ...addition, isJoining: false }], 5);
@@ -91,7 +91,7 @@ test("a joint quorum needs both majorities, and identifies voters by machine", (
   expect(has("n1", "n2", "n4@7")).toBe(false);
 });
 
-test("a joining learner with data loss counts as a future voter", () => {
+test("a joining learner that lost data counts as a future voter in the quorum check", () => {
   const joining = after(configurationOf({ voters: [n1] }), [addition], 5);
   expect(hasIntactQuorum(joining, () => false)).toBe(true);
   expect(hasIntactQuorum(joining, (id) => id === n4)).toBe(false);

@@ -50,12 +50,12 @@ export class Configurations {
   }
 
   get founding(): Configuration {
-    return must(this.committedHistory[0], "the first one").configuration;
+    return must(this.committedHistory[0], "the initial configuration is missing").configuration;
   }
 
   /** The latest configuration that any node knows to be committed. */
   get newest(): IndexedConfiguration {
-    return must(this.committedHistory.at(-1), "the first one at least");
+    return must(this.committedHistory.at(-1), "the initial configuration is missing");
   }
 
   /** All configurations that are, or may still become, active on some node. */
@@ -66,7 +66,9 @@ export class Configurations {
   /** A snapshot carries the configuration that was active at its last index. */
   checkSnapshot({ index, configuration }: IndexedConfiguration): void {
     const known = this.committedHistory.findLast((each) => each.index <= index);
-    const isSame = toHex(must(known, "the first one").configuration) === toHex(configuration);
+    const isSame =
+      toHex(must(known, "the initial configuration is missing").configuration) ===
+      toHex(configuration);
     assert(isSame, () => `a snapshot at ${index} carries a configuration that was not in force`);
   }
 
@@ -85,7 +87,7 @@ export class Configurations {
   /** Records a commit. Calls must be in log order. */
   committed(placed: IndexedConfiguration): void {
     const before = this.newest;
-    assert(placed.index > before.index, "configurations are committed in order");
+    assert(placed.index > before.index, "configurations were committed out of order");
     checkStep(before.configuration, placed.configuration);
     this.committedHistory.push(placed);
     this.open = this.open.filter(({ index }) => index > placed.index);
@@ -98,15 +100,18 @@ export class Configurations {
  */
 function checkStep(before: Configuration, after: Configuration): void {
   if (isJoint(before)) {
-    assert(!isJoint(after), "a change begins before another has ended");
-    assert(same(after.voters, before.voters), "a change ends with other voters than it began");
-    assert(same(after.learners, before.learners), "a change ends with other learners");
+    assert(!isJoint(after), "a change began before the previous one ended");
+    assert(same(after.voters, before.voters), "a change ended with other voters than its target");
+    assert(
+      same(after.learners, before.learners),
+      "a change ended with other learners than its target",
+    );
   } else if (isJoint(after)) {
-    assert(same(after.outgoing, before.voters), "the voters before do not decide about a change");
+    assert(same(after.outgoing, before.voters), "the outgoing voters are not the previous voters");
   } else {
-    assert(same(after.voters, before.voters), "voters change in one step");
+    assert(same(after.voters, before.voters), "voters changed without a joint configuration");
   }
-  assert(!haveDisjointQuorums(before, after), "two configurations could decide without each other");
+  assert(!haveDisjointQuorums(before, after), "consecutive configurations have disjoint quorums");
 }
 
 function toHex(config: Configuration): string {
@@ -136,5 +141,5 @@ function allVoters({ voters, outgoing }: VoterSets): readonly NodeId[] {
 }
 
 function memberNamed(config: Configuration, id: NodeId): Member {
-  return must(memberOf(config, id), "who decides is a member");
+  return must(memberOf(config, id), "a voter is not a member");
 }

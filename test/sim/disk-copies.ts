@@ -28,7 +28,7 @@ export class DiskCopies {
   }
 
   rollBack(disk: SimDisk): void {
-    disk.restoreFiles(must(this.#copy, "there is one").files);
+    disk.restoreFiles(must(this.#copy, "no copy of the disk was made").files);
     this.#copy = null;
   }
 

@@ -46,7 +46,7 @@ export class DiskFaults {
       const finish = () =>
         user.run(generation, () => {
           if (kind === "append" && wasLeader && !user.leads) {
-            sometimes?.saw("a write ended after its leader had stepped down");
+            sometimes?.saw("a disk write completed after the leader had stepped down");
           }
           complete();
         });

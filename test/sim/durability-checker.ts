@@ -51,18 +51,18 @@ export class DurabilityChecker {
     const { type, term, to } = message;
     assert(
       type === "preVote" || term <= disk.term,
-      () => `${id} sends ${type} of term ${term}, and has only ${disk.term} on disk`,
+      () => `${id} sends ${type} in term ${term}, but its durable term is ${disk.term}`,
     );
     if (type === "voteResponse" && message.granted) {
       const isKept = disk.term > term || (disk.term === term && disk.vote === to);
-      assert(isKept, () => `${id} votes for ${to} in ${term}, and its disk does not say so`);
+      assert(isKept, () => `${id} votes for ${to} in term ${term}, but the vote is not durable`);
       this.votesFor(term, to).add(who);
     }
     if (type !== "appended") return;
     const { matchIndex } = message;
     // The same write may have replaced the entry with one from a later term's leader.
     const isKept = disk.term > term || matchIndex <= disk.lastIndex;
-    assert(isKept, () => `${id} acknowledges ${matchIndex} before its disk has it`);
+    assert(isKept, () => `${id} acknowledges entry ${matchIndex} before it is durable`);
   }
 
   /** §5.2: an election is won by the votes of a majority in that term. */
@@ -73,10 +73,13 @@ export class DurabilityChecker {
     const votes = this.votesFor(term, node.id);
     const disk = this.disks.get(machineId(node));
     const own = disk?.term === term && disk.vote === node.id;
-    assert(own, () => `${node.id} leads ${term}, and its own vote is not on disk`);
+    assert(own, () => `${node.id} leads term ${term}, but its own vote is not durable`);
     votes.add(machineId(node));
     const isElected = isQuorum(configuration, (who) => votes.has(who));
-    assert(isElected, () => `${node.id} leads ${term} by the votes of ${[...votes].join()}`);
+    assert(
+      isElected,
+      () => `${node.id} leads term ${term} with only the votes of ${[...votes].join()}`,
+    );
   }
 
   private votesFor(term: number, candidate: NodeId): Set<string> {
@@ -88,9 +91,9 @@ export class DurabilityChecker {
 }
 
 function checkKept(id: NodeId, before: DurableState, found: DurableState): void {
-  assert(found.term >= before.term, () => `${id}: the term went back from ${before.term}`);
+  assert(found.term >= before.term, () => `${id}: the term decreased from ${before.term}`);
   if (found.term > before.term || before.vote === null) return;
-  assert(found.vote === before.vote, () => `${id}: forgot whom it voted for in ${before.term}`);
+  assert(found.vote === before.vote, () => `${id}: lost its vote in term ${before.term}`);
 }
 
 /** Updates the durable state after a completed write. */

@@ -251,7 +251,7 @@ function operationOf(step: TxnStep): MessageInitShape<typeof RequestOpSchema> {
     case "deletePrefix":
       return { request: { case: "requestDeleteRange", value: prefixed(step.prefix) } };
     case "increment":
-      throw new Error("etcd counts nothing");
+      throw new Error("the etcd API has no increment");
   }
 }
 

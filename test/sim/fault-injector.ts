@@ -209,7 +209,7 @@ export class FaultInjector {
     trace(`${node.id} has ${free} bytes left on its disk`);
     node.disk.limit(free);
     events.after(ms, () => {
-      if (node.disk.isStuck) sometimes.saw("a write waited for room on the disk");
+      if (node.disk.isStuck) sometimes.saw("a write waited for disk space");
       node.disk.limit(null);
     });
   }

@@ -139,7 +139,7 @@ function sectorChoice(count: number, random: Random): (sector: number) => boolea
     () => true,
     () => false,
   ];
-  return must(patterns[pattern], "one of four");
+  return must(patterns[pattern], "unknown tear pattern");
 }
 
 /** The part of an in-flight change that survives a process crash: a prefix of whole sectors. */
@@ -150,7 +150,7 @@ function interrupted(change: Change, random: Random): Change | null {
   const touched = Math.ceil((offset + bytes.length) / SECTOR_BYTES) - first;
   const kept = touched - random.below(touched + 1);
   if (kept === 0) return null;
-  assert(kept <= touched, "no more than was written");
+  assert(kept <= touched, "more was kept than was written");
   const length = Math.min(bytes.length, (first + kept) * SECTOR_BYTES - offset);
   return { kind: "write", offset, bytes: bytes.subarray(0, length) };
 }

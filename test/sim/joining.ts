@@ -81,7 +81,7 @@ export class Joining {
   private startMachine(node: SimNode, bootstrap: Configuration): void {
     const { sometimes, onPresent } = this.deps;
     this.coming.delete(node);
-    if (node.machine > 0) sometimes.saw("a name came back with another machine");
+    if (node.machine > 0) sometimes.saw("a name was reused by another machine");
     node.join(bootstrap);
     onPresent();
   }

@@ -5,6 +5,9 @@ import { LockHandover } from "./lock-handover.ts";
 
 const seeds = Array.from({ length: sized(6, 100) }, (_, at) => `handover-${at}`);
 
-test.each(seeds)("surviving waiters acquire the lock in order: %s", async (seed) => {
-  await expect(new LockHandover(seed).run()).resolves.toBeUndefined();
-});
+test.each(seeds)(
+  "after a node fails, the surviving waiters get the lock in order (seed %s)",
+  async (seed) => {
+    await expect(new LockHandover(seed).run()).resolves.toBeUndefined();
+  },
+);

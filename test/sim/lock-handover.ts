@@ -85,7 +85,7 @@ export class LockHandover {
     const rotated = [...this.#nodes.slice(first), ...this.#nodes.slice(0, first)];
     const doomed = rotated.slice(0, (rotated.length - 1) / 2);
     const survivors = rotated.slice(doomed.length);
-    const observer = must(survivors[0], "a majority survives");
+    const observer = must(survivors[0], "no node survived");
     const ttlMs = random.pick([2_000, 3_000]);
     const { token } = await this.#settle(this.#acquire({ owner: "holder", node: observer, ttlMs }));
     const renew = () => this.#locks(observer).renew({ name: NAME, token }, ttlMs, this.#call());
@@ -119,15 +119,15 @@ export class LockHandover {
       TIMEOUT_MS,
       () => holders.length > living.length,
     );
-    assert(holders.slice(1).join() === living.join(), () => `served in order ${holders.join()}`);
+    assert(holders.slice(1).join() === living.join(), () => `wrong order: ${holders.join()}`);
   }
 
   async #checkHandover(observer: SimNode, boundMs: number): Promise<void> {
-    const { store } = must(observer.life, "the observer runs");
+    const { store } = must(observer.life, "the observer is not running");
     const { revision } = store;
     const reported = new Set<string>();
     for (let passedMs = 0; this.#holders.length === 1; ) {
-      assert(passedMs < boundMs, () => `the lock did not pass on within ${boundMs} ms`);
+      assert(passedMs < boundMs, () => `the lock was not handed over within ${boundMs} ms`);
       this.#locks(observer)
         .state(NAME, this.#call())
         .then(({ holder }) => {
@@ -164,7 +164,7 @@ export class LockHandover {
 
   #locks(node: SimNode): Locks {
     this.#services.hasSettled = true;
-    return must(this.#services.serviceOf(node), "the node runs").locks;
+    return must(this.#services.serviceOf(node), "the node is not running").locks;
   }
 
   /** All clocks run at the same rate. */

@@ -47,7 +47,7 @@ function commit(): string {
 function printFailure({ scenario, error, lines }: Failure): void {
   const { seed, options, schedule } = scenario;
   print(lines.join("\n"));
-  print(`\nseed ${seed} failed at ${commit()}; ${schedule.length} troubles planned`);
+  print(`\nseed ${seed} failed at ${commit()}; ${schedule.length} faults planned`);
   print(`options ${JSON.stringify(options)}`);
   print(error);
   process.exitCode = 1;
@@ -106,7 +106,7 @@ async function runMinimizer(scenario: Scenario): Promise<void> {
   const simple = await minimize(scenario, {
     failureOf,
     runsMax: MINIMIZE_RUNS_MAX,
-    onSimpler: ({ schedule }, runs) => print(`${runs} runs: ${schedule.length} troubles left`),
+    onSimpler: ({ schedule }, runs) => print(`${runs} runs: ${schedule.length} faults left`),
   });
   writeFileSync(SCENARIO_FILE, `${JSON.stringify(simple, null, 2)}\n`);
   print(`the simplest is in ${SCENARIO_FILE}: npm run sim -- --scenario ${SCENARIO_FILE} --trace`);

@@ -72,7 +72,7 @@ export class MemberStates {
     const { sometimes } = this;
     if (now.role === "leader") {
       if (before.transferTo !== null && now.transferTo === null) {
-        sometimes.saw("a transfer was given up");
+        sometimes.saw("a transfer was aborted");
       }
       return;
     }

@@ -10,7 +10,7 @@ export class NodeInvariants {
 
   /** Throws an error that names the node if its Raft core violates an invariant. */
   check({ id, generation, life }: SimNode): void {
-    assert(life !== null, "it runs");
+    assert(life !== null, "the node is not running");
     const before = this.states.get(id);
     try {
       checkBasic(life.raft);

@@ -49,7 +49,7 @@ export function openData(
       const { identity, damage } = repaired;
       if (damage !== null) machine.trace(`${id} is damaged: ${damage}`);
       const mayBeDamaged = machine.hasFlipped || machine.hasLost;
-      assert(damage === null || mayBeDamaged, "a whole disk looks damaged");
+      assert(damage === null || mayBeDamaged, "an intact disk was reported as damaged");
       markJoined(disk, identity, () => {
         machine.hasRun = true;
         openPeerRegistry(machine, (peerRegistry) => {
@@ -68,7 +68,7 @@ function openPeerRegistry(
     done(new PeerRegistry(disk));
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
-    assert(hasFlipped, "a whole file is taken for damaged");
+    assert(hasFlipped, "an intact file was reported as damaged");
     PeerRegistry.setAside(disk, () => done(new PeerRegistry(disk)));
   }
 }

@@ -30,7 +30,7 @@ function watchChanges(raft: Raft, sometimes: RareStateCounter): void {
     const result = change(changes, now);
     if ("index" in result) return result;
     const isSame = core.configuration === configuration && log.lastIndex === lastIndex;
-    assert(isSame, () => `refused as ${result.refused}, and yet something was done`);
+    assert(isSame, () => `a request refused as ${result.refused} changed the state`);
     return result;
   };
   const transfer = raft.transfer.bind(raft);
@@ -38,8 +38,8 @@ function watchChanges(raft: Raft, sometimes: RareStateCounter): void {
     const hadLease = core.role.kind === "leader" && core.role.leaseUntil > now;
     const result = transfer(target, now);
     if (core.role.kind !== "leader" || core.role.transfer === null) return result;
-    assert(core.role.leaseUntil <= now, "a lease outlives the beginning of a transfer");
-    if (hadLease) sometimes.saw("a lease ended by a transfer");
+    assert(core.role.leaseUntil <= now, "the lease is still valid after a transfer began");
+    if (hadLease) sometimes.saw("a transfer ended the leader lease");
     return result;
   };
 }
@@ -48,7 +48,8 @@ function watchReads(raft: Raft, sometimes: RareStateCounter): void {
   const drain = raft.drain.bind(raft);
   raft.drain = () => {
     const ready = drain();
-    if (ready.reads.some(({ byLease }) => byLease)) sometimes.saw("a read was answered by a lease");
+    if (ready.reads.some(({ byLease }) => byLease))
+      sometimes.saw("a read was served under the leader lease");
     return ready;
   };
 }

@@ -66,7 +66,7 @@ export class RareStates {
       if (other === core) continue;
       if (other.role.kind === "leader") sometimes.saw("two nodes led at once");
       if (other.log.lastIndex > core.log.lastIndex) {
-        sometimes.saw("a leader was elected whose log is shorter than another one");
+        sometimes.saw("a leader was elected without having the longest log");
       }
     }
     const { log, term } = core;

@@ -159,7 +159,7 @@ async function txn(
   const { revision, txn: told } = isReadOnly(whole)
     ? await service.reads.txn(whole, call)
     : await service.write({ type: "txn", ...whole }, call);
-  const { succeeded, results } = must(told, "a transaction result");
+  const { succeeded, results } = must(told, "the transaction result is missing");
   const out = { succeeded, revision, results: results.map(stepOut) };
   return { outcome: "ok", out };
 }
@@ -206,7 +206,7 @@ function stepOut(result: OperationResult): StepResult {
       // A replayed response omits the results of reads.
       return result.more ? {} : keyStateOf(result.items[0] ?? null);
     case "txn":
-      throw new Error("no transaction was in another");
+      throw new Error("unexpected nested transaction");
   }
 }
 

@@ -26,7 +26,7 @@ export class Restarts {
   }
 
   afterEvent(node: SimNode): void {
-    const life = must(node.life, "it runs");
+    const life = must(node.life, "the node is not running");
     if (this.serving.has(life) || !hasRestoredState(life)) return;
     if (this.served.has(machineId(node)) && coreOf(node).leader === null) {
       this.sometimes.saw("a node served without a leader after a clean shutdown");
@@ -36,7 +36,7 @@ export class Restarts {
 
   /** Calls `done` when the process may exit, unless it crashes first. */
   shutDown(node: SimNode, done: () => void): void {
-    const life = must(node.life, "it runs");
+    const life = must(node.life, "the node is not running");
     const served = this.serving.has(life) ? life.raft.core.log.applied : null;
     life.node.commitRecorder.finish(() => {
       if (served !== null) {
@@ -51,7 +51,10 @@ export class Restarts {
     if (node.life !== life) return;
     const { applied } = life.raft.core.log;
     const before = this.served.get(machineId(node)) ?? 0;
-    assert(applied >= before, () => `${node.id} serves ${applied}, after ${before} before`);
+    assert(
+      applied >= before,
+      () => `${node.id} serves index ${applied}, but served ${before} earlier`,
+    );
     this.serving.add(life);
     life.node.commitRecorder.start();
   }

@@ -74,11 +74,11 @@ export class Sessions {
       const result = await this.write(command);
       if (result === null) return;
       const [counted] = result.txn?.results ?? [];
-      assert(counted?.type === "increment", "a counter is counted");
+      assert(counted?.type === "increment", "expected an increment result");
       this.count += 1;
       const { value } = counted;
-      assert(value === this.count, () => `counted ${this.count} times, and it says ${value}`);
-      if (result.isReplay === true) this.deps.sometimes.saw("a retry was answered from memory");
+      assert(value === this.count, () => `the counter is ${value} after ${this.count} increments`);
+      if (result.isReplay === true) this.deps.sometimes.saw("a retry got a cached response");
       await this.pause(this.deps.random.between(1, 200));
     }
   }
@@ -88,7 +88,7 @@ export class Sessions {
     while (!this.isStopped) {
       const granted = await this.write({ type: "grant", id: 0, ttlMs: TTL_MS });
       if (granted === null) return;
-      const { id } = must(granted.leases?.[0], "a lease is granted");
+      const { id } = must(granted.leases?.[0], "no lease was granted");
       if (await this.putWithLease(id)) await this.renewUntilExpired(id);
     }
   }
@@ -140,7 +140,7 @@ export class Sessions {
         return service.write(command, { ...call, idempotencyKey });
       });
       if (result !== "failed") {
-        if (this.lacksRoom) this.deps.sometimes.saw("there was room again");
+        if (this.lacksRoom) this.deps.sometimes.saw("space became available again");
         this.lacksRoom = false;
         return result;
       }
@@ -152,7 +152,7 @@ export class Sessions {
   /** Sends one request to a random node. Rejects if the error is not retryable. */
   private send<Result>(request: Request<Result>): Promise<Result | "failed"> {
     const { events, random, nodes, services } = this.deps;
-    const node = must(nodes[random.below(nodes.length)], "one of them");
+    const node = must(nodes[random.below(nodes.length)], "there is no node");
     return new Promise((resolve, reject) => {
       const end = (answer: Result | "failed") => {
         services.hasSettled = true;
@@ -175,7 +175,7 @@ export class Sessions {
 
   private noteRefused(): void {
     this.lacksRoom = true;
-    this.deps.sometimes.saw("a write was refused for lack of room");
+    this.deps.sometimes.saw("a write was refused for lack of space");
   }
 
   private pause(ms: number): Promise<void> {

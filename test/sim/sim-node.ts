@@ -163,7 +163,7 @@ export class SimNode {
   }
 
   start(): void {
-    assert(this.isPresent && !this.isRunning, "there is nothing to start");
+    assert(this.isPresent && !this.isRunning, "the node is absent or already running");
     this.isRunning = true;
     const { deps } = this;
     const { leaseMs = 0 } = deps;
@@ -203,7 +203,10 @@ export class SimNode {
       onSnapshot: (event: SnapshotEvent) => {
         this.trace(`${this.id} snapshot ${JSON.stringify(event)}`);
         if (event.type === "installed") this.noteInstalled();
-        assert(event.type !== "damaged" || this.hasFlipped, "a whole file is taken for damaged");
+        assert(
+          event.type !== "damaged" || this.hasFlipped,
+          "an intact file was reported as damaged",
+        );
       },
     };
     openData(this, options, ({ opened, identity }, peerRegistry) => {
@@ -243,16 +246,16 @@ export class SimNode {
 
   private noteStart({ raft, notes }: RepairResult<KvResult>["opened"]): void {
     const { sometimes } = this.deps;
-    if (raft.core.snapshot !== null) sometimes?.saw("a node began with a snapshot");
+    if (raft.core.snapshot !== null) sometimes?.saw("a node started from a snapshot");
     if (notes.some((note) => note.includes("ended in an incomplete append"))) {
-      sometimes?.saw("a start cut off a torn append");
+      sometimes?.saw("a torn append was truncated at startup");
     }
   }
 
   private noteInstalled(): void {
     const { sometimes } = this.deps;
     sometimes?.saw("a snapshot was installed");
-    const { configuration } = must(coreOf(this).snapshot, "it was installed");
+    const { configuration } = must(coreOf(this).snapshot, "the installed snapshot is missing");
     if (isJoint(configuration)) sometimes?.saw("a snapshot carried a joint configuration");
     if (this.epoch > 0 && !isVoter(configuration, this.id)) {
       sometimes?.saw("a joining node got a snapshot");
@@ -267,29 +270,32 @@ export class SimNode {
     if (now.isRolledBack && !before.isRolledBack) this.startRecovering();
     if (!before.isRecovering || now.isRecovering) return;
     const { life, identity, disk } = this;
-    const since = must(now.recoveredIndex, "by an entry");
-    const recovered = { ...must(identity, "it runs"), since };
-    must(life, "it runs").wal.write(null, () => {
+    const since = must(now.recoveredIndex, "recovery ended without a recovery entry");
+    const recovered = { ...must(identity, "the node is not running"), since };
+    must(life, "the node is not running").wal.write(null, () => {
       // The node may have detected further data loss during the write.
       if (coreOf(this).recovering !== null || coreOf(this).isRolledBack) return;
       writeIdentity(disk, recovered, () => {
         this.identity = recovered;
         this.hasLost = false;
-        const how = this.isRolledBack ? "an outdated" : this.isWiped ? "a wiped" : "a damaged";
+        const how = this.isRolledBack ? "a rolled-back" : this.isWiped ? "a wiped" : "a damaged";
         this.isWiped = false;
         this.isRolledBack = false;
-        this.deps.sometimes?.saw(`${how} node counted again`);
+        this.deps.sometimes?.saw(`${how} node completed recovery`);
       });
     });
   }
 
   private startRecovering(): void {
     const incarnation = `${this.id}.${this.generation}.${++this.recoveries}`;
-    const recovering = recoveringIdentity(must(this.identity, "it runs"), incarnation);
+    const recovering = recoveringIdentity(
+      must(this.identity, "the node is not running"),
+      incarnation,
+    );
     writeIdentity(this.disk, recovering, () => {
       this.identity = recovering;
       const { incarnation } = recovering;
-      must(this.life, "it runs").node.enqueue({ type: "recover", incarnation });
+      must(this.life, "the node is not running").node.enqueue({ type: "recover", incarnation });
     });
   }
 
@@ -302,12 +308,12 @@ export class SimNode {
 
   /** Wipes the disk, rolls it back, or flips one bit. The process must be down. */
   lose(how: "disk" | "bit" | "copy"): void {
-    assert(!this.isRunning, "it runs");
+    assert(!this.isRunning, "the node is still running");
     this.hasLost = true;
     this.copies.heard.clear();
     if (how === "copy") {
       this.isRolledBack = true;
-      this.trace(`${this.id} is put back to a copy`);
+      this.trace(`${this.id} is rolled back to a copy`);
       this.copies.rollBack(this.disk);
       return;
     }
@@ -378,8 +384,8 @@ export class SimNode {
   }
 
   private presents(): Sender {
-    const { incarnation, since } = must(this.identity, "it runs");
-    const { start } = must(this.life, "it runs");
+    const { incarnation, since } = must(this.identity, "the node is not running");
+    const { start } = must(this.life, "the node is not running");
     const { id: from, epoch } = this;
     this.deps.network.present(from, incarnation);
     return { from, incarnation, since, start, epoch, peerUrl: `http://${from}.test` };
@@ -390,7 +396,7 @@ export class SimNode {
     this.trace(`${this.id} a disk operation fails`);
     const log = this.life?.raft.core.log;
     if (this.leads && log !== undefined && log.lastIndex > log.durable) {
-      this.deps.sometimes?.saw("a write failed on a leader with entries under way");
+      this.deps.sometimes?.saw("a disk write failed on a leader with entries in flight");
     }
     complete("failed");
     this.diskFaults.failing = null;

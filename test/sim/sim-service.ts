@@ -109,7 +109,7 @@ export class SimServices {
   /** Throws if any node has reported divergence. */
   check(): void {
     const [first] = this.divergenceReports;
-    assert(first === undefined, () => `a state that is right is called wrong: ${first}`);
+    assert(first === undefined, () => `a correct state was reported as corrupt: ${first}`);
   }
 
   changed(node: SimNode, now: RaftStatus): void {
@@ -196,7 +196,7 @@ export class SimServices {
         call(peer, timeoutMs, (asked) =>
           acceptMembershipRequest(asked, { from: node.id, request }),
         ),
-      catchUp: () => Promise.reject(new Error("no simulated client changes rights")),
+      catchUp: () => Promise.reject(new Error("simulated clients never change permissions")),
       digest: (peer, request, timeoutMs) =>
         call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),
     };
@@ -231,7 +231,10 @@ export class SimServices {
           const other = this.nodes.get(peer);
           const asked = other?.life;
           if (other === undefined || !asked) return;
-          const { consistencyCheck } = must(this.serviceOf(other), "it runs, and so it serves");
+          const { consistencyCheck } = must(
+            this.serviceOf(other),
+            "the running node has no service",
+          );
           const watched = {
             ...this.watched(asked),
             awaitCommit: asked.node.awaitCommit.bind(asked.node),

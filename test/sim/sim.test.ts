@@ -39,7 +39,7 @@ test.each(REGRESSIONS)("regression scenario %s passes", async (name) => {
   expect(run.kind === "failure" ? run.error : "").toBe("");
 });
 
-test("an overdue timer does not move time backward", () => {
+test("an overdue timer does not move simulated time backward", () => {
   const events = new EventQueue();
   const times = [];
   events.after(10, () => events.after(-3, () => times.push(events.now)));
@@ -47,7 +47,7 @@ test("an overdue timer does not move time backward", () => {
   expect(times).toEqual([10]);
 });
 
-test("minimize keeps only the faults that the failure needs", async () => {
+test("minimizing a failed run keeps only the faults that cause the failure", async () => {
   const start = scenarioOf("1");
   const [first, last] = [start.schedule[3], start.schedule.at(-2)];
   const has = ({ schedule }: Scenario) =>

@@ -73,7 +73,7 @@ export class Watchers {
       const selects = (name: string) => isKeyInRange(name as Key, selection);
       const { messages } = client.reader;
       const told = { since, selects, kinds, withPrevious, messages };
-      const completeTo = must(known.get(node), "every node knows something");
+      const completeTo = must(known.get(node), "the node has no known revision");
       const whole = isOpen && client.failure === null ? { ...told, completeTo } : told;
       const [problem] = validateStream(whole, this.history, this.compacted);
       assert(problem === undefined, () => `a watch at ${node.id} from ${since} on: ${problem}`);
@@ -109,7 +109,7 @@ export class Watchers {
 
   private open(at: number, selection: Selection, before: Stream | undefined): void {
     const { random, nodes, services, sometimes } = this.deps;
-    const node = must(nodes[random.below(nodes.length)], "one of them");
+    const node = must(nodes[random.below(nodes.length)], "there is no node");
     const service = services.serviceOf(node);
     const { life } = node;
     if (service === null || life === null) return;

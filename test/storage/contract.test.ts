@@ -115,12 +115,12 @@ describe.each([
     });
 
   describe("initial state", () => {
-    test("get_initial_state_without_init", async () => {
+    test("an empty directory has no state (get_initial_state_without_init)", async () => {
       expect(await reopen()).toEqual(emptySavedState);
       expect(storage.snapshotName).toBe(null);
     });
 
-    test("get_initial_state_with_state: hard state, log and snapshot together", async () => {
+    test("hard state, log and snapshot are loaded (get_initial_state_with_state)", async () => {
       await put({ hardState: hardState(3, "n2"), entries: entries(1, 4, 2) });
       await put({ entries: entries(5, 6, 3) });
       await save(meta(4, 2), "state");
@@ -128,16 +128,16 @@ describe.each([
       expect(saved.hardState).toEqual(hardState(3, "n2"));
       expect(positionsOf(saved.entries)).toBe("1@2 2@2 3@2 4@2 5@3 6@3");
       expect(saved.snapshot).toEqual(meta(4, 2));
-      expect(await readSnapshot(must(storage.snapshotName, "one"))).toEqual(["state"]);
+      expect(await readSnapshot(must(storage.snapshotName, "no snapshot"))).toEqual(["state"]);
     });
 
-    test("get_initial_state_last_log_gt_sm: the log ends after the snapshot", async () => {
+    test("the log may end after the snapshot (get_initial_state_last_log_gt_sm)", async () => {
       await put({ hardState: hardState(2), entries: entries(1, 5, 2) });
       await save(meta(3, 2), "state");
       expect(new RaftLog(await reopen()).lastIndex).toBe(5);
     });
 
-    test("get_initial_state_last_log_lt_sm: the log ends before the snapshot", async () => {
+    test("the log may end before the snapshot (get_initial_state_last_log_lt_sm)", async () => {
       await put({ hardState: hardState(2), entries: entries(1, 3, 2) });
       await save(meta(5, 2), "state");
       const saved = await reopen();
@@ -150,7 +150,7 @@ describe.each([
       expect(positionsOf((await reopen()).entries)).toBe("6@2");
     });
 
-    test("get_initial_state_log_conflicts_with_sm: the snapshot wins", async () => {
+    test("the snapshot wins a conflict (get_initial_state_log_conflicts_with_sm)", async () => {
       await put({ hardState: hardState(3), entries: entries(1, 5, 1) });
       await save(meta(3, 3), "state");
       const saved = await reopen();
@@ -186,28 +186,28 @@ describe.each([
     const change = (index: number): Entry =>
       makeEntry({ ...entry(index, 1), kind: "config", data: encodeConfiguration(other) });
 
-    test("get_membership_initial: the bootstrap configuration", async () => {
+    test("is the bootstrap configuration at first (get_membership_initial)", async () => {
       expect(await newest()).toEqual(bootstrap);
     });
 
-    test("get_membership_from_log_and_empty_sm", async () => {
+    test("comes from the log alone (get_membership_from_log_and_empty_sm)", async () => {
       await put({ hardState: hardState(1), entries: [entry(1, 1), change(2), entry(3, 1)] });
       expect(await newest()).toEqual(other);
     });
 
-    test("get_membership_from_empty_log_and_sm", async () => {
+    test("comes from the snapshot alone (get_membership_from_empty_log_and_sm)", async () => {
       await put({ hardState: hardState(1) });
       await save(meta(3, 1), "state");
       expect(await newest()).toEqual(meta(3, 1).configuration);
     });
 
-    test("get_membership_from_log_gt_sm_last_applied: the log's is newer", async () => {
+    test("prefers a newer log entry (get_membership_from_log_gt_sm_last_applied)", async () => {
       await put({ hardState: hardState(1), entries: [...entries(1, 3, 1), change(4)] });
       await save(meta(3, 1), "state");
       expect(await newest()).toEqual(other);
     });
 
-    test("get_membership_from_log_le_sm_last_applied: the snapshot's is newer", async () => {
+    test("prefers a newer snapshot (get_membership_from_log_le_sm_last_applied)", async () => {
       await put({ hardState: hardState(1), entries: [change(1), ...entries(2, 4, 1)] });
       await save(meta(3, 1), "state");
       expect(await newest()).toEqual(meta(3, 1).configuration);
@@ -215,7 +215,7 @@ describe.each([
   });
 
   describe("log", () => {
-    test("append_to_log: durable entries are read back unchanged and in order", async () => {
+    test("durable entries are read back unchanged, in order (append_to_log)", async () => {
       const list = entries(1, 20, 1);
       await put({ hardState: hardState(1) });
       await putAll(list);
@@ -224,7 +224,7 @@ describe.each([
       );
     });
 
-    test("get_log_state: the last index of an empty and a filled log", async () => {
+    test("the last index is right for empty and filled logs (get_log_state)", async () => {
       await put({ hardState: hardState(1) });
       expect(new RaftLog(await reopen()).lastIndex).toBe(0);
       await putAll(entries(1, 10, 1));
@@ -232,7 +232,7 @@ describe.each([
       expect([log.lastIndex, log.durable]).toEqual([10, 10]);
     });
 
-    test("limited_get_log_entries: respects both limits, but returns at least one", async () => {
+    test("a batch has limits, but at least one entry (limited_get_log_entries)", async () => {
       await put({ hardState: hardState(1), entries: entries(1, 10, 1) });
       const log = new RaftLog(await reopen());
       const batch = (from: number, limits: object) =>
@@ -243,7 +243,7 @@ describe.each([
       expect(batch(11, {})).toBe("");
     });
 
-    test("try_get_log_entry: looks up entries by index", async () => {
+    test("entries are looked up by index (try_get_log_entry)", async () => {
       await put({ hardState: hardState(2), entries: [...entries(1, 3, 1), ...entries(4, 5, 2)] });
       const log = new RaftLog(await reopen());
       expect([0, 1, 3, 4, 5, 6].map((index) => log.termAt(index))).toEqual([0, 1, 1, 2, 2, null]);
@@ -251,9 +251,9 @@ describe.each([
     });
 
     test.each([
-      { name: "delete_logs_since_11: nothing", from: 11 },
-      { name: "delete_logs_since_5", from: 5 },
-      { name: "delete_logs_since_1: everything", from: 1 },
+      { name: "appending at the end truncates nothing (delete_logs_since_11)", from: 11 },
+      { name: "overwriting entry 5 truncates the rest (delete_logs_since_5)", from: 5 },
+      { name: "overwriting entry 1 truncates everything (delete_logs_since_1)", from: 1 },
     ])("$name", async ({ from }) => {
       await put({ hardState: hardState(2) });
       await putAll(entries(1, 10, 1));
@@ -262,7 +262,7 @@ describe.each([
       expect(positionsOf((await reopen()).entries)).toBe(positionsOf([...kept, entry(from, 2)]));
     });
 
-    test.each([0, 5, 20])("purge_logs_upto_%i: keeps all later entries", async (upTo) => {
+    test.each([0, 5, 20])("purging keeps all later entries (purge_logs_upto_%i)", async (upTo) => {
       await put({ hardState: hardState(1) });
       await putAll(entries(1, 30, 1));
       await save(meta(Math.max(upTo, 1), 1), "state");
@@ -290,7 +290,7 @@ describe.each([
   });
 
   describe("vote", () => {
-    test("save_vote: the last durable vote survives a restart", async () => {
+    test("the last durable vote survives a restart (save_vote)", async () => {
       await put({ hardState: hardState(1, "n1") });
       expect((await reopen()).hardState).toEqual(hardState(1, "n1"));
       await put({ hardState: hardState(2) });
@@ -302,7 +302,7 @@ describe.each([
   });
 
   describe("snapshots", () => {
-    test("snapshot_meta: index, term, time and configuration survive a restart", async () => {
+    test("snapshot metadata survives a restart (snapshot_meta)", async () => {
       await put({ hardState: hardState(2), entries: entries(1, 4, 2) });
       expect((await reopen()).snapshot).toBe(null);
       await save(meta(4, 2), "a", "b");
@@ -314,10 +314,10 @@ describe.each([
       await put({ hardState: hardState(2), entries: entries(1, 9, 2) });
       for (const index of [3, 6, 9]) await save(meta(index, 2), `state at ${index}`);
       expect((await reopen()).snapshot).toEqual(meta(9, 2));
-      expect(await readSnapshot(must(storage.snapshotName, "one"))).toEqual(["state at 9"]);
+      expect(await readSnapshot(must(storage.snapshotName, "no snapshot"))).toEqual(["state at 9"]);
     });
 
-    test("transfer_snapshot: another node restores the same state from the file", async () => {
+    test("another node restores the same state (transfer_snapshot)", async () => {
       await put({ hardState: hardState(2), entries: entries(1, 4, 2) });
       await save(meta(4, 2), "one", "two");
       const file = machine.disk.read(snapshotName(meta(4, 2)));

@@ -70,7 +70,7 @@ test("startup also reads the previous segment if the last one has only a torn ap
   expect(notes).toEqual([expect.stringContaining("an incomplete append")]);
 });
 
-test("the size of a skipped segment excludes its trailing filler", () => {
+test("the size of a skipped segment excludes its preallocated space", () => {
   const before = written(3);
   const offset = before.disk.size(segmentName(3));
   const bytes = encodeFiller(3, offset, offset + 1_024);

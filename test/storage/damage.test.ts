@@ -74,7 +74,7 @@ const refusal = /^wal-\d{16}\.log, byte \d+: \w+/;
 /** Whether the error message names the damaged file. */
 const refuses = (line: string, name: string) => refusal.test(line) && line.startsWith(name);
 const lastName = segmentName(3);
-const contentOf = (name: string) => must(files.get(name), "a segment");
+const contentOf = (name: string) => must(files.get(name), "the segment is missing");
 
 test("an undamaged log is recovered in full", () => {
   expect(recoverSummary(files)).toBe(prefixes[0]);
@@ -150,7 +150,7 @@ describe("a truncated file", () => {
     }
   });
 
-  test("in the last segment is detected, or recovers to a prefix of complete writes", () => {
+  test("is detected in the last segment, or recovered to a prefix of complete writes", () => {
     const bytes = contentOf(lastName);
     for (let length = 0; length <= bytes.length; length++) {
       const line = recoverSummary(withFile(lastName, bytes.slice(0, length)));
@@ -176,7 +176,10 @@ test("swapped or duplicated segments are detected", () => {
     [second, second, third],
   ]) {
     const exchanged = new Map(
-      [one, two, three].map((bytes, at) => [segmentName(at + 1), must(bytes, "a segment")]),
+      [one, two, three].map((bytes, at) => [
+        segmentName(at + 1),
+        must(bytes, "the segment is missing"),
+      ]),
     );
     expect(recoverSummary(exchanged)).toMatch(refusal);
   }

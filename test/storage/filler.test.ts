@@ -35,7 +35,7 @@ function recovered(...files: Uint8Array[]): number | "damaged" {
   return log.kind === "problem" ? "damaged" : log.entries.length;
 }
 
-describe("writing", () => {
+describe("preallocating WAL space with filler", () => {
   test("small batches overwrite filler, and do not change the size of the file", () => {
     const rig = logOf([1, 1, 1, 1]);
     expect(fillerBytes(rig)).toBe(FILLER_BYTES);
@@ -48,7 +48,7 @@ describe("writing", () => {
     expect(fillerBytes(logOf([1, 9, 1, 1, 9, 1, 1, 1, 9, 9]))).toBe(0);
   });
 
-  test("the log stays in format 1 until filler is allowed, and then marks its batches", () => {
+  test("filler is written, and batches are flagged for it, only once the format allows it", () => {
     let isAllowed = false;
     const rig = logOf([1, 1, 1, 1, 1], { allowsFiller: () => isAllowed });
     expect(fillerBytes(rig)).toBe(0);
@@ -69,7 +69,7 @@ describe("writing", () => {
     expect(fillerBytes(rig)).toBe(SMALL_SEGMENT - SECTOR_BYTES);
   });
 
-  test("on a full disk, filler is skipped without waiting or deleting the reserve file", () => {
+  test("on a full disk, no filler is written and the reserve file is kept", () => {
     const rig = logOf([1, 1, 1]);
     rig.disk.corrupt(RESERVE_FILE, new Uint8Array(FILLER_BYTES));
     rig.disk.limit(8 * SECTOR_BYTES);
@@ -79,8 +79,8 @@ describe("writing", () => {
   });
 });
 
-describe("a restart", () => {
-  test("removes the filler without a warning, and keeps the commit record", () => {
+describe("a restart with preallocated filler", () => {
+  test("removes the filler without a warning, and keeps the saved commit index", () => {
     const rig = logOf([1, 1, 1, 1]);
     const commit = { index: 4, isFinal: true };
     writeNow(rig, { commit });
@@ -102,7 +102,7 @@ describe("a restart", () => {
   });
 
   test.each([
-    ["a batch within the filler", [1, 1, 1, 1], 4, 0],
+    ["a batch that fits in the filler", [1, 1, 1, 1], 4, 0],
     ["a batch that ends beyond the filler", [1, 1, 1, 1, 7, 7], 4, 0],
     ["filler", [1, 1, 1], 1, 1],
   ])("succeeds after every power failure during the write of %s", (_what, sizes, size, steps) => {
@@ -129,13 +129,13 @@ describe("a restart", () => {
   });
 });
 
-describe("damage", () => {
+describe("damage in a WAL with preallocated filler", () => {
   const rig = logOf([1, 1, 1, 1, 3, 1, 2, 3], { segmentBytesMax: SMALL_SEGMENT });
   const file = rig.disk.read(FIRST);
   const lastBatch = 10 * SECTOR_BYTES;
   const sectors = Array.from({ length: 20 }, (_, at) => at * SECTOR_BYTES);
 
-  test("every zeroed range that is detected without filler is detected with it", () => {
+  test("zeroed ranges are detected as reliably as without filler", () => {
     let detected = 0;
     for (const from of sectors) {
       for (const to of sectors.filter((last) => last >= from)) {
@@ -183,7 +183,7 @@ describe("damage", () => {
   });
 });
 
-describe("readers of a running node", () => {
+describe("reading preallocated filler while the node runs", () => {
   /** Runs a round of the scrub, with a write at each step. Returns the damage that it finds. */
   function scrubbed(rig: Rig): string[] {
     const found = [];
@@ -200,7 +200,7 @@ describe("readers of a running node", () => {
     expect(scrubbed(logOf([1, 1, 1, 1]))).toEqual([]);
   });
 
-  test("the scrub finds damaged filler, which would stop a restart", () => {
+  test("the scrub finds damaged filler, which would prevent a restart", () => {
     const rig = logOf([1, 1, 1, 1]);
     rig.disk.corrupt(FIRST, rig.disk.read(FIRST).fill(1, -1));
     expect(scrubbed(rig)).toEqual(["byte 2560: the space after the last batch is damaged"]);

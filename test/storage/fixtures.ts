@@ -67,7 +67,7 @@ export class DiskScheduler {
 
   /** Completes the oldest operation. */
   step(): void {
-    must(this.waiting.shift(), "nothing is under way").complete();
+    must(this.waiting.shift(), "no disk operation is in flight").complete();
   }
 
   /** Completes all operations, including those that they start. */
@@ -103,7 +103,7 @@ export function writeNow(rig: Rig, fields: Partial<Omit<Write, "number">>): void
     isDone = true;
   });
   rig.scheduler.settle();
-  must(isDone || null, "the write did not end");
+  must(isDone || null, "the write did not complete");
 }
 
 /** Saves a snapshot with these chunks and waits until it is durable. */

@@ -43,22 +43,27 @@ describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
     writeAt: (offset, length, done) => disk.writeAt("log", { offset, bytes: bytes(length) }, done),
   };
 
-  test.each(Object.keys(writers))("%s uses the reserve, then waits", async (how) => {
-    await durable((done) => writers[how](0, 40 * KIB, done));
-    expect(disk.list()).not.toContain(RESERVE_FILE);
-    let isDone = false;
-    writers[how](40 * KIB, 200 * KIB, () => {
-      isDone = true;
-    });
-    await eventually(() => expect(waiting.length).toBeGreaterThan(0));
-    expect(isDone).toBe(false);
-    expect(waiting[0]).toMatch(/^cannot append to log until there is space on the disk: free some/);
-    small.clear();
-    await eventually(() => expect(isDone).toBe(true));
-    expect(disk.read("log")).toEqual(bytes(240 * KIB));
-  });
+  test.each(Object.keys(writers))(
+    "%s frees the reserve file, and then waits for space",
+    async (how) => {
+      await durable((done) => writers[how](0, 40 * KIB, done));
+      expect(disk.list()).not.toContain(RESERVE_FILE);
+      let isDone = false;
+      writers[how](40 * KIB, 200 * KIB, () => {
+        isDone = true;
+      });
+      await eventually(() => expect(waiting.length).toBeGreaterThan(0));
+      expect(isDone).toBe(false);
+      expect(waiting[0]).toMatch(
+        /^cannot append to log until there is space on the disk: free some/,
+      );
+      small.clear();
+      await eventually(() => expect(isDone).toBe(true));
+      expect(disk.read("log")).toEqual(bytes(240 * KIB));
+    },
+  );
 
-  test("tryAppend fails without using the reserve", async () => {
+  test("tryAppend fails without freeing the reserve file", async () => {
     const isWritten = await new Promise((resolve) => {
       disk.tryAppend("snapshot", [bytes(40 * KIB)], resolve);
     });

@@ -40,7 +40,7 @@ function occupy(disk: SimDisk, bytes: number): void {
   disk.corrupt("foreign", new Uint8Array(before + bytes));
 }
 
-test("the reserve file is created at the first check, and again after it was used", () => {
+test("the reserve file is created at the first check, and recreated after it was freed", () => {
   check();
   expect(rig.disk.read(RESERVE_FILE).length).toBe(RESERVE_BYTES);
   leaveFree(100);
@@ -95,7 +95,7 @@ test("a write to a full disk without a reserve resumes once space is freed", () 
   expect(openRig(rig.disk).storage.saved.entries.length).toBe(9);
 });
 
-describe("isLow", () => {
+describe("the low-space flag", () => {
   test("is set when there is no space for a new snapshot plus the log", () => {
     saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
     check();
@@ -107,7 +107,7 @@ describe("isLow", () => {
     expect(headroom.isLow).toBe(true);
   });
 
-  test("clears after a large delete, before the next change frees its bytes", () => {
+  test("clears right after a large delete, before the deleted bytes are freed", () => {
     saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
     check();
     state.heldBytes = 30_000;
@@ -132,7 +132,7 @@ describe("isLow", () => {
   });
 });
 
-test("a nearly full disk keeps one snapshot, and takes a new one if that frees much space", () => {
+test("a nearly full disk keeps one snapshot, and takes another only to free much space", () => {
   saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
   saveNow(rig, meta(2, 1), ["x".repeat(30_000)]);
   const snapshots = () => rig.disk.list().filter((name) => name.endsWith(".snap"));

@@ -131,13 +131,16 @@ test("a directory that others can read is made private", async () => {
 });
 
 const isRoot = process.getuid?.() === 0;
-test.skipIf(!isRoot)("a directory of another user is used as it is (needs root)", async () => {
-  await (await open()).close();
-  chownSync(path, 12_345, 0);
-  chmodSync(path, 0o770);
-  await (await open()).close();
-  expect(statSync(path).mode & 0o777).toBe(0o770);
-});
+test.skipIf(!isRoot)(
+  "a directory owned by another user keeps its permissions (needs root)",
+  async () => {
+    await (await open()).close();
+    chownSync(path, 12_345, 0);
+    chmodSync(path, 0o770);
+    await (await open()).close();
+    expect(statSync(path).mode & 0o777).toBe(0o770);
+  },
+);
 
 test("a path that is not a directory is rejected with a one-line error", async () => {
   writeFileSync(join(root, "data"), "");
@@ -252,7 +255,7 @@ function lockIn(directory: string): string {
   );
 }
 
-describe("the lock", () => {
+describe("the data directory lock", () => {
   test("rejects a second process, and names the holder", async () => {
     const disk = await open();
     const second = spawnSync(process.execPath, [writer, path], { encoding: "utf8" });
@@ -274,10 +277,10 @@ describe("the lock", () => {
     await (await lockDirectory(path)).unlock();
   });
 
-  test("ignores the socket of a dead process", async () => {
+  test("ignores a socket file left by a dead process", async () => {
     await (await open()).close();
     const child = spawn(process.execPath, [writer, path], { stdio: ["ignore", "pipe", "inherit"] });
-    await once(must(child.stdout, "a pipe"), "data");
+    await once(must(child.stdout, "the child has no stdout"), "data");
     child.kill("SIGKILL");
     await once(child, "exit");
     const left = readdirSync(path).filter((name) => name.endsWith(".sock"));
@@ -297,7 +300,9 @@ describe("the lock", () => {
   });
 
   test.skipIf(!hasFlock)(
-    hasFlock ? "still excludes others after its socket file is removed" : "flock is missing",
+    hasFlock
+      ? "still excludes other processes after its socket file is removed"
+      : "flock is missing",
     async () => {
       const disk = await open();
       rmSync(join(path, lockIn(path)));

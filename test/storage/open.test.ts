@@ -39,7 +39,7 @@ function damage({ disk }: Rig, name: string): void {
   disk.corrupt(name, bytes);
 }
 
-test("entries before the snapshot are kept", () => {
+test("log entries before the snapshot are kept at startup", () => {
   const { storage } = openRig(populated().disk);
   expect(storage.snapshotName).toBe(snapshotName(meta(6, 1)));
   expect(storage.saved.snapshot).toEqual(meta(6, 1));
@@ -162,7 +162,7 @@ test("a snapshot whose content does not match its file name counts as damaged", 
   expect(notes[0]).toContain("0007-1.snap is damaged (this is another snapshot)");
 });
 
-test("snapshots that reappear after a crash are removed again", () => {
+test("deleted snapshots that reappear after a crash are removed again", () => {
   const rig = populated();
   const oldest = rig.disk.read(snapshotName(meta(3, 1)));
   saveNow(rig, meta(8, 1), ["state at 8"]);
@@ -173,7 +173,7 @@ test("snapshots that reappear after a crash are removed again", () => {
   expect(snapshots).toEqual([6, 8].map((index) => snapshotName(meta(index, 1))));
 });
 
-test("temporary files are removed, others are left alone", () => {
+test("temporary files are removed at startup, and other files are kept", () => {
   const rig = populated();
   for (const name of ["snapshot-0000000000000009-1.snap.tmp", "incoming-n2", "notes.txt"]) {
     rig.disk.corrupt(name, text("x"));
@@ -187,7 +187,7 @@ test("temporary files are removed, others are left alone", () => {
   ]);
 });
 
-test("segments that reappear after a crash are removed again", () => {
+test("deleted segments that reappear after a crash are removed again", () => {
   const rig = populated();
   const first = rig.disk.read(segmentName(1));
   for (let index = 9; index <= 20; index++) writeNow(rig, { entries: entries(index, index, 1) });
@@ -223,16 +223,19 @@ describe("an incomplete append", () => {
     expect(again.saved.entries.length).toBe(9);
   });
 
-  test.each([0, 512, 1536])("at the start of a segment (%i bytes) reuses the segment", (length) => {
-    const rig = populated();
-    rig.disk.corrupt(segmentName(3), new Uint8Array(length));
-    const next = openRig(rig.disk);
-    writeNow(next, { entries: entries(9, 9, 1) });
-    expect(next.disk.list()).not.toContain(segmentName(4));
-    expect(openRig(next.disk).storage.saved.entries.length).toBe(9);
-  });
+  test.each([0, 512, 1536])(
+    "at the start of a segment (%i bytes) lets that segment be reused",
+    (length) => {
+      const rig = populated();
+      rig.disk.corrupt(segmentName(3), new Uint8Array(length));
+      const next = openRig(rig.disk);
+      writeNow(next, { entries: entries(9, 9, 1) });
+      expect(next.disk.list()).not.toContain(segmentName(4));
+      expect(openRig(next.disk).storage.saved.entries.length).toBe(9);
+    },
+  );
 
-  test("is not assumed for an all-zero oldest segment, which is reported as damage", () => {
+  test("is not confused with an all-zero oldest segment, which is damage", () => {
     const rig = openRig();
     rig.disk.corrupt(segmentName(5), new Uint8Array(512));
     expect(() => openRig(rig.disk)).toThrow(

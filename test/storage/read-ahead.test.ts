@@ -47,7 +47,7 @@ function openAhead({ disk, scheduler }, bytesMax = Number.POSITIVE_INFINITY) {
 
 const contentOf = (entries) => Buffer.concat(entries.map(({ bytes }) => bytes));
 
-test("entries are not copied, and the files stay intact for the next start", () => {
+test("read-ahead copies no entries, and leaves the files intact for the next start", () => {
   const { rig, entries } = written();
   const found = openAhead(rig);
   expect(contentOf(found.entries).equals(contentOf(entries))).toBe(true);
@@ -56,7 +56,7 @@ test("entries are not copied, and the files stay intact for the next start", () 
   expect(contentOf(openRig(rig.disk).storage.saved.entries).equals(contentOf(entries))).toBe(true);
 });
 
-test("segments beyond the memory limit are read when they are needed", () => {
+test("segments beyond the read-ahead memory limit are read on demand", () => {
   const { rig, entries } = written();
   const found = openAhead(rig, 1.5 * READ_AHEAD_BYTES_MIN);
   expect(found.buffers.size).toBe(1);

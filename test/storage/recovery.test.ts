@@ -33,7 +33,7 @@ test("a valid log is recovered", () => {
   expect(log).toMatchObject({ base: position(0, 0), hardState: hardState(3, "n1"), tear: null });
 });
 
-test("a vote is accepted if it is the first of its term", () => {
+test("recovery accepts the first vote of a term", () => {
   const votes = [hardState(4), hardState(4, "n2"), hardState(5, "n3")];
   const log = recover([[FIRST, ...votes.map((vote) => ({ hardState: vote }))]]);
   expect(log).toMatchObject({ hardState: hardState(5, "n3") });
@@ -67,12 +67,12 @@ test.each<[string, readonly (readonly Partial<Batch>[])[], string]>([
     "byte 1024: entry 9 of term 3 is already in a snapshot",
   ],
   [
-    "a segment has no position",
+    "a segment does not record its starting position",
     [[{ hardState: hardState(1) }]],
     "byte 0: a segment must begin with its position, and nothing else may",
   ],
   [
-    "a position appears in the middle of a segment",
+    "a starting position appears in the middle of a segment",
     [[FIRST, { position: position(0, 0) }]],
     "byte 512: a segment must begin with its position, and nothing else may",
   ],

@@ -49,7 +49,7 @@ function begin(): void {
 function round(rounds = 1): number {
   let steps = 0;
   for (; scrub.counters().rounds < rounds && found.length === 0; steps++) {
-    if (steps > 10_000) throw new Error("a round never ends");
+    if (steps > 10_000) throw new Error("the scrub round does not end");
     scrub.step();
     rig.scheduler.settle();
   }
@@ -63,7 +63,7 @@ function corrupt(name: string, at: number): void {
   rig.disk.corrupt(name, bytes);
 }
 
-test("an intact disk is read in slices, with a pause between rounds", () => {
+test("the scrub reads an intact disk in slices, and pauses between rounds", () => {
   const reads = () => rig.scheduler.began.filter((what) => what.startsWith("read "));
   const before = reads().length;
   round();
@@ -77,17 +77,22 @@ test("an intact disk is read in slices, with a pause between rounds", () => {
   expect(scrub.counters()).toEqual({ rounds: 2, damages: 0 });
 });
 
-test("only one slice is read at a time", () => {
+test("the scrub reads only one slice at a time", () => {
   for (let i = 0; i < 10; i++) scrub.step();
   expect(rig.scheduler.waiting.map(({ what }) => what)).toEqual([`read ${segmentName(1)}`]);
 });
 
-describe("damage is found", () => {
+describe("the scrub finds damage", () => {
   test.each([
     ["in the oldest segment", () => segmentName(1), 700, "log"],
-    ["in the segment that is being written", () => must(logNames().at(-1), "some"), -400, "log"],
+    [
+      "in the segment that is being written",
+      () => must(logNames().at(-1), "no segment"),
+      -400,
+      "log",
+    ],
     ["in the newest snapshot", () => snapshotName(meta(6, 1)), -15, "snapshot"],
-    ["late in the older snapshot", () => snapshotName(meta(3, 1)), -20, "snapshot"],
+    ["near the end of the older snapshot", () => snapshotName(meta(3, 1)), -20, "snapshot"],
   ])("%s", (_where, nameOf, at, of) => {
     const name = nameOf();
     corrupt(name, at);
@@ -107,7 +112,7 @@ describe("damage is found", () => {
   });
 
   test("if a segment has lost its last batch", () => {
-    const name = must(logNames().at(-1), "some");
+    const name = must(logNames().at(-1), "no segment");
     writeNow(rig, { entries: entries(8, 8, 1) });
     const bytes = rig.disk.read(name);
     rig.disk.corrupt(name, bytes.slice(0, -512));
@@ -140,7 +145,7 @@ test("files that the node removes during a round are not reported as damage", ()
   expect(found).toEqual([]);
 });
 
-test("a snapshot is not removed while it is being read", () => {
+test("a snapshot is not removed while the scrub reads it", () => {
   const name = snapshotName(meta(3, 1));
   while (rig.scheduler.waiting[0]?.what !== `read ${name}`) {
     rig.scheduler.settle();
@@ -154,7 +159,7 @@ test("a snapshot is not removed while it is being read", () => {
   expect(rig.disk.list()).not.toContain(name);
 });
 
-test("a possibly damaged snapshot is read next, without the pause", () => {
+test("a snapshot that is suspected of damage is scrubbed next, without a pause", () => {
   round();
   const name = snapshotName(meta(6, 1));
   corrupt(name, -15);

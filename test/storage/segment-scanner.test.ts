@@ -50,14 +50,17 @@ function chainBefore(sequence: number): number {
   return chain;
 }
 
-test.each([1, 7, 512, 513, 100_000])("intact segments pass in slices of %i bytes", (slice) => {
-  let chain: number | string = 0;
-  for (const [at, bytes] of segments.entries()) {
-    chain = scan(bytes, { sequence: at + 1, chain: chain as number, slice });
-    expect(chain).toBeTypeOf("number");
-    expect(scan(bytes, { sequence: at + 1, chain: null, slice })).toBe(chain);
-  }
-});
+test.each([1, 7, 512, 513, 100_000])(
+  "intact segments pass when they are scanned in slices of %i bytes",
+  (slice) => {
+    let chain: number | string = 0;
+    for (const [at, bytes] of segments.entries()) {
+      chain = scan(bytes, { sequence: at + 1, chain: chain as number, slice });
+      expect(chain).toBeTypeOf("number");
+      expect(scan(bytes, { sequence: at + 1, chain: null, slice })).toBe(chain);
+    }
+  },
+);
 
 test("every flipped bit is detected, with the offset of its batch", () => {
   const bytes = must(segments.at(-1), "three");
@@ -68,7 +71,7 @@ test("every flipped bit is detected, with the offset of its batch", () => {
     const found = scanLast(bytes);
     bytes[at] = (bytes[at] ?? 0) ^ (1 << (bit & 7));
     if (typeof found === "number" || !found.startsWith("byte "))
-      throw new Error(`bit ${bit} is not`);
+      throw new Error(`flipped bit ${bit} was not detected`);
     expect(Number(/\d+/.exec(found)?.[0])).toBeLessThanOrEqual(at);
     count++;
   }
@@ -86,10 +89,10 @@ test("a file that ends within a batch is detected", () => {
   }
 });
 
-test("a segment with the wrong sequence number or chain is detected", () => {
+test("a segment with the wrong sequence number or checksum chain is detected", () => {
   const [first, second] = segments;
   const at = { chain: 0, slice: 512 };
-  expect(scan(must(first, "one"), { sequence: 1, ...at })).toBeTypeOf("number");
+  expect(scan(must(first, "no segment"), { sequence: 1, ...at })).toBeTypeOf("number");
   expect(scan(must(second, "two"), { sequence: 1, ...at })).toBe(
     "byte 0: the batch's header is damaged",
   );

@@ -37,11 +37,11 @@ function scan(bytes: Uint8Array, size: number = bytes.length) {
   return { finished: scanner.finish(), metas, chunks };
 }
 
-describe("the format", () => {
+describe("the snapshot file format", () => {
   const at = meta(7, 3);
   const bytes = encode(at, ["first", "second", "third chunk"]);
 
-  test.each([1, 2, 7, 16, 64, 10_000])("is read in pieces of %i bytes", (size) => {
+  test.each([1, 2, 7, 16, 64, 10_000])("can be read in pieces of %i bytes", (size) => {
     expect(scan(bytes, size)).toEqual({
       finished: at,
       metas: [at],
@@ -93,7 +93,7 @@ describe("the format", () => {
   });
 });
 
-test("snapshot file names encode the position", () => {
+test("snapshot file names encode the index and term", () => {
   const name = snapshotName(meta(42, 1234));
   expect(name).toBe("snapshot-0000000000000042-1234.snap");
   expect(snapshotPosition(name)).toEqual({ index: 42, term: 1234 });
@@ -141,9 +141,9 @@ describe("writing a snapshot", () => {
   });
 
   test.each([
-    ["even if they are small", text("small"), 26],
-    ["doubling the limit after the first 2 MiB", new Uint8Array(32 * 1024), 16 + 5],
-  ])("limits the chunks per slice, %s", (_how, chunk, slices) => {
+    ["even if the chunks are small", text("small"), 26],
+    ["and doubles the limit after the first 2 MiB", new Uint8Array(32 * 1024), 16 + 5],
+  ])("limits the chunks per write, %s", (_how, chunk, slices) => {
     const scheduler = new DiskScheduler();
     const disk = new SimDisk(scheduler.schedule);
     const chunks = Array.from({ length: 100 }, () => chunk).values();
@@ -155,7 +155,7 @@ describe("writing a snapshot", () => {
   test.each([
     ["up to 4 MiB if encoding is instant", 0, 16 + 2],
     ["up to the time limit", 1, 16 + 25],
-  ])("grows slices when given a clock, %s", (_how, msPerChunk, slices) => {
+  ])("writes more chunks at a time when it has a clock, %s", (_how, msPerChunk, slices) => {
     const scheduler = new DiskScheduler();
     const chunk = new Uint8Array(32 * 1024);
     let time = 0;
@@ -176,7 +176,7 @@ describe("writing a snapshot", () => {
     const disk = new SimDisk(scheduler.schedule);
     const store = new SnapshotStore(disk, null, []);
     const source = { meta: meta(1, 1), chunks: chunksMade(10, { count: 0 }) };
-    const writer = store.save(source, () => expect.fail("it was given up"));
+    const writer = store.save(source, () => expect.fail("an aborted snapshot must not complete"));
     scheduler.step();
     expect(disk.list()).toEqual([`${snapshotName(meta(1, 1))}.1.tmp`]);
     writer.abort();
@@ -190,7 +190,7 @@ describe("writing a snapshot", () => {
     const disk = new SimDisk(scheduler.schedule);
     const store = new SnapshotStore(disk, null, []);
     const source = () => ({ meta: meta(1, 1), chunks: chunksMade(10, { count: 0 }) });
-    const first = store.save(source(), () => expect.fail("it was given up"));
+    const first = store.save(source(), () => expect.fail("an aborted snapshot must not complete"));
     first.abort();
     store.save(source(), () => {});
     scheduler.settle();
@@ -215,7 +215,7 @@ describe("writing a snapshot", () => {
   });
 });
 
-describe("the store", () => {
+describe("the snapshot store", () => {
   function storeWith(...indexes: number[]) {
     const scheduler = new DiskScheduler();
     const disk = new SimDisk(scheduler.schedule);

@@ -5,9 +5,9 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { diskSpaceOf } from "../../src/storage/node-files.ts";
 
 test.for([
-  ["fragments, as on virtiofs", { bsize: 1_048_576, frsize: 4_096 }],
-  ["blocks where Node.js reports no fragment size", { bsize: 4_096 }],
-] as const)("space is counted in %s", ([, sizes]) => {
+  ["fragment size, as virtiofs requires", { bsize: 1_048_576, frsize: 4_096 }],
+  ["block size if Node.js reports no fragment size", { bsize: 4_096 }],
+] as const)("free disk space is computed from the %s", ([, sizes]) => {
   const stats = { ...sizes, blocks: 10, bavail: 2, files: 0, ffree: 0 } as StatsFs;
   const statfs = vi.spyOn(fs, "statfsSync").mockReturnValue(stats);
   syncBuiltinESMExports();

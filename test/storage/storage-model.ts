@@ -49,7 +49,7 @@ export class StorageModel {
   }
 
   get latest(): State {
-    return must(this.states.at(-1), "never empty");
+    return must(this.states.at(-1), "the model has no state");
   }
 
   write(fields: Partial<Omit<Write, "number">>): void {
@@ -63,7 +63,7 @@ export class StorageModel {
 
   /** Snapshots the state at `index`, then releases the log that the older snapshot covers. */
   save(index: number): void {
-    const at = meta(index, must(termAt(this.latest, index), "not in the log"));
+    const at = meta(index, must(termAt(this.latest, index), "the index is not in the log"));
     const { snapshots, wal } = this.rig.storage;
     this.snapshots.set(index, at);
     snapshots.save({ meta: at, chunks: chunksAt(at).map(text).values() }, () => {

@@ -43,7 +43,7 @@ test("entries and hard state are read back after reopening", () => {
   expect(saved.entries).toEqual(entries(1, 4, 1));
 });
 
-test("an entry replaces the one at its index and all after it", () => {
+test("writing an entry replaces the entry at its index and all later entries", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 5, 1) });
   writeNow(rig, { hardState: hardState(2), entries: entries(3, 4, 2) });
@@ -89,7 +89,7 @@ test("large writes are split into bounded batches, to keep the event loop respon
   expect(wal.counters().batches).toBe(1 + 3);
 });
 
-test("a write of null waits for pending writes, and completes at once if there are none", () => {
+test("write(null) is a barrier that completes once all pending writes have completed", () => {
   const { scheduler, storage } = openRig();
   const { wal } = storage;
   const done: string[] = [];
@@ -115,7 +115,7 @@ test("a write from a callback is queued after earlier writes", () => {
   expect(done).toEqual(["first", "second", "from the callback"]);
 });
 
-test("a snapshot reset drops earlier entries in the same batch", () => {
+test("resetting the log to a snapshot drops earlier entries of the same batch", () => {
   const rig = openRig();
   saveNow(rig, meta(10, 2), ["state"]);
   const { wal } = rig.storage;
@@ -148,7 +148,7 @@ test("full segments are rotated, and each new one repeats the hard state", () =>
   });
 });
 
-test("release removes fully covered segments, but never the last", () => {
+test("release() removes segments that a snapshot fully covers, but never the last", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1, "n1") });
   for (let index = 1; index <= 11; index++) writeNow(rig, { entries: [entry(index, 1)] });
@@ -193,7 +193,7 @@ test("overwriting entries from before the oldest segment moves the start of the 
   expect(positionsOf(saved.entries)).toBe("7@2 8@2 9@2");
 });
 
-test("a snapshot reset starts a new segment, and removes all earlier ones", () => {
+test("resetting the log to a snapshot starts a new segment, and removes earlier ones", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 4, 1) });
   saveNow(rig, meta(20, 3), ["state"]);

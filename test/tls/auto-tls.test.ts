@@ -8,7 +8,7 @@ import { validityPeriod, selfSign } from "../../src/tls/certs/authority.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 test.each(["cert", "key"])(
-  "the certificate is reused, but replaced if its %s file is empty",
+  "the generated certificate is reused, unless its %s file is empty",
   async (file) => {
     const urls = { clientUrls: ["https://localhost:1"], peerUrls: [] };
     const config = { name: "n1", dataDir: temporaryFolder(), autoTlsDays: 365, ...urls };
@@ -23,7 +23,7 @@ test.each(["cert", "key"])(
   },
 );
 
-describe("with etcd's file names", () => {
+describe("automatic TLS with etcd's file names", () => {
   function setUp() {
     const dataDir = temporaryFolder();
     const clientListen = [{ host: "10.0.0.1", port: 1, isTls: true }];
@@ -43,14 +43,17 @@ describe("with etcd's file names", () => {
   test.each([
     [1, true],
     [-0.5, false],
-  ])("a certificate for another host with %d days left is kept: %s", async (days, isKept) => {
-    const { open, folder, cert } = setUp();
-    const old = await selfSign({ name: "old", hosts: ["old"] }, validityPeriod(days));
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(cert, old.certificate);
-    writeFileSync(join(folder, "key.pem"), old.key);
-    expect(readFileSync((await open()).cert, "utf8") === old.certificate).toBe(isKept);
-  });
+  ])(
+    "a certificate for another host with %d days left (expected to be kept: %s)",
+    async (days, isKept) => {
+      const { open, folder, cert } = setUp();
+      const old = await selfSign({ name: "old", hosts: ["old"] }, validityPeriod(days));
+      mkdirSync(folder, { recursive: true });
+      writeFileSync(cert, old.certificate);
+      writeFileSync(join(folder, "key.pem"), old.key);
+      expect(readFileSync((await open()).cert, "utf8") === old.certificate).toBe(isKept);
+    },
+  );
 
   test("the certificate that version 0.2.0 served stays in use", async () => {
     const { config, open, cert } = setUp();

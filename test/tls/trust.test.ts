@@ -127,7 +127,7 @@ test("a revocation list may be DER, expired, and cover only one of the CAs", asy
   expect(warnings.join()).toMatch(/revocation list .* has expired/);
 });
 
-test("a revoked intermediate is refused, whether it is sent or in the bundle", async () => {
+test("a revoked intermediate CA is refused, whether sent by the client or bundled", async () => {
   const list = await listOf(root, theirs);
   const sent = await clientPortWith({ "trusted-ca-file": root.pem, "client-crl-file": list });
   expect(await sent.ask(bob)).toContain("was revoked");
@@ -140,7 +140,7 @@ test("a revoked intermediate is refused, whether it is sent or in the bundle", a
 test.each([
   [{ "client-cert-allowed-cn": "x,ann" }, "has no allowed common name"],
   [{ "client-cert-allowed-hostname": "ann.example" }, "is not valid for any allowed host"],
-])("%j admits only those names", async (flags, refusal) => {
+])("the option %j admits only the listed names", async (flags, refusal) => {
   const { ask } = await clientPortWith(flags);
   expect(await ask(ann)).toBe("ann");
   expect(await ask(eve)).toContain(refusal);
@@ -154,10 +154,13 @@ test.for<[string, string, boolean]>([
   ["*.etcd", "m1.other", false],
   ["m*.etcd", "m1.etcd", false],
   ["*", "m1", false],
-])("a certificate for %s is valid for %s: %s", async ([name, host, isValid]) => {
-  const { pem } = await certify("wild", ours, [forHost(name)]);
-  expect(isValidForAnyHost(new X509Certificate(pem), [host])).toBe(isValid);
-});
+])(
+  "a certificate for %s is checked against the host %s (expected match: %s)",
+  async ([name, host, isValid]) => {
+    const { pem } = await certify("wild", ours, [forHost(name)]);
+    expect(isValidForAnyHost(new X509Certificate(pem), [host])).toBe(isValid);
+  },
+);
 
 const usage = (flags: number, isCritical = false) => new x509.KeyUsagesExtension(flags, isCritical);
 const { keyEncipherment, keyAgreement, digitalSignature } = x509.KeyUsageFlags;
@@ -202,7 +205,7 @@ test("a CA file without --client-cert-auth causes a warning", async () => {
   expect(warnings.join()).toContain("--trusted-ca-file without --client-cert-auth");
 });
 
-test("only the given versions and cipher suites are negotiated", async () => {
+test("only the configured TLS versions and cipher suites are negotiated", async () => {
   const old = (ciphers: string) => ({ maxVersion: "TLSv1.2", ciphers }) as const;
   const suites = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,TLS_RSA_WITH_3DES_EDE_CBC_SHA";
   const { ask } = await clientPortWith({ "cipher-suites": suites, "tls-max-version": "TLS1.2" });

@@ -44,7 +44,7 @@ function countRequests(socket: Socket, on: (count: number) => void): void {
 }
 
 describe("replies", () => {
-  test("forward returns the log positions", async () => {
+  test("forward returns the log positions of the proposals", async () => {
     const seen: unknown[] = [];
     const server = await lab.server({
       handlers: {
@@ -111,7 +111,7 @@ describe("replies", () => {
     expect(seen).toEqual([n1, question]);
   });
 
-  test("report returns the node's status, or isUnknownPath from an older version", async () => {
+  test("report returns the node's status, and detects a peer too old to support it", async () => {
     const server = await lab.server();
     expect(await connected(server.url).calls.report(n2, null, LONG_TIMEOUT_MS)).toEqual(REPORT);
     const old = await lab.raw((socket) => {
@@ -121,7 +121,7 @@ describe("replies", () => {
     expect(error.isUnknownPath).toBe(true);
   });
 
-  test("hello is served even for a non-member", async () => {
+  test("hello is served even to a non-member", async () => {
     const clientUrl = "http://n2.example:4001";
     const about = { name: n2, fresh: false, clientUrl };
     const server = await lab.server({
@@ -239,7 +239,7 @@ describe("a call fails with sent: false when", () => {
     });
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 1 } });
     const first = calls.readIndex(n2, false, 10_000);
-    await until("the first is under way", () => asked === 1);
+    await until("the first call is in flight", () => asked === 1);
     expect(await failure(calls.forward(n2, put, 20))).toMatchObject({ sent: false });
     answer();
     expect(await first).toMatchObject({ type: "confirmed" });
@@ -280,7 +280,7 @@ describe("a call fails with sent: true when", () => {
     onTestFinished(() => timers.mockRestore());
     const error = failure(connected(server.url).calls.forward(n2, put, 50_000));
     // A short timeout could expire before the request is sent.
-    await until("it is sent", () => (server.sockets[0]?.bytesRead ?? 0) > 0);
+    await until("the request is sent", () => (server.sockets[0]?.bytesRead ?? 0) > 0);
     const [expire] = must(
       timers.mock.calls.find(([, ms]) => ms === 50_000),
       "a deadline",
@@ -307,7 +307,7 @@ describe("a call fails with sent: true when", () => {
     const server = await lab.hung();
     const transport = connected(server.url);
     const call = failure(transport.calls.forward(n2, put, 10_000));
-    await until("it is sent", () => (server.sockets[0]?.bytesRead ?? 0) > 0);
+    await until("the request is sent", () => (server.sockets[0]?.bytesRead ?? 0) > 0);
     await transport.close();
     expect(await call).toMatchObject({ sent: true });
   });

@@ -46,7 +46,7 @@ describe("round trip", () => {
     );
   });
 
-  test("decoded entries share one copy of the body, and do not retain the original", () => {
+  test("decoded entries share one copy of the body, and do not retain the input buffer", () => {
     const body = encodeMessages([appendOf(7, [Uint8Array.of(1, 2, 3), Uint8Array.of(4)])]);
     const [append] = decode(body);
     if (append?.type !== "append") throw new Error("not an append");
@@ -78,14 +78,14 @@ describe("the decoder rejects", () => {
 
   test.each<[string, Uint8Array]>([
     ["an unknown type", tuple(200, 7, 3)],
-    ["a type by its name", tuple("commit", 7, 3)],
+    ["a message type given as a string", tuple("commit", 7, 3)],
     ["a missing field", tuple(COMMIT, 7)],
     ["an extra field", tuple(COMMIT, 7, 3, 3)],
     ["a number that is negative", tuple(COMMIT, 7, -1)],
     ["a number with a fraction", tuple(COMMIT, 7, 1.5)],
     ["a number beyond 2^53", tuple(COMMIT, 7, 2 ** 53)],
     ["infinity", tuple(COMMIT, 7, Number.POSITIVE_INFINITY)],
-    ["not a number", tuple(COMMIT, 7, Number.NaN)],
+    ["NaN", tuple(COMMIT, 7, Number.NaN)],
     ["a string instead of a number", tuple(COMMIT, 7, "3")],
     ["nil for a number", tuple(COMMIT, 7, null)],
     ["a number for a boolean", tuple(3, 7, 1)],
@@ -95,7 +95,7 @@ describe("the decoder rejects", () => {
     ["an entry with a non-consecutive index", append(2, 7, [entry])],
     ["a repeated entry", append(3, 7, [entry, entry])],
     ["an entry of an older term than the one before it", append(3, 8, [entry])],
-    ["an entry of a later term than its leader", tuple(APPEND, 6, 3, 6, 0, [entry])],
+    ["an entry with a later term than its message", tuple(APPEND, 6, 3, 6, 0, [entry])],
     [
       "too many messages",
       encodeWithChecksum(Array.from({ length: MESSAGES_COUNT_MAX + 1 }, () => [10, 1])),
@@ -103,7 +103,7 @@ describe("the decoder rejects", () => {
     ["a message that is not a tuple", encodeWithChecksum([7])],
     ["a body that is not a list", encodeWithChecksum(7)],
     ["an empty body", new Uint8Array()],
-    ["a body of another format", new TextEncoder().encode('{"type":"commit"}')],
+    ["a body in an unknown format", new TextEncoder().encode('{"type":"commit"}')],
     ["a body that is too large", new Uint8Array(MESSAGES_BODY_BYTES_MAX + 1)],
   ])("%s", (_what, body) => {
     expect(() => decode(body)).toThrow(MalformedError);

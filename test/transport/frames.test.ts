@@ -44,6 +44,6 @@ test("an oversized frame is rejected from its header alone", () => {
   expect(() => new FrameReader().read(head)).toThrow(MalformedError);
 });
 
-test("ids skip 0, which means that no response is expected", () => {
+test("frame ids skip 0, which is reserved for frames without a response", () => {
   expect([nextFrameId(0), nextFrameId(1), nextFrameId(0xffff_ffff)]).toEqual([1, 2, 1]);
 });

@@ -32,24 +32,24 @@ test("all messages arrive in order, in batches", async () => {
     );
     await new Promise(setImmediate);
   }
-  await until("all received", () => server.received.length === 500);
+  await until("all messages are received", () => server.received.length === 500);
   expect(server.received.map(prevOf)).toEqual(Array.from({ length: 500 }, (_, i) => i));
   expect(transport.stats().get(n2)?.batches).toBeLessThan(150);
   expect(transport.stats().get(n2)).toMatchObject({ messages: 500, dropped: 0, failures: 0 });
   expect(onUnreachable).not.toHaveBeenCalled();
 });
 
-test("messages sent in one turn form one batch", async () => {
+test("messages sent in one event loop turn form one batch", async () => {
   const server = await lab.server();
   const { transport } = lab.transport();
   transport.setPeers(new Map([[n2, server.url]]));
   transport.send(n2, [append(1)]);
   transport.send(n2, [append(2), heartbeatOf(0, 1)]);
-  await until("all received", () => server.received.length === 3);
+  await until("all messages are received", () => server.received.length === 3);
   expect(transport.stats().get(n2)?.batches).toBe(1);
 });
 
-test("a peer of version 0.1 gets sequential requests", async () => {
+test("requests to a version 0.1 peer are sent one at a time", async () => {
   const count = { inFlight: 0, most: 0 };
   const old = await lab.raw((socket) => {
     socket.on("data", (bytes) => {
@@ -72,7 +72,7 @@ test("a peer of version 0.1 gets sequential requests", async () => {
     transport.send(n2, [append(i)]);
     await new Promise(setImmediate);
   }
-  await until("all answered", () => stats()?.queued === 0 && count.inFlight === 0);
+  await until("all requests are answered", () => stats()?.queued === 0 && count.inFlight === 0);
   expect(count.most).toBe(1);
   expect(stats()?.failures).toBe(0);
 });
@@ -92,7 +92,7 @@ test("a batch does not wait for the response to the previous one", async () => {
   link.isMuted = true;
   for (let i = 1; i <= 20; i++) {
     transport.send(n2, [append(i)]);
-    await until("it arrives without any response", () => server.received.length === i + 1);
+    await until("the batch arrives without a response", () => server.received.length === i + 1);
   }
   expect(server.received.map(prevOf)).toEqual(Array.from({ length: 21 }, (_, i) => i));
 });
@@ -102,7 +102,7 @@ test("a large entry is sent in a batch of its own", async () => {
   const { transport } = lab.transport({ limits: { batchBytesMax: 1000 } });
   transport.setPeers(new Map([[n2, server.url]]));
   transport.send(n2, [append(1), append(2, 16 * 1024 * 1024), append(3)]);
-  await until("all received", () => server.received.length === 3);
+  await until("all messages are received", () => server.received.length === 3);
   expect(server.received.map(prevOf)).toEqual([1, 2, 3]);
   expect(transport.stats().get(n2)?.batches).toBe(3);
 });
@@ -124,7 +124,7 @@ describe("a failing peer", () => {
       transport.send(n3, [{ ...append(i, 1000), to: n3 }]);
       await new Promise(setImmediate);
     }
-    await until("the healthy peer has all", () => server.received.length === 500);
+    await until("the healthy peer has all messages", () => server.received.length === 500);
     const { batches, queued, messages, dropped, failures } = transport.stats().get(n2) ?? {};
     expect({ batches, queued, failures }).toEqual({ batches: 1, queued: 50, failures: 0 });
     expect((messages ?? 0) + (queued ?? 0) + (dropped ?? 0)).toBe(500);
@@ -153,9 +153,9 @@ describe("a failing peer", () => {
     const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 1_000 } });
     transport.setPeers(new Map([[n2, hung.url]]));
     transport.send(n2, [append(1)]);
-    await until("the first batch is under way", () => hung.sockets.length > 0);
+    await until("the first batch is in flight", () => hung.sockets.length > 0);
     transport.send(n2, [append(2)]);
-    await until("each batch is given up by itself", () => onUnreachable.mock.calls.length === 2);
+    await until("each batch times out separately", () => onUnreachable.mock.calls.length === 2);
     // The connection is not reused, because the old response may still arrive on it.
     await until("the second batch went over another connection", () => hung.sockets.length >= 2);
     expect(transport.stats().get(n2)).toMatchObject({ batches: 2, messages: 2, failures: 2 });
@@ -166,18 +166,18 @@ describe("a failing peer", () => {
     const { transport, onUnreachable } = lab.transport();
     transport.setPeers(new Map([[n2, first.url]]));
     transport.send(n2, [append(1)]);
-    await until("it is up", () => first.received.length === 1);
+    await until("the peer is up", () => first.received.length === 1);
     await first.app.close();
     await until("the stream is lost", () => onUnreachable.mock.calls.length === 1);
     transport.send(n2, [append(2)]);
     await until("the batch is lost", () => onUnreachable.mock.calls.length === 2);
     const second = await lab.server({ port: first.port });
     transport.send(n2, [append(3)]);
-    await until("it is back", () => second.received.length > 0);
+    await until("the peer is back", () => second.received.length > 0);
     expect(second.received.map(prevOf)).toEqual([3]);
   });
 
-  test("is retried without backoff when it has returned", async () => {
+  test("is retried without backoff once it is known to be back", async () => {
     const url = await lab.deadUrl();
     const limits = { backoffMinMs: 1e9, backoffMaxMs: 1e9 };
     const { transport, onUnreachable } = lab.transport({ limits });
@@ -210,7 +210,7 @@ describe("a failing peer", () => {
     await fail(3);
     const server = await lab.server({ port: Number(new URL(url).port) });
     transport.send(n2, [append(9)]);
-    await until("well in between", () => server.received.length === 1);
+    await until("a request succeeds between the failures", () => server.received.length === 1);
     onUnreachable.mockClear();
     await server.app.close();
     await until("the stream is lost", () => onUnreachable.mock.calls.length === 1);
@@ -236,7 +236,7 @@ describe("a failing peer", () => {
     const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 60_000 } });
     transport.setPeers(new Map([[n2, chatty.url]]));
     transport.send(n2, [append(1)]);
-    await until("the answer is cut off", () => onUnreachable.mock.calls.length === 1);
+    await until("the response is cut off", () => onUnreachable.mock.calls.length === 1);
   });
 
   test("with an unresolvable name does not delay other peers", async () => {
@@ -365,7 +365,7 @@ test("close ends all connections, and later messages are dropped", async () => {
   const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 60_000 } });
   transport.setPeers(new Map([[n2, hung.url]]));
   transport.send(n2, [append(1)]);
-  await until("under way", () => hung.sockets.length === 1);
+  await until("the request is in flight", () => hung.sockets.length === 1);
   await transport.close();
   await transport.close();
   transport.setPeers(new Map([[n2, hung.url]]));

@@ -25,12 +25,12 @@ function filled(limits: typeof roomy, messages: readonly Message[]): Outbox {
 }
 
 describe("outbox", () => {
-  test("keeps the order", () => {
+  test("keeps messages in order", () => {
     const messages = [append(1), vote(true), append(2), heartbeatOf(1, 1)];
     expect(filled(roomy, messages).take(1_000_000)).toEqual(messages);
   });
 
-  test("ends a batch before it gets too large, but never holds back a large message", () => {
+  test("limits the size of a batch, but sends an oversized message alone", () => {
     const size = messageBytes(append(1));
     const outbox = filled(roomy, [append(1), append(2), append(3), append(4, 5000), append(5)]);
     expect(outbox.take(2 * size)).toEqual([append(1), append(2)]);
@@ -83,7 +83,7 @@ describe("outbox", () => {
     expect(filled(roomy, messages).take(1_000_000)).toEqual([heartbeatOf(3, 3), append(1)]);
   });
 
-  test("replaces a queued commit, and moves it behind the appends", () => {
+  test("replaces a queued commit message, and moves it behind the appends", () => {
     const messages = [commit(1), append(1), commit(2), commit(3)];
     expect(filled(roomy, messages).take(1_000_000)).toEqual([append(1), commit(3)]);
   });
@@ -114,7 +114,7 @@ test("the backoff doubles up to its limit, with jitter, and can be reset", async
   expect(bounds.at(-1)).toBe(6);
 });
 
-test("the backoff waits unless its signal is aborted", async () => {
+test("the backoff delay ends early if its signal is aborted", async () => {
   const backoff = new Backoff({ minMs: 40, maxMs: 40, random: new Prng("x") });
   const start = performance.now();
   await backoff.wait(new AbortController().signal);

@@ -12,12 +12,12 @@ import { CALL_EXAMPLES } from "./call-examples.ts";
 const { forward, readIndex, hello, snapshot, members, digest } = PEER_CALLS;
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
 
-describe.each(ALL_CALLS)("%s", (name, call) => {
-  test("has the recorded path and frame kind", () => {
+describe.each(ALL_CALLS)("the %s call", (name, call) => {
+  test("has the path and frame kind of the golden file", () => {
     expect(golden[name]).toMatchObject({ path: call.path, frame: call.frame ?? null });
   });
 
-  test.each(["request", "reply"])("writes and reads the recorded bytes of each %s", (part) => {
+  test.each(["request", "reply"])("encodes and decodes each %s as in the golden file", (part) => {
     const { encode, decode } = call[part];
     const recorded = golden[name][part];
     const read = (body: string) => decode(Buffer.from(body, "hex"), { from: n1, to: n2 });
@@ -59,10 +59,10 @@ describe("invalid bodies", () => {
   const chain = "0123456789abcdef";
 
   test.each<[string, () => unknown]>([
-    ["an unknown reason for a refusal", read(forward.reply)(1, 7, [2, null])],
+    ["an unknown refusal reason", read(forward.reply)(1, 7, [2, null])],
     ["an invalid leader name", indexed(1, 7, [0, "a b"])],
     ["a read index that is neither confirmed nor refused", indexed(2, 7, [12, true])],
-    ["a read index without its proof", indexed(0, 7, 12)],
+    ["a read index reply with a missing field", indexed(0, 7, 12)],
     ["too many proposals", proposed(...Array.from({ length: FORWARD_COUNT_MAX + 1 }, () => key))],
     ["a string as a proposal", proposed("put")],
     ["a hello without a name", read(hello.reply)("", true, true, null, url)],
@@ -70,12 +70,12 @@ describe("invalid bodies", () => {
     ["an empty request with a field", read(hello.request)(1)],
     ["a flag that is missing", read(readIndex.request)()],
     ["a number for a flag", read(readIndex.request)(1)],
-    ["a chunk beyond the end", chunk(7, "s", 10, 9, key)],
+    ["a chunk beyond the end of the file", chunk(7, "s", 10, 9, key)],
     ["an empty chunk", chunk(7, "s", 10, 9, new Uint8Array())],
     ["a chunk that is too large", chunk(7, "s", 2 ** 30, 0, new Uint8Array(2 ** 20 + 1))],
     ["a chunk with a path in its name", chunk(7, "../s", 10, 0, key)],
     ["a chunk of a hidden file", chunk(7, "..", 10, 0, key)],
-    ["an unknown refusal of a chunk", read(snapshot.reply)(1, 9)],
+    ["an unknown reason for refusing a chunk", read(snapshot.reply)(1, 9)],
     ["a digest request without a key", digestRequest(7, 1, 2, 3, null)],
     ["a string as the key", digestRequest(7, 1, 2, "key", 3, null)],
     ["majority digests without a round", digestRequest(7, 1, 2, key, 3, [chain, chain])],
@@ -88,7 +88,7 @@ describe("invalid bodies", () => {
     ["an unknown membership request", memberRequest(2, null)],
     ["a membership request with an extra field", memberRequest(1, null, 0)],
     ["an invalid transfer target", memberRequest(1, "a b")],
-    ["an empty target", memberRequest(1, "")],
+    ["an empty transfer target", memberRequest(1, "")],
     ["changes that are not a list", memberRequest(0, "n4")],
     ["more changes than there can be members", memberRequest(0, many)],
     ["an unknown change", changed(7, "n4", url, "", false)],
@@ -107,12 +107,12 @@ describe("invalid bodies", () => {
     ["a log position without a term", memberReply(0, 0, [13])],
     ["a negative term", memberReply(0, 0, [13, -1])],
     ["a refusal without a reason", memberReply(0, 1, 13)],
-    ["an unknown reason", memberReply(0, 1, [6, 0, []])],
-    ["an unknown problem", memberReply(0, 1, [5, 8, []])],
+    ["an unknown reason for refusing a change", memberReply(0, 1, [6, 0, []])],
+    ["an unknown problem with a change", memberReply(0, 1, [5, 8, []])],
     ["a problem with an invalid member name", memberReply(0, 1, [5, 0, ["a b"]])],
     ["an invalid transfer target", memberReply(1, 0, "")],
     ["an unknown transfer rejection", memberReply(1, 1, 3)],
-  ])("%s", (_what, decode) => {
+  ])("are rejected: %s", (_what, decode) => {
     expect(decode).toThrow(MalformedError);
   });
 

@@ -24,10 +24,10 @@ async function connected(plan: Parameters<Lab["server"]>[0]) {
   return { server, transport, requests, onError, onUnreachable };
 }
 
-describe.each(ALL_CALLS)("%s", (name, { path, frame }) => {
+describe.each(ALL_CALLS)("the %s call", (name, { path, frame }) => {
   const ways = frame === undefined ? ["POST"] : ["POST", "stream"];
 
-  test.each(ways)("a handler exception fails only that call, by %s", async (way) => {
+  test.each(ways)("fails alone if its handler throws (sent by %s)", async (way) => {
     const handler = vi.fn();
     const { server, transport, requests, onError } = await connected({
       handlers: { [name]: handler },

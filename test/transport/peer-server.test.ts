@@ -48,7 +48,7 @@ class Wire {
 
   /** Waits until the server responds or closes the connection. */
   async answered(): Promise<this> {
-    await until("an answer", () => this.closed || this.answer.includes("\r\n\r\n"));
+    await until("a response arrives", () => this.closed || this.answer.includes("\r\n\r\n"));
     this.socket.destroy();
     return this;
   }
@@ -61,7 +61,7 @@ const post = (server: RunningServer, headers: readonly string[], bytes: Uint8Arr
     .bytes(bytes)
     .answered();
 
-describe("bodies", () => {
+describe("request bodies", () => {
   test("a valid body is delivered", async () => {
     const server = await lab.server();
     expect((await post(server, [msgpack], body)).status).toBe(204);
@@ -75,7 +75,7 @@ describe("bodies", () => {
     ["trailing bytes", 400, [msgpack], Buffer.concat([body, body])],
     ["JSON", 415, ["content-type: application/json"], Buffer.from("{}")],
     ["text", 415, ["content-type: text/plain"], body],
-    ["a form", 415, ["content-type: multipart/form-data; boundary=x"], body],
+    ["a form content type", 415, ["content-type: multipart/form-data; boundary=x"], body],
     [
       "a content type with a tab",
       415,
@@ -83,7 +83,7 @@ describe("bodies", () => {
       body,
     ],
     ["a missing content type", 415, [], body],
-    ["compressed bytes", 400, [msgpack, "content-encoding: gzip"], Buffer.from([0x1f, 0x8b, 8])],
+    ["a compressed body", 400, [msgpack, "content-encoding: gzip"], Buffer.from([0x1f, 0x8b, 8])],
   ])("rejects %s", async (_what, status, headers, bytes) => {
     const server = await lab.server();
     const wire = await post(server, headers, bytes);
@@ -186,7 +186,7 @@ describe("connections", () => {
     for (let round = 0; round < 5; round++) {
       await expect.poll(accepted).toBe(2);
       const next = new Wire(server);
-      await until("the oldest silent one is closed", () => silent.closed);
+      await until("the oldest idle connection is closed", () => silent.closed);
       expect([peer.closed, next.closed]).toEqual([false, false]);
       silent = next;
     }
@@ -199,9 +199,9 @@ describe("connections", () => {
     const question = PEER_CALLS.vouch.request.encode({ id: n1, incarnation: "made-up" });
     const headers = [...identity, msgpack, `content-length: ${question.length}`];
     const stranger = new Wire(server).head(PEER_CALLS.vouch.path, headers).bytes(question);
-    await until("the stranger has its answer", () => stranger.status === 200);
+    await until("the unauthenticated peer has its response", () => stranger.status === 200);
     const next = new Wire(server);
-    await until("the stranger's is closed", () => stranger.closed);
+    await until("the unauthenticated connection is closed", () => stranger.closed);
     expect(next.closed).toBe(false);
     next.socket.destroy();
   });

@@ -217,7 +217,7 @@ function defaultHandlers(received: Message[]): PeerHandlers {
 }
 
 function expectNoRead(): never {
-  throw new Error("nothing is to be read in this test");
+  throw new Error("unexpected read");
 }
 
 async function closeRaw(server: Server, sockets: readonly Socket[]): Promise<void> {

@@ -38,7 +38,7 @@ async function postWith(server: RunningServer, headers: Record<string, string | 
   return { status: reply.statusCode, ...answer };
 }
 
-describe("the server, before it reads the body", () => {
+describe("the peer server, before it reads the body,", () => {
   test("accepts valid headers", async () => {
     const server = await lab.server();
     expect(await postWith(server, {})).toEqual({ status: 204 });
@@ -46,14 +46,14 @@ describe("the server, before it reads the body", () => {
   });
 
   test.each<[string, Record<string, string | undefined>, number, string]>([
-    ["a web page", { origin: "http://127.0.0.1:5001" }, 403, "WEB_PAGE"],
-    ["another protocol", { "quorate-protocol": "2" }, 400, "PROTOCOL_MISMATCH"],
-    ["no protocol", { "quorate-protocol": undefined }, 400, "PROTOCOL_MISMATCH"],
-    ["another cluster", { "quorate-cluster": "c2" }, 412, "CLUSTER_MISMATCH"],
-    ["no cluster", { "quorate-cluster": undefined }, 412, "CLUSTER_MISMATCH"],
-    ["another receiver", { "quorate-to": "n3" }, 412, "NOT_ME"],
-    ["no receiver", { "quorate-to": undefined }, 412, "NOT_ME"],
-    ["no sender", { "quorate-from": undefined }, 400, "BAD_HEADERS"],
+    ["a browser's headers", { origin: "http://127.0.0.1:5001" }, 403, "WEB_PAGE"],
+    ["another protocol version", { "quorate-protocol": "2" }, 400, "PROTOCOL_MISMATCH"],
+    ["no protocol version", { "quorate-protocol": undefined }, 400, "PROTOCOL_MISMATCH"],
+    ["another cluster's id", { "quorate-cluster": "c2" }, 412, "CLUSTER_MISMATCH"],
+    ["no cluster id", { "quorate-cluster": undefined }, 412, "CLUSTER_MISMATCH"],
+    ["another receiver's name", { "quorate-to": "n3" }, 412, "NOT_ME"],
+    ["no receiver name", { "quorate-to": undefined }, 412, "NOT_ME"],
+    ["no sender name", { "quorate-from": undefined }, 400, "BAD_HEADERS"],
     ["an invalid sender name", { "quorate-from": "a b" }, 400, "BAD_HEADERS"],
     ["an invalid since header", { "quorate-since": "soon" }, 400, "BAD_HEADERS"],
     ["no incarnation", { "quorate-incarnation": undefined }, 400, "BAD_HEADERS"],
@@ -62,13 +62,18 @@ describe("the server, before it reads the body", () => {
     ["another incarnation", { "quorate-incarnation": "n1-second" }, 410, "WRONG_INCARNATION"],
     ["a removed member", { "quorate-incarnation": "n1-gone" }, 410, "REMOVED"],
     ["a rolled-back data directory", { "quorate-incarnation": "n1-copy" }, 410, "OLDER_COPY"],
-    ["a copy of a running node", { "quorate-incarnation": "n1-beside" }, 409, "NAME_IN_USE"],
+    [
+      "a copy of a running node's identity",
+      { "quorate-incarnation": "n1-beside" },
+      409,
+      "NAME_IN_USE",
+    ],
     ["an invalid start count", { "quorate-start": "x" }, 400, "BAD_HEADERS"],
     ["another receiver epoch", { "quorate-to-life": "9" }, 412, "NOT_ME"],
     ["an invalid sender epoch", { "quorate-life": "x" }, 400, "BAD_HEADERS"],
     ["an invalid peer URL", { "quorate-peer-url": "nowhere" }, 400, "BAD_HEADERS"],
     ["a new incarnation", { "quorate-incarnation": "n1-new" }, 503, "INCARNATION_PENDING"],
-  ])("refuses %s", async (_what, headers, status, code) => {
+  ])("refuses a request with %s", async (_what, headers, status, code) => {
     const server = await lab.server({
       admission: {
         admit: ({ from, incarnation }) => {
@@ -86,7 +91,7 @@ describe("the server, before it reads the body", () => {
     expect(server.received).toEqual([]);
   });
 
-  test("reports a foreign cluster only if it addresses this node by name", async () => {
+  test("reports a node of another cluster only if it addresses this node by name", async () => {
     const server = await lab.server();
     await postWith(server, { "quorate-cluster": "of-others", "quorate-to": "n3" });
     await postWith(server, { "quorate-incarnation": "" });
@@ -117,21 +122,21 @@ describe("the transport", () => {
     };
     const codes = () => onRefused.mock.calls.map(([, code]) => code);
 
-    await sendUntil(() => onUnreachable.mock.calls.length >= 4, "refused often");
+    await sendUntil(() => onUnreachable.mock.calls.length >= 4, "several requests are refused");
     expect(codes()).toEqual(["WRONG_INCARNATION"]);
     const line = `n2 at ${server.url} knows n1 with another data directory`;
     expect(onRefused.mock.calls[0]).toEqual([n2, "WRONG_INCARNATION", line]);
 
     admit.mockReturnValue("later");
-    await sendUntil(() => codes().length === 2, "refused for another reason");
+    await sendUntil(() => codes().length === 2, "the refusal reason changes");
     admit.mockReturnValue("yes");
-    await sendUntil(() => server.received.length > 0, "let in");
+    await sendUntil(() => server.received.length > 0, "the node is admitted");
     admit.mockReturnValue("later");
-    await sendUntil(() => codes().length === 3, "refused again, for the same reason as last");
+    await sendUntil(() => codes().length === 3, "the same refusal is reported again");
     expect(codes()).toEqual(["WRONG_INCARNATION", "INCARNATION_PENDING", "INCARNATION_PENDING"]);
   });
 
-  test("resends messages while the peer is still persisting this node's start number", async () => {
+  test("resends messages while the peer is still saving this node's start counter", async () => {
     const admit = vi.fn<() => "yes" | "later">(() => "yes");
     admit.mockReturnValueOnce("later").mockReturnValueOnce("later");
     const server = await lab.server({ admission: { admit } });
@@ -139,12 +144,12 @@ describe("the transport", () => {
     transport.setPeers(new Map([[n2, server.url]]));
     transport.send(n2, [appendOf(1, [])]);
     transport.send(n2, [appendOf(2, [])]);
-    await until("all is there", () => server.received.length === 2);
+    await until("both messages are received", () => server.received.length === 2);
     expect(server.received).toMatchObject([{ prevIndex: 1 }, { prevIndex: 2 }]);
     expect(onUnreachable).not.toHaveBeenCalled();
   });
 
-  test("gets NAME_IN_USE from a hello call, unless it is recovering", async () => {
+  test("gets NAME_IN_USE from a hello call, unless the node is recovering", async () => {
     const server = await lab.server({ admission: { admit: () => "in use" } });
     const recovering = { ...identityOf(n1), since: null };
     const [certain, doubtful] = [lab.transport(), lab.transport({ self: recovering })];
@@ -158,7 +163,7 @@ describe("the transport", () => {
     await doubtful.transport.calls.hello(n2, null, LONG_TIMEOUT_MS);
   });
 
-  test("does not consider a rejection resolved after a successful hello call", async () => {
+  test("does not report a rejection again just because a hello call succeeded", async () => {
     const server = await lab.server({ admission: { admit: () => "non-member" } });
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
@@ -173,7 +178,7 @@ describe("the transport", () => {
 
   test.each([
     ["another cluster", { self: { cluster: "c2" } }, "belongs to another cluster than c1"],
-    ["another node", { self: { id: "n5" as typeof n1 } }, "is n5, not n2"],
+    ["a different node", { self: { id: "n5" as typeof n1 } }, "is n5, not n2"],
   ])("logs a clear message when it reaches %s", async (_what, plan, text) => {
     const server = await lab.server(plan);
     const { transport, onRefused } = lab.transport();

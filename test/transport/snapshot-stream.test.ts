@@ -105,7 +105,7 @@ test("chunks have the protocol's maximum size", async () => {
   expect(sizes).toEqual([2 ** 20, 2 ** 20, 2 ** 19]);
 });
 
-describe("a transfer resumes and completes when", () => {
+describe("a snapshot transfer resumes and completes when", () => {
   test("the receiver already has part of the file", async () => {
     const receiver = new Receiver();
     receiver.file.push(...file.subarray(0, 20_000));
@@ -171,14 +171,17 @@ describe("a transfer resumes and completes when", () => {
   });
 });
 
-describe("a transfer without progress", () => {
-  test.each(["stale_term", "not_wanted"] as const)("fails on %s", async (reason) => {
-    const receiver = new Receiver();
-    receiver.before = (nth) => (nth === 3 ? { type: "refused", reason } : null);
-    const server = await lab.server({ handlers: receiver });
-    expect(await ended(sender(server.url).send())).toEqual([[false]]);
-    expect(receiver.chunks).toHaveLength(3);
-  });
+describe("a snapshot transfer without progress", () => {
+  test.each(["stale_term", "not_wanted"] as const)(
+    "fails when the receiver refuses it with %s",
+    async (reason) => {
+      const receiver = new Receiver();
+      receiver.before = (nth) => (nth === 3 ? { type: "refused", reason } : null);
+      const server = await lab.server({ handlers: receiver });
+      expect(await ended(sender(server.url).send())).toEqual([[false]]);
+      expect(receiver.chunks).toHaveLength(3);
+    },
+  );
 
   test("fails when the receiver stalls", async () => {
     const hung = await lab.hung();
@@ -235,17 +238,17 @@ describe("a transfer without progress", () => {
   });
 });
 
-describe("a transfer ends early", () => {
+describe("a snapshot transfer ends early", () => {
   test("when a newer snapshot replaces it", async () => {
     const receiver = new Receiver();
     const server = await lab.server({ handlers: receiver });
     const hung = await lab.hung();
     const { send, transport } = sender(hung.url);
     const first = send();
-    await until("the first is under way", () => hung.sockets.length > 0);
+    await until("the first transfer is in flight", () => hung.sockets.length > 0);
     const second = send();
     expect(first.mock.calls).toEqual([[false]]);
-    await until("the second is under way", () => hung.sockets.length > 1);
+    await until("the second transfer is in flight", () => hung.sockets.length > 1);
     transport.setPeers(new Map([[n2, server.url]]));
     expect(second.mock.calls).toEqual([[false]]);
     const third = send();
@@ -271,13 +274,13 @@ describe("a transfer ends early", () => {
   });
 });
 
-test("calls succeed while a transfer hangs", async () => {
+test("other calls succeed while a snapshot transfer hangs", async () => {
   const server = await lab.server({
     handlers: { snapshot: () => new Promise<ChunkReply>(() => {}) },
   });
   const { transport, send } = sender(server.url);
   const done = send();
-  await until("a chunk is under way", () => server.posts === 1);
+  await until("a chunk is in flight", () => server.posts === 1);
   expect(await transport.calls.readIndex(n2, false, LONG_TIMEOUT_MS)).toMatchObject({
     type: "confirmed",
   });

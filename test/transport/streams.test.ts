@@ -35,7 +35,7 @@ async function failure(call: Promise<unknown>): Promise<PeerCallError> {
   throw new Error("not a PeerCallError", { cause: error });
 }
 
-describe("a stream carries", () => {
+describe("a peer stream carries", () => {
   test("messages and small calls, without POST requests", async () => {
     const server = await lab.server();
     const { transport } = await streaming(server);
@@ -56,17 +56,17 @@ describe("a stream carries", () => {
     expect(server.posts).toBe(1);
   });
 
-  test("more than its window, if the peer reads it", async () => {
+  test("more data than its flow-control window, if the peer keeps reading", async () => {
     const server = await lab.server();
     const { transport, onUnreachable } = await streaming(server);
     const large = new Uint8Array(1_500_000);
     for (let i = 0; i < 6; i++) transport.send(n2, [appendOf(i, [large])]);
-    await until("all received", () => server.received.length === 7);
+    await until("all messages are received", () => server.received.length === 7);
     expect(onUnreachable).not.toHaveBeenCalled();
   });
 });
 
-describe("a stream ends", () => {
+describe("a peer stream ends", () => {
   test("when the peer stops reading, and the peer is reported as unreachable", async () => {
     const hung = await lab.raw((socket) => {
       socket.once("data", () => {
@@ -101,7 +101,7 @@ describe("a stream ends", () => {
     expect(onUnreachable).toHaveBeenCalledTimes(1);
   });
 
-  test("when the peer stops, without leaving the outcome of a call unknown", async () => {
+  test("when the peer shuts down, after its in-flight calls have completed", async () => {
     const forwarded = Promise.withResolvers<ForwardReply>();
     const onForward = vi.fn(() => forwarded.promise);
     const server = await lab.server({ handlers: { forward: onForward } });
@@ -120,7 +120,7 @@ describe("a stream ends", () => {
     await closed;
   });
 
-  test("when the sender is removed, and the sender learns why", async () => {
+  test("when the sender is removed, and the sender is told the reason", async () => {
     const admit = vi.fn<() => "yes" | "removed">(() => "yes");
     const server = await lab.server({ admission: { admit } });
     const { transport, onRefused } = await streaming(server);
@@ -134,7 +134,7 @@ describe("a stream ends", () => {
     expect(server.received).toHaveLength(1);
   });
 
-  test("when the sender is no longer a member, but not before its earlier calls end", async () => {
+  test("when the sender is no longer a member, after its in-flight calls complete", async () => {
     const admit = vi.fn<() => "yes" | "removed">(() => "yes");
     const forwarded = Promise.withResolvers<ForwardReply>();
     const onForward = vi.fn(() => forwarded.promise);

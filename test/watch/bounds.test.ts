@@ -47,7 +47,7 @@ describe("event delivery", () => {
     expect(client.last.toString()).toMatch(new RegExp(`^id: ${revision + 1}\nevent: delete\n`));
   });
 
-  test("sent fragments are freed while other watchers are still waiting", () => {
+  test("sent fragments of a revision are freed while other watchers are still waiting", () => {
     const fixture = new WatchFixture();
     const name = "w".repeat(12);
     const watchers = Array.from(name, () => new SizeRecorder());
@@ -141,7 +141,7 @@ describe("event delivery", () => {
     expect(counts).toEqual([8, 3]);
   });
 
-  test("a slow watcher resumes mid-revision, and only a revision's last event has an id", () => {
+  test("a slow watcher resumes mid-revision, and only the revision's last event has an id", () => {
     const fixture = new WatchFixture({ sliceBytes: 20 });
     const opened = fixture.open();
     const late = fixture.open({}, 1);
@@ -174,7 +174,7 @@ describe("event delivery", () => {
     }
   });
 
-  test("one turn encodes a bounded number of bytes for many selections", () => {
+  test("each turn encodes a bounded number of bytes, however many ranges are watched", () => {
     const fixture = new WatchFixture();
     const clients = Array.from({ length: 20 }, (_, at) => {
       const client = new SizeRecorder();
@@ -193,7 +193,7 @@ describe("event delivery", () => {
     expect(received()).toBe(20);
   });
 
-  test("NO_LEADER is sent at an event boundary, even in the middle of a revision", () => {
+  test("NO_LEADER is sent between events, even in the middle of a revision", () => {
     const fixture = new WatchFixture({ sliceBytes: 20 });
     const opened = fixture.open();
     fixture.clock.pass(SETTLE_MS);
@@ -214,7 +214,7 @@ describe("event delivery", () => {
   });
 });
 
-test("a large revision under many overlapping ranges is read a few groups at a time", () => {
+test("a large revision is delivered to many overlapping ranges a few at a time", () => {
   const fixture = new WatchFixture({ eventsMax: 500 });
   const ranges = Array.from({ length: 100 }, (_, at) => ({ key: key("a"), end: key(`z${at}`) }));
   // `kinds.has` is called once for each event that is created.
@@ -238,7 +238,7 @@ test("a large revision under many overlapping ranges is read a few groups at a t
   expect(watches.flatMap((each) => fixture.problems(each, fixture.store.revision))).toEqual([]);
 });
 
-test("only a few overlapping ranges hold a partly sent revision at any time", () => {
+test("only a few overlapping ranges have a partly sent revision at any time", () => {
   const fixture = new WatchFixture({ eventsMax: 500 });
   const clients = Array.from({ length: 100 }, () => new SizeRecorder());
   for (const [at, client] of clients.entries()) {
@@ -254,7 +254,7 @@ test("only a few overlapping ranges hold a partly sent revision at any time", ()
   expect(clients.filter(({ count }) => count === 100)).toHaveLength(100);
 });
 
-test("several auth changes cause one permission check, before the next event", () => {
+test("several auth changes cause a single permission check before the next event", () => {
   const fixture = new WatchFixture();
   apply(fixture.store, { type: "format", format: 2 });
   const isPermitted = vi.fn(() => false);

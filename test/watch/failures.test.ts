@@ -14,7 +14,7 @@ function guarded() {
 }
 
 test.each(["hasRoom", "events", "progress", "keepAlive"])(
-  "an exception in a sink's %s aborts only that watch",
+  "an exception in a watcher's %s callback aborts only that watch",
   (method) => {
     const { fixture, report } = guarded();
     const [broken, healthy] = [fixture.open(), fixture.open()];
@@ -30,7 +30,7 @@ test.each(["hasRoom", "events", "progress", "keepAlive"])(
   },
 );
 
-test("an exception while changes are collected aborts all watches, and the write succeeds", () => {
+test("an exception while collecting changes aborts all watches, but not the write", () => {
   const { fixture, report } = guarded();
   const first = fixture.open();
   fixture.clock.pass(1_000);
@@ -43,7 +43,7 @@ test("an exception while changes are collected aborts all watches, and the write
   expect(fixture.problems(again, 2)).toEqual([]);
 });
 
-test("a watch of one key catches up without reading the changes of all others", () => {
+test("a watch of one key catches up without reading the changes of other keys", () => {
   const fixture = new WatchFixture({ sliceChanges: 10 });
   for (let at = 0; at < 1_000; at++) fixture.put(at % 400 === 399 ? "a" : `other/${at}`, "v");
   const slices = vi.spyOn(fixture.store, "changesFrom");

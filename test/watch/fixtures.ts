@@ -249,7 +249,7 @@ export class WatchFixture {
     const { messages } = client.reader;
     const stream = { since, selects, kinds, withPrevious, messages };
     const about = completeTo === undefined ? stream : { ...stream, completeTo };
-    const overruns = client.overruns > 0 ? ["it was written to although it was full"] : [];
+    const overruns = client.overruns > 0 ? ["the client was written to despite back pressure"] : [];
     return [...validateStream(about, this.history, this.compacted), ...overruns];
   }
 

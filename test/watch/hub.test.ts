@@ -64,7 +64,7 @@ describe("events", () => {
     expect(fixture.hub.count).toBe(0);
   });
 
-  test("with filters by key, prefix and kind, a revision's last matching event has the id", () => {
+  test("with filters, the last matching event of a revision carries the event id", () => {
     const fixture = new WatchFixture();
     const one = fixture.open({ key: key("a/x"), withPrevious: false });
     const folder = fixture.open(prefixRange(key("a/")));
@@ -85,7 +85,7 @@ describe("events", () => {
     for (const opened of [one, folder, deletes]) expect(fixture.problems(opened, 3)).toEqual([]);
   });
 
-  test("watchers with the same selection share the bytes of their events", () => {
+  test("watchers of the same range and filters share their encoded events", () => {
     const fixture = new WatchFixture();
     const opened = [1, 2, 3].map(() => fixture.open());
     fixture.clock.pass(SETTLE_MS);
@@ -113,7 +113,7 @@ describe("progress events", () => {
     expect(opened.client.reader.comments).toBe(2);
   });
 
-  test("survive an election, but end with NO_LEADER after the timeout", () => {
+  test("continue during an election, but end with NO_LEADER after the timeout", () => {
     const fixture = new WatchFixture();
     fixture.hasLeader = false;
     const opened = fixture.open();
@@ -170,7 +170,7 @@ describe("progress events", () => {
     expect(fixture.problems(opened, 3)).toEqual([]);
   });
 
-  test("use the watch's own interval, and continue without a leader if it allows that", () => {
+  test("follow the per-watch options for the interval and for requiring a leader", () => {
     const fixture = new WatchFixture({ progressMs: 10_000 });
     const client = new FakeWatchClient();
     const options = { progressMs: 1_000, needsLeader: false };
@@ -229,7 +229,7 @@ describe("ending a watch", () => {
     expect(opened.client.reader.messages[0]?.data).toEqual({ key: "k", mod_revision: 4 });
   });
 
-  test("a synced watcher loses no events to an immediate compaction", () => {
+  test("an up-to-date watcher loses no events to an immediate compaction", () => {
     const fixture = new WatchFixture();
     const opened = fixture.open();
     fixture.clock.pass(SETTLE_MS);
@@ -384,7 +384,7 @@ describe("many watchers", () => {
     expect(counts).toEqual([10, 20, 30, 35]);
   });
 
-  test("lagging and current watchers get every event during a sliced catch-up", () => {
+  test("lagging and up-to-date watchers get every event during a gradual catch-up", () => {
     const fixture = new WatchFixture({ sliceChanges: 10 });
     for (let i = 0; i < 500; i++) fixture.put(`k${i % 7}`, `${i}`);
     const late = [0, 100, 490].map((since) => fixture.open({}, since));
@@ -398,7 +398,7 @@ describe("many watchers", () => {
     }
   });
 
-  test("catch-up starts with small slices, and then outpaces 600 changes per turn", () => {
+  test("catch-up starts with small steps, and grows to outpace 600 changes per turn", () => {
     const fixture = new WatchFixture();
     const turn = () => {
       for (let i = 0; i < 600; i++) fixture.put(i % 100 === 0 ? "k" : "other", "v");

@@ -8,7 +8,7 @@ import { workOf } from "../support/work-done.ts";
 const someKey = fc.string({ unit: fc.constantFrom("a", "b", "\xff"), maxLength: 3 }).map(key);
 const span = fc.record({ start: someKey, end: fc.option(someKey) });
 
-test("finds all overlapping ranges as ranges are added and deleted", () => {
+test("the index finds all overlapping ranges while ranges are added and deleted", () => {
   const steps = fc.array(fc.tuple(fc.oneof(span, span, fc.nat()), someKey, someKey), {
     size: "medium",
   });

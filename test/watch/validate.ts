@@ -63,14 +63,14 @@ export function validateStream(
       const revision = Number(data["revision"]);
       const missed = expected.slice(at).find((change) => change.revision <= revision);
       if (id !== revision) problems.push(`${event} at ${revision} has the id ${id}`);
-      if (revision < bookmark) problems.push(`${event} at ${revision} goes back`);
+      if (revision < bookmark) problems.push(`${event} at ${revision} is out of order`);
       if (missed) problems.push(`${event} at ${revision} is ahead of ${nameOf(missed)}`);
       bookmark = revision;
       continue;
     }
     const change = expected[at];
     if (change === undefined) {
-      problems.push(`nobody did ${event} ${JSON.stringify(data)}`);
+      problems.push(`no write caused ${event} ${JSON.stringify(data)}`);
       continue;
     }
     at += 1;
@@ -107,10 +107,12 @@ function differences(
   const before = stream.withPrevious ? change.before : null;
   const mayBeMissing = revision <= compacted;
   if (prev === undefined && (before === null || mayBeMissing)) return problems;
-  if (prev === undefined) problems.push(`${nameOf(change)} does not say what was before`);
-  else if (before === null) problems.push(`${nameOf(change)} says that something was before`);
+  if (prev === undefined) problems.push(`${nameOf(change)} lacks the previous value`);
+  else if (before === null) problems.push(`${nameOf(change)} has an unexpected previous value`);
   else if (sorted(prev) !== sorted(before)) {
-    problems.push(`${nameOf(change)}: before was ${sorted(before)}, not ${sorted(prev)}`);
+    problems.push(
+      `${nameOf(change)}: the previous value is ${sorted(before)}, not ${sorted(prev)}`,
+    );
   }
   return problems;
 }
@@ -160,7 +162,7 @@ export class SseReader {
           this.retryMs = Number(value);
           break;
         default:
-          throw new Error(`no line of an event: ${line}`);
+          throw new Error(`invalid event line: ${line}`);
       }
     }
     if (data !== "") this.messages.push({ id, event, data: JSON.parse(data) });

@@ -73,7 +73,7 @@ function* load(chunks: Iterable<Uint8Array>): Steps<Loaded> {
     yield chunk.length;
   }
   reader.commit();
-  return must(loaded, "the reader has delivered the state");
+  return must(loaded, "the snapshot reader returned no state");
 }
 
 class Replayer {

@@ -72,7 +72,7 @@ export const leaseRoutes = [
     example: { url: "/v1/leases", body: { id: 7, ttl: 30 } },
     async handle({ service, call, body }) {
       const done = await service.write({ type: "grant", id: body.id ?? 0, ttlMs: body.ttl }, call);
-      const granted = must(done.leases?.[0], "a lease that was granted");
+      const granted = must(done.leases?.[0], "the grant returned no lease");
       const headers = { ...replayHeaders(done), location: `${LEASES}/${granted.id}` };
       return { ...jsonResponse(serializeLease(service, granted), headers), status: 201 };
     },

@@ -88,7 +88,7 @@ export const txnRoutes = [
       }
       const done = await service.txn(txn, call);
       const { revision } = done;
-      const { succeeded, results } = must(done.txn, "a transaction has results");
+      const { succeeded, results } = must(done.txn, "the transaction has no result");
       if (fail !== undefined && !succeeded) {
         const about = { details: { revision }, isReplay: done.isReplay === true };
         throw new HttpError("TXN_FAILED", "a compare failed, so nothing was written", about);
@@ -113,7 +113,7 @@ export async function runOperation<One extends Operation>(
   readonly result: Extract<OperationResult, { readonly type: One["type"] }>;
 }> {
   const done = await service.txn({ compares: [], success: [operation], failure: [] }, call);
-  const [result] = must(done.txn, "a transaction has results").results;
+  const [result] = must(done.txn, "the transaction has no result").results;
   // A result always has the same type as its operation.
   return { done, result: result as Extract<OperationResult, { readonly type: One["type"] }> };
 }

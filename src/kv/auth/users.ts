@@ -162,7 +162,7 @@ export class Users {
   /** Deletes the role, and revokes it from its users. */
   deleteRole(role: Role): void {
     for (const name of this.usersByRole.get(role.name) ?? []) {
-      const user = must(this.userMap.get(name), "the holder of a role exists");
+      const user = must(this.userMap.get(name), "a role is assigned to a missing user");
       this.userMap.set(name, { ...user, roles: user.roles.filter((each) => each !== role.name) });
       this.ownBytes -= bytesOfGrant(role.name);
     }

@@ -44,7 +44,9 @@ export function putKey(
   const before = live?.lease;
   const kept = lease.kind === "keep" || lease.kind === "mustKeep" ? before : undefined;
   const stored =
-    value === "keep" ? must(live, "what stays is there").stored : keyspace.values.keep(value);
+    value === "keep"
+      ? must(live, "cannot keep the value of a missing key").stored
+      : keyspace.values.keep(value);
   if (before !== undefined && kept === undefined) leases.detach(before, key);
   const attachedTo = kept ?? newLease(leases, lease, time);
   const version = keyspace.put(key, stored, { revision, lease: attachedTo, origin });

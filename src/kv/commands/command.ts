@@ -153,7 +153,7 @@ function lengthOf(part: Put | Operation | Compare): number {
 /** Validates and encodes a command that the node created. An invalid command is a bug. */
 export function encodeCommand(command: Command): Uint8Array {
   const problem = validateCommand(command);
-  if (problem !== null) throw new AssertionError(`an invalid command: ${problem.message}`);
+  if (problem !== null) throw new AssertionError(`invalid command: ${problem.message}`);
   return encodeValidatedCommand(command);
 }
 

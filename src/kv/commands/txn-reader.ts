@@ -44,7 +44,7 @@ export class TxnReader {
     for (const operation of succeeded ? success : failure) {
       const { type } = operation;
       if (type !== "txn" && type !== "get")
-        throw new AssertionError("this transaction would write");
+        throw new AssertionError("a read-only transaction contains a write");
       const result = yield* type === "txn" ? this.read(operation) : this.get(operation);
       if (typeof result === "string") return result;
       results.push("results" in result ? { type: "txn", ...result } : { type: "get", ...result });

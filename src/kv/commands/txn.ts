@@ -176,7 +176,10 @@ function read({ keyspace }: KeysAndLeases, query: Query): RangeResult {
   if (isPlain) return rangeResultOf(keyspace.liveIn(query), query);
   const { revision = keyspace.revision } = query;
   const slices = readQuery(keyspace.index, { query, revision, bytesMax: Number.POSITIVE_INFINITY });
-  const { versions, count, more } = must(runToCompletion(slices), "no result is too large");
+  const { versions, count, more } = must(
+    runToCompletion(slices),
+    "the result exceeds the size limit",
+  );
   return { items: versions.map((version) => toResultItem(version, query)), count, more };
 }
 

@@ -25,8 +25,8 @@ export class DeletedRange {
   constructor(options: DeleteOptions, tree: VersionTree<LiveVersion>) {
     this.options = options;
     this.tree = tree;
-    this.first = must(tree.at(0), "a deleted range has keys").key;
-    this.last = must(tree.at(tree.sums.count - 1), "a deleted range has keys").key;
+    this.first = must(tree.at(0), "the deleted range is empty").key;
+    this.last = must(tree.at(tree.sums.count - 1), "the deleted range is empty").key;
   }
 
   get modRevision(): number {

@@ -130,7 +130,7 @@ export class Keyspace {
    * it finishes or is aborted by `return` or `throw`.
    */
   *pinned<Result>(revision: number, slices: IncrementalRead<Result>): IncrementalRead<Result> {
-    assert(this.problemAt(revision) === null, "reading a revision that is not there");
+    assert(this.problemAt(revision) === null, "the revision is not available");
     const pin = { revision };
     this.pins.add(pin);
     try {
@@ -195,7 +195,10 @@ export class Keyspace {
 
   /** Earlier revisions become unreadable at once; `purge` frees their memory. */
   compact(revision: number): void {
-    assert(revision > this.compactRevision && revision <= this.revision, "cannot compact here");
+    assert(
+      revision > this.compactRevision && revision <= this.revision,
+      "invalid compaction revision",
+    );
     this.compactedBefore = this.compactRevision;
     this.compactRevision = revision;
     this.compactedBytes = this.history.bytesBefore(revision);
@@ -208,7 +211,7 @@ export class Keyspace {
 
   /** Advances to a later revision, and compacts all history before it. */
   bump(revision: number): void {
-    assert(revision > this.revision, "a bump goes forward");
+    assert(revision > this.revision, "a revision bump must increase the revision");
     this.revision = revision;
     this.bumpRevision = revision;
     this.compact(revision);
@@ -261,7 +264,7 @@ export class Keyspace {
 
   /** Loads a key whose last write precedes the retained history. Keys must be loaded in order. */
   load(version: LiveVersion): void {
-    assert(this.history.length === 0, "loading comes before all changes");
+    assert(this.history.length === 0, "keys must be loaded before any change");
     this.index.load(version);
   }
 
@@ -274,7 +277,7 @@ export class Keyspace {
   private advance(revision: number): void {
     assert(
       revision === this.revision + 1 || revision === this.revision,
-      () => `a change at ${revision} after ${this.revision}`,
+      () => `a change at revision ${revision} cannot follow revision ${this.revision}`,
     );
     this.revision = revision;
   }

@@ -65,7 +65,7 @@ export class Node<V extends Version> extends Aggregates {
   }
 
   child(at: number): Node<V> {
-    return must(this.children[at], "a node has this child");
+    return must(this.children[at], "the tree node has no such child");
   }
 
   /** The index of the child whose range contains the key. */

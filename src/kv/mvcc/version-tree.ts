@@ -148,7 +148,7 @@ export class VersionTree<V extends Version> {
       }
       if (node.newest <= since) continue;
       for (let at = lowerBound(node.keys, first), to = countBefore(node, end); at < to; at++) {
-        const version = must(node.versions[at], "a leaf has a version for each key");
+        const version = must(node.versions[at], "a leaf key has no version");
         if (version.modRevision > since) yield version;
       }
     }
@@ -162,12 +162,12 @@ export class VersionTree<V extends Version> {
       while (!node.isLeaf && node.newest > since) {
         let at = Math.max(0, countBefore(node, last) - 1);
         while (at > 0 && node.child(at).newest <= since) at--;
-        if (at > 0) bound = must(node.keys[at], "a child has a bound");
+        if (at > 0) bound = must(node.keys[at], "a child has no separator key");
         node = node.child(at);
       }
       const to = node.newest > since ? countBefore(node, last) : 0;
       for (let at = to - 1, from = lowerBound(node.keys, start); at >= from; at--) {
-        const version = must(node.versions[at], "a leaf has a version for each key");
+        const version = must(node.versions[at], "a leaf key has no version");
         if (version.modRevision > since) yield version;
       }
       if (bound === null || bound <= start) return;
@@ -220,7 +220,7 @@ export class VersionTree<V extends Version> {
 
   /** Follows the path of the last search, which was for the key of `version`. */
   private setIn(node: Node<V>, version: V, depth: number): void {
-    const at = must(this.lastPath[depth], "the search has reached a leaf");
+    const at = must(this.lastPath[depth], "the search path is incomplete");
     const before = this.lastFound;
     if (!node.isLeaf) {
       const child = this.ownedChild(node, at);
@@ -249,7 +249,7 @@ export class VersionTree<V extends Version> {
     const right = child.moveOut(isNearEnd ? place : length >>> 1, length);
     // The first child's unused separator may exceed its keys, so reset it to keep `keys` sorted.
     if (at === 0) node.keys[0] = FIRST_KEY;
-    node.keys.splice(at + 1, 0, must(right.keys[0], "a half has keys"));
+    node.keys.splice(at + 1, 0, must(right.keys[0], "a split produced an empty node"));
     node.children.splice(at + 1, 0, right);
     const next = node.children[at + 2];
     if (isNearEnd && next && next.keys.length < ENTRIES_MAX / 2) this.join(node, at + 1);
@@ -259,7 +259,7 @@ export class VersionTree<V extends Version> {
     let gone: V;
     if (node.isLeaf) {
       const at = lowerBound(node.keys, key);
-      gone = must(node.versions[at], "the key is there");
+      gone = must(node.versions[at], "the key is missing");
       node.keys.splice(at, 1);
       node.versions.splice(at, 1);
     } else {
@@ -291,7 +291,7 @@ export class VersionTree<V extends Version> {
     const seam = joined.children.length;
     const [first, ...others] = right.keys;
     const bound = right.isLeaf ? first : node.keys[at + 1];
-    joined.keys.push(must(bound, "a child has a bound"), ...others);
+    joined.keys.push(must(bound, "a child has no separator key"), ...others);
     joined.versions.push(...right.versions);
     joined.children.push(...right.children);
     joined.changeAll(right, 1);
@@ -322,7 +322,7 @@ export class VersionTree<V extends Version> {
       else part = this.cutIn(this.ownedChild(node, at), cut);
       if (part.count === 0) continue;
       node.changeAll(part, -1);
-      taken.push(must(node.keys[at], "a child has a bound"), part);
+      taken.push(must(node.keys[at], "a child has no separator key"), part);
       this.join(taken, taken.children.length - 2);
     }
     for (let at = last; at >= first; at--) this.tidy(node, at);
@@ -366,7 +366,7 @@ function addUp<V extends Version>(node: Node<V>, { start, end }: Span, sums: Agg
   if (node.isLeaf) {
     const to = countBefore(node, end);
     for (let at = lowerBound(node.keys, start); at < to; at++) {
-      sums.change(must(node.versions[at], "a leaf has a version for each key"), 1);
+      sums.change(must(node.versions[at], "a leaf key has no version"), 1);
     }
     return;
   }

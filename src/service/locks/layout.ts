@@ -60,7 +60,7 @@ export function listLocksFrom(
   start: Key | null,
   limit: number,
 ): LockPage {
-  const end = must(prefixEnd(ALL), "text never ends so");
+  const end = must(prefixEnd(ALL), "the lock prefix has no range end");
   const queues: ListedQueue[] = [];
   let keysRead = 0;
   for (let next = start ?? ALL; ; ) {
@@ -79,7 +79,7 @@ export function listLocksFrom(
       keysRead += queue.count + pastKeysRead + (since?.keysRead ?? 0);
     }
     keysRead += 1;
-    next = must(prefixEnd(prefix ?? first), "text never ends so");
+    next = must(prefixEnd(prefix ?? first), "the lock prefix has no range end");
   }
 }
 
@@ -147,7 +147,7 @@ export function enqueueCommand(key: Key, owner: string, ttlMs: number): PlainCom
  */
 export function checkHeld(name: string, token: number): PlainCommand {
   const queue = lockPrefix(name);
-  const end = must(prefixEnd(queue), "text never ends so");
+  const end = must(prefixEnd(queue), "the lock prefix has no range end");
   const compare = (relation: "!=" | ">", number: number): Compare => {
     return { key: queue, end, target: "createRevision", relation, number };
   };

@@ -142,38 +142,50 @@ const once = (name: string): Command => ({
 });
 
 test.each<[string, boolean, Txn]>([
-  ["one key put twice", false, txn([putOf("k"), putOf("k")])],
-  ["put and incremented", false, txn([putOf("k"), incrementOf("k")])],
-  ["put and deleted", false, txn([putOf("k"), delOf("k")])],
-  ["deleted with all, then put", false, txn([delOf("", null), putOf("k")])],
-  ["put, and deleted with its range", false, txn([putOf("k"), delOf("a", key("l"))])],
-  ["put again in a nested transaction", false, txn([putOf("k"), txn([], [putOf("k")])])],
-  ["in the failure list", false, txn([], [putOf("k"), putOf("k")])],
-  ["deleted in one, put in a later one", false, txn([txn([delOf("k", null)]), txn([putOf("k")])])],
-  ["10,000 in one list", true, txn([txn(times(10_000, GET))])],
-  ["10,001 in one list", false, txn([txn(times(10_001, GET))])],
-  ["30,000 parts in long lists", true, txn(times(3, txn(times(9_999, GET))))],
-  ["30,003 parts in long lists", false, txn(times(3, txn(times(10_000, GET))))],
-  ["64 of 64, as etcd allows", true, txn(times(64, txn(times(64, GET))))],
-  ["128 of 128", false, txn(times(128, txn(times(128, GET))))],
-  ["many in branches that exclude each other", true, branching(8, times(100, GET))],
-  ["nested 129 deep", false, nested(129)],
-  ["nested 128 deep", true, nested(128)],
-  ["deleted twice", true, txn([delOf("k", null), delOf("k")])],
-  ["put in one list and in the other", true, txn([putOf("k")], [putOf("k")])],
-  ["put, and deleted in the other list within", true, txn([txn([putOf("k")], [delOf("k", null)])])],
-  ["put at the end of a deleted range", true, txn([delOf("a", key("k")), putOf("k")])],
-])("validates a transaction (%s): well-formed is %s", (_, isFine, given) => {
+  ["puts a key twice", false, txn([putOf("k"), putOf("k")])],
+  ["puts and increments a key", false, txn([putOf("k"), incrementOf("k")])],
+  ["puts and deletes a key", false, txn([putOf("k"), delOf("k")])],
+  ["deletes all keys, then puts one", false, txn([delOf("", null), putOf("k")])],
+  ["puts a key, then deletes its range", false, txn([putOf("k"), delOf("a", key("l"))])],
+  ["puts a key again in a nested transaction", false, txn([putOf("k"), txn([], [putOf("k")])])],
+  ["puts a key twice in the failure branch", false, txn([], [putOf("k"), putOf("k")])],
+  [
+    "deletes and puts a key in separate nested transactions",
+    false,
+    txn([txn([delOf("k", null)]), txn([putOf("k")])]),
+  ],
+  ["has 10,000 operations in one branch", true, txn([txn(times(10_000, GET))])],
+  ["has 10,001 operations in one branch", false, txn([txn(times(10_001, GET))])],
+  ["has 30,000 operations in long branches", true, txn(times(3, txn(times(9_999, GET))))],
+  ["has 30,003 operations in long branches", false, txn(times(3, txn(times(10_000, GET))))],
+  [
+    "nests 64 transactions of 64 operations, as etcd allows",
+    true,
+    txn(times(64, txn(times(64, GET)))),
+  ],
+  ["nests 128 transactions of 128 operations", false, txn(times(128, txn(times(128, GET))))],
+  ["has many operations in mutually exclusive branches", true, branching(8, times(100, GET))],
+  ["is nested 129 levels deep", false, nested(129)],
+  ["is nested 128 levels deep", true, nested(128)],
+  ["deletes a key twice", true, txn([delOf("k", null), delOf("k")])],
+  ["puts the same key in both branches", true, txn([putOf("k")], [putOf("k")])],
+  [
+    "puts and deletes a key in opposite nested branches",
+    true,
+    txn([txn([putOf("k")], [delOf("k", null)])]),
+  ],
+  ["puts the exclusive end key of a deleted range", true, txn([delOf("a", key("k")), putOf("k")])],
+])("a transaction that %s (expected valid: %s)", (_, isFine, given) => {
   expect(validateTxn(given) === null).toBe(isFine);
 });
 
-test("only a transaction beyond the limits of format 2 needs format 3", () => {
+test("a transaction needs command format 3 only if it exceeds the limits of format 2", () => {
   const all = [nested(8), nested(9), txn([txn(times(127, GET))]), txn([txn(times(128, GET))])];
   expect(all.map((each) => encodeCommand(each)[0])).toEqual([1, 3, 1, 3]);
   for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
 });
 
-test("a transaction needs format 4 only if a list has more than 128 items", () => {
+test("a transaction needs command format 4 only if a list has more than 128 items", () => {
   const long = times(129, GET);
   const all = [txn(times(128, GET)), txn(long), txn([], long), txn([txn(long)])];
   expect(all.map((each) => encodeCommand(each)[0])).toEqual([1, 4, 4, 4]);
@@ -227,10 +239,10 @@ describe("limits", () => {
 
   test.each<[string, () => Command]>([
     ["an empty key", () => del("")],
-    ["a long key", () => del("k".repeat(KEY_BYTES_MAX + 1))],
-    ["a large value", () => put("k", "v".repeat(VALUE_BYTES_MAX + 1))],
+    ["an oversized key", () => del("k".repeat(KEY_BYTES_MAX + 1))],
+    ["an oversized value", () => put("k", "v".repeat(VALUE_BYTES_MAX + 1))],
     [
-      "many conditions",
+      "a command with too many conditions",
       () => del("k", ...Array.from({ length: CONDITIONS_MAX + 1 }, () => EXISTS)),
     ],
     ["a fractional revision", () => compact(1.5)],
@@ -239,18 +251,21 @@ describe("limits", () => {
       () => ({ type: "renew", ids: Array.from({ length: LEASES_MAX + 1 }, () => 1) }),
     ],
     ["an idempotency key with a space", () => once("a b")],
-    ["a long idempotency key", () => once("k".repeat(129))],
+    ["an oversized idempotency key", () => once("k".repeat(129))],
     ["a transaction that is too long", () => txn(Array.from({ length: 10_001 }, () => GET))],
     ["a transaction that is too deep", () => nested(129)],
     ["a put without a key in a transaction", () => txn([putOf("")])],
     ["a key that is put twice", () => txn([putOf("k"), putOf("k")])],
-    ["half a millisecond", () => ({ type: "grant", id: 0, ttlMs: 0.5 })],
+    ["a fractional TTL", () => ({ type: "grant", id: 0, ttlMs: 0.5 })],
     ["a negative lease id", () => ({ type: "revoke", id: -1n })],
     ["a negative limit", () => txn([txn([], [{ ...GET, limit: -1 }])])],
-    ["half an increment", () => txn([{ ...incrementOf("k"), by: 0.5 }])],
-    ["a condition without a code", () => del("k", { ...EXISTS, number: 1 })],
+    ["a fractional increment", () => txn([{ ...incrementOf("k"), by: 0.5 }])],
+    ["a condition that has no encoding", () => del("k", { ...EXISTS, number: 1 })],
     ["an idempotency key on a large transaction", () => ({ ...once("k"), command: nested(9) })],
-    ["a long name", () => ({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } })],
+    [
+      "an oversized role name",
+      () => ({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } }),
+    ],
   ])("%s is refused before it enters the log", (_, make) => {
     expect(validateCommand(make())).not.toBeNull();
     expect(() => encodeCommand(make())).toThrow(AssertionError);
@@ -258,23 +273,26 @@ describe("limits", () => {
 
   const k = [1, 0x6b];
   test.each<[string, number[]]>([
-    ["nothing", []],
+    ["empty input", []],
     ["an unknown format", [5, 3, 1]],
-    ["no format", [0, 3, 1]],
+    ["format 0", [0, 3, 1]],
     ["op 0", [1, 0, 1]],
     ["an unknown op", [2, 16, 1]],
-    ["once of once", [1, 10, 1, 0x6b, 1, 10, 1, 0x6b, 1, 9]],
-    ["once of a renewal", [1, 10, 1, 0x6b, 1, 6, 0]],
-    ["once of an expiry", [1, 10, 1, 0x6b, 1, 8, 0]],
-    ["deeply nested once commands", Array.from({ length: 100_000 }, () => [1, 10, 1, 0x6b]).flat()],
+    ["an idempotency key around another one", [1, 10, 1, 0x6b, 1, 10, 1, 0x6b, 1, 9]],
+    ["an idempotency key on a lease renewal", [1, 10, 1, 0x6b, 1, 6, 0]],
+    ["an idempotency key on a lease expiry", [1, 10, 1, 0x6b, 1, 8, 0]],
+    [
+      "deeply nested idempotency keys",
+      Array.from({ length: 100_000 }, () => [1, 10, 1, 0x6b]).flat(),
+    ],
     ["an unknown lease kind", [1, 1, 2, 6, 0, ...k, 0]],
-    ["a lease that is none", [1, 1, 2, 0, 0, ...k, 0]],
-    ["an author of an author", [2, 14, 1, 0x6b, 0, 2, 14, 1, 0x6b, 0, 1, 9]],
-    ["an author of an expiry", [2, 14, 1, 0x6b, 0, 1, 8, 0]],
-    ["an author inside once", [2, 10, 1, 0x6b, 2, 14, 1, 0x6b, 0, 1, 9]],
-    ["an author without a name", [2, 14, 0, 0, 1, 9]],
-    ["a delete whose value stays", [2, 2, 4, 0, ...k]],
-    ["a lease beyond 2^64", [2, 7, ...Array.from({ length: 9 }, () => 0xff), 2]],
+    ["a lease flag without a lease", [1, 1, 2, 0, 0, ...k, 0]],
+    ["a user wrapper inside another one", [2, 14, 1, 0x6b, 0, 2, 14, 1, 0x6b, 0, 1, 9]],
+    ["a lease expiry on behalf of a user", [2, 14, 1, 0x6b, 0, 1, 8, 0]],
+    ["a user wrapper inside an idempotency key", [2, 10, 1, 0x6b, 2, 14, 1, 0x6b, 0, 1, 9]],
+    ["an empty user name", [2, 14, 0, 0, 1, 9]],
+    ["a delete with the keep-value flag", [2, 2, 4, 0, ...k]],
+    ["a lease id beyond 2^64", [2, 7, ...Array.from({ length: 9 }, () => 0xff), 2]],
     ["a delete with a lease", [1, 2, 2, 1, 0, ...k]],
     ["an unknown compare target", [1, 4, 1, 5, 0, ...k, 0, 0, 0, 0]],
     ["an unknown relation", [1, 4, 1, 0, 4, ...k, 0, 0, 0, 0]],
@@ -290,15 +308,15 @@ describe("limits", () => {
     ["an unknown condition", [1, 2, 0, 1, 6, ...k]],
     ["too many conditions", [1, 2, 0, 17, ...Array.from({ length: 17 }, () => 4), ...k]],
     ["an empty key", [1, 2, 0, 0, 0]],
-    ["a key longer than the rest", [1, 2, 0, 0, 5, 0x6b]],
+    ["a key length beyond the end of the input", [1, 2, 0, 0, 5, 0x6b]],
     ["a number beyond 2^53", [1, 3, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]],
     ["an unterminated varint", [1, 3, ...Array.from({ length: 200 }, () => 0x80)]],
-  ])("refuses %s", (_, bytes) => {
+  ])("the decoder rejects %s", (_, bytes) => {
     expect(() => decodeCommand(new Uint8Array(bytes))).toThrow(MalformedError);
   });
 });
 
-test("a range whose end key is `single` needs format 2, because version 0.1 misreads it", () => {
+test("a range with the literal end key `single` needs format 2, as version 0.1 misreads it", () => {
   const bytes = encodeCommand(txn([delOf("singld", key("single"))]));
   expect(bytes[0]).toBe(2);
   expect(decodeCommand(bytes)).toMatchObject({ success: [{ end: "single" }] });

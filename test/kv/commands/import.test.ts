@@ -55,7 +55,7 @@ test("an import can set a lease's remaining time above its TTL, and lower it aga
   expect(store.get("a")).toBeNull();
 });
 
-test("nothing is applied if a lease is missing, there is no room, or the user is not root", () => {
+test("an import changes nothing if a lease, free space or root permission is missing", () => {
   const store = newStore();
   const command = importOf(5, [putOf("a")]);
   expect(apply(store, importOf(5, [putOf("a"), putOf("b", 1, 2, 7)]))).toMatchObject({
@@ -93,7 +93,7 @@ test.for([
   expect(validateCommand(command)).toMatchObject({ code: "INVALID_PARAM" });
 });
 
-test("a key that is changed twice is refused by validation, not by the decoder", () => {
+test("an import that changes a key twice is refused by validation, not by the decoder", () => {
   const command = importOf(5, [putOf("a"), deleteOf("a")]);
   const bytes = encodeValidatedCommand(command);
   expect(() => validateForwardedCommand(bytes)).toThrow("a key is changed twice in revision 5");

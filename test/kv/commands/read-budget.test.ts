@@ -65,8 +65,8 @@ function expectRefused(store: KvStore, command: TxnCommand): void {
 
 const marker = putOf("marker");
 
-describe("a transaction that would read too much is refused, and writes nothing", () => {
-  test("too many keys, whether returned, counted or compared", () => {
+describe("a transaction is refused, and writes nothing, if it reads", () => {
+  test("too many keys, whether they are returned, counted or compared", () => {
     const store = filled(TXN_KEYS_MAX);
     const more: readonly Operation[] = [get("k/", { countOnly: true }), get("k/", { limit: 1 })];
     for (const operation of [...more, get("k/", { keysOnly: true, limit: 1_000 })]) {
@@ -101,7 +101,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
     expect(apply(store, txn(get("k/g"), remove("k/")))).toMatchObject({ ok: true });
   });
 
-  test("an item costs its key, its value and a fixed overhead", () => {
+  test("too many bytes, counting each item's key, value and fixed overhead", () => {
     const store = new KvStore();
     const size = TXN_READ_BYTES_MAX / 8 - READ_KEY_BYTES - "k/a".length;
     for (const name of "abcdefgh") apply(store, txn(putOf(`k/${name}`, new Uint8Array(size))));
@@ -110,7 +110,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
     expect(apply(store, txn(get("k/")))).toMatchObject({ code: "TXN_TOO_LARGE" });
   });
 
-  test("too many keys, counting those it writes or reaches because of a delete", () => {
+  test("too much because of its own earlier puts or deletes", () => {
     const store = new KvStore();
     const gets = repeated(30, get("k/"));
     expectRefused(store, txn(marker, putOf("k/a", new Uint8Array(LARGE / 2)), ...gets));
@@ -142,7 +142,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
 describe("historical reads", () => {
   const counted = (prefix: string, revision: number) => get(prefix, { revision, countOnly: true });
 
-  test("are limited in the total number of revisions they go back", () => {
+  test("are limited by the total number of revisions that they go back", () => {
     const store = filled(1);
     const { revision } = store;
     const again = encodeCommand(txn(putOf("other")));
@@ -155,7 +155,7 @@ describe("historical reads", () => {
     expectRefused(store, txn(marker, counted("k/", revision - 1)));
   });
 
-  test("are charged for keys deleted since, individually or in bulk", () => {
+  test("count keys that were deleted later toward the read budget", () => {
     for (const bulkDeleteThreshold of [0, 1e9]) {
       const store = new KvStore(bulkDeleteThreshold);
       for (const [prefix, count] of [
@@ -175,7 +175,7 @@ describe("historical reads", () => {
   });
 });
 
-test("a sorted page is charged for the largest values in its range", () => {
+test("a sorted page uses the read budget of the largest values in its range", () => {
   const store = new KvStore();
   apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(LARGE))));
   const order = { by: "createRevision", isReverse: false } as const;
@@ -184,7 +184,7 @@ test("a sorted page is charged for the largest values in its range", () => {
   expectRefused(store, txn(marker, ...first(8)));
 });
 
-test("sorting by value is charged for all values, regardless of the limit", () => {
+test("sorting by value counts all values toward the read budget, despite a limit", () => {
   const store = new KvStore();
   const order = { by: "value", isReverse: false } as const;
   const first = get("k/", { limit: 1, keysOnly: true, order });
@@ -194,7 +194,7 @@ test("sorting by value is charged for all values, regardless of the limit", () =
   expectRefused(store, txn(marker, first));
 });
 
-test("one prefix delete has no size limit, but overlapping deletes use the read budget", () => {
+test("a single prefix delete has no size limit, but overlapping deletes use read budget", () => {
   const store = filled(TXN_KEYS_MAX + 1);
   expectRefused(store, txn(marker, remove("k/"), remove("k/")));
   const results = [{ deleted: TXN_KEYS_MAX + 1 }, { deleted: 0 }];
@@ -218,7 +218,7 @@ test("the read cost does not depend on purging or restoring", () => {
   expect(apply(store, counts)).toMatchObject({ ok: true });
 });
 
-describe("from format 3 on, a read is charged only for the keys it visits", () => {
+describe("from command format 3 on, only visited keys count toward the read budget", () => {
   const { txnKeysMax, txnReadBytesMax } = rulesOfFormat(3);
   const raised = () => {
     const store = new KvStore();
@@ -246,7 +246,7 @@ describe("from format 3 on, a read is charged only for the keys it visits", () =
     expectRefused(store, txn(marker, before));
   });
 
-  test("a get with a limit is charged for keys it reaches due to an earlier delete", () => {
+  test("a get with a limit pays for the keys that an earlier delete makes it reach", () => {
     const store = raised();
     apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(txnReadBytesMax / 8))));
     const first = repeated(8, get("k/", { limit: 1 }));

@@ -34,7 +34,7 @@ const { txn } = fc.letrec((tie) => {
   return { txn: fc.record({ type: fc.constant("txn"), compares, success: list, failure: list }) };
 });
 
-test("a read-only transaction returns the same result as through the log", () => {
+test("a read-only transaction returns the same result when it bypasses the log", () => {
   const store = new KvStore();
   apply(store, put("a", "a"), put("b", "c"), put("a", "b"), put("c", "c"), put("d", "a"));
   apply(store, del("b"), put("d", "e"), compact(3));
@@ -46,7 +46,7 @@ test("a read-only transaction returns the same result as through the log", () =>
   );
 });
 
-test("a read-only transaction may exceed the read budget, and reads one revision", () => {
+test("a read-only transaction may exceed the read budget, and sees a single revision", () => {
   const count = 15_000;
   const store = filled(count);
   const { revision } = store;

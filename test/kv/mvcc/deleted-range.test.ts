@@ -39,7 +39,7 @@ function filled(store: KvStore, lease: "none" | "ttl" = "none"): KvStore {
   return store;
 }
 
-test("a range is counted, sized and cut out without visiting its keys", () => {
+test("a range is counted, measured and removed without visiting each key", () => {
   const tree = new VersionTree<LiveVersion>();
   let looks = 0;
   for (let at = 0; at < KEYS; at++) {
@@ -75,7 +75,7 @@ test("a key between two deleted keys survives a snapshot and restore", () => {
   expect(again.get(key("b"))).not.toBeNull();
 });
 
-test("a bulk deletion is one history change, and equivalent to individual deletions", () => {
+test("a bulk deletion takes one history record, but reads like individual deletions", () => {
   const [many, single] = [filled(new KvStore()), filled(new KvStore(Number.POSITIVE_INFINITY))];
   const length = many["keyspace"]["history"].length;
   for (const store of [many, single]) apply(store, put("n", "v"), deleteOf("m/"), put("m/1", "v"));
@@ -101,7 +101,7 @@ test("a bulk deletion is one history change, and equivalent to individual deleti
   }
 });
 
-test("bulk-deleted keys are detached from leases in slices, or by the next command", () => {
+test("bulk-deleted keys are detached from leases gradually, or at the next command", () => {
   const store = filled(new KvStore(), "ttl");
   apply(store, deleteOf("m/"));
   expect(store.leases.size).toBe(KEYS);
@@ -114,7 +114,7 @@ test("bulk-deleted keys are detached from leases in slices, or by the next comma
   expect(other.leases.size).toBe(0);
 });
 
-test("revoking a large lease is one change, and keeps interleaved keys of other leases", () => {
+test("revoking a large lease takes one history record, and keeps other leases' keys", () => {
   const stores = [new KvStore(), new KvStore(Number.POSITIVE_INFINITY)] as const;
   for (const store of stores) {
     for (const id of [7, 8]) apply(store, { type: "grant", id, ttlMs: 1e9 });

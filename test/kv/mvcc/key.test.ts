@@ -104,6 +104,6 @@ test.each([
   [1, true],
   [KEY_BYTES_MAX, true],
   [KEY_BYTES_MAX + 1, false],
-])("a key of %i bytes can be stored: %s", (count, expected) => {
+])("a key of %i bytes is storable: %s", (count, expected) => {
   expect(isKeySize(count)).toBe(expected);
 });

@@ -34,7 +34,7 @@ function allAt(keyspace: Keyspace, revision: number): unknown[] {
   const query = { key: key(""), end: null, limit: 0, keysOnly: false, countOnly: false };
   const found = runToCompletion(readQuery(keyspace.index, { query, revision, bytesMax: 1e9 }));
   expect(found?.count).toBe(found?.versions.length);
-  return must(found, "it is small").versions.map(keyValueOf).map(withTextValue);
+  return must(found, "the result is too large").versions.map(keyValueOf).map(withTextValue);
 }
 
 function changesOf(keyspace: Keyspace): unknown[] {
@@ -92,7 +92,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.nat({ max: 3 }) },
 );
 
-test("transactions keep the order of their changes, through purges and snapshots", () => {
+test("the order of changes in a transaction survives purges and snapshots", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: "max" }), fc.nat({ max: 9 }), (steps, n) => {
       const model = new Model();
@@ -118,7 +118,7 @@ test("transactions keep the order of their changes, through purges and snapshots
   );
 });
 
-describe("purging", () => {
+describe("purging compacted history", () => {
   const full = () => {
     const keyspace = new Keyspace();
     const model = new Model();
@@ -146,7 +146,7 @@ describe("purging", () => {
     expect(keyspace.purge(100)).toBe(5);
   });
 
-  test("a view can be read again, but not after its release", () => {
+  test("a view can be read repeatedly, but not after it is released", () => {
     const keyspace = full();
     const view = keyspace.freeze();
     expect([...view.changes()]).toEqual([...view.changes()]);

@@ -212,7 +212,7 @@ describe("a page", () => {
   });
 });
 
-describe("a read that runs in several slices", () => {
+describe("a read that spans several event loop turns", () => {
   const COUNT = 10_000;
   const nameOf = (i: number) => `k/${String(i).padStart(5, "0")}`;
   const filled = () => {
@@ -271,7 +271,7 @@ describe("a read that runs in several slices", () => {
   });
 
   test.each(["return", "throw"] as const)(
-    "keeps its revision from being purged until it ends by %s",
+    "keeps its revision from being purged until its generator ends by %s",
     (end) => {
       const keyspace = new Keyspace();
       const next = () => ({ revision: keyspace.revision + 1, lease: undefined });
@@ -290,7 +290,7 @@ describe("a read that runs in several slices", () => {
     },
   );
 
-  test("fails if its revision is compacted before the first slice", () => {
+  test("fails if its revision is compacted before the read starts", () => {
     const store = filled();
     const reading = store.countRange(ALL, store.revision - 1);
     apply(store, compact(store.revision));
@@ -298,7 +298,7 @@ describe("a read that runs in several slices", () => {
   });
 });
 
-test("a common prefix is skipped in one step, however many keys it has", () => {
+test("listing with a delimiter skips a common prefix in one step, whatever its size", () => {
   const store = new KvStore();
   for (let i = 0; i < 10_000; i++) apply(store, put(`dir/${i}`, ""));
   apply(store, put("e/1", ""), put("f", ""));

@@ -8,7 +8,7 @@ import { DELETE_ALL, filled, readsOfAll } from "../large-stores.ts";
 
 const READS = 127;
 
-test.each([false, true])("unpurged tombstones add no work to counts (compacted: %s)", (is) => {
+test.each([false, true])("unpurged tombstones do not slow down counting (compacted: %s)", (is) => {
   const store = filled(5_000);
   const view = store.freeze(); // An open view prevents purging.
   apply(store, DELETE_ALL);

@@ -16,7 +16,7 @@ function written(seconds: number): KvStore {
   return store;
 }
 
-describe("by age", () => {
+describe("history retention by age", () => {
   test("history younger than the retention is kept", () => {
     const store = written(10 * 60);
     const due = store.compactionDue(10 * MINUTE, { ...plenty, ageMs: 5 * MINUTE });
@@ -31,7 +31,7 @@ describe("by age", () => {
     expect(store.compactionDue(10 * MINUTE, { ...plenty, ageMs: 4 * MINUTE })).toBe(360);
   });
 
-  test("a retention period of several days works, although samples become less frequent", () => {
+  test("works for a period of several days, although revisions are sampled less often", () => {
     const hours = 30;
     const store = written(hours * 3600);
     const ageMs = 24 * 60 * MINUTE;
@@ -52,7 +52,7 @@ describe("by age", () => {
   });
 });
 
-describe("by size", () => {
+describe("history retention by size", () => {
   test("history is kept up to the size limit", () => {
     const store = written(100);
     const each = store.historyBytes / 99;

@@ -41,7 +41,7 @@ test("revision times follow forward jumps of the wall clock, but never go backwa
   expect(secondsOf(store)).toEqual([1, 60, 60, 61]);
 });
 
-test("revisions from before format 4 have no time", () => {
+test("revisions written before command format 4 have no timestamp", () => {
   const store = run(new KvStore(), [0, time(0)], [1, write], [2, FORMAT_4], [2, time(9_000)]);
   run(store, [1_002, write]);
   expect(secondsOf(restored(chunksOf(store)))).toEqual([null, 10]);
@@ -55,7 +55,7 @@ test("a snapshot has state format 7 only from command format 4 on", () => {
   expect([formatOf(3), formatOf(4)]).toEqual([6, 7]);
 });
 
-test("a restored store keeps the revision times, and gives later revisions the same times", () => {
+test("revision times survive a restore, and later revisions get the same times as before", () => {
   const store = started();
   for (let i = 1; i <= 9_000; i++) run(store, [700 * i, write]);
   run(store, [7e6, compact(1_000)]);
@@ -67,14 +67,14 @@ test("a restored store keeps the revision times, and gives later revisions the s
   expect(copy.times.timeOf(copy.revision)).toBe(NOON + 8e6);
 });
 
-test("a frozen state keeps its times while the store changes", () => {
+test("revision times in a frozen state are unaffected by later writes", () => {
   const store = run(started(), [1_000, write], [2_000, write]);
   const frozen = store.freeze();
   run(store, [3_000, write], [4_000, compact(4)], [5_000, write]);
   expect(secondsOf(restored(drain(frozen.chunks())))).toEqual([1, 2]);
 });
 
-test("compacting all history discards the times from a clock that was years ahead", () => {
+test("compacting all history discards timestamps from a clock that was years ahead", () => {
   const store = run(started(), [1, time(1e11)], [2, write], [3, time(5_000)], [4, write]);
   expect(secondsOf(store)).toEqual([1e8, 1e8]);
   run(store, [5, compact(3)], [1_003, write]);

@@ -93,7 +93,7 @@ test("a value reused by a later put is released only with its last version", () 
   expect(keyspace.values).toMatchObject({ usedBytes: 0, slabBytes: 0 });
 });
 
-test("a large value is stored in place if its buffer is large, and copied otherwise", () => {
+test("a large value in a large buffer is stored without a copy, and others are copied", () => {
   const { values } = new Keyspace();
   const [large, small] = [new Uint8Array(MIB), new Uint8Array(5000)];
   const bufferOf = (value: Uint8Array) => storedValueBytes(values.keep(value)).buffer;
@@ -102,7 +102,7 @@ test("a large value is stored in place if its buffer is large, and copied otherw
   expect(bufferOf(small.subarray(10, 4000))).not.toBe(small.buffer);
 });
 
-test("a command's result does not retain a slab", () => {
+test("a command's result does not keep a slab in memory", () => {
   const store = new KvStore();
   const value = "v".repeat(2000);
   apply(store, put("a", value), put("b", value));

@@ -98,7 +98,9 @@ function expectSound(tree: VersionTree<LiveVersion>): void {
     const wrong = [
       keys.length > 32 || (keys.length < 1 && !isRoot) ? "size" : null,
       keys.length !== (node.isLeaf ? versions : children).length ? "length" : null,
-      keys.some((bound, at) => at > 0 && bound <= must(keys[at - 1], "a bound")) ? "order" : null,
+      keys.some((bound, at) => at > 0 && bound <= must(keys[at - 1], "a separator key is missing"))
+        ? "order"
+        : null,
       bounds.some((bound) => bound < from || (to !== null && bound >= to)) ? "bound" : null,
       versions.some((version, at) => version.key !== keys[at]) ? "key" : null,
     ].filter((each) => each !== null);
@@ -109,7 +111,7 @@ function expectSound(tree: VersionTree<LiveVersion>): void {
     }
     if (node.isLeaf) heights.add(height);
     for (const [at, child] of children.entries()) {
-      const start = at === 0 ? from : must(keys[at], "a bound");
+      const start = at === 0 ? from : must(keys[at], "a separator key is missing");
       look(child, height + 1, start, keys[at + 1] ?? to);
     }
   };
@@ -141,7 +143,7 @@ test("smaller keys can be inserted after the first keys were deleted", () => {
 });
 
 test.each([1, 32, 33, 1_025, 2_000])(
-  "appending %i keys produces full nodes, which can still be modified",
+  "appending %i keys produces full tree nodes, which can still be modified",
   (count) => {
     const pair = new Pair();
     for (let name = 0; name < count; name++) {
@@ -169,7 +171,7 @@ const orders: Readonly<Record<string, (at: number) => number>> = {
 };
 
 test.each(Object.entries(orders))(
-  "nodes stay about half full with insertion order: %s",
+  "tree nodes stay about half full when keys are inserted in the order: %s",
   (_, order) => {
     const pair = new Pair();
     // The last node before the gap is full.

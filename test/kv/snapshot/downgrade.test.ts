@@ -39,7 +39,7 @@ test.for(
     [user(`scrypt$salt$hash$${BCRYPT}`), session(null, 0), once(txn())],
     [imported(50, 7), put("a", "2"), put("a", "3"), compact(52)],
   ].flatMap((commands) => [3, 4].map((format) => ({ commands, format }))),
-)("format 2 holds all of this state: %#", ({ commands, format }) => {
+)("a state is downgraded to command format 2 without loss (case %#)", ({ commands, format }) => {
   const store = storeAfter([QUOTA, ...commands], format);
   const copy = restored(lowered(store));
   expect([copy.format, copy.clusterIds, copy.digest]).toEqual([2, null, store.digest]);
@@ -54,14 +54,14 @@ test.for(
       QUOTA,
       { type: "alarm", isOn: true, kind: "corrupt", member: "1", neededBytes: 0 },
     ],
-    "a password of etcd": [QUOTA, user(BCRYPT)],
+    "a password hash imported from etcd": [QUOTA, user(BCRYPT)],
     "many sessions": [QUOTA, user("hash"), ...Array.from({ length: 1_001 }, session)],
-    "the response to a nested transaction": [QUOTA, once(txn(txn()))],
+    "a cached response to a nested transaction": [QUOTA, once(txn(txn()))],
     "a gap in the history": [QUOTA, imported(50, 1)],
-    "a gap at the end": [QUOTA, imported(50, 0)],
-    "an imported version": [QUOTA, imported(3, 7)],
+    "a gap at the end of the history": [QUOTA, imported(50, 0)],
+    "an imported key version": [QUOTA, imported(3, 7)],
   }),
-)("a state with %s needs format 3", ([, commands]) => {
+)("a state with %s cannot be downgraded below command format 3", ([, commands]) => {
   expect(lowered(storeAfter(commands, 3))).toBeNull();
   const store = storeAfter(commands, 4);
   const copy = restored(lowered(store));
@@ -69,6 +69,6 @@ test.for(
   expect(sums(chunksOf(copy).slice(1))).toEqual(sums(chunksOf(store).slice(1)));
 });
 
-test("a state whose quota uses etcd's size accounting needs format 4", () => {
+test("a state whose quota uses etcd's size accounting needs command format 4", () => {
   expect(lowered(storeAfter([{ ...QUOTA, countsLikeEtcd: true }], 4))).toBeNull();
 });

@@ -65,7 +65,7 @@ const source = varied();
 const chunks = chunksOf(source);
 const kindOf = (chunk: Uint8Array | undefined) => chunk?.[0];
 
-test("the sample snapshot has several base, change and part chunks", () => {
+test("the sample snapshot has several chunks of base keys, changes and value parts", () => {
   const kinds = chunks.map(kindOf);
   expect([kinds.at(0), kinds.at(-1)]).toEqual([1, END]);
   for (const kind of [BASES, CHANGES, PART]) {
@@ -98,7 +98,7 @@ describe("equal states encode to identical bytes", () => {
     view.release();
   });
 
-  test("even if many keys change after the freeze", () => {
+  test("even if many keys change after the state is frozen", () => {
     const store = new KvStore();
     const random = new Prng("many");
     const names = Array.from({ length: 3000 }, (_, i) => `key/${(i * 7919) % 3000}`);
@@ -306,7 +306,7 @@ describe("invalid snapshots", () => {
 
   test.each<[string, number[][]]>([
     ["an empty chunk", [[]]],
-    ["the format before", [[1, 2, 1, 0, 0, 1, ...noCommands]]],
+    ["an obsolete format", [[1, 2, 1, 0, 0, 1, ...noCommands]]],
     ["an unknown format", [[1, 4, 1, 0, 0, 1, ...noCommands]]],
     ["revision 0", [[1, 3, 0, 0, 0, 1, ...noCommands]]],
     ["a compaction in the future", [[1, 3, 1, 2, 0, 1, ...noCommands]]],
@@ -315,9 +315,9 @@ describe("invalid snapshots", () => {
     ["a base key without a compaction", [[...header], [BASES, 1, 0x6b, 1, 2, 2, 0, 0]]],
     ["a delete of a missing key", [[...header], [CHANGES, 3, 1, 0x6b]]],
     ["an unknown change", [[...header], [CHANGES, 8, 1, 0x6b, 0]]],
-    ["a change at no revision", [[...header], [CHANGES, 0, 1, 0x6b, 0]]],
+    ["a change without a revision", [[...header], [CHANGES, 0, 1, 0x6b, 0]]],
     ["a change with lease 0", [[...header], [CHANGES, 6, 1, 0x6b, 0, 0]]],
-    ["a lease 0", [[...header], [LEASES, 0, 1, 1, 0]]],
+    ["a lease with id 0", [[...header], [LEASES, 0, 1, 1, 0]]],
     ["leases out of order", [[...header], [LEASES, 2, 1, 1, 0, 1, 1, 1, 0]]],
     ["an invalid TTL lease flag", [[...header], [LEASES, 1, 1, 1, 2]]],
     [
@@ -327,9 +327,9 @@ describe("invalid snapshots", () => {
     ["a response with an invalid result", [[...header], [REPLIES, 1, 0x6b, 0, 0, 0, 0, 0, 1, 99]]],
     ["an empty key", [[...header], [CHANGES, 2, 0, 0]]],
     ["a large value without parts", [[...header], [CHANGES, 2, 1, 0x6b, 0x81, 0x80, 2]]],
-    ["parts of no value", [[...header], [PART, 1], [CHANGES, 2, 1, 0x6b, 1, 1]]],
-    ["endless parts", [[...header], ...Array.from({ length: PARTS_MAX + 1 }, () => [PART])]],
-  ])("refuses %s", (_, pieces) => {
+    ["value parts that belong to no value", [[...header], [PART, 1], [CHANGES, 2, 1, 0x6b, 1, 1]]],
+    ["too many value parts", [[...header], ...Array.from({ length: PARTS_MAX + 1 }, () => [PART])]],
+  ])("the snapshot reader rejects %s", (_, pieces) => {
     const reader = new KvStore().restorer();
     const bytes = pieces.map((piece) => new Uint8Array(piece));
     expect(isMalformed(() => bytes.forEach((chunk) => reader.feed(chunk)))).toBe(true);
@@ -346,14 +346,18 @@ describe("invalid snapshots", () => {
     ["a key and its lease", true, [header2, key1, [LEASES, 1, 1, 1, 1], [END, 0, 1, 1, 0]]],
     ["a key without its lease", false, [header2, key1, [END, 0, 1, 0, 0]]],
     ["a TTL lease without its key", false, [[...header], [LEASES, 1, 1, 1, 1], [END, 0, 0, 1, 0]]],
-    ["a reply", true, [[...header], [REPLIES, ...reply], [END, 0, 0, 0, 1]]],
-    ["a reply twice", false, [[...header], [REPLIES, ...reply, ...reply], [END, 0, 0, 0, 2]]],
+    ["a cached response", true, [[...header], [REPLIES, ...reply], [END, 0, 0, 0, 1]]],
     [
-      "a result that is too deep",
+      "a duplicate cached response",
+      false,
+      [[...header], [REPLIES, ...reply, ...reply], [END, 0, 0, 0, 2]],
+    ],
+    [
+      "a result that is nested too deeply",
       false,
       [[...header], [REPLIES, 1, 0x6b, 0, 0, 0, 0, 0, 0xe8, 0xf7, 0x36, ...deepResult]],
     ],
-  ])("a snapshot with %s is valid: %s", (_, isFine, pieces) => {
+  ])("a snapshot with %s (expected valid: %s)", (_, isFine, pieces) => {
     expect(isMalformed(() => restored(pieces.map((piece) => new Uint8Array(piece))))).toBe(!isFine);
   });
 

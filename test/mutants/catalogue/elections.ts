@@ -75,7 +75,7 @@ export const elections: readonly Mutation[] = [
       },
       {
         file: leader,
-        from: '  assert(core.termIsDurable, "leading a term that is not on disk");\n',
+        from: '  assert(core.termIsDurable, "cannot lead a term that is not on disk");\n',
         to: "",
       },
     ],

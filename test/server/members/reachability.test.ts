@@ -39,7 +39,7 @@ test("a member is reported again if it comes back and then goes silent", () => {
   expect(members.update([member("n2", silent)]).silent).toHaveLength(1);
 });
 
-test("a node that is not the leader reports no members", () => {
+test("only the leader reports unresponsive members", () => {
   const members = new SilentMembers(SILENT_MS);
   expect(members.update([member("n2", silent)]).silent).toHaveLength(1);
   expect(members.update([member("n1", null), member("n2", null)])).toEqual(NO_NEWS);
@@ -67,7 +67,7 @@ test.each([
   expect(loopbackListenerWarning(configWith(flags))).toBeNull();
 });
 
-test("a lost quorum is reported once, unlike a slow start or an election", () => {
+test("a lost quorum is reported once, and a slow start or an election is not reported", () => {
   const quorum = new QuorumLoss(1_500);
   const news = Array.from("---L--L-----LL", (seen, at) => quorum.update(seen === "L", 1_000 * at));
   expect(Object.entries(news).filter(([, text]) => text !== null)).toEqual([
