@@ -110,7 +110,7 @@ test("a write through any node is seen by a read through any other, under load",
   }
   await writers.stop();
   expect(stale).toEqual([]);
-  expect([...writers.failures]).toEqual([]);
+  expect(writers.failures).toEqual([]);
 });
 
 test("a second node with the same name is refused, and the first keeps serving", async () => {

@@ -72,7 +72,7 @@ test("a fourth node joins under load, and is promoted automatically", async () =
   await waitForMembers(n4, "n1 n2 n3 n4");
   await writers.more(100);
   await writers.stop();
-  expect([...writers.failures]).toEqual([]);
+  expect(writers.failures).toEqual([]);
   expect(await writers.missing(n4)).toEqual([]);
 });
 
@@ -134,7 +134,7 @@ test("a member is replaced in one step under load", async () => {
   await until("the node learns of its removal", () => isRemoved(old));
   await writers.more(200);
   await writers.stop();
-  expect([...writers.failures]).toEqual([]);
+  expect(writers.failures).toEqual([]);
   expect(await writers.missing(n4)).toEqual([]);
   // The new member counts toward the quorum.
   await other.kill();
@@ -164,7 +164,7 @@ test("removing the leader fails no request elsewhere, and causes no later electi
   await until("three seconds have passed", () => performance.now() > until3s);
   expect(await termOf(others)).toBe(term);
   await writers.stop();
-  expect([...writers.failures]).toEqual([]);
+  expect(writers.failures).toEqual([]);
   expect(await writers.missing(first(others))).toEqual([]);
 });
 
@@ -228,7 +228,7 @@ test("on SIGTERM the leader transfers leadership, and other nodes fail no reques
   await writers.more(200);
   await writers.stop();
   const said = leader.process.messages("info").join("\n");
-  expect([...writers.failures], said).toEqual([]);
+  expect(writers.failures, said).toEqual([]);
   expect(said).toMatch(/n\d is the new leader/);
 });
 

@@ -10,7 +10,7 @@ import { Prng } from "../support/prng.ts";
 import { call, keyUrl } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
-import { RoundRobinWriters } from "./round-robin-writers.ts";
+import { Writers } from "../support/writers.ts";
 
 const KILLS = Number(process.env["KILLS"] ?? 5);
 const SEED = process.env["SEED"] ?? randomUUID();
@@ -52,12 +52,12 @@ interface ClusterBody {
 const random = new Prng(SEED);
 const counts = new Map<string, number>();
 let cluster: Cluster;
-let writers: RoundRobinWriters;
+let writers: Writers;
 let names: number;
 
 beforeEach(async () => {
   cluster = await Cluster.start();
-  writers = new RoundRobinWriters(cluster.running, WRITERS);
+  writers = new Writers(cluster.running, WRITERS, { roundRobin: true, pauseMs: 0 });
   names = cluster.members.length;
 });
 afterEach(async () => {
@@ -180,7 +180,7 @@ async function syncProcesses(before: Roles, now: Roles): Promise<void> {
     return members.every(({ joining, keeps_up }) => !joining && keeps_up !== false);
   };
   await until("all members have caught up", areAllThere, SETTLED_MS);
-  writers.setNodes(cluster.running);
+  writers.nodes = cluster.running;
 }
 
 /** One change, and one kill. */
@@ -206,8 +206,8 @@ async function round(number: number): Promise<void> {
   if (reported === "not_applied") expect(isApplied, `${what}: reported not applied`).toBe(false);
   count(`reported ${reported}, ${isApplied ? "applied" : "not applied"}`);
   await syncProcesses(before, now);
-  const target = writers.written.length + MORE;
-  await until(`${what}: writes continue`, () => writers.written.length >= target, SETTLED_MS);
+  const target = writers.acknowledged.length + MORE;
+  await until(`${what}: writes continue`, () => writers.acknowledged.length >= target, SETTLED_MS);
 }
 
 function count(what: string): void {

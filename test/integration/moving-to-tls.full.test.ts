@@ -1,12 +1,12 @@
 /** Enables and then disables TLS and authentication by rolling restarts, under write load. */
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { Certificates } from "../support/certificates.ts";
 import { call } from "../support/client.ts";
-import { ClientWriters } from "../support/client-writers.ts";
 import { Cluster, type Member, type Settings } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 let cluster: Cluster;
 let certificates: Certificates;
@@ -23,10 +23,20 @@ function secured(url: string): string {
   return url.replace("http://127.0.0.1", "https://localhost");
 }
 
-function startWriter(scheme: "http" | "https"): ClientWriters {
+/** Writes through the client library, which retries while a node restarts. */
+function startWriter(scheme: "http" | "https", prefix: string): Writers {
   const endpoints = cluster.members.map(({ url }) => (scheme === "http" ? url : secured(url)));
   const files = scheme === "https" ? certificates.identity("alice") : {};
-  return new ClientWriters({ endpoints, ...files }, { keys: [scheme], pauseMs: 10 });
+  const client = new QuorateClient({ endpoints, timeoutMs: 60_000, ...files });
+  onTestFinished(() => client.close());
+  return new Writers(({ key }) => client.put(key, key), 1, { prefix, pauseMs: 10 });
+}
+
+/** Stops the writer, and asserts that no write failed or was lost. */
+async function stopAndVerify(writer: Writers): Promise<void> {
+  await writer.stop();
+  expect(writer.acknowledged.length).toBeGreaterThan(10);
+  expect(await writer.missing(cluster.member("n1"))).toEqual([]);
 }
 
 const ALLOW_PLAIN: Settings = { "allow-plain": "true" };
@@ -81,18 +91,19 @@ async function asRoot(work: (client: QuorateClient) => Promise<unknown>): Promis
 }
 
 test("no request fails while TLS and authentication are enabled and disabled", async () => {
-  const plain = startWriter("http");
+  const plain = startWriter("http", "plain/");
   await rollingRestart((node) => ({ ...withFiles(node), ...ALLOW_PLAIN }));
-  const secure = startWriter("https");
+  const secure = startWriter("https", "secure/");
   await rollingRestart((node) => ({
     ...withFiles(node),
     ...ALLOW_PLAIN,
     ...initialClusterFlag("https"),
   }));
-  await plain.stop();
+  await stopAndVerify(plain);
   // The writer always presents Alice's certificate, which authenticates it from now on.
   await asRoot(async ({ users }) => {
-    await users.putRole({ name: "writer", permissions: [{ right: "readwrite", key: "https" }] });
+    const permissions = [{ right: "readwrite", prefix: "secure/" }] as const;
+    await users.putRole({ name: "writer", permissions });
     await users.put("alice", { roles: ["writer"] });
     await users.enable("a long one");
   });
@@ -110,9 +121,8 @@ test("no request fails while TLS and authentication are enabled and disabled", a
     ...ALLOW_PLAIN,
     ...initialClusterFlag("http"),
   }));
-  await secure.stop();
-  const again = startWriter("http");
+  await stopAndVerify(secure);
+  const again = startWriter("http", "again/");
   await rollingRestart(() => ({}));
-  await again.stop();
-  for (const { written } of [plain, secure, again]) expect(written).toBeGreaterThan(10);
+  await stopAndVerify(again);
 });

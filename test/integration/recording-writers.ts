@@ -1,7 +1,7 @@
-/** Clients that write continuously, and record every change with its revision. */
+/** Writers that send transactions, and record every change with its revision. */
 import type { Change, EventKeyValue } from "../watch/validate.ts";
 import { callWithRetry } from "../support/retry.ts";
-import { until } from "../support/until.ts";
+import { type Write, Writers } from "../support/writers.ts";
 
 interface Node {
   readonly url: string;
@@ -11,62 +11,43 @@ interface Node {
 type Step = readonly { readonly key: string; readonly kind: "put" | "delete" }[];
 
 /** Each writer has its own keys and one transaction in flight, so the history is exact. */
-export class RecordingWriters {
-  readonly #nodes: readonly Node[];
-  readonly #changes: Change[] = [];
-  readonly #running: readonly Promise<void>[];
-  #isStopping = false;
+export class RecordingWriters extends Writers {
+  readonly #changes: readonly Change[];
 
   /** Starts `count` writers, spread over the nodes. All keys begin with `w/`. */
   constructor(nodes: readonly Node[], count: number) {
-    this.#nodes = nodes;
-    this.#running = Array.from({ length: count }, (_, writer) => this.#run(writer));
-  }
-
-  /** All changes, in revision order. */
-  get history(): readonly Change[] {
-    return [...this.#changes].sort((a, b) => a.revision - b.revision);
-  }
-
-  /** Waits for `count` more changes. */
-  async more(count: number): Promise<void> {
-    const target = this.#changes.length + count;
-    await until(`${count} more changes`, () => this.#changes.length >= target);
-  }
-
-  /** Stops the writers. The history is complete when this resolves. */
-  async stop(): Promise<void> {
-    this.#isStopping = true;
-    await Promise.all(this.#running);
-  }
-
-  async #run(writer: number): Promise<void> {
-    const [a, b] = [`w/${writer}/a`, `w/${writer}/b`];
-    const steps: readonly Step[] = [
-      [{ key: a, kind: "put" }],
-      [a, b].map((key) => ({ key, kind: "put" })),
-      [
-        { key: a, kind: "delete" },
-        { key: b, kind: "put" },
-      ],
-      [{ key: b, kind: "delete" }],
-    ];
-    const at = writer % this.#nodes.length;
-    const nodes = [...this.#nodes.slice(at), ...this.#nodes.slice(0, at)];
-    const known = new Map<string, EventKeyValue>();
-    for (let count = 0; !this.#isStopping; count++) {
-      const step = steps[count % steps.length] ?? [];
-      const value = `${writer} ${count}`;
-      const revision = await applyOnce(step, { nodes, value });
+    const changes: Change[] = [];
+    const known = new Map<string, EventKeyValue | null>();
+    const send = async ({ writer, sequence }: Write) => {
+      const step = stepOf(writer, sequence);
+      const value = `${writer} ${sequence}`;
+      const at = writer % nodes.length;
+      const rotated = [...nodes.slice(at), ...nodes.slice(0, at)];
+      const revision = await applyOnce(step, { nodes: rotated, value });
       for (const { key, kind } of step) {
         const before = known.get(key) ?? null;
         const now = kind === "put" ? next({ key, value, revision }, before) : null;
-        if (now === null) known.delete(key);
-        else known.set(key, now);
-        this.#changes.push({ kind, revision, key, now, before });
+        known.set(key, now);
+        changes.push({ kind, revision, key, now, before });
       }
-    }
+    };
+    super(send, count, { pauseMs: 0 });
+    this.#changes = changes;
   }
+
+  /** All changes, in revision order. The history is complete once `stop` has resolved. */
+  get history(): readonly Change[] {
+    return this.#changes.toSorted((a, b) => a.revision - b.revision);
+  }
+}
+
+/** Each writer repeats four transactions on two keys. */
+function stepOf(writer: number, sequence: number): Step {
+  const [a, b] = [`w/${writer}/a`, `w/${writer}/b`];
+  const put = (key: string) => ({ key, kind: "put" }) as const;
+  const remove = (key: string) => ({ key, kind: "delete" }) as const;
+  const steps = [[put(a)], [put(a), put(b)], [remove(a), put(b)], [remove(b)]];
+  return steps[sequence % steps.length] ?? [];
 }
 
 /** Applies the transaction exactly once, even if nodes fail. Returns its revision. */

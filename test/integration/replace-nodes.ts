@@ -2,7 +2,7 @@
 import { call, keyUrl } from "../support/client.ts";
 import type { Cluster, Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
-import { RoundRobinWriters } from "./round-robin-writers.ts";
+import { Writers } from "../support/writers.ts";
 
 const WRITERS = 64;
 const CHANGE_MS = 60_000;
@@ -41,7 +41,7 @@ export function names(members: readonly { readonly name: string }[]): string {
 /** A cluster under 64 writers, whose nodes are replaced one after the other. */
 export class NodeReplacement {
   readonly cluster: Cluster;
-  readonly writers: RoundRobinWriters;
+  readonly writers: Writers;
   /** The time at which each removed node was sent SIGTERM. */
   readonly endedAt = new Map<string, number>();
   members: readonly Member[];
@@ -49,7 +49,7 @@ export class NodeReplacement {
   constructor(cluster: Cluster) {
     this.cluster = cluster;
     this.members = cluster.members.slice();
-    this.writers = new RoundRobinWriters(this.members, WRITERS);
+    this.writers = new Writers(this.members, WRITERS, { roundRobin: true, pauseMs: 0 });
   }
 
   /** Adds nodes concurrently, waits until they are voters, and adds them to the writers. */
@@ -60,7 +60,7 @@ export class NodeReplacement {
     for (const member of this.members) await waitForVoters(member, this.members);
     for (const member of joiners)
       await until("the node is ready", () => member.isReady(), CHANGE_MS);
-    this.writers.setNodes(this.members);
+    this.writers.nodes = this.members;
   }
 
   /** Removes the member through another node, and stops its process. */
@@ -73,7 +73,7 @@ export class NodeReplacement {
     if (status !== 200) throw new Error(`${member.name} stays: ${String(body["error"])}`);
     const knowsRemoval = async () => (await call(keyUrl(member, "any"))).status === 410;
     await until("the node learns of its removal", knowsRemoval);
-    this.writers.setNodes(this.members);
+    this.writers.nodes = this.members;
     this.endedAt.set(member.name, performance.now());
     const { code } = await member.stop();
     if (code !== 0) throw new Error(`${member.name} ended with ${code}`);

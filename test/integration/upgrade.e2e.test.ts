@@ -1,15 +1,16 @@
 /** A rolling upgrade from version 0.1 under write load, as in docs/OPERATIONS.md. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { QuorateClient } from "../../src/client/index.ts";
 import { unpackOldVersion } from "../golden/old-version.ts";
 import { sized } from "../support/sized.ts";
 import { call, keyUrl } from "../support/client.ts";
-import { ClientWriters } from "../support/client-writers.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { PROGRAM } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
-const WORKLOAD = { keys: ["a", "b", "c", "d"], pauseMs: sized(50, 0) };
+const WRITERS = 4;
 /** More than version 0.1 can read. */
 const LARGE = "x".repeat(1.2 * 1024 * 1024);
 
@@ -25,7 +26,11 @@ test("three version 0.1 nodes are upgraded under load, and no request fails", as
   }
   await cluster.ready();
   const endpoints = cluster.members.map(({ url }) => url);
-  const load = new ClientWriters({ endpoints }, WORKLOAD);
+  const client = new QuorateClient({ endpoints, timeoutMs: 60_000 });
+  onTestFinished(() => client.close());
+  const writers = new Writers(({ key }) => client.put(key, key), WRITERS, {
+    pauseMs: sized(50, 0),
+  });
   const putLarge = async (member: Member) => {
     const reply = await call(keyUrl(member, "large"), { method: "POST", body: { value: LARGE } });
     return reply.status;
@@ -36,12 +41,15 @@ test("three version 0.1 nodes are upgraded under load, and no request fails", as
     member.program = PROGRAM;
     member.start();
     await cluster.ready();
-    await load.progress();
+    const before = writers.acknowledged.length;
+    const active = () => new Set(writers.acknowledged.slice(before).map(({ writer }) => writer));
+    await until("all writers make progress", () => active().size === WRITERS);
     if (at < 2) expect(await putLarge(member)).toBe(503);
   }
   const [first] = cluster.members as [Member];
   await until("all members can read large values", async () => (await putLarge(first)) === 200);
-  await load.stop();
+  await writers.stop();
+  expect(await writers.missing(first)).toEqual([]);
 
   // From now on, version 0.1 cannot read the members' data directories.
   expect((await call(`${first.url}/v1/admin/snapshot`, { method: "POST" })).status).toBe(200);
