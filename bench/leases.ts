@@ -62,7 +62,7 @@ export async function leases(): Promise<LeaseResult> {
     const calm = await writeAtFixedRate({ ...pace, seconds: CALM_SECONDS });
     if (performance.now() > endsAt - 1_000)
       throw new Error("this took longer than the leases live");
-    await until(endsAt - 500);
+    await sleepUntil(endsAt - 500);
     const [ending, endedMs] = await Promise.all([
       writeAtFixedRate({ ...pace, seconds: CALM_SECONDS + 2 }),
       allEnded(url, endsAt),
@@ -163,7 +163,7 @@ async function allEnded(url: string, endsAt: number): Promise<number> {
   // One key remains: the key of the fixed-rate writes.
   while ((await keysOf(url)) > 1) {
     if (performance.now() > endsAt + 60_000) throw new Error("leases did not end within a minute");
-    await until(performance.now() + POLL_MS);
+    await sleepUntil(performance.now() + POLL_MS);
   }
   return performance.now() - endsAt;
 }
@@ -173,6 +173,6 @@ async function keysOf(url: string): Promise<number> {
   return ((await response.json()) as { keys: number }).keys;
 }
 
-async function until(at: number): Promise<void> {
+async function sleepUntil(at: number): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, Math.max(0, at - performance.now())));
 }

@@ -139,8 +139,7 @@ test("protocol code never exits the process", () => {
 });
 
 test("tests wait with `eventually`, whose timeout suits a busy machine", () => {
-  const others = inTests.filter(({ path }) => path !== "test/support/eventually.ts");
-  expect(violations(others, bannedInTests)).toEqual([]);
+  expect(violations(inTests, bannedInTests)).toEqual([]);
 });
 
 test("documents name only files that exist", () => {

@@ -3,8 +3,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import type { Server } from "node:net";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, request } from "undici";
+import { until } from "../../test/support/until.ts";
 import { cpuSeconds, writtenBytes } from "../child.ts";
 import { end, residentMiB } from "../cluster.ts";
 import { delayingProxy } from "./distance.ts";
@@ -13,8 +13,8 @@ import type { Certificates } from "./tls.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const NODES = [0, 1, 2] as const;
-const READY_MS = 120_000;
-const POLL_MS = 10;
+/** Failover and restart times are measured by polling, so the interval is short and fixed. */
+export const POLLING = { intervalMs: 10 } as const;
 /** A short timeout, because a write that is forwarded to a dead leader waits much longer. */
 const REQUEST_MS = 200;
 
@@ -131,7 +131,7 @@ export class ServerCluster {
   async ready(nodes: readonly number[] = NODES): Promise<void> {
     for (const at of nodes) {
       const isReady = async () => (await this.request(at, "/readyz")) !== null;
-      await until(`${this.urls[at]} is ready`, isReady).catch(async (cause: unknown) => {
+      await until(`${this.urls[at]} is ready`, isReady, POLLING).catch(async (cause: unknown) => {
         throw new Error(`${this.kind.name} is not ready: ${await this.#readiness()}`, { cause });
       });
     }
@@ -185,15 +185,14 @@ export class ServerCluster {
 
   /** The index of the leader. */
   async leader(): Promise<number> {
-    for (const end = performance.now() + READY_MS; performance.now() < end; ) {
+    return until(`${this.kind.name} has a leader`, async () => {
       for (const at of NODES) {
         // Metrics need no authentication, and both servers export this one.
         const metrics = await this.request(at, "/metrics");
         if (/^etcd_server_is_leader 1$/m.test(metrics ?? "")) return at;
       }
-      await sleep(POLL_MS);
-    }
-    throw new Error(`${this.kind.name} has no leader`);
+      return null;
+    });
   }
 
   async kill(at: number): Promise<void> {
@@ -230,14 +229,5 @@ export class ServerCluster {
 
   get #pids(): readonly number[] {
     return this.#children.map(({ pid }) => pid ?? 0);
-  }
-}
-
-/** Polls until the condition holds. Rejects after two minutes. */
-export async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-  const end = performance.now() + READY_MS;
-  while (!(await holds())) {
-    if (performance.now() > end) throw new Error(`not within two minutes: ${what}`);
-    await sleep(POLL_MS);
   }
 }

@@ -8,7 +8,8 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../median.ts";
-import { ETCD, QUORATE, ServerCluster, until } from "./cluster.ts";
+import { until } from "../../test/support/until.ts";
+import { ETCD, QUORATE, ServerCluster } from "./cluster.ts";
 import { prepareAll } from "./programs.ts";
 import { missedGoals, type Result, tablesOf } from "./report.ts";
 import { type Figure, type Figures, type Scenario, type Stage, STAGES } from "./scenarios.ts";

@@ -1,6 +1,7 @@
 /** Measures idle CPU use, memory after a compaction, failover time and restart time. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { KEY, type ServerCluster, until } from "./cluster.ts";
+import { until } from "../../test/support/until.ts";
+import { KEY, POLLING, type ServerCluster } from "./cluster.ts";
 
 /** How long idle CPU is measured, after half as long for the node to settle. */
 const IDLE_SECONDS = 10;
@@ -30,7 +31,8 @@ export async function compactedMiB(cluster: ServerCluster): Promise<number> {
 /** The time from kill -9 of the leader to the next write that is acknowledged, in milliseconds. */
 export async function failoverMs(cluster: ServerCluster): Promise<number> {
   const leader = await cluster.leader();
-  const write = () => until("a write is acknowledged", () => cluster.write(cluster.after(leader)));
+  const survivor = cluster.after(leader);
+  const write = () => until("a write is acknowledged", () => cluster.write(survivor), POLLING);
   await write();
   await cluster.kill(leader);
   const killedAt = performance.now();

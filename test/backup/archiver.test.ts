@@ -10,10 +10,9 @@ import { startBackups } from "../../src/backup/schedule.ts";
 import { Jobs } from "../../src/process/jobs.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { Lab, type LabOptions, putOf, within } from "../service/lab.ts";
-import { eventually } from "../support/eventually.ts";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 
 const THREE = ["n1", "n2", "n3"];
 

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { type Entry, QuorateClient } from "../../src/client/index.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { clusterAndClient, deadUrls, failureOf, urlsOf } from "./fixtures.ts";
 
 let fixture: Awaited<ReturnType<typeof clusterAndClient>>;

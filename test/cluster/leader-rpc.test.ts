@@ -4,7 +4,7 @@ import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { acceptForward, acceptRead } from "../../src/cluster/leader-rpc.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "../service/lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 let lab: Lab;
 let leader: LabNode;

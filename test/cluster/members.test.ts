@@ -6,7 +6,7 @@ import { memberOf } from "../../src/raft/membership.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { ServiceError } from "../../src/request/errors.ts";
 import { failure, Lab, type LabNode, type LabOptions, putOf, within } from "../service/lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 /** A timeout that no test should reach. */
 const LONG_TIMEOUT_MS = 15_000;

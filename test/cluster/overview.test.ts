@@ -6,7 +6,7 @@ import type { NodeId } from "../../src/raft/types.ts";
 import type { Overview, OverviewCollector } from "../../src/cluster/overview.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { must } from "../../src/lib/assert.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { Lab, type LabNode, putOf, within } from "../service/lab.ts";
 import { createOverviews } from "../service/overviews.ts";
 

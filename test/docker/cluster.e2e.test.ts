@@ -1,8 +1,7 @@
 /** Three containers of the image, which are killed, partitioned and replaced. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { eventually } from "../support/eventually.ts";
 import { countStalls } from "../support/stable-leader.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 import { DockerCluster, type DockerNode } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
 

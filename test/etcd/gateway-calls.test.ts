@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { ObjectSplitter } from "../../src/lib/json-scanner.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { keyFor, putOf, within } from "../service/lab.ts";
 import { type EtcdSite, startEtcdSite } from "./etcd-site.ts";
 

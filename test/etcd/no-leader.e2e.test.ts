@@ -5,7 +5,7 @@ import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { Lock } from "../../src/etcd/proto/lock_pb.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { type EtcdSite, startEtcdFollower } from "./etcd-site.ts";
 import { RpcClient } from "./rpc-client.ts";
 

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { expect, onTestFinished, test } from "vitest";
 import { Maintenance } from "../../src/etcd/proto/etcd_pb.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { linearizable, putOf, within } from "../service/lab.ts";
 import { startEtcdSite } from "./etcd-site.ts";
 import { methodOf, RpcStream } from "./rpc-client.ts";

@@ -8,7 +8,7 @@ import { assert } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
 import { STATUS_CODES } from "../../src/http/errors.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
-import { closed } from "../support/eventually.ts";
+import { closed } from "../support/until.ts";
 import { Site } from "../http/site.ts";
 import { sized } from "../support/sized.ts";
 import { Mutator } from "./mutator.ts";

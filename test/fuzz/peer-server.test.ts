@@ -9,7 +9,7 @@ import { Prng } from "../support/prng.ts";
 import { identityHeaders } from "../../src/transport/identity.ts";
 import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import { MEDIA_TYPE, STREAM_PATH } from "../../src/transport/protocol.ts";
-import { closed } from "../support/eventually.ts";
+import { closed } from "../support/until.ts";
 import { n1, n2 } from "../transport/arbitrary.ts";
 import { identityOf, Lab, type RunningServer } from "../transport/peers.ts";
 import { sized } from "../support/sized.ts";

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { Refusals } from "./refusals.ts";
 import type { RequestOptions } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 /** A revision that clients saw, but that the restored backup does not contain. */
 const LOST = 5;

@@ -5,7 +5,7 @@ import { BACKUPS_MAX } from "../../src/service/backups.ts";
 import { contentOf, isWhole, type Views, watchViews } from "../service/backup-helpers.ts";
 import { keyFor, Lab, type LabNode, within } from "../service/lab.ts";
 import { errorIn, failureIn, Site, type SiteLimits } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const BACKUP = "/v1/admin/backup";
 const HASH = "/v1/admin/hash";

@@ -10,7 +10,7 @@ import { QuorateClient } from "../../src/client/index.ts";
 import { freePorts } from "../support/ports.ts";
 import type { Lab } from "../service/lab.ts";
 import { Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const EXAMPLES = join(import.meta.dirname, "..", "..", "deploy", "proxy");
 

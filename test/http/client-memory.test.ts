@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { afterEach, beforeAll, afterAll, beforeEach, describe, expect, test } from "vitest";
 import type { Lab } from "../service/lab.ts";
 import { failureIn, type RawConnection, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

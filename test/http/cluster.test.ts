@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 import type { NodeId } from "../../src/raft/types.ts";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { errorIn, failureIn, type RequestOptions, type Reply, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 let lab: Lab;
 let leader: LabNode;

@@ -1,7 +1,7 @@
 /** Requests that programs written for version 0.1.0 rely on. */
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { SseReader } from "../watch/validate.ts";
 import { errorIn, failureIn, type RawConnection, type Reply, Site } from "./site.ts";

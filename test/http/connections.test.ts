@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vite
 import type { Lab, LabNode } from "../service/lab.ts";
 import { keyFor } from "../service/lab.ts";
 import { connectionsOf, parseRaw, type RawConnection, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const SHORT_TIMEOUTS = { headersTimeoutMs: 300, requestTimeoutMs: 600, keepAliveTimeoutMs: 300 };
 /** The limit per client address. */

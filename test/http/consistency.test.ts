@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { Lab, type LabNode, within } from "../service/lab.ts";
 import { errorIn, failureIn, type RequestOptions, type Reply, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 let lab: Lab;
 let leader: LabNode;

@@ -4,7 +4,7 @@ import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { errorIn, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 let lab: Lab;
 let follower: LabNode;

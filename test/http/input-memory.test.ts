@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { cancelled, runRequest } from "../../src/request/scope.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { memoryInUse } from "../support/memory-in-use.ts";
 import { parseRaw, type RawConnection, Site } from "./site.ts";
 

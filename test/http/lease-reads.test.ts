@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { failureIn, type Reply, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 /** Shorter than the test cluster's election timeout. */
 const LEASE_MS = 200;

@@ -8,7 +8,7 @@ import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
 import { bytes, keyFor, Lab, type LabNode, stale, within } from "../service/lab.ts";
 import { sized } from "../support/sized.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 interface Body {
   readonly items: readonly (Readonly<Record<string, unknown>> & { readonly key: string })[];

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { openRequest, testLayer } from "../request/layer.ts";
 import { type Lab, type LabNode, within } from "../service/lab.ts";
 import { connectionsOf, failureIn, type RequestOptions, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 let site: Site;
 let lab: Lab;

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 let site: Site;
 let lab: Lab;

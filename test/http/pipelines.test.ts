@@ -12,7 +12,7 @@ import { limitPipelines } from "../../src/net/pipelining.ts";
 import type { Backup } from "../../src/service/backups.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { connectionsOf, Site } from "./site.ts";
-import { closed, eventually } from "../support/eventually.ts";
+import { closed, eventually } from "../support/until.ts";
 
 const REQUESTS = 200;
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`;

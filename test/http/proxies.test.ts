@@ -11,7 +11,7 @@ import { TIMEOUT_MAX_MS } from "../../src/lib/timeouts.ts";
 import { pathAndQueryOf } from "../../src/http/request.ts";
 import type { Lab } from "../service/lab.ts";
 import { parseRaw, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const GET = "GET /keys/k/ HTTP/1.1\r\nhost: x\r\n";
 const PUT = "PUT /keys/k/ HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n";

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { limitReading } from "../../src/net/pipelining.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { connectionsOf } from "./site.ts";
 
 const CONNECTIONS = 8;

@@ -17,7 +17,7 @@ import { Gate } from "../../src/service/gate.ts";
 import type { OverviewCollector } from "../../src/cluster/overview.ts";
 import { Lab, type LabNode, type LabOptions } from "../service/lab.ts";
 import { createOverviews } from "../service/overviews.ts";
-import { closed, eventually } from "../support/eventually.ts";
+import { closed, eventually } from "../support/until.ts";
 import { Histogram } from "../../src/lib/histogram.ts";
 import { testLayer } from "../request/layer.ts";
 

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { failureIn, type RequestOptions, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 let site: Site;
 let lab: Lab;

@@ -7,7 +7,7 @@ import { encodeCommand } from "../../src/kv/commands/command.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { type Message, SseReader } from "../watch/validate.ts";
 import { failureIn, Site } from "./site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const SSE = { accept: "text/event-stream" };
 let site: Site;

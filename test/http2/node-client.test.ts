@@ -4,7 +4,7 @@ import { type ClientHttp2Session, connect, constants, type Settings } from "node
 import { Duplex } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { expect, test } from "vitest";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { Prng } from "../support/prng.ts";
 import { Echo } from "./echo.ts";
 

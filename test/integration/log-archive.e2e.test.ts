@@ -12,11 +12,10 @@ import { printed, quorate } from "../cli/run.ts";
 import { contentOf } from "../service/backup-helpers.ts";
 import { call, put } from "../support/client.ts";
 import { Cluster, type Member, type Settings } from "../support/cluster.ts";
-import { eventually } from "../support/eventually.ts";
 import { Prng } from "../support/prng.ts";
 import { BUCKET, S3_ENV, s3Missing, startS3 } from "../support/s3-server.ts";
 import { sized } from "../support/sized.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 
 const ageMissing = spawnSync("age", ["--version"]).status === 0 ? null : "age is missing";
 

@@ -6,11 +6,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
-import { eventually } from "../support/eventually.ts";
 import { call, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 
 const DEPLOY = join(import.meta.dirname, "../../deploy");
 const ALERTS = join(DEPLOY, "prometheus/quorate-alerts.yml");

@@ -1,10 +1,9 @@
 /** Network partitions between real nodes, and recovery after they heal. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { eventually } from "../support/eventually.ts";
 import { call, get, keyUrl, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { startWithStableLeader } from "../support/stable-leader.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 
 let cluster: Cluster;
 beforeEach(async () => {

@@ -2,8 +2,7 @@
 import { expect, test } from "vitest";
 import { call, get, keyUrl, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
-import { eventually } from "../support/eventually.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 
 const READY = "ready to serve client requests";
 

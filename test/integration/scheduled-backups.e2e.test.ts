@@ -4,10 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { printed, quorate } from "../cli/run.ts";
-import { eventually } from "../support/eventually.ts";
 import { call, get, put } from "../support/client.ts";
 import { Cluster, type ClusterOptions, type Member, type Settings } from "../support/cluster.ts";
-import { until } from "../support/until.ts";
+import { eventually, until } from "../support/until.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-places-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { Cluster } from "../support/cluster.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const ONE_WAY_MS = 600;
 

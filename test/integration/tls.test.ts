@@ -9,14 +9,13 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
 import { identityHeaders } from "../../src/transport/identity.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
-import { closed } from "../support/eventually.ts";
 import { checkGrpcHealth } from "../etcd/health.ts";
 import { Certificates } from "../support/certificates.ts";
 import { call, type Reply } from "../support/client.ts";
 import { serve, temporaryDirectory } from "../support/cluster.ts";
 import type { NodeProcess } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
-import { until } from "../support/until.ts";
+import { closed, until } from "../support/until.ts";
 
 const folder = temporaryDirectory();
 let own: Certificates;

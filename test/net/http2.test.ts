@@ -11,7 +11,7 @@ import { clientLimit } from "../../src/net/connection-limits.ts";
 import { type Http2Options, Http2Server } from "../../src/net/http2-server.ts";
 import { Listener } from "../../src/net/listener.ts";
 import type { TlsOptions } from "../../src/net/tls.ts";
-import { closed, eventually } from "../support/eventually.ts";
+import { closed, eventually } from "../support/until.ts";
 import { Site } from "../http/site.ts";
 import { OK } from "../http2/wire.ts";
 import { collect } from "../support/memory-in-use.ts";

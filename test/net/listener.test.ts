@@ -13,7 +13,7 @@ import { Scheduler } from "../../src/lib/scheduler.ts";
 import { clientLimit } from "../../src/net/connection-limits.ts";
 import { Listener } from "../../src/net/listener.ts";
 import { nextResponseOf, stopParser } from "../../src/net/node-internals.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { selfSignedTls } from "./tls-options.ts";
 
 const host = "127.0.0.1";

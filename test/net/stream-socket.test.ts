@@ -6,7 +6,7 @@ import { expect, test, vi } from "vitest";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { socketForStream } from "../../src/net/stream-socket.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 test.for([null, 1_000])(
   "tiny frames of a paused upload are coalesced (content length: %s)",

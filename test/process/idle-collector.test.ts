@@ -3,7 +3,7 @@ import { constants, PerformanceObserver } from "node:perf_hooks";
 import { expect, test } from "vitest";
 import { IDLE_CHECKS, IdleCollector } from "../../src/process/idle-collector.ts";
 import { startCollection } from "../../src/process/v8-flags.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const MIB = 1024 * 1024;
 

@@ -1,7 +1,7 @@
 /** Memory accounting for the credentials of an open gRPC call. */
 import { expect, onTestFinished, test } from "vitest";
 import { startEtcdSite } from "../etcd/etcd-site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 test.for(["token", "authorization"])(
   "a large %s counts against the budget while its call is open",

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { startEtcdSite } from "../etcd/etcd-site.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { allTargets, bodyOfCall, send, type Target } from "./targets.ts";
 
 const BUG = new Error("an injected bug");

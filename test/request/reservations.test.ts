@@ -9,7 +9,7 @@ import { KvStore } from "../../src/kv/store.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { Gate } from "../../src/service/gate.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { keyFor, Lab, linearizable, putOf } from "../service/lab.ts";
 import { ManualClock } from "../watch/fixtures.ts";
 import { openRequest, testLayer } from "./layer.ts";

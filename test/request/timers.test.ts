@@ -5,7 +5,7 @@ import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { Lab, linearizable, putOf, within } from "../service/lab.ts";
 
 const BUG = new Error("an injected bug");

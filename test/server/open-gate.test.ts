@@ -11,7 +11,7 @@ import { publicClusterId } from "../../src/server/members/cluster-id.ts";
 import { openGate } from "../../src/server/open-gate.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const ELECTION_MS = 50;
 const clock = { type: "clock" };

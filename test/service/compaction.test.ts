@@ -6,7 +6,7 @@ import { Scheduler } from "../../src/lib/scheduler.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
 import { ManualClock } from "../watch/fixtures.ts";
 import { keyFor, Lab, within } from "./lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const TIMEOUT_MS = 10_000;
 /** More keys than the test's commands purge as a side effect. */

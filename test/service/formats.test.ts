@@ -5,7 +5,7 @@ import { FORMAT } from "../../src/kv/format.ts";
 import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
 import type { ServiceError } from "../../src/request/errors.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const LARGEST_ID = 2n ** 64n - 1n;
 const NOT_READY = { code: "NOT_READY", outcome: "not_applied", retryable: true };

@@ -32,7 +32,7 @@ import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import type { StorageError } from "../../src/storage/storage-error.ts";
 import type { ForwardReply, MembershipRequest } from "../../src/transport/call-schemas.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 /** Long enough for a busy machine. Tests force an election by partitioning a node. */
 const ELECTION_MS = 300;

@@ -1,6 +1,6 @@
 /** Lease expiry on the leader. */
 import { expect, onTestFinished, test } from "vitest";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { keyFor, Lab, putOf, within } from "./lab.ts";
 
 test("leases do not expire during a CORRUPT alarm, and expire once it is disarmed", async () => {

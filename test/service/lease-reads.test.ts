@@ -1,7 +1,7 @@
 /** Reads served under the leader's lease (section 6.4.1 of the Raft thesis). */
 import { afterEach, expect, test } from "vitest";
 import { keyFor, Lab, linearizable } from "./lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 /** Well below the lab's election timeout, to allow for clock drift. */
 const LEASE_MS = 200;

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { Gate } from "../../src/service/gate.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { Lab, type LabNode } from "./lab.ts";
 import { LineServer } from "./line-server.ts";
 

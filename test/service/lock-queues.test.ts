@@ -5,7 +5,7 @@ import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
 import { LockQueues } from "../../src/service/locks/queues.ts";
 import { QUEUE_MAX } from "../../src/service/locks/layout.ts";
 import { keyFor, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 /** Longer than any test takes. */
 const LONG_MS = 300_000;

@@ -5,7 +5,7 @@ import { must } from "../../src/lib/assert.ts";
 import type { ServiceError } from "../../src/request/errors.ts";
 import type { ReadCall } from "../../src/request/call.ts";
 import { failure, keyFor, Lab, type LabNode, linearizable, putOf, stale, within } from "./lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const TIMEOUT_MS = 5_000;
 let lab: Lab;

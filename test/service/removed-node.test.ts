@@ -5,7 +5,7 @@ import { acceptForward } from "../../src/cluster/leader-rpc.ts";
 import { ServiceError } from "../../src/request/errors.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 /** Longer than the test timeout, so only the removal can end a request. */
 const LONG_TIMEOUT_MS = 3_600_000;

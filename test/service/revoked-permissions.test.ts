@@ -9,7 +9,7 @@ import type { KvService } from "../../src/service/kv-service.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { openRequest, testLayer } from "../request/layer.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { failure, keyFor, Lab, type LabNode, linearizable, putOf, stale, within } from "./lab.ts";
 
 let lab: Lab;

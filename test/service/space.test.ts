@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { prefixRange } from "../../src/kv/mvcc/query.ts";
 import { watchSpace } from "../../src/server/space-monitor.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { Lab, linearizable, putOf, within } from "./lab.ts";
 
 let lab: Lab;

@@ -1,6 +1,6 @@
 /** Tokens expire on time on every node, even without writes. */
 import { afterEach, expect, test, vi } from "vitest";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { Lab, within } from "./lab.ts";
 
 let lab: Lab;

@@ -15,7 +15,7 @@ import {
   putOf,
   within,
 } from "./lab.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 
 const CLUSTER = ["n1", "n2", "n3"];
 let lab: Lab;

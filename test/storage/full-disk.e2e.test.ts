@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { type OnDurable, RESERVE_FILE } from "../../src/storage/disk.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually } from "../support/until.ts";
 import { temporaryDirectory } from "../support/cluster.ts";
 import { canMount, SmallDisk } from "../support/small-disk.ts";
 
