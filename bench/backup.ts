@@ -76,7 +76,7 @@ async function hashRestored(file: string, revision: string): Promise<string> {
   try {
     const { code } = await new NodeProcess(["restore", file, ...flags], { standalone: true })
       .exited;
-    if (code !== 0) throw new Error(`restore ended with ${code}`);
+    if (code !== 0) throw new Error(`restore exited with code ${code}`);
     node.start({ "log-level": "warn" });
     await restored.ready();
     return await hashAt(node.url, revision);
@@ -151,7 +151,7 @@ try {
   const expected = await hashAt(leader, revision);
   await cluster.stop();
   const found = await hashRestored(file, revision);
-  if (found !== expected) throw new Error(`restored: hash ${found}, and ${expected} before`);
+  if (found !== expected) throw new Error(`the restored hash is ${found}, not ${expected}`);
   console.log(`restored at revision ${revision}: the hash is equal, ${found}`);
 } finally {
   await cluster.stop();

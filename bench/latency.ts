@@ -25,7 +25,7 @@ export async function writeLatency(url: string, count: number): Promise<Latency>
       body: VALUE,
     });
     await body.dump();
-    if (statusCode >= 300) throw new Error(`a write was answered ${statusCode}`);
+    if (statusCode >= 300) throw new Error(`a write failed with status ${statusCode}`);
     if (i >= WARM_UP) times.push(performance.now() - startedAt);
   }
   await client.close();

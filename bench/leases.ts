@@ -61,7 +61,7 @@ export async function leases(): Promise<LeaseResult> {
     const pace = { url, key: "bench/calm", perSecond: WRITES_PER_SECOND };
     const calm = await writeAtFixedRate({ ...pace, seconds: CALM_SECONDS });
     if (performance.now() > endsAt - 1_000)
-      throw new Error("this took longer than the leases live");
+      throw new Error("the measurement took longer than the lease TTL");
     await sleepUntil(endsAt - 500);
     const [ending, endedMs] = await Promise.all([
       writeAtFixedRate({ ...pace, seconds: CALM_SECONDS + 2 }),
@@ -138,7 +138,7 @@ async function post(pool: Pool, path: string, body: unknown): Promise<string> {
     body: JSON.stringify(body),
   });
   const text = await response.body.text();
-  if (response.statusCode >= 300) throw new Error(`${path} was answered ${text}`);
+  if (response.statusCode >= 300) throw new Error(`${path} failed: ${text}`);
   return text;
 }
 
@@ -162,7 +162,7 @@ async function renewals(url: string, ids: readonly number[], seconds: number): P
 async function allEnded(url: string, endsAt: number): Promise<number> {
   // One key remains: the key of the fixed-rate writes.
   while ((await keysOf(url)) > 1) {
-    if (performance.now() > endsAt + 60_000) throw new Error("leases did not end within a minute");
+    if (performance.now() > endsAt + 60_000) throw new Error("leases did not expire in a minute");
     await sleepUntil(performance.now() + POLL_MS);
   }
   return performance.now() - endsAt;

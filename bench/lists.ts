@@ -40,7 +40,7 @@ export async function fillLists({ urls }: BenchCluster): Promise<void> {
       body: JSON.stringify({ success }),
     });
     await body.dump();
-    if (statusCode !== 200) throw new Error(`a transaction was answered ${statusCode}`);
+    if (statusCode !== 200) throw new Error(`a transaction failed with status ${statusCode}`);
   }
   await client.close();
 }
@@ -95,7 +95,7 @@ async function pages(client: Client, times: number[]): Promise<number> {
 
 async function count(client: Client, times: number[]): Promise<number> {
   const text = await timed(client, `/v1/kv?prefix=${PREFIX}&count_only=true`, times);
-  if (!text.includes(`"count":${KEYS}`)) throw new Error(`not ${KEYS} keys were counted: ${text}`);
+  if (!text.includes(`"count":${KEYS}`)) throw new Error(`the count is not ${KEYS}: ${text}`);
   return KEYS;
 }
 
@@ -104,7 +104,7 @@ async function timed(client: Client, path: string, times: number[]): Promise<str
   const { statusCode, body } = await client.request({ method: "GET", path });
   const text = await body.text();
   times.push(performance.now() - startedAt);
-  if (statusCode !== 200) throw new Error(`a list was answered ${statusCode}: ${text}`);
+  if (statusCode !== 200) throw new Error(`a list failed with status ${statusCode}: ${text}`);
   return text;
 }
 

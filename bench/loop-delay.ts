@@ -48,7 +48,7 @@ export async function loopDelayOf(pid: number, folder: string): Promise<LoopDela
     }
     await sleep(POLL_MS);
   }
-  throw new Error(`process ${pid} does not say how long its loop was held`);
+  throw new Error(`process ${pid} did not report its event loop delay`);
 }
 
 function readOrNull(file: string): string | null {

@@ -97,7 +97,7 @@ async function measure(
     await new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
     const taken = await streams.take();
     const { user, system } = process.cpuUsage(own);
-    if (taken.lost > 0) throw new Error(`${taken.lost} watchers were cut off`);
+    if (taken.lost > 0) throw new Error(`${taken.lost} watchers were disconnected`);
     const perSecond = (used: number) => Math.round((100 * used) / taken.seconds) / 100;
     const nodes = pids.map((pid, at) => perSecond(cpuSeconds(pid) - (before[at] ?? 0)));
     const cores = {

@@ -8,7 +8,7 @@ const SECONDS = 60;
 const TIMEOUT_MS = 10 * 60_000;
 
 test(
-  "three nodes keep every guarantee under overlapping faults",
+  "three nodes pass all consistency checks under overlapping faults",
   async () => {
     const report = await runChaos({
       seconds: SECONDS,

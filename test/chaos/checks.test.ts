@@ -73,12 +73,12 @@ const good: readonly Operation[] = [
   operation({ op: "put", in: { value: "v6" }, outcome: "unknown", return: null }),
 ];
 
-test("a valid history passes both checks", () => {
+test("a valid history passes the write outcome check and the operation order check", () => {
   expect(falseOutcomes(good, storedHistory)).toEqual([]);
   expect(orderViolations(good, storedHistory)).toEqual([]);
 });
 
-describe("the outcome check", () => {
+describe("the check of reported write outcomes against the log", () => {
   test.each<[string, Operation]>([
     ["a lost acknowledged write", put("v9", 4)],
     ["a write that was acknowledged at another revision", put("v3", 3)],
@@ -101,7 +101,7 @@ describe("the outcome check", () => {
   });
 });
 
-describe("the order check", () => {
+describe("the check of operation order against the log", () => {
   test.each<[string, Operation]>([
     ["a stale read", { ...get("v1", 1, 3), call: 45, return: 55 }],
     ["a read of a value that was never written", get("v9", 1, 3)],
@@ -116,7 +116,7 @@ describe("the order check", () => {
       put("v3", 4, { in: { value: "v3", ifVersion: 2 } }),
     ],
     [
-      "a refusal whose condition held",
+      "a conditional write that was refused although its condition held",
       operation({
         op: "put",
         in: { value: "v7", ifVersion: 1 },

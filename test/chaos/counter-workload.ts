@@ -97,7 +97,7 @@ export class CounterWorkload implements Workload {
         if (result.isReplayed) this.#replayed += 1;
         return result;
       }
-      if (result.outcome === "refused") throw new Error(`an increment: ${result.code}`);
+      if (result.outcome === "refused") throw new Error(`an increment failed: ${result.code}`);
       if (result.outcome === "unknown" && this.#random.chance(GIVE_UP_PERCENT)) break;
       await sleep(PAUSE_MS);
     }

@@ -66,20 +66,16 @@ describe("the etcd watch check", () => {
   });
 
   test.each<[string, readonly Response[], number]>([
-    ["ordered", [events(c, a, b), ...whole.slice(1)], 1],
-    ["unique", whole.toSpliced(3, 0, events(again)), 1],
-    ["reliable", whole.toSpliced(2, 1), 1],
-    ["complete", whole.slice(0, 3), 1],
-    ["atomic", [events(a), events(b, c), ...whole.slice(1)], 1],
-    ["resumable", whole.slice(3), 3],
-    ["bookmarkable", whole.toSpliced(1, 1, progress(4)), 1],
-    [
-      "correct in its previous values",
-      whole.toSpliced(2, 1, events({ ...again, before: b.now })),
-      1,
-    ],
-    ["sent with its previous values", whole.toSpliced(3, 1, events({ ...gone, before: null })), 1],
-  ])("detects a stream that is not %s", (_name, responses, since) => {
+    ["events out of order", [events(c, a, b), ...whole.slice(1)], 1],
+    ["a duplicate event", whole.toSpliced(3, 0, events(again)), 1],
+    ["a missing event", whole.toSpliced(2, 1), 1],
+    ["its last event missing", whole.slice(0, 3), 1],
+    ["one revision split across two responses", [events(a), events(b, c), ...whole.slice(1)], 1],
+    ["a gap after the start revision", whole.slice(3), 3],
+    ["a progress notification ahead of its events", whole.toSpliced(1, 1, progress(4)), 1],
+    ["a wrong previous value", whole.toSpliced(2, 1, events({ ...again, before: b.now })), 1],
+    ["a missing previous value", whole.toSpliced(3, 1, events({ ...gone, before: null })), 1],
+  ])("detects a stream with %s", (_name, responses, since) => {
     expect(problems(responses, since)).not.toEqual([]);
   });
 });
@@ -141,12 +137,12 @@ describe("the etcd transaction and range check", () => {
     ["a transaction of unknown outcome was applied twice", { txns: [unknown] }, twice],
     ["an acknowledged transaction was lost", { txns: [{ ...second, name: "t9" }] }, history],
     [
-      "revisions went back",
+      "the revision decreased between two transactions",
       { txns: [second, { ...refused, revision: 3, compares: first.compares }] },
       history,
     ],
-    ["a range was stale", { ranges: [old], txns: [second] }, history],
-    ["a range left a key out", { ranges: [{ ...range, items: range.items.slice(1) }] }, history],
+    ["a range response was stale", { ranges: [old], txns: [second] }, history],
+    ["a range omitted a key", { ranges: [{ ...range, items: range.items.slice(1) }] }, history],
     [
       "a range returned the wrong version",
       { ranges: [{ ...range, items: [a.now as EventKeyValue, ...range.items.slice(1)] }] },

@@ -289,7 +289,7 @@ function openWatches(rpc: RpcClient, watches: readonly OpenConnection[]) {
 /** Dispatches a response to its watches. Returns whether the stream is still usable. */
 function take(response: WatchResponse, watches: readonly OpenConnection[]): boolean {
   const { watchId, created, canceled, cancelReason, compactRevision } = response;
-  if (compactRevision > 0n) throw new Error(`a watch was too late: ${compactRevision}`);
+  if (compactRevision > 0n) throw new Error(`watch compacted at revision ${compactRevision}`);
   if (canceled) return cancelReason === "";
   for (const [at, watch] of watches.entries()) {
     if (watchId === BigInt(at) && created) watch.isCreated = true;

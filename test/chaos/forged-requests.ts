@@ -70,6 +70,6 @@ async function clusterOf(url: string): Promise<string | null> {
   }
   const body = (await reply.body.json()) as Record<string, unknown>;
   const cluster = body["founding_id"] ?? body["cluster_id"];
-  if (typeof cluster !== "string") throw new Error("the cluster does not say its name");
+  if (typeof cluster !== "string") throw new Error("the response has no cluster id");
   return cluster;
 }

@@ -4,7 +4,7 @@ import { runFill } from "./full-quota.ts";
 
 const SECONDS = 20;
 
-test("a full cluster serves reads and deletes, while nodes are killed", async () => {
+test("a cluster at its quota serves reads and deletes while nodes are killed", async () => {
   const { problems, feats } = await runFill({ seconds: SECONDS, seed: "full", log: () => {} });
   expect(problems, JSON.stringify(feats)).toEqual([]);
 });

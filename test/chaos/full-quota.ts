@@ -112,7 +112,7 @@ function longTurnsOf({ name, process }: Member): readonly string[] {
 }
 
 async function restart(member: Member): Promise<void> {
-  if (!member.isRunning) throw new Error(`${member.name} has ended by itself`);
+  if (!member.isRunning) throw new Error(`${member.name} exited unexpectedly`);
   await member.kill();
   member.start();
 }

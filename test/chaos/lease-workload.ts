@@ -177,9 +177,7 @@ async function pollKeys(client: HttpClient, record: LiveLease): Promise<void> {
   const { call, end } = result;
   const items = result.body["items"] as readonly unknown[];
   if (items.length !== 0 && items.length !== record.keys.length) {
-    throw new Error(
-      `${items.length} of ${record.keys.length} keys of lease ${record.id} are there`,
-    );
+    throw new Error(`${items.length} of ${record.keys.length} keys of lease ${record.id} exist`);
   }
   record.observations.push({ call, end, exists: items.length > 0 });
 }

@@ -49,7 +49,7 @@ function isClosed(socket: Socket): Promise<void> {
   return new Promise((resolve) => socket.once("close", () => resolve()));
 }
 
-test("dropping responses still delivers requests", async () => {
+test("a proxy that drops responses still delivers requests", async () => {
   proxy.dropResponses("n1");
   client.write("one");
   await until("the server receives the data", () => serverReceived === "one");
@@ -57,7 +57,7 @@ test("dropping responses still delivers requests", async () => {
   expect(clientReceived).toBe("");
 });
 
-test("dropping requests delivers nothing, and healing closes the connection", async () => {
+test("a proxy that drops requests delivers nothing, and disconnects when healed", async () => {
   proxy.dropRequests("n1");
   client.write("one");
   expect(proxy.deliversFrom("n1")).toBe(false);
@@ -81,7 +81,7 @@ test("delayed data arrives in order, even after the delay is removed", async () 
   expect(performance.now() - startedAt).toBeGreaterThan(55);
 });
 
-test("a reset closes open connections", async () => {
+test("resetting the proxy closes its open connections", async () => {
   const closed = isClosed(client);
   proxy.reset();
   await closed;

@@ -47,7 +47,7 @@ describe.skipIf(missing !== null)(
   },
 );
 
-describe("the ledger", () => {
+describe("the check of reads after a power cut", () => {
   /** A key with "old" acknowledged at 4, "new" at 7, one unknown write and one failed write. */
   function ledger(): PowerLedger {
     const recorded = new PowerLedger();
@@ -59,14 +59,14 @@ describe("the ledger", () => {
   }
 
   test.each([
-    ["its last acknowledged write", "new", 7],
+    ["the last acknowledged write", "new", 7],
     ["a later write of unknown outcome", "lost on the way", 8],
-  ])("accepts %s", (_what, value, revision) => {
+  ])("accepts a read of %s", (_what, value, revision) => {
     expect(ledger().contradictions("k", okResult(value, revision))).toEqual([]);
   });
 
   test.each([
-    ["an earlier write", "old", 4],
+    ["an overwritten value", "old", 4],
     ["an earlier write of unknown outcome", "lost on the way", 5],
     ["a write that was not applied", "refused", 8],
     ["a value that was never written", "made up", 8],
@@ -76,7 +76,7 @@ describe("the ledger", () => {
     expect(ledger().contradictions("k", okResult(value, revision))).not.toEqual([]);
   });
 
-  test("detects a store revision below one acknowledged for another key", () => {
+  test("detects a store revision that is lower than an acknowledged write of another key", () => {
     expect(ledger().contradictions("other", { ...okResult(null, null), storeRevision: 6 })).toEqual(
       ["the store is at revision 6, but 7 was acknowledged"],
     );

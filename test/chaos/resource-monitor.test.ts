@@ -11,7 +11,7 @@ function samples(count: number, more: (second: number) => number): readonly Samp
   });
 }
 
-test("history growth in the first five minutes is not reported as a leak", () => {
+test("memory growth in the first five minutes is not reported as a leak", () => {
   const full = samples(SECONDS, (second) => Math.min(second, 300) / 3);
   expect(growth(full)).toEqual({ fromMb: 300, toMb: 300, isConclusive: true });
 });
@@ -22,7 +22,7 @@ test("steady memory growth is reported as a leak", () => {
   expect(toMb - fromMb).toBeGreaterThan(45);
 });
 
-test("a short run is inconclusive", () => {
+test("the memory leak check is inconclusive for a short run", () => {
   expect(growth(samples(300, (second) => second))).toMatchObject({ isConclusive: false });
   expect(growth([])).toEqual({ fromMb: 0, toMb: 0, isConclusive: false });
 });

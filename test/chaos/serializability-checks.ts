@@ -32,7 +32,7 @@ function place(operation: Operation): Placed[] {
   const end = operation.return;
   const isChange = outcome === "ok" && (op === "put" || out.deleted === 1);
   const seen = isChange ? out.revision : out.storeRevision;
-  if (seen === undefined) throw new Error(`an answer without revision: ${show(operation)}`);
+  if (seen === undefined) throw new Error(`a response has no revision: ${show(operation)}`);
   return [{ operation, place: isChange ? seen : seen + 0.5, end }];
 }
 

@@ -44,7 +44,7 @@ describe("the watch check", () => {
     ...about,
   });
 
-  test("accepts a complete stream, and an interrupted one", () => {
+  test("accepts both complete and interrupted streams", () => {
     expect(connectionProblems(connection(whole), changes)).toEqual([]);
     const cut = connection(whole.slice(0, 3), { completeTo: null });
     expect(connectionProblems(cut, changes)).toEqual([]);
@@ -54,7 +54,7 @@ describe("the watch check", () => {
     ["a missing event", whole.toSpliced(1, 1)],
     ["a duplicate event", [...whole, event(fourth, 4)]],
     ["reordered events", whole.toSpliced(2, 2, event(third, null), event(second, 3))],
-    ["an id in the middle of a transaction", whole.toSpliced(2, 1, event(second, 3))],
+    ["a resume id in the middle of a transaction", whole.toSpliced(2, 1, event(second, 3))],
     ["a premature progress event", whole.toSpliced(1, 0, mark("progress", 3))],
     ["its last event missing", whole.slice(0, 4)],
   ])("detects a stream with %s", (_name, messages) => {
@@ -70,13 +70,13 @@ describe("the watch check", () => {
   test.each<[string, Partial<Connection>]>([
     ["a missing key", { listed: listed.slice(1) }],
     ["a duplicate key", { listed: [...listed, ...listed.slice(2)] }],
-    ["a gap after it", { listed, messages: [] }],
+    ["a gap before the first watch event", { listed, messages: [] }],
   ])("detects a listing with %s", (_name, about) => {
     const bad = connection([event(fourth, 4)], { since: 3, ...about });
     expect(connectionProblems(bad, changes)).toHaveLength(1);
   });
 
-  test("requires previous values unless they are compacted", () => {
+  test("detects a missing previous value, unless that value was compacted", () => {
     const before = { ...second, before: first.now };
     const about = { withPrevious: true, since: 2 };
     const silent = connection([event(before, null), event(third, 3), event(fourth, 4)], about);
@@ -93,7 +93,7 @@ describe("the watch check", () => {
     expect(history.at(-1)?.before).toEqual(third.now);
   });
 
-  test("detects a history that differs from the disk", () => {
+  test("detects watch events that differ from the history on disk", () => {
     expect(contradictions(changes.slice(1), changes, 0)).toHaveLength(1);
     expect(contradictions(changes, changes.slice(1), 0)).toHaveLength(1);
     expect(contradictions([...changes, put("z", "1", 5)], changes, 0)).toHaveLength(1);

@@ -240,7 +240,7 @@ function endedBy(messages: readonly Message[]): "compacted" | null {
 /** Returns null if the node is temporarily unavailable, and throws for any other status. */
 function refused(status: number, text: string): null {
   if (status === 503 || status === 504 || status === 429) return null;
-  throw new Error(`a watch was answered with ${status} ${text}`);
+  throw new Error(`a watch failed with status ${status} ${text}`);
 }
 
 /** Whether the error is a refused, broken or aborted connection. Any other error is a bug. */

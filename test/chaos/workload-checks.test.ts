@@ -33,7 +33,7 @@ describe("response classification", () => {
     expect(() => outcomeOf(status, text, false)).toThrow(UnexpectedResponse);
   });
 
-  test("treats a missing response as unknown, unless the connection was refused", () => {
+  test("treats a network error as an unknown outcome, unless the connection was refused", () => {
     expect(outcomeOfError({ code: "ECONNREFUSED" }).outcome).toBe("failed");
     expect(outcomeOfError({ code: "ECONNRESET" }).outcome).toBe("unknown");
     expect(outcomeOfError({ name: "TimeoutError" }).outcome).toBe("unknown");
@@ -54,7 +54,7 @@ test("a client that throws is reported, and the other clients continue", async (
   expect(steps).toBeGreaterThan(1);
 });
 
-test("a run fails if a required operation never happened", () => {
+test("a chaos run fails if a required kind of operation never happened", () => {
   const operationCounts = [
     { name: "transfers", count: 0, isRequired: true },
     { name: "audits", count: 1, isRequired: true },
@@ -63,7 +63,7 @@ test("a run fails if a required operation never happened", () => {
   expect(missingOperations(operationCounts)).toEqual(["no transfers"]);
 });
 
-describe("the bank check", () => {
+describe("the check of the bank transfer workload", () => {
   const bank: Bank = { prefix: "b/", accounts: 2, total: 10 };
   const account = (balance: number, by: string) => JSON.stringify({ balance, by });
   const opened = [put("b/0", account(5, "open"), 2), put("b/1", account(5, "open"), 2)];
@@ -99,7 +99,7 @@ describe("the bank check", () => {
     ]),
   };
   test.each<[string, readonly BankRead[], readonly Transfer[], readonly Change[]]>([
-    ["half a transfer in a read", [half], [], history],
+    ["a read that sees a partly applied transfer", [half], [], history],
     [
       "a missing account",
       [{ ...after, values: new Map([["b/0", account(10, "t1")]]) }],
@@ -113,7 +113,7 @@ describe("the bank check", () => {
       history,
     ],
     ["a stale read", [{ ...before, call: 6, end: 7 }], [transfer], history],
-    ["half a transfer in the history", [], [], history.slice(0, -1)],
+    ["a partly applied transfer in the history", [], [], history.slice(0, -1)],
     ["an acknowledged transfer that is lost", [], [{ ...transfer, name: "t9" }], history],
     ["a transfer applied at a different revision", [], [{ ...transfer, revision: 5 }], history],
     [
@@ -156,7 +156,7 @@ describe("the counter check", () => {
   const finals = (final: number) => new Map([["n", final]]);
   const good = [count(1, 0), count(2, 2), count(null, 4)];
 
-  test("accepts increments applied once, with or without those of unknown outcome", () => {
+  test("accepts a final value whether or not an increment of unknown outcome was applied", () => {
     expect(counterProblems(good, finals(2))).toEqual([]);
     expect(counterProblems(good, finals(3))).toEqual([]);
     const replayed = { ...count(1, 0), again: { value: 1, isReplayed: true } };
@@ -167,7 +167,7 @@ describe("the counter check", () => {
     ["an increment applied twice", good, 4],
     ["a lost increment", good, 1],
     ["two increments with the same result", [count(1, 0), count(1, 2)], 2],
-    ["a result above the final value", [count(7, 0)], 1],
+    ["an increment result above the counter's final value", [count(7, 0)], 1],
     ["a counter that decreases", [count(2, 0), count(1, 5)], 2],
     [
       "a retry with a different result",
@@ -221,7 +221,11 @@ describe("the lease check", () => {
     ],
     ["gained time without a renewal", { left: [5_000, 1_000, 8_000] }, history],
     ["never expired", {}, history.slice(0, 2)],
-    ["had a key deleted", {}, [...history.slice(0, 2), ends[0] as Change, end("delete", "l/b", 5)]],
+    [
+      "lost a key to a delete instead of an expiry",
+      {},
+      [...history.slice(0, 2), ends[0] as Change, end("delete", "l/b", 5)],
+    ],
     ["expired over several revisions", {}, [...history.slice(0, 3), end("expire", "l/b", 6)]],
     ["expired twice", {}, [...history, put("l/a", "held", 6), end("expire", "l/a", 7)]],
   ])("detects a lease that %s", (_name, about, changes) => {
@@ -266,23 +270,23 @@ describe("the lock check", () => {
       history,
     ],
     [
-      "a token that decreases",
+      "a fencing token that decreases",
       { holds: [...good.holds, { lock, token: 2, call: 30, end: 31 }] },
       history,
     ],
     [
-      "a failed attempt that entered the queue",
+      "a failed acquire that still entered the lock's queue",
       { attempts: [{ lock, key: "locks/k/a", outcome: "failed" }] },
       history,
     ],
     [
-      "a successful attempt without a key",
+      "a successful acquire that created no lock key",
       { attempts: [{ lock, key: "locks/k/z", outcome: "ok" }] },
       history,
     ],
     ["a lock that is never released", {}, history.slice(0, -1)],
     ["a write by an earlier holder", { writes: [write("w1", 4, 5), write("w2", 3, 7)] }, history],
-    ["a lost guarded write", { writes: [write("w9", 3, 5)] }, history],
+    ["a lost fenced write", { writes: [write("w9", 3, 5)] }, history],
     ["a write acknowledged at the wrong revision", { writes: [write("w1", 3, 6)] }, history],
     [
       "a refused write that was applied",

@@ -25,7 +25,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     expect(status).toMatchObject({ role: "follower", leader: next.name });
   }
 
-  test("become healthy, and replicate writes", async () => {
+  test("all nodes become healthy and replicate writes", async () => {
     await cluster.healthy();
     for (const node of cluster.nodes) {
       await node.put("written by", node.name);

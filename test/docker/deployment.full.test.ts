@@ -17,7 +17,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 
-  test("stay linearizable while they are killed, paused and partitioned", async () => {
+  test("the cluster stays linearizable under node kills, pauses and partitions", async () => {
     await runChaos(cluster);
   });
 
@@ -28,7 +28,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     expect(logs.toString()).toMatch(/--client-listen 0\.0\.0\.0 has no TLS/);
   });
 
-  test("the image runs as any user, on another port and a read-only file system", async () => {
+  test("the image runs with a custom user, a custom port and a read-only file system", async () => {
     const container = await cluster.startStandalone({
       User: "12345",
       Env: [
@@ -54,7 +54,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     expect(nodes.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
   });
 
-  test("grow to five members and shrink to three, removing the leader", async () => {
+  test("the cluster grows to five members, then shrinks to three without its leader", async () => {
     const founders = cluster.nodes;
     const five = ["n1", "n2", "n3", "n4", "n5"];
     const votersAre = (node: DockerNode, names: readonly string[]) => {

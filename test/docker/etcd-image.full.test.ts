@@ -33,20 +33,20 @@ async function buildWith(programs: string[]): Promise<void> {
 
 const run = (script: string) => docker("run", "--rm", "--network=none", IMAGE, "sh", "-c", script);
 
-describe.skipIf(engineMissing !== null)("the Dockerfile target etcd", { timeout: 900_000 }, () => {
-  test("needs no image of etcd", async () => {
+describe.skipIf(engineMissing !== null)("the Docker target `etcd`", { timeout: 900_000 }, () => {
+  test("builds without an upstream etcd image", async () => {
     await build(IMAGE, "--target=etcd", ROOT);
     expect(await run("cd /usr/local/bin; echo etcd*")).toBe("etcd");
   });
 
-  test("copies etcdctl and etcdutl, and keeps Quorate as etcd", async () => {
+  test("copies etcdctl and etcdutl from ETCD_IMAGE, but not the etcd server", async () => {
     await buildWith(["etcd", "etcd-3.5.0", "etcdctl", "etcdutl"]);
     expect(await run("cd /usr/local/bin; echo etcd*")).toBe("etcd etcdctl etcdutl");
     expect(await run("etcdctl; etcdutl")).toBe("original etcdctl\noriginal etcdutl");
     expect(await run("readlink /usr/local/bin/etcd")).toBe("/opt/quorate/quorate.js");
   });
 
-  test("fails for an image without etcdctl", async () => {
+  test("fails to build if ETCD_IMAGE has no etcdctl", async () => {
     await expect(buildWith(["etcd"])).rejects.toThrow("has no /usr/local/bin/etcdctl");
   });
 });

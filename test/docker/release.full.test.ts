@@ -64,7 +64,7 @@ test("the single executable runs without any other file", async () => {
 const dpkgMissing = spawnSync("dpkg-deb", ["--version"]).status === 0 ? null : "no dpkg-deb";
 const missing = dpkgMissing ?? engineMissing;
 
-describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
+describe.skipIf(missing !== null)(missing ?? "the Debian package", () => {
   let machine: StartedTestContainer;
   beforeAll(async () => {
     const deb = buildDebian(folder, { executable, arch, licenses: "", time: 0 });
@@ -91,7 +91,7 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
       const asked = machine.exec(["systemctl", "is-system-running"]);
       return asked.then(({ output }) => /running|degraded/.exec(output)?.[0] ?? null, String);
     };
-    const begun = await until("systemd has started, or ended", state);
+    const begun = await until("systemd has started or failed", state);
     skip(!/^(running|degraded)$/.test(begun), `systemd does not run in a container: ${begun}`);
 
     await runInContainer("dpkg -i /quorate.deb");
@@ -117,15 +117,15 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
     // Reinstalling acts as an upgrade: settings and data stay, and the service restarts.
     await runInContainer("dpkg -i /quorate.deb");
     expect(await runInContainer(processId)).not.toBe(first);
-    await until("the data is there after the upgrade", () => reads("hello"));
+    await until("the data is readable after the upgrade", () => reads("hello"));
     await runInContainer("journalctl --unit quorate | grep --quiet 'value-bytes 2048'");
 
     await runInContainer(`kill -9 $(${processId})`);
-    await until("the service is back after a crash", () => reads("hello"));
+    await until("the service restarts after a crash", () => reads("hello"));
 
     const traces = "find / -xdev -name '*quorate*' ! -path '/proc/*' ! -path '/var/lib/dpkg/*'";
     await runInContainer("dpkg --remove quorate && dpkg -i /quorate.deb");
-    await until("the service is back after a new installation", () => reads("hello"));
+    await until("the service runs after a reinstall", () => reads("hello"));
 
     await runInContainer("dpkg --remove quorate && rm -r /mnt/backups");
     const enabled = "/etc/systemd/system/multi-user.target.wants/quorate.service";

@@ -79,7 +79,7 @@ async function expectConverged(): Promise<void> {
   expect(new Set(hashes.map((body) => body["hash"])).size).toBe(1);
 }
 
-test("all members move at once, with the new addresses in --initial-cluster", async () => {
+test("all members can change address at once if --initial-cluster is updated", async () => {
   await stopAll();
   const places = await Promise.all(["n1", "n2", "n3"].map((name) => withNewPorts(name)));
   const [n1] = places;
@@ -118,7 +118,7 @@ async function moveTwo(work: (leader: Member) => Promise<unknown>): Promise<Memb
   return n2;
 }
 
-test("two members move at once, and find each other through the third", async () => {
+test("two members that change address at once find each other through the third", async () => {
   await moveTwo(async () => {});
   await expectConverged();
 });
@@ -135,7 +135,7 @@ test("an outdated --initial-cluster does not override newer addresses", async ()
 
 test("two members swap their addresses", async () => {
   const [n1, n2, n3] = three();
-  if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("not three");
+  if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("too few nodes");
   await stopAll();
   const first = withAddress("n1", new URL(n2.url).host, { "peer-url": n2.peerUrl });
   const second = withAddress("n2", new URL(n1.url).host, { "peer-url": n1.peerUrl });
@@ -148,7 +148,7 @@ test("two members swap their addresses", async () => {
   await expectConverged();
 });
 
-test("all members move at once, and find each other through one address in --join", async () => {
+test("members that all change address find each other through one --join address", async () => {
   await stopAll();
   const places = await Promise.all(["n1", "n2", "n3"].map((name) => withNewPorts(name)));
   const [first] = places;
@@ -173,7 +173,7 @@ test("members move one by one from IP addresses to host names, under load", asyn
   await expectConverged();
 });
 
-test("members without tokens find each other when authentication is enabled", async () => {
+test("members that change address need no token when authentication is enabled", async () => {
   const body = { enabled: true, password: "pw" };
   const n2 = await moveTwo((n1) => call(`${n1.url}/v1/auth`, { method: "PUT", body }));
   await until("n2 is ready", () => n2.isReady());

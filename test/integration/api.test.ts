@@ -27,7 +27,7 @@ test("all nodes agree on one leader", async () => {
   expect(statuses.filter((status) => status?.role === "leader")).toHaveLength(1);
 });
 
-describe.each(["n1", "n2", "n3"])("through %s", (name) => {
+describe.each(["n1", "n2", "n3"])("requests to node %s", (name) => {
   test("a key can be set, read and deleted", async () => {
     const url = keyUrl(cluster.member(name), `steps/${name}`);
     const missing = await call(url);

@@ -89,7 +89,7 @@ test("the audit log records user, action, result and revision, and no secrets", 
   expect(readFileSync(path, "utf8")).not.toContain("canary");
 });
 
-test("unauthenticated requests are logged at a limited rate, and drops are counted", async () => {
+test("auditing of unauthenticated requests is rate-limited, and drops are counted", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "audit.jsonl");
@@ -136,7 +136,7 @@ test("long keys are truncated in the audit log, and do not block requests", asyn
   expect(lines.find((line) => line.includes('"key":"b"'))?.length).toBeLessThan(30_000);
 });
 
-test("with --audit-failure refuse, every write is logged even under heavy output", async () => {
+test("with --audit-failure refuse, every write is logged even if the buffer fills", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "audit.jsonl");
@@ -158,7 +158,7 @@ test("with --audit-failure refuse, every write is logged even under heavy output
   expect(readFileSync(path, "utf8").match(/hidden/g)).toHaveLength(18);
 });
 
-test("no line is lost when the file is rotated, or when the node stops", async () => {
+test("no audit line is lost when the file is rotated or the node stops", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = join(folder, "audit.jsonl");

@@ -53,7 +53,7 @@ const PATHS = String.raw`
   .trim()
   .split(/\s+/);
 
-test.each(PATHS)("%s reveals nothing to an unauthenticated client", async (path) => {
+test.each(PATHS)("the path %s reveals nothing to an unauthenticated client", async (path) => {
   for (const method of ["GET", "HEAD", "POST", "OPTIONS", "DELETE"]) {
     const { status, text } = await ask(path, {}, method);
     expect(text).not.toContain(SECRET);
@@ -64,7 +64,7 @@ test.each(PATHS)("%s reveals nothing to an unauthenticated client", async (path)
   expect(text).toContain(SECRET);
 });
 
-test("malformed credentials are refused, and the first of two headers is used", async () => {
+test("malformed credentials are refused, and a second auth header is ignored", async () => {
   const wrong = `Bearer ${token}x`;
   const all: readonly (readonly [string | string[], number])[] = [
     ...["", "Basic", "Bearer", "Bearer ", wrong, `Token ${token}`, token.toUpperCase()].map(
@@ -86,7 +86,7 @@ test("malformed credentials are refused, and the first of two headers is used", 
   expect((await ask("/keys/a/", { token })).status).toBe(401);
 });
 
-test("gRPC accepts a token in either header, and prefers the `token` header", async () => {
+test("gRPC accepts a `token` or `authorization` header, and prefers `token`", async () => {
   const client = new RpcClient(url);
   const endOf = async (headers: Headers) => {
     const listed = client.open(Auth.method.roleList, headers);

@@ -78,19 +78,19 @@ function released(name: string): () => Promise<Buffer> {
 }
 
 const MAKERS: Readonly<Record<string, () => Promise<Buffer>>> = {
-  async "the CLI, to a file"() {
+  async "the CLI into a file"() {
     const file = join(newFolder(), "backup");
     printed(await quorate(["backup", file, "--endpoints", source.url]));
     return readFileSync(file);
   },
-  async "the CLI, to standard output"() {
+  async "the CLI on standard output"() {
     const args = [PROGRAM, "backup", "-", "--endpoints", source.url];
     return (await promisify(execFile)(process.execPath, args, { encoding: "buffer" })).stdout;
   },
-  async HTTP() {
+  async "the HTTP API"() {
     return Buffer.from(await (await fetch(`${source.url}/v1/admin/backup`)).arrayBuffer());
   },
-  async gRPC() {
+  async "the gRPC API"() {
     const client = new RpcClient(source.url);
     const snapshot = client.open(Maintenance.method.snapshot).send({});
     snapshot.stream.end();
@@ -103,11 +103,11 @@ const MAKERS: Readonly<Record<string, () => Promise<Buffer>>> = {
     const blobs = (await response.text()).matchAll(/"blob":"(.*?)"/g);
     return Buffer.concat([...blobs].map(([, blob = ""]) => Buffer.from(blob, "base64")));
   },
-  "the schedule, to a folder": () => scheduled(newFolder()),
-  "the schedule, to S3": () => scheduled(inS3("of/n1")),
+  "the backup schedule in a folder": () => scheduled(newFolder()),
+  "the backup schedule in S3": () => scheduled(inS3("of/n1")),
   "release 9d620b3": released("9d620b3.backup"),
   "release 1bccba5": released("1bccba5.backup"),
-  "release 1bccba5, saved by etcdctl": released("1bccba5-etcdctl.backup"),
+  "release 1bccba5 through etcdctl": released("1bccba5-etcdctl.backup"),
 };
 
 /** Each stores the backup in one kind of source, and returns the `quorate restore` argument. */
@@ -202,7 +202,7 @@ test("a node starts from a backup of version 0.1, with its revisions and history
   expect(Number(headers["quorate-revision"])).toBe(revision + 1);
 });
 
-test.skipIf(s3Missing)("a multipart backup needs no additional S3 permissions", async () => {
+test.skipIf(s3Missing)("a multipart upload to S3 needs no permission to list uploads", async () => {
   const uploads = s3?.clientOf("quorate").send(new ListMultipartUploadsCommand({ Bucket: BUCKET }));
   await expect(uploads).rejects.toMatchObject({ name: "AccessDenied" });
   const bytes = Buffer.alloc(9_000_000, "0123456");

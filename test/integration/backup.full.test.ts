@@ -73,7 +73,9 @@ async function nextOf(events: AsyncIterator<WatchEvent>, type: WatchEvent["type"
 test("a backup taken under load restores to a new cluster, and old watches reset", async () => {
   const old = await start({ settings: { "snapshot-entries": 200 } });
   const [first, second, third] = old.members;
-  if (first === undefined || second === undefined || third === undefined) throw new Error("none");
+  if (first === undefined || second === undefined || third === undefined) {
+    throw new Error("too few members");
+  }
   const lease = await call(`${first.url}/v1/leases`, { method: "POST", body: { ttl: 3_600 } });
   await call(`${first.url}/v1/kv/leased?lease=${String(lease.body["id"])}`, {
     method: "PUT",
@@ -107,7 +109,7 @@ test("a backup taken under load restores to a new cluster, and old watches reset
   expect(await hashes(fresh)).toEqual([oldHash, oldHash, oldHash]);
 
   const [one] = fresh.members;
-  if (one === undefined) throw new Error("none");
+  if (one === undefined) throw new Error("no members");
   const kept = await json(one, `/v1/leases/${String(lease.body["id"])}?keys`);
   expect(kept).toMatchObject({ keys: ["leased"], ttl_ms: 3_600_000 });
   const again = await call(`${one.url}/v1/kv/counter/increment`, increment);
@@ -157,10 +159,10 @@ test("restore refuses a damaged backup, and creates no data directory", async ()
   expect(existsSync(dataDir)).toBe(false);
 });
 
-test("a recovered survivor forms a cluster of one, isolated from its former peers", async () => {
+test("disaster recovery makes a survivor a one-node cluster, isolated from old peers", async () => {
   const cluster = await start();
   const [survivor, ...others] = cluster.members;
-  if (survivor === undefined) throw new Error("none");
+  if (survivor === undefined) throw new Error("no members");
   for (let at = 0; at < 20; at++) await put(survivor, `k${at}`, String(at));
   const before = await json(survivor, "/v1/admin/hash");
   await Promise.all(cluster.members.map((member) => member.kill()));
@@ -199,16 +201,16 @@ test("a recovered survivor forms a cluster of one, isolated from its former peer
   });
   await put(survivor, "still", "alone");
   const [other] = others;
-  if (other === undefined) throw new Error("none");
+  if (other === undefined) throw new Error("no members");
   expect(await get(other, "after")).toBe("");
   expect(await get(survivor, "still")).toBe("alone");
   expect((await survivor.status())?.role).toBe("leader");
 });
 
-test("new nodes can join a recovered member that was not a founder", async () => {
+test("after disaster recovery from a non-founding member, new nodes can join", async () => {
   const cluster = await start({ size: 1 });
   const [founder] = cluster.members;
-  if (founder === undefined) throw new Error("none");
+  if (founder === undefined) throw new Error("no members");
   const survivor = await cluster.createJoiner("n2");
   survivor.start();
   await until("the node is ready", () => survivor.isReady());

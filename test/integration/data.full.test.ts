@@ -71,7 +71,7 @@ describe("three nodes", () => {
     expect(again.warnings()).toEqual([]);
   });
 
-  test("a data directory rollback is detected, survives a restart, and is repaired", async () => {
+  test("a node detects that its data directory is an older copy, and recovers", async () => {
     const follower = await anyFollower();
     const copy = `${follower.dataDir}.old`;
     await follower.stop();
@@ -145,7 +145,7 @@ describe("three nodes", () => {
     for (let i = 231; i <= 250; i++) expect(await get(damaged, `key/${i % 20}`)).toBe(value(i));
   });
 
-  test("the scrub finds and replaces a damaged snapshot that startup does not read", async () => {
+  test("the background scrub replaces a damaged snapshot that startup does not read", async () => {
     const leader = await cluster.leader();
     for (let i = 1; i <= 300; i++) await put(leader, `key/${i % 20}`, String(i));
     const node = await anyFollower();
@@ -186,7 +186,7 @@ describe("three nodes", () => {
     expect(await get(late, "key/0")).toBe("300");
   });
 
-  test("another node's data directory is refused", async () => {
+  test("a node refuses to start on another node's data directory", async () => {
     const [first, second] = [await anyFollower(), await cluster.leader()];
     await Promise.all([first.kill(), second.kill()]);
     const process = first.start({ "data-dir": second.dataDir });
@@ -197,7 +197,7 @@ describe("three nodes", () => {
     ]);
   });
 
-  test("a data directory in use is refused", async () => {
+  test("a node refuses to start on a data directory that is in use", async () => {
     const [first, second] = [await anyFollower(), await cluster.leader()];
     await first.kill();
     const process = first.start({ "data-dir": second.dataDir });

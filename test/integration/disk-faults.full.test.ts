@@ -8,7 +8,7 @@ import { Writers } from "../support/writers.ts";
 /** At least as long as any wait, so no condition is met because the hang ended. */
 const HANG_MS = 120_000;
 
-describe.skipIf(!canInject())("with strace", () => {
+describe.skipIf(!canInject())("disk faults injected with strace", () => {
   let cluster: Cluster;
   let writers: Writers;
   beforeEach(async () => {

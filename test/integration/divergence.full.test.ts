@@ -59,7 +59,7 @@ async function expectServing(members: readonly Member[]): Promise<void> {
   }
 }
 
-test("a follower with a corrupted value is quarantined without any further write", async () => {
+test("a follower with a corrupted value is quarantined even if the cluster is idle", async () => {
   const [victim, other] = await cluster.followers();
   if (victim === undefined || other === undefined) throw new Error("no followers");
   await put(other, VALUE, "a");
@@ -85,7 +85,7 @@ test("a corrupted leader steps down and is quarantined, and the others serve", a
   for (const member of others) expect(await get(member, VALUE)).toBe("a");
 });
 
-test("a divergent write result is detected under load", async () => {
+test("a follower that applies a write differently is quarantined under load", async () => {
   const [victim, other] = await cluster.followers();
   if (victim === undefined || other === undefined) throw new Error("no followers");
   await put(other, VERSION, "a");
@@ -132,7 +132,7 @@ test("quarantine survives a restart, and ends when the data directory is wiped",
   expect((await staleRead(victim)).status).toBe(200);
 });
 
-test("without a majority digest, divergence is logged but no node is quarantined", async () => {
+test("if no majority agrees on a state hash, divergence is logged without quarantine", async () => {
   const leader = await cluster.leader();
   const [victim, third] = await cluster.followers();
   if (victim === undefined || third === undefined) throw new Error("no followers");

@@ -55,7 +55,7 @@ async function post(url: string, path: string, body: object = {}, authorization 
   return { ok: response.ok, ...(await response.json()) };
 }
 
-test("a cluster grows from one member to three, recovers, moves a member and shrinks", async () => {
+test("members can be added, moved and removed through the etcd API", async () => {
   const [a, b, c] = await createMembers(3);
   a.start("a", { "initial-cluster": `a=${a.peerUrl}` });
   await a.ready();
@@ -116,7 +116,7 @@ test("a cluster grows from one member to three, recovers, moves a member and shr
   expect((await member("list", { linearizable: true })).members).toHaveLength(2);
 }, 120_000);
 
-test("founders with different tokens do not form a cluster", async () => {
+test("nodes with different initial cluster tokens do not form a cluster", async () => {
   const [a, b] = await createMembers(2);
   const list = { "initial-cluster": `a=${a.peerUrl},b=${b.peerUrl}` };
   const first = a.start("a", { ...list, "initial-cluster-token": "one" });

@@ -94,7 +94,7 @@ test("600 increments apply exactly once across three leader kills and a restart"
   await expectConflicts("task-0-0");
 });
 
-test("a node restored from a snapshot replays responses to writes that it missed", async () => {
+test("a node that caught up from a snapshot deduplicates retries of writes it missed", async () => {
   await start();
   const [late] = (await cluster.followers()) as [Member];
   await late.kill();
@@ -117,7 +117,7 @@ test("a node restored from a snapshot replays responses to writes that it missed
   await expectConflicts("missed-1");
 });
 
-test("a retry returns the original response if it was lost between nodes", async () => {
+test("a retry returns the original result if the leader's response was lost", async () => {
   await start({ partitionable: true });
   const leader = await cluster.leader();
   const [asked, other] = (await cluster.followers()) as [Member, Member];

@@ -10,7 +10,7 @@ const DISK_MIB = 60;
 const WRITERS = 8;
 const LARGE = "x".repeat(MIB);
 
-test("a node over its lowered quota accepts writes again after deletes", async () => {
+test("a node whose data exceeds a lowered quota accepts writes again after deletes", async () => {
   const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const [node] = cluster.members as [Member];
@@ -76,7 +76,7 @@ describe.skipIf(!canMount())("three nodes with small disks (needs root)", () => 
     });
   }
 
-  test("nodes filled with keys refuse puts, can restart, and recover after deletes", async () => {
+  test("nodes whose disks are full of keys refuse puts until keys are deleted", async () => {
     const keys = await fillWithKeys();
     expect(keys.length).toBeGreaterThan(DISK_MIB / 6);
     // This limit holds at any write rate. More keys could leave no space for the next snapshot.
@@ -93,7 +93,7 @@ describe.skipIf(!canMount())("three nodes with small disks (needs root)", () => 
     await canWrite();
   });
 
-  test("nodes restart, delete and recover after other files fill the disk", async () => {
+  test("nodes can restart and delete keys after unrelated files fill the disk", async () => {
     for (let i = 0; i < 5; i++) await put(anyMember(i), `key${i}`, LARGE);
     await until("all nodes have a reserve file", () =>
       disks.every((disk) => disk.freeBytes < 55 * MIB),

@@ -39,7 +39,7 @@ afterAll(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
-test("user changes with an idempotency key are authorized as usual", async () => {
+test("an idempotency key does not bypass authorization of a user update", async () => {
   const about = { method: "PUT", body: { password: "p" } } as const;
   const named = (headers: Record<string, string>) => ({ ...headers, "idempotency-key": "a" });
   const refused = await ask("/v1/users/root", { ...about, headers: named(NOBODY) });
@@ -61,7 +61,7 @@ test.each([
   ["/v3/auth/role/grant", { name: "app", perm: { ...perm, range_end: longKey } }],
   ["/v3/auth/role/revoke", { role: "app", key: "" }],
   ["/v3/auth/role/revoke", { role: "app", key: longKey }],
-])("%s refuses %o for every user", async (path, body) => {
+])("%s refuses the invalid body %o, even from root", async (path, body) => {
   for (const who of [NOBODY, ROOT]) {
     const { status } = await post(path, body, who);
     expect([400, 403]).toContain(status);
@@ -77,7 +77,7 @@ test("a compare with an oversized key is refused, also in a nested transaction",
   }
 });
 
-test("a gateway stream ends once even if several of its requests are refused", async () => {
+test("a gateway stream returns one error even if several of its requests are refused", async () => {
   await post("/v3/lease/grant", { ID: 77, TTL: 600 });
   await post("/v3/kv/put", { key: btoa("leased"), lease: 77 });
   const url = `${cluster.members[0]?.url}/v3/lease/keepalive`;
@@ -140,7 +140,7 @@ test.each([
   expect([reply.status, await reply.json()]).toMatchObject([400, { code: 3 }]);
 });
 
-test("every unauthenticated watch request in one body is refused", async () => {
+test("each of 1,000 unauthenticated watch requests in one gateway call is canceled", async () => {
   const body = '{"create_request":{"key":"YQ=="}}'.repeat(1_000);
   const reply = await fetch(`${cluster.members[0]?.url}/v3/watch`, { method: "POST", body });
   let text = "";
@@ -233,7 +233,7 @@ test("long-running calls cannot exhaust memory with large requests", async () =>
   await until("a new call is accepted", async () => (await observe()).code === Code.ok);
 });
 
-test("an empty password never authenticates, even after it is set", async () => {
+test("a user with an empty password cannot authenticate", async () => {
   await post("/v3/auth/user/add", { name: "may", password: "of may" });
   const login = (password: string) =>
     post("/v3/auth/authenticate", { name: "may", password }, {} as typeof ROOT);
@@ -242,7 +242,7 @@ test("an empty password never authenticates, even after it is set", async () => 
   expect((await login("")).status).toBe(400);
 });
 
-test("only operators can see a member's incarnation", async () => {
+test("only operators can see the id of a member's data directory", async () => {
   const body = { name: "n9", peer_url: "http://127.0.0.1:1", role: "learner", incarnation: "i9" };
   const members = "/v1/cluster/members";
   expect((await post(members, body)).status).toBe(201);

@@ -12,7 +12,7 @@ async function alone(): Promise<{ cluster: Cluster; n1: Member }> {
   const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const [n1] = cluster.members;
-  if (n1 === undefined) throw new Error("nobody");
+  if (n1 === undefined) throw new Error("no members");
   return { cluster, n1 };
 }
 
@@ -61,7 +61,7 @@ test("a node that cannot join reports the reason in its log and its responses", 
   expect(process.warnings()).toEqual([warning]);
 });
 
-test("both the leader and an unreachable new member log a warning", async () => {
+test("if the leader cannot reach a new member, both nodes log a warning", async () => {
   const { cluster, n1 } = await alone();
   const [free = 0] = await freePorts(1);
   const peerUrl = `http://127.0.0.1:${free}`;
@@ -101,7 +101,7 @@ test("joining a cluster with authentication requires an operator's token", async
   expect(JSON.stringify(node.lines)).not.toContain(token);
 });
 
-test("a joining node serves no data before it has received the users", async () => {
+test("a joining node serves no data before it has replicated the user database", async () => {
   const { cluster, n1 } = await alone();
   await call(keyUrl(n1, "k"), { method: "PUT", body: { value: "secret" } });
   const users = { enabled: true, password: "of root" };

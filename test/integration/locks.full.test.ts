@@ -54,7 +54,7 @@ function guardedWrite(member: Member, { key, token }: Held, value: string): Prom
   return call(`${member.url}/v1/txn`, { method: "POST", body });
 }
 
-test("the fenced write of a holder that paused past its TTL is refused", async () => {
+test("a fenced write is refused if the lock holder paused for longer than its TTL", async () => {
   const [first, second] = cluster.members as [Member, Member];
   const paused = await take([first], { owner: "a", ttl: SHORT_S });
   const done = { status: 200, body: { succeeded: true } };
@@ -125,7 +125,7 @@ test("waiters acquire the lock in arrival order across a leader failure", async 
   expect(guarded.body).toMatchObject({ value: "charlie", version: 5 });
 });
 
-test("waiters at a stopping node get 503 and leave the queue", async () => {
+test("lock waiters get 503 and leave the queue when their node shuts down", async () => {
   const name = Buffer.from("etcd").toString("base64");
   const [follower] = (await cluster.followers()) as [Member];
   const lock = `${follower.url}/v3/lock/lock`;
@@ -142,7 +142,7 @@ test("waiters at a stopping node get 503 and leave the queue", async () => {
       "count"
     ];
   };
-  await until("b waits", async () => (await lockState())["waiting"] === 1);
+  await until("client b is queued", async () => (await lockState())["waiting"] === 1);
   await until("two etcd clients wait too", async () => (await keysIn("etcd/")) === 3);
   expect(await follower.stop()).toEqual({ code: 0, signal: null });
   const replies = await Promise.all(waiting);

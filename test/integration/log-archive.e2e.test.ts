@@ -67,7 +67,7 @@ async function runUnderFaults(random: Prng, settings: Settings, identityFile?: s
     if (round % 3 === 1) cluster.isolate(victim);
     else await victim.kill();
     if (round % 3 === 2) victim.wipe();
-    await until("others lead", async () => (await cluster.leader()) !== victim);
+    await until("another node is the leader", async () => (await cluster.leader()) !== victim);
     for (let left = random.between(20, 40); left > 0; left--) await write();
     cluster.heal();
     if (!victim.isRunning) victim.start();
@@ -104,7 +104,7 @@ async function expectRestores(from: string, hashes: Map<number, unknown>, identi
   expect(await hashOf(member, `?revision=${revision}`)).toBe(expected);
 }
 
-test("an archive in a folder has the live cluster's hash at random revisions", async () => {
+test("a log archive in a folder restores the exact state at random revisions", async () => {
   const folder = temporaryFolder();
   await expectRestores(folder, await runUnderFaults(new Prng("folder"), { "backup-to": folder }));
 });
@@ -124,7 +124,7 @@ test("a clean shutdown archives the last writes", async () => {
 });
 
 test.skipIf(s3Missing ?? ageMissing)(
-  "so does an encrypted one in S3, which age decrypts",
+  "an encrypted log archive in S3 restores random revisions, and the age tool can decrypt it",
   async () => {
     for (const [name, value] of Object.entries(S3_ENV)) vi.stubEnv(name, value);
     onTestFinished(() => void vi.unstubAllEnvs());

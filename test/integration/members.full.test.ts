@@ -57,7 +57,7 @@ async function termOf(nodes: readonly Member[]): Promise<number> {
 
 function first(members: readonly Member[]): Member {
   const [found] = members;
-  if (found === undefined) throw new Error("nobody");
+  if (found === undefined) throw new Error("no members");
   return found;
 }
 
@@ -141,7 +141,7 @@ test("a member is replaced in one step under load", async () => {
   await put(leader, "after", "all");
 });
 
-test("removing the leader fails no request elsewhere, and causes no later election", async () => {
+test("a removed leader causes no failed write and no later election on other nodes", async () => {
   const cluster = await start();
   const leader = await cluster.leader();
   const others = await cluster.followers();
@@ -218,7 +218,7 @@ test("a removal that would lose the quorum fails with UNSAFE_CHANGE", async () =
   ).toBe(200);
 });
 
-test("on SIGTERM the leader transfers leadership, and other nodes fail no request", async () => {
+test("on SIGTERM the leader transfers leadership, and no write to a follower fails", async () => {
   const cluster = await start();
   const leader = await cluster.leader();
   const others = await cluster.followers();
@@ -270,7 +270,7 @@ test("a member that lost its data rejoins with --join, and counts toward the quo
   await until("n4 is ready", () => n4.isReady());
 });
 
-test("a wiped sole founder starts a separate cluster, and can rejoin with --join", async () => {
+test("a wiped bootstrap node forms a separate cluster unless it is given --join", async () => {
   const cluster = await start({ size: 1 });
   const founder = first(cluster.members);
   const [n2, n3] = [await cluster.createJoiner("n2"), await cluster.createJoiner("n3")];
@@ -303,7 +303,7 @@ test("a wiped sole founder starts a separate cluster, and can rejoin with --join
   expect(await formatMembers(founder)).toBe("n1 n2 n3");
 });
 
-test("a founder rolled back to its one-member state accepts no writes", async () => {
+test("a node refuses writes if its data is reverted to when it was the only member", async () => {
   const cluster = await start({ size: 1 });
   const founder = first(cluster.members);
   const copy = `${founder.dataDir}.first`;
@@ -328,7 +328,7 @@ test("a founder rolled back to its one-member state accepts no writes", async ()
   expect(await get(n3, "k")).toBe("v");
 });
 
-test("--join with the data directory of another cluster is ignored and logged", async () => {
+test("a node whose data belongs to another cluster ignores --join, and logs why", async () => {
   const cluster = await start({ size: 1 });
   const other = await start({ size: 1 });
   const used = first(other.members);

@@ -201,7 +201,7 @@ async function round(number: number): Promise<void> {
   const now = await agreedRoles(what);
 
   const isApplied = textOf(now) === textOf(change.after);
-  if (!isApplied) expect(textOf(now), `${what}: not at all`).toBe(textOf(before));
+  if (!isApplied) expect(textOf(now), `${what}: partly applied`).toBe(textOf(before));
   if (reported === "done") expect(isApplied, `${what}: reported as applied`).toBe(true);
   if (reported === "not_applied") expect(isApplied, `${what}: reported not applied`).toBe(false);
   count(`reported ${reported}, ${isApplied ? "applied" : "not applied"}`);
@@ -214,7 +214,7 @@ function count(what: string): void {
   counts.set(what, (counts.get(what) ?? 0) + 1);
 }
 
-test(`${KILLS} leader kills during membership changes: each is atomic and correctly reported`, {
+test(`membership changes are atomic and correctly reported across ${KILLS} leader kills`, {
   timeout: TEST_MS,
 }, async () => {
   for (let number = 1; number <= KILLS; number++) await round(number);

@@ -48,7 +48,7 @@ test("a node exports every metric that the alerts and the dashboard use", async 
   expect(asked.filter((name) => name !== "up" && !had.has(name))).toEqual([]);
 });
 
-test("a new node has the series that etcd's alerts and dashboard use", async () => {
+test("a new node exports the metrics that etcd's alerts and dashboard use", async () => {
   const text = await (await fetch(`${cluster.members[1]?.url}/metrics`)).text();
   const call = (type: string, service: string, method: string) =>
     `grpc_type="${type}",grpc_service="etcdserverpb.${service}",grpc_method="${method}"`;
@@ -86,7 +86,7 @@ test("gRPC calls and HTTP requests are counted by status", async () => {
   });
 });
 
-test("the overview shows the write rate, and the new leader after a failover", async () => {
+test("the cluster overview shows the write rate, and the new leader after a failover", async () => {
   // Rates cover only the last seconds, so a stall could hide a single write.
   await until("the overview shows writes", async () => {
     await put(cluster.member("n1"), "k", "v");

@@ -175,7 +175,8 @@ test("every operation and gateway route has a row in the permission matrix", () 
   expect(paths.toSorted()).toEqual(all.toSorted());
 });
 
-test.each(OPERATIONS.map((each) => [each.id, each] as const))("%s", async (id, operation) => {
+const operationsById = OPERATIONS.map((each) => [each.id, each] as const);
+test.each(operationsById)("%s enforces permissions", async (id, operation) => {
   for (const [who, path, body] of httpRows[id] ?? []) {
     const heads = operation.methods.includes("get") && operation.isStream === undefined;
     for (const method of [...(heads ? ["head"] : []), ...operation.methods]) {
@@ -192,7 +193,7 @@ test.each(OPERATIONS.map((each) => [each.id, each] as const))("%s", async (id, o
   }
 });
 
-test.each(Object.entries(plainRows))("%s", async (path, who) => {
+test.each(Object.entries(plainRows))("GET %s enforces permissions", async (path, who) => {
   for (const caller of CALLERS) {
     const { status } = await sendRaw(["GET", path], undefined, headersOf(caller));
     expect(status === 200, caller).toBe(isPermitted(who, caller));
@@ -225,7 +226,7 @@ async function firstOf(name: string, request: unknown, caller: Caller): Promise<
   return `${text} ${JSON.stringify(call.status)}`;
 }
 
-test.each(Object.entries(rpcRows))("%s", async (name, rows) => {
+test.each(Object.entries(rpcRows))("gRPC %s enforces permissions", async (name, rows) => {
   const [service = "", method = ""] = name.split("/");
   for (const [who, request] of rows) {
     for (const caller of deniedFirst(who)) {

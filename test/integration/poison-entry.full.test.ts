@@ -34,7 +34,7 @@ async function statusOf({ url }: Member, key: string, method = "GET"): Promise<n
   return (await fetch(`${url}/v1/kv/${key}`, { method, body })).status;
 }
 
-test("a cluster that crashes on a committed entry recovers all earlier writes", async () => {
+test("if applying an entry crashes every node, all earlier writes can be recovered", async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const leader = await cluster.leader();

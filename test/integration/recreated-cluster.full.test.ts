@@ -4,7 +4,7 @@ import { QuorateClient } from "../../src/client/index.ts";
 import { call, get, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 
-test("a recreated cluster has a new id, resets old watches, and accepts a new node", async () => {
+test("a cluster that is wiped and recreated gets a new id, and resets old watches", async () => {
   const cluster = await Cluster.start({ size: 2 });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const n1 = cluster.member("n1");

@@ -10,7 +10,7 @@ async function hashesOf(members: readonly Member[], revision: unknown): Promise<
   return replies.map(({ status, body }) => (status === 200 ? body["hash"] : body));
 }
 
-test("replacing every node under 64 writers fails no request and loses no write", {
+test("no write fails or is lost while every node is replaced under load", {
   timeout: 300_000,
 }, async () => {
   const cluster = await Cluster.start();

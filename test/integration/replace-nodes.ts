@@ -67,16 +67,16 @@ export class NodeReplacement {
   async shrink(member: Member): Promise<void> {
     this.members = this.members.filter((other) => other !== member);
     const [asked] = this.members;
-    if (asked === undefined) throw new Error("nobody is left");
+    if (asked === undefined) throw new Error("no member is left");
     const path = `${asked.url}/v1/cluster/members/${member.name}`;
     const { status, body } = await call(path, { method: "DELETE", timeoutMs: CHANGE_MS });
-    if (status !== 200) throw new Error(`${member.name} stays: ${String(body["error"])}`);
+    if (status !== 200) throw new Error(`cannot remove ${member.name}: ${String(body["error"])}`);
     const knowsRemoval = async () => (await call(keyUrl(member, "any"))).status === 410;
     await until("the node learns of its removal", knowsRemoval);
     this.writers.nodes = this.members;
     this.endedAt.set(member.name, performance.now());
     const { code } = await member.stop();
-    if (code !== 0) throw new Error(`${member.name} ended with ${code}`);
+    if (code !== 0) throw new Error(`${member.name} exited with code ${code}`);
     for (const other of this.members) await waitForVoters(other, this.members);
   }
 
@@ -93,7 +93,7 @@ export class NodeReplacement {
   async #oldFollower(): Promise<Member> {
     const followers = await this.cluster.followers();
     const found = followers.find(({ name }) => ["n1", "n2", "n3"].includes(name));
-    if (found === undefined) throw new Error("none is left");
+    if (found === undefined) throw new Error("no original follower is left");
     return found;
   }
 }

@@ -22,7 +22,7 @@ async function watchStart(node: Member) {
   return [headers.get("quorate-cluster-id"), headers.get("quorate-store-revision")];
 }
 
-test("a restarted node serves its old state, and is ready only once caught up", async () => {
+test("a restarted node serves stale reads at once, but is ready only once caught up", async () => {
   await using cluster = await Cluster.start({ partitionable: true });
   const [node] = await cluster.followers();
   const other = cluster.members.find((member) => member !== node);

@@ -11,7 +11,7 @@ import { call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 
-test("a restore writes format 2, and raises it even while a member is missing", async () => {
+test("a restored cluster upgrades from data format 2 even while a member is down", async () => {
   await using cluster = await Cluster.start({ stopped: true });
   const file = join(cluster.folder, "backup");
   const lab = await Lab.start(["old"]);

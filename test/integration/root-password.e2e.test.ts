@@ -4,7 +4,7 @@ import { basic, call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 
-test("no anonymous client is ever served, and a restart keeps a changed password", async () => {
+test("--root-password applies from the start, and never reverts a changed password", async () => {
   const cluster = await Cluster.start({ settings: { "root-password": "canary" }, stopped: true });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   for (const member of cluster.members) member.start();

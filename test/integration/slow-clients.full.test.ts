@@ -117,7 +117,7 @@ describe("clients that never read", () => {
     await reader.close();
   });
 
-  test("watches with distinct events stay within the response memory budget", async () => {
+  test("many distinct watches of a large value stay within the response memory limit", async () => {
     const name = "w".repeat(150);
     // Each byte takes six bytes in JSON, which makes 900 MiB for all watches.
     const value = "\u0001".repeat(MIB);
@@ -176,7 +176,7 @@ test("abandoned long polls release their watches and connections", async () => {
   await expectServed();
 });
 
-test("connections beyond the cap are closed, the node stays responsive, and recovers", async () => {
+test("a node closes connections beyond its limit, and stays responsive", async () => {
   const { connectionsMax } = clientServerLimits;
   // This opens a connection before the limit is reached.
   await expectServed();

@@ -6,7 +6,7 @@ import { eventually } from "../support/until.ts";
 
 const ONE_WAY_MS = 600;
 
-test("with a round trip of 1.2 s, every node accepts writes and reaches the others", async () => {
+test("with a 1.2 s round trip between nodes, all accept writes and reach their peers", async () => {
   const settings = { "election-ms": 8_000 };
   await using cluster = await Cluster.start({ partitionable: true, settings });
   for (const { proxy } of cluster.members) {

@@ -18,7 +18,7 @@ beforeEach(async () => {
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
 
-test("a single node works alone, and keeps its data", async () => {
+test("a single-node cluster keeps its data across a restart", async () => {
   node.start();
   await until("the node is ready", () => node.isReady());
   await put(node, "k", "v");
@@ -28,7 +28,7 @@ test("a single node works alone, and keeps its data", async () => {
   expect(await call(keyUrl(node, "k"))).toMatchObject({ body: { value: "v" } });
 });
 
-test.each(["client-listen", "peer-listen"])("a --%s port in use is fatal", async (flag) => {
+test.each(["client-listen", "peer-listen"])("a busy --%s port fails startup", async (flag) => {
   const taken = createServer().listen(0, "127.0.0.1");
   await once(taken, "listening");
   const address = taken.address();
@@ -60,7 +60,7 @@ test("an etcd client that connects during startup gets a response", async () => 
   expect(put).toHaveProperty("header");
 });
 
-test("a data directory that cannot be created is fatal", async () => {
+test("startup fails if the data directory cannot be created", async () => {
   const file = join(cluster.folder, "file");
   writeFileSync(file, "");
   const process = node.start({ "data-dir": join(file, "data") });
@@ -115,7 +115,7 @@ test("on SIGTERM, idle connections are closed while running requests may finish"
   expect(await stopping).toEqual({ code: 0, signal: null });
 });
 
-test("on SIGTERM, a write that was refused to an etcd client is never applied", async () => {
+test("a gRPC put that returns an error during shutdown is never applied", async () => {
   node.start();
   await until("the node is ready", () => node.isReady());
   const client = new RpcClient(node.url);

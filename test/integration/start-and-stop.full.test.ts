@@ -20,7 +20,7 @@ async function steadyThree() {
   return { three, leader, followers: three.members.filter((member) => member !== leader) };
 }
 
-test("a new cluster accepts a large lease id as soon as it is ready", async () => {
+test("a new cluster accepts a lease id above 2^53 as soon as it is ready", async () => {
   const [first] = (await clusterOfThree()).members as [Member];
   await until("the node is ready", () => first.isReady());
   await put(first, "k", "v");
@@ -29,7 +29,7 @@ test("a new cluster accepts a large lease id as soon as it is ready", async () =
   expect(reply).toMatchObject({ status: 200, body: { ID: body.ID } });
 });
 
-test("a leader without followers exits cleanly on SIGTERM, and logs no warning", async () => {
+test("a leader whose followers are down exits cleanly on SIGTERM, without a warning", async () => {
   const { leader, followers } = await steadyThree();
   await Promise.all(followers.map((follower) => follower.kill()));
   expect(await leader.stop()).toEqual({ code: 0, signal: null });

@@ -71,7 +71,7 @@ test("a node serves and stops cleanly when its log output is blocked or closed",
   await Promise.all(nodes);
 });
 
-test("under systemd, SIGHUP does not stop a node without certificates", async () => {
+test("under systemd, a node survives SIGHUP even with no certificates to reload", async () => {
   const { child, exited } = await startSingleNode("the journal of systemd", "service");
   child.kill("SIGHUP");
   const journal = () => readFileSync(join(folder, "journal"), "utf8");

@@ -73,7 +73,7 @@ test("a node joins over https only with a certificate for its own name", async (
   expect([code, stdout.trim().split("\n").length]).toEqual([0, 2]);
 });
 
-test("nodes with the longest names find each other", async () => {
+test("nodes with 128-character names form a cluster over TLS", async () => {
   const [a = 0, b = 0, c = 0, ...forPeers] = await freePorts(6);
   const names = ["a", "b", "c"].map((letter) => letter.repeat(128));
   const urls = forPeers.map((port) => `https://localhost:${port}`);
@@ -168,7 +168,7 @@ async function firstBytesSent(connectTo: (address: string) => unknown): Promise<
 /** The first bytes of TLS. */
 const HANDSHAKE = "\x16\x03";
 
-test.each(["initial-cluster", "join"])("http:// in --%s still uses TLS", async (flag) => {
+test.each(["initial-cluster", "join"])("TLS is used even with http:// in --%s", async (flag) => {
   const [clientPort, peerPort] = await freePorts(2);
   const heard = await firstBytesSent((address) => {
     const founders = `n1=https://127.0.0.1:${peerPort},n2=http://${address}`;
@@ -183,7 +183,7 @@ test.each(["initial-cluster", "join"])("http:// in --%s still uses TLS", async (
   expect(heard.slice(0, 2), heard).toBe(HANDSHAKE);
 });
 
-test("with --cacert, an endpoint without a scheme never gets a plaintext password", async () => {
+test("with --cacert, the CLI uses TLS for an endpoint without a scheme", async () => {
   const flags = ["--cacert", certificates.file("ca.crt"), "--user", "root:secret"];
   const heard = await firstBytesSent((address) => quorate(["status", "-e", address, ...flags]));
   expect(heard.slice(0, 2), heard).toBe(HANDSHAKE);

@@ -49,7 +49,7 @@ beforeAll(async () => {
   foreign = await Certificates.make(join(folder, "foreign"), ["n2"]);
   for (const [name, hosts] of Object.entries({ user: [], node: ["n2"] })) {
     await own.issueWithOffset(`expired-${name}`, -100, hosts);
-    await own.issueWithOffset(`early-${name}`, 100, hosts);
+    await own.issueWithOffset(`not-yet-valid-${name}`, 100, hosts);
     await own.folder.certify({ name: `revoked-${name}`, hosts });
     await own.folder.revoke(`revoked-${name}`);
   }
@@ -97,12 +97,12 @@ async function hello(agent: Agent, path = "/raft/v1/hello"): Promise<Reply> {
 
 const REASONS: readonly [string, RegExp][] = [
   ["expired", /has expired: renew it/],
-  ["early", /is not valid yet/],
+  ["not-yet-valid", /is not valid yet/],
   ["revoked", /was revoked/],
 ];
 
 describe.each(REASONS)("a certificate that is %s", (state, reason) => {
-  test("is refused at both ports, with the reason", async () => {
+  test("is refused at the client and peer ports, with the reason", async () => {
     const [user, peer] = [own.agent(`${state}-user`), own.agent(`${state}-node`)];
     const refused = { status: 403, body: { code: "CERTIFICATE_REFUSED" } };
     const replies = [await ask(user), await hello(peer)];
@@ -114,7 +114,7 @@ describe.each(REASONS)("a certificate that is %s", (state, reason) => {
   });
 });
 
-test("a missing certificate, or one from another CA, is refused at both ports", async () => {
+test("the client and peer ports refuse a missing certificate or an unknown CA", async () => {
   const reasons = [/untrusted CA/, /requires a client certificate/];
   for (const [at, name] of ["alice", null].entries()) {
     const peer = name === null ? null : "n2";
@@ -125,7 +125,7 @@ test("a missing certificate, or one from another CA, is refused at both ports", 
   }
 });
 
-test("the peer port accepts a node's certificate, and refuses a user's", async () => {
+test("the peer port accepts a node certificate, and refuses a user certificate", async () => {
   const answers = [
     [await hello(own.agent("n2")), 412, /belongs to another cluster/],
     [await hello(own.agent("alice")), 403, /not for a node/],
@@ -178,7 +178,7 @@ function originOf(url: string) {
   return { origin, path: pathname };
 }
 
-test("a client that offers HTTP/2 gets it", async () => {
+test("ALPN selects HTTP/2 if the client offers it", async () => {
   const offers = [["h2"], ["h2", "http/1.1"], ["http/1.1"]];
   const chosen = offers.map(async (ALPNProtocols) => {
     const options = { ...own.identity("alice"), ALPNProtocols, port: clients, host: "localhost" };
@@ -190,7 +190,7 @@ test("a client that offers HTTP/2 gets it", async () => {
   expect(await Promise.all(chosen)).toEqual(["h2", "h2", "http/1.1"]);
 });
 
-test("a slow key exchange is used only if the client supports no other", async () => {
+test("the slower P-384 key exchange is used only if the client lacks X25519", async () => {
   const chosen = ["P-384:X25519", "P-384"].map(async (ecdhCurve) => {
     const options = { ...own.identity("alice"), ecdhCurve, port: clients, host: "localhost" };
     const socket = connectTls(options);
@@ -234,7 +234,7 @@ async function serial(): Promise<string> {
   return serialNumber;
 }
 
-test("new connections use a renewed certificate, and open connections stay", async () => {
+test("new connections use a renewed certificate, and existing connections stay open", async () => {
   const agent = own.agent("n3");
   let connections = 0;
   agent.on("connect", () => {
@@ -259,7 +259,7 @@ test("new connections use a renewed certificate, and open connections stay", asy
   expect(connections).toBe(1);
 });
 
-test("SIGHUP reloads the files, and closes only revoked connections", async () => {
+test("SIGHUP reloads the TLS files, and closes only connections of revoked clients", async () => {
   const [alice, other] = [own.agent("alice"), own.agent("n3")];
   for (const agent of [alice, other]) expect((await ask(agent)).status).toBe(200);
   const lost: Agent[] = [];
@@ -276,8 +276,8 @@ test("SIGHUP reloads the files, and closes only revoked connections", async () =
 const UPGRADE = "GET / HTTP/1.1\r\nhost: n1\r\nconnection: upgrade\r\nupgrade: x\r\n";
 
 test.each([
-  ["behind another request", `GET / HTTP/1.1\r\nhost: n1\r\n\r\n${UPGRADE}\r\n`],
-  ["with half of a body", `${UPGRADE}content-length: 2\r\n\r\na`],
+  ["pipelined after another request", `GET / HTTP/1.1\r\nhost: n1\r\n\r\n${UPGRADE}\r\n`],
+  ["with an incomplete body", `${UPGRADE}content-length: 2\r\n\r\na`],
 ])("an unauthenticated upgrade request %s does not crash the node", async (_how, text) => {
   const socket = connect({ port: peers, host: "127.0.0.1", allowHalfOpen: true });
   socket.resume().write(text);

@@ -12,7 +12,7 @@ import { ConsolePage } from "./console-page.ts";
 import { PROGRAM } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 
-describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the console", () => {
+describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the web UI", () => {
   let browser: Browser;
   let cluster: Cluster;
   let node: Member;
@@ -59,7 +59,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     expect(page.url()).toBe(`${node.url}/ui`);
   });
 
-  test("finds a key with the keyboard, and follows its changes", async () => {
+  test("finds a key with the keyboard, and shows its changes live", async () => {
     await page.keyboard.press("/");
     await page.keyboard.type("u/HOST");
     await page.keyboard.press("Enter");
@@ -116,7 +116,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     expect(await get(node, "app/eu/host-7")).toBe("mine");
   });
 
-  test("validates JSON, and keeps large numbers, CRLF and the expiry", async () => {
+  test("validates edited JSON, and preserves large numbers, CRLF and the key's TTL", async () => {
     await putAll([["app/json", '{"id":\r\n1234567890123456789}']], { ttl: 600 });
     await ui.go("#/keys?key=app/json");
     await ui.shows("1234567890123456789", ".json .numeral");
@@ -173,7 +173,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows(/Pod.*web-7d9f.*shop.*frontend/, ".kubernetes");
   });
 
-  test("goes to a time, and undoes all changes except a concurrent one", async () => {
+  test("reverts a prefix to an earlier time, and skips a concurrently modified key", async () => {
     const revision = await putAll(["a", "b", "same"].map((key) => [`cfg/${key}`, "old"]));
     const timeOf = async (at: number) => (await api("GET", `/v1/history?revision=${at}`)).time;
     const time = await timeOf(revision);
@@ -213,7 +213,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.click("Close");
   });
 
-  test("paginates the tree, and undoes a delete of more keys than fit in a txn", async () => {
+  test("undoes a delete of more keys than fit in one transaction", async () => {
     await putAll(numbered("many/a", 100));
     await putAll(numbered("many/b", 29));
     await putAll([["many/ttl ", "v"]], { ttl: 600 });
@@ -234,7 +234,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     expect((await api("GET", "/v1/kv?prefix=many/&count_only")).count).toBe(130);
   });
 
-  test("draws space, quotas and traffic, and goes down and back with the keyboard", async () => {
+  test("charts storage, quotas and traffic by prefix, with keyboard navigation", async () => {
     await api("PUT", "/v1/quotas", { prefix: "many/", max_keys: 150 });
     await ui.go("#/usage");
     await ui.shows(/many\/130 keys.*86%of 150 keys/, ".space .bar-row.amber");
@@ -251,7 +251,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows("There are no keys here", ".space");
   });
 
-  test("paginates leases, their keys and locks, and can revoke and release them", async () => {
+  test("releases a lock and revokes a lease from paginated lists", async () => {
     await api("POST", "/v1/leases", { id: 7, ttl: 600 });
     await putAll(numbered("svc/", 21), { lease: 7 });
     await Promise.all(
@@ -353,7 +353,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows("You can see your own account");
   });
 
-  test("has made no request to another origin, and has had no error", () => {
+  test("made no cross-origin request and logged no error in the tests above", () => {
     expect(ui.requests.filter((url) => new URL(url).origin !== node.url)).toEqual([]);
     expect(ui.errors).toEqual([]);
   });

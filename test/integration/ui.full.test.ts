@@ -11,7 +11,7 @@ const KEYS = 100_000;
 const BATCH = 125;
 const PASSWORD = "a long one";
 
-describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the console", () => {
+describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the web UI", () => {
   let browser: Browser;
   let cluster: Cluster;
   let first: Member;
@@ -47,7 +47,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await cluster[Symbol.asyncDispose]();
   });
 
-  test("paginates, searches and compares 100,000 keys with a small DOM", async () => {
+  test("keeps the DOM small while browsing 100,000 keys", async () => {
     await ui.shows("100,000 keys", ".pane-head");
     await ui.click("Next", "[aria-label='Pages of big/']");
     await ui.shows("k000099", ".tree .row");
@@ -88,7 +88,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await docs.page.close();
   });
 
-  test("fails over to another node, and keeps the session and the draft", async () => {
+  test("fails over to another node without losing the login or unsaved edits", async () => {
     await ui.go("#/keys?key=big/k000001");
     await ui.signIn("root", PASSWORD);
     await ui.page.getByRole("switch").click();
@@ -130,7 +130,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows("is not responding", ".health");
   });
 
-  test("has sent requests only to members, and has had no error", () => {
+  test("contacted only cluster members and logged no error in the tests above", () => {
     const members = cluster.members.map(({ url }) => url);
     expect(ui.requests.filter((url) => !members.includes(new URL(url).origin))).toEqual([]);
     expect(ui.errors).toEqual([]);

@@ -34,7 +34,7 @@ const ready = () => {
   );
 };
 
-test("a node reclaims its socket after a kill, and cannot take one that is in use", async () => {
+test("a node replaces a stale Unix socket, but not a socket that is in use", async () => {
   node.start(onSocket());
   await ready();
   const other = serve({ ...onSocket(), "data-dir": `${node.dataDir}-other` });
@@ -63,7 +63,7 @@ test("a regular file at the socket path is not replaced", async () => {
   expect(readFileSync(path, "utf8")).toBe("precious");
 });
 
-test("concurrent TLS clients keep their own identities without remote addresses", async () => {
+test("concurrent TLS clients on a Unix socket are authenticated separately", async () => {
   const certificates = await Certificates.make(join(dirname(path), "certs"), [node.name]);
   node.start({ ...onSocket(), ...certificates.forClients(node.name), "client-cert-auth": "true" });
   await ready();

@@ -90,7 +90,7 @@ test("events stay complete and ordered when the serving node installs a snapshot
   await expectReplays(writers, 0);
 });
 
-test("an open watch survives compaction, and a late one gets REVISION_COMPACTED", async () => {
+test("compaction keeps open watches, and refuses new ones at compacted revisions", async () => {
   const [serving] = (await cluster.followers()) as [Member];
   const writers = new RecordingWriters(cluster.members, WRITERS);
   const watch = watchFrom([serving], 0);

@@ -7,7 +7,7 @@ import { call, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { startWithStableLeader } from "../support/stable-leader.ts";
 
-describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a page", () => {
+describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a web page", () => {
   let browser: Browser;
   let cluster: Cluster;
   let page: Page;
@@ -60,7 +60,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
     },
   );
 
-  test("cannot read through DNS rebinding", async () => {
+  test("cannot read keys through DNS rebinding", async () => {
     const before = await state();
     const url = strict.url.replace("127.0.0.1", FOREIGN_HOST);
     await page.route(`${url}/`, (route) => route.fulfill({ contentType: "text/html", body: PAGE }));
@@ -80,7 +80,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
     });
   });
 
-  test("can link to the node's console, which can write", async () => {
+  test("can link to the web UI, and the UI opened that way can write", async () => {
     await page.goto(`http://${FOREIGN_HOST}:${site.port}/`);
     await page.evaluate(`document.querySelector("a").href = "${strict.url}"`);
     await page.click("a");

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { privateDirectoryIn } from "../../src/process/compile-cache.ts";
 
-test("the cache directory is reused, unless other users can modify or replace it", () => {
+test("the compile cache directory is reused unless other users can modify or replace it", () => {
   const parent = mkdtempSync(join(tmpdir(), "quorate-cache-test-"));
   onTestFinished(() => rmSync(parent, { recursive: true }));
   const path = join(parent, `quorate-cache-${process.getuid()}`);

@@ -6,7 +6,7 @@ import { clampToFdLimit, fdLimitWarning, openFileLimit } from "../../src/process
 const wanted = { clients: 12_288, peers: 512 };
 
 test.each([64, 256, 1_024, 4_096])(
-  "a limit of %i files reserves descriptors for peers and the disk",
+  "with a limit of %i open files, descriptors are reserved for peers and the disk",
   (files) => {
     const { clients, peers } = clampToFdLimit(wanted, files);
     expect(clients).toBeGreaterThan(0);

@@ -41,7 +41,7 @@ async function waitForChecks(): Promise<void> {
   for (let i = 0; i < 3; i++) await new Promise((resolve) => setTimeout(resolve, 40));
 }
 
-test("the longest task is named in the status, and logged once", async () => {
+test("the task that blocked the event loop longest is reported, and logged once", async () => {
   await nextTurn();
   turns.begin("a snapshot");
   work(50);
@@ -62,7 +62,7 @@ test("the longest task is named in the status, and logged once", async () => {
   expect(warn).toHaveBeenCalledOnce();
 });
 
-test("a turn spent mostly in garbage collection is attributed to garbage collection", async () => {
+test("an event loop stall spent mostly in GC is attributed to GC, not to the task", async () => {
   await nextTurn();
   turns.begin("a list");
   const endsAt = performance.now() + 60;
@@ -71,7 +71,7 @@ test("a turn spent mostly in garbage collection is attributed to garbage collect
   await eventually(() => expect(monitor.longest).toMatchObject({ by: "garbage collection" }));
 });
 
-test("small tasks in one turn are reported if they total half an election timeout", async () => {
+test("consecutive short tasks count as a stall at half an election timeout in total", async () => {
   const workOften = (times: number) => {
     for (let i = 0; i < times; i++) {
       turns.begin("a put");
@@ -88,7 +88,7 @@ test("small tasks in one turn are reported if they total half an election timeou
   );
 });
 
-test("unnamed tasks in separate event loop iterations are not added up", async () => {
+test("short tasks in separate event loop iterations do not add up to a stall", async () => {
   for (let i = 0; i < 20; i++) {
     await new Promise(setImmediate);
     work(15);
@@ -97,7 +97,7 @@ test("unnamed tasks in separate event loop iterations are not added up", async (
   expect(monitor.longest).toBeNull();
 });
 
-test("a constantly busy node is not reported if it yields to the event loop", async () => {
+test("a constantly busy node reports no stall if it yields to the event loop", async () => {
   start(50);
   for (let i = 0; i < 30; i++) {
     await new Promise(setImmediate);
@@ -108,7 +108,7 @@ test("a constantly busy node is not reported if it yields to the event loop", as
   expect(monitor.longest).toBeNull();
 });
 
-test("a pause that uses no CPU time is not reported", async () => {
+test("a pause that uses no CPU time is not reported as an event loop stall", async () => {
   start(ELECTION_MS, cpuTimeMs);
   await nextTurn();
   Atomics.wait(NEVER, 0, 0, 200);

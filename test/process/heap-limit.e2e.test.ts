@@ -14,8 +14,8 @@ import { until } from "../support/until.ts";
 const MIB = 1024 * 1024;
 
 test.each([
-  ["the machine", [], machineMemoryBytes()],
-  ["a heap that the operator has limited", ["--max-old-space-size=256"], 256 * MIB],
+  ["the machine's memory", [], machineMemoryBytes()],
+  ["an explicit heap limit", ["--max-old-space-size=256"], 256 * MIB],
 ])(
   "the default quota is a quarter of %s, and SIGTERM stops the node",
   async (_what, options, memory) => {

@@ -12,7 +12,7 @@ const usual: LaunchContext = {
   machineBytes: 24 * GIB,
 };
 
-test("serve raises the heap limit to the machine's memory, and only once", () => {
+test("`serve` re-executes itself once, to raise the heap limit to the machine's memory", () => {
   const env = reexecEnvironment(usual);
   expect(env).toMatchObject({
     HOME: "/root",
@@ -21,7 +21,7 @@ test("serve raises the heap limit to the machine's memory, and only once", () =>
   expect(reexecEnvironment({ ...usual, env })).toBeNull();
 });
 
-test("the heap limit is also raised for restore and for a program named etcd", () => {
+test("the heap limit is also raised for `restore`, and when invoked as `etcd`", () => {
   expect(reexecEnvironment({ ...usual, names: ["node", "/bin/etcd"], args: [] })).not.toBeNull();
   expect(reexecEnvironment({ ...usual, args: ["restore", "file"] })).not.toBeNull();
 });
@@ -35,18 +35,18 @@ test("existing Node.js options and allocator variables are preserved", () => {
 });
 
 test.each<[string, Partial<LaunchContext>]>([
-  ["it is a client", { args: ["get", "serve"] }],
+  ["it runs a client command", { args: ["get", "serve"] }],
   ["its heap is large enough", { machineBytes: 2 * GIB }],
-  ["an option limits its heap", { execArgv: ["--max-old-space-size=128"] }],
-  ["a variable limits its heap", { env: { NODE_OPTIONS: "--max_old_space_size=128" } }],
-  ["a percentage limits its heap", { execArgv: ["--max-old-space-size-percentage=50"] }],
-  ["it is debugged", { execArgv: ["--inspect-brk"] }],
-  ["it reads an inherited file", { args: ["serve", "--config", "/dev/fd/3"] }],
+  ["a Node.js flag limits its heap", { execArgv: ["--max-old-space-size=128"] }],
+  ["NODE_OPTIONS limits its heap", { env: { NODE_OPTIONS: "--max_old_space_size=128" } }],
+  ["a percentage flag limits its heap", { execArgv: ["--max-old-space-size-percentage=50"] }],
+  ["a debugger is enabled", { execArgv: ["--inspect-brk"] }],
+  ["it reads an inherited file descriptor", { args: ["serve", "--config", "/dev/fd/3"] }],
 ])("the process does not re-execute itself if %s", (_why, launch) => {
   expect(reexecEnvironment({ ...usual, ...launch })).toBeNull();
 });
 
-test("a small machine keeps the young generation that V8 chose for it", () => {
+test("on a machine with little memory, V8's default young generation size is kept", () => {
   const small = { ...usual, heapLimitBytes: 2 ** 27, machineBytes: 2 ** 28 };
   expect(reexecEnvironment(small)?.["NODE_OPTIONS"]).toBe("--max-old-space-size=256");
 });

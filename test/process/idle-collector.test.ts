@@ -28,7 +28,7 @@ function nodeWith(dataBytes: number) {
   return { node, run };
 }
 
-test("a compaction causes one collection, when the node is idle", () => {
+test("a compaction triggers one garbage collection once the node is idle", () => {
   const { node, run } = nodeWith(200 * MIB);
   node.dataBytes = 100 * MIB;
   expect(run(100, { activeMs: 900 })).toBe(0);
@@ -37,19 +37,19 @@ test("a compaction causes one collection, when the node is idle", () => {
   expect(run(100)).toBe(1);
 });
 
-test("a burst of requests causes one collection afterwards", () => {
+test("a burst of requests is followed by one garbage collection", () => {
   const { run } = nodeWith(200 * MIB);
   expect(run(10, { activeMs: 900, allocated: 10 * MIB })).toBe(0);
   expect(run(100)).toBe(1);
 });
 
-test("light work, and a small delete from a large store, cause no collection", () => {
+test("light load and a small delete from a large store trigger no garbage collection", () => {
   const { node, run } = nodeWith(4_000 * MIB);
   node.dataBytes -= 50 * MIB;
   expect(run(1_000, { activeMs: 20, allocated: 2 * MIB })).toBe(0);
 });
 
-test("a started collection finishes without further allocations", async () => {
+test("a requested garbage collection completes even if nothing more is allocated", async () => {
   const kinds: number[] = [];
   const observer = new PerformanceObserver((list) => {
     kinds.push(...list.getEntries().map(({ detail }) => detail.kind));

@@ -18,7 +18,7 @@ test("runs of an asynchronous job do not overlap", async () => {
   expect(step).toHaveBeenCalledTimes(2);
 });
 
-test("stop ends every job and runs every stop function", async () => {
+test("stop() cancels every job and calls every onStop callback", async () => {
   const jobs = testJobs();
   const [step, stop] = [vi.fn(), vi.fn()];
   const job = jobs.every("a job", 100, step);

@@ -46,9 +46,9 @@ test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)(
 );
 
 test.each<[string, () => Promise<RunningServer>]>([
-  ["start", () => new Promise(() => {})],
-  ["stop", () => Promise.resolve({ stop: () => new Promise(() => {}) })],
-])("if the %s hangs, SIGTERM exits with 1 before Docker's 10 s timeout", async (_what, begin) => {
+  ["startup", () => new Promise(() => {})],
+  ["shutdown", () => Promise.resolve({ stop: () => new Promise(() => {}) })],
+])("if %s hangs, SIGTERM exits with 1 before Docker's 10 s timeout", async (_what, begin) => {
   void runUntilSignal(log, begin);
   signal("SIGTERM");
   await vi.advanceTimersByTimeAsync(8_000);

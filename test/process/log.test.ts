@@ -65,7 +65,7 @@ function makePipe() {
   return { path, fd };
 }
 
-test("a stalled reader does not block logging, and memory stays bounded", async () => {
+test("logging neither blocks nor grows without bound when the output is not read", async () => {
   const { path, fd } = makePipe();
   const log = open(fd, false);
   const line = "x".repeat(1000);
@@ -89,7 +89,7 @@ test("a stalled reader does not block logging, and memory stays bounded", async 
   expect(output).toContain(`"${30_000 - kept} lines were dropped: `);
 });
 
-test("a fatal line does not block on a stalled reader", () => {
+test("logging a fatal error does not block when the output is not read", () => {
   const { path, fd } = makePipe();
   const log = open(fd, false);
   for (let i = 0; i < 100; i++) log.info("x".repeat(1000));

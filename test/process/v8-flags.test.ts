@@ -32,7 +32,7 @@ describe("V8 flags", () => {
     expect(gcFlags("13.5.1-node.1", heapOf(96))).toEqual(["--heap-growing-percent=200"]);
   });
 
-  test("a small heap beside large values gets its own share of the growth", () => {
+  test("the JS heap and external memory get separate growth limits if buffers dominate", () => {
     const heap = { ...HEAP, used_heap_size: 100 * MIB, external_memory: 2_000 * MIB };
     expect(gcFlags("14.6.202.34-node.34", heap)).toEqual([
       "--heap-growing-percent=96",
@@ -50,7 +50,7 @@ describe("V8 flags", () => {
   });
 });
 
-test("all versions optimize early, with Maglev only where it is enabled", () => {
+test("all V8 versions get an early-optimization flag, and newer ones a Maglev flag too", () => {
   expect(compilerFlags("12.4.254.21-node.33")).toEqual([expect.stringContaining("turbofan")]);
   expect(compilerFlags("13.6.233.10-node.28")).toHaveLength(2);
 });
