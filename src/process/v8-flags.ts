@@ -54,10 +54,17 @@ export function gcFlags(version: string, heap: Heap): readonly string[] {
 /**
  * Optimizes hot code earlier than V8 does by default. Most code runs once per batch, so at light
  * load it would stay slow for thousands of requests. Versions before 13.6 run without Maglev.
+ *
+ * Earlier optimization compiles many more functions, so each inlines less. Object shapes are kept
+ * longer, because collecting a shape discards the optimized code that depends on it.
  */
 export function compilerFlags(version: string): readonly string[] {
-  const turbofan = "--invocation-count-for-turbofan=1500";
-  return isAtLeast(version, 13, 6) ? ["--invocation-count-for-maglev=100", turbofan] : [turbofan];
+  const turbofan = [
+    "--invocation-count-for-turbofan=1500",
+    "--max-inlined-bytecode-size-cumulative=200",
+    "--retain-maps-for-n-gc=50",
+  ];
+  return isAtLeast(version, 13, 6) ? ["--invocation-count-for-maglev=100", ...turbofan] : turbofan;
 }
 
 function isAtLeast(version: string, major: number, minor: number): boolean {

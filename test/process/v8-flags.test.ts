@@ -51,6 +51,7 @@ describe("V8 flags", () => {
 });
 
 test("all V8 versions get an early-optimization flag, and newer ones a Maglev flag too", () => {
-  expect(compilerFlags("12.4.254.21-node.33")).toEqual([expect.stringContaining("turbofan")]);
-  expect(compilerFlags("13.6.233.10-node.28")).toHaveLength(2);
+  const [older, newer] = ["12.4.254.21-node.33", "13.6.233.10-node.28"].map(compilerFlags);
+  expect(older).toContainEqual(expect.stringContaining("turbofan"));
+  expect(newer).toEqual([expect.stringContaining("maglev"), ...older]);
 });
