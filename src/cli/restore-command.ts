@@ -57,8 +57,8 @@ function readRestorePoint(text: string): RestorePoint {
   return text === "latest" ? text : readPoint(text);
 }
 
-/** The value of `--to` that gives every member the same state, whenever it is restored. */
-function absolute(to: RestorePoint): string {
+/** Formats `--to` as an absolute time or revision, so that members restored later agree. */
+function formatRestorePoint(to: RestorePoint): string {
   if (to === "latest") return to;
   return "at" in to ? formatLocalTime(to.at) : String(to.revision);
 }
@@ -79,7 +79,7 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
     }).finally(() => progress.end());
     const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
     const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
-    const source = flags.to === undefined ? `from ${file}` : `with --to ${absolute(flags.to)}`;
+    const source = flags.to === undefined ? `from ${file}` : `with --to ${formatRestorePoint(flags.to)}`;
     output.print(
       `${dataDir} holds node ${name} of a new cluster: ` +
         `revision ${revision}, ${keys} keys${when}.\n` +

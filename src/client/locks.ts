@@ -46,7 +46,7 @@ export interface LockState {
   readonly holder: {
     readonly owner: string;
     readonly token: number;
-    /** When the lock was acquired, in RFC 3339. Omitted if that is before the history. */
+    /** When the lock was acquired, in RFC 3339. Omitted if that revision is compacted. */
     readonly since?: string;
   } | null;
   /** The number of waiting clients. */

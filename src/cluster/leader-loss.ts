@@ -12,7 +12,7 @@ export interface LeaderLossDeps {
   readonly electionMs: number;
 }
 
-/** Election timeouts without a leader until the node counts as cut off. etcd also uses 3. */
+/** The node counts as cut off after this many election timeouts without a leader, as in etcd. */
 const CUT_OFF_ELECTIONS = 3;
 /** How many times per election timeout the leader contact is checked. */
 const CHECKS_PER_ELECTION = 10;

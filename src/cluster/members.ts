@@ -48,8 +48,8 @@ export interface MembersDeps extends Addresses {
 }
 
 /**
- * The call timeout divided by this number is one election timeout, within which a new leader hears
- * from every live member.
+ * The call timeout, in election timeouts. A new leader hears from every live member within one
+ * election timeout.
  */
 const ELECTIONS_PER_CALL_TIMEOUT = 4;
 
@@ -70,19 +70,19 @@ export class Members {
   #leader: NodeId | null;
   #leaderSince: Millis;
   /** When the last long period without a leader ended. Null if no leader was known yet. */
-  #hasLeaderSince: Millis | null;
+  #quorumSince: Millis | null;
 
   constructor(deps: MembersDeps) {
     const { leaders, clock } = deps;
     this.#deps = deps;
     this.#leader = leaders.leader;
     this.#leaderSince = clock.now();
-    this.#hasLeaderSince = leaders.leader === null ? null : clock.now();
+    this.#quorumSince = leaders.leader === null ? null : clock.now();
     leaders.listen(() => {
       if (leaders.leader === this.#leader) return;
       const hadLeader =
-        this.#hasLeaderSince !== null && (this.#leader !== null || this.#hasNewLeader());
-      if (!hadLeader) this.#hasLeaderSince = clock.now();
+        this.#quorumSince !== null && (this.#leader !== null || this.#hasNewLeader());
+      if (!hadLeader) this.#quorumSince = clock.now();
       this.#leaderSince = clock.now();
       this.#leader = leaders.leader;
     });
@@ -109,8 +109,8 @@ export class Members {
    * within an election timeout does not reset it. 0 if no leader is known.
    */
   get leaderMs(): number {
-    if (this.#leader === null || this.#hasLeaderSince === null) return 0;
-    return this.#deps.clock.now() - this.#hasLeaderSince;
+    if (this.#leader === null || this.#quorumSince === null) return 0;
+    return this.#deps.clock.now() - this.#quorumSince;
   }
 
   /** Resolves when `current` has every change that was acknowledged before the call. */

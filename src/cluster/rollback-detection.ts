@@ -1,7 +1,7 @@
 /**
- * Detects a rollback of the data directory on a node that is the only voter in the old copy. Such a
- * node acknowledges writes alone, and may know no peer that could reject it. So it relies on
- * evidence in incoming peer requests: docs/DESIGN-NOTES.md#older-copies.
+ * Detects that the data directory was replaced by an older copy in which this node is the only
+ * voter. Such a node acknowledges writes alone, and may know no peer that could reject it. So it
+ * relies on evidence in incoming peer requests: docs/DESIGN-NOTES.md#older-copies.
  */
 import { isOlderCopy } from "../node/identity.ts";
 import type { CurrentConfiguration } from "../node/node.ts";
@@ -17,7 +17,7 @@ export function provesRollback(
   self: Pick<Identity, "id" | "epoch" | "since" | "start">,
   { configuration, changedAt }: CurrentConfiguration,
 ): boolean {
-  // Without this proof, an unauthenticated peer could stop a single-node cluster.
+  // Require `knownStart`. Otherwise an unauthenticated peer could stop a single-node cluster.
   if (sender.knownStart === undefined) return false;
   const { voters } = configuration;
   const isAlone = voters.length === 1 && voters[0] === self.id && !isJoint(configuration);

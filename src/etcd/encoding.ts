@@ -139,7 +139,10 @@ export class MessageWriter implements FieldWriter {
     for (const item of items) element(this, item);
   }
 
-  /** Writes a message that may have lists. `choice` wraps it as that field of a oneof. */
+  /**
+   * Writes a message that may have lists. If `choice` is set, the message is wrapped in a oneof,
+   * with `choice` as its field number.
+   */
   nested(field: number, inner: MessageWriter, choice?: number): void {
     const { length } = inner;
     if (choice !== undefined) this.#begin(field, 1 + varintBytes(length) + length);

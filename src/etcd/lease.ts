@@ -21,7 +21,7 @@ export const TTL_MIN = 2;
 export const TTL_MAX = 9_000_000_000;
 /** Generated lease ids have 48 bits. The HTTP API numbers its leases from 1. */
 const ID_MIN = 2 ** 47;
-/** How many keys of a lease are read per slice. The first page needs no reservation. */
+/** Keys per page when listing a lease's keys. The first page needs no memory reservation. */
 const PAGE_KEYS = { first: 500, later: 10_000 } as const;
 
 export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
@@ -102,7 +102,7 @@ async function keysOf(backend: Backend, id: LeaseId, call: Call): Promise<readon
 function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveRequestSchema>): void {
   let last: Promise<void> = Promise.resolve();
   // A short lease would expire while its renewal waits here, so send the client to another node.
-  // The error is not "no leader", after which etcd's Go client stops renewing some leases.
+  // Avoid the "no leader" error: it makes etcd's Go client stop renewing some leases.
   const giveUp = () => exchange.scope.fail(etcdError("leaderChanged"));
   const renew = async (ID: bigint) => {
     const header = backend.header();

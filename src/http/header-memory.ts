@@ -10,7 +10,7 @@ import { type ErrorRenderer, refuseRequest } from "./connections.ts";
 import { withHeaders } from "./errors.ts";
 
 /** Headers up to this size are not charged: the connection and request limits bound them. */
-const FREE_BYTES = 4 * 1024;
+const UNCHARGED_BYTES = 4 * 1024;
 /** The memory overhead of each header name or value. */
 const STRING_BYTES = 64;
 
@@ -56,7 +56,7 @@ export function countHeaders(
 }
 
 function countedBytes(lines: readonly string[], url: string): number {
-  return lines.reduce((sum, { length }) => sum + length + STRING_BYTES, url.length - FREE_BYTES);
+  return lines.reduce((sum, { length }) => sum + length + STRING_BYTES, url.length - UNCHARGED_BYTES);
 }
 
 /** The parser keeps a request until its body has ended, which can be after the response. */

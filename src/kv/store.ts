@@ -65,7 +65,7 @@ const PURGE_PER_COMMAND = 32;
  * give equal states, results, digests and snapshots on every node.
  */
 export class KvStore {
-  /** Handles exceptions from listeners, and from changes made outside the node's turn. */
+  /** Handles exceptions from listeners, and from changes made outside `RaftNode.turn`. */
   readonly guard: Guard;
   private hash = new StateHash({ commands: 0, hash: new Digest() });
   private state: ReplicatedState;
@@ -343,7 +343,7 @@ export class KvStore {
 
   /**
    * The revision to compact at under this retention policy, or null if no compaction is due. Ages
-   * are approximate, and count from the last restart at most.
+   * are approximate, and never exceed the time since the last restart.
    */
   compactionDue(now: number, retention: Retention): number | null {
     const { ageMs, scarceBytesMax = retention.bytesMax } = retention;
@@ -389,8 +389,8 @@ export class KvStore {
   }
 
   /**
-   * Detaches a batch of bulk-deleted keys from their leases, which list them until then. Returns
-   * true if none remain. The next `apply` detaches any remainder.
+   * Leases still list bulk-deleted keys until they are detached. This detaches one batch, and
+   * returns true if none remain. The next `apply` detaches any remainder.
    */
   settle(): boolean {
     return this.guard.critical(() => this.state.leases.detachPending(DETACH_BATCH));

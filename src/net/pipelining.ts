@@ -83,7 +83,7 @@ interface PipelineContext extends PipelineLimits {
   readonly scheduler: TimeBudget;
   /** The waiting requests, counted by client address. */
   readonly waiting: FairShares;
-  /** Handles the request of this response. */
+  /** Runs the request handler for `response.req`. */
   readonly begin: (response: ServerResponse) => void;
 }
 
@@ -94,7 +94,7 @@ class Pipeline {
   readonly #context: PipelineContext;
   readonly #waiting: ServerResponse[] = [];
   #inFlight = 0;
-  #isQueued = false;
+  #isNextScheduled = false;
   readonly #leave = () => {
     this.#inFlight -= 1;
     if (this.#socket.destroyed) this.#dropQueued();
@@ -130,7 +130,7 @@ class Pipeline {
 
   /** Begins the request that has waited longest. */
   #beginNext(): void {
-    this.#isQueued = false;
+    this.#isNextScheduled = false;
     // The client is gone, so its waiting requests are dropped.
     if (this.#socket.destroyed) return this.#dropQueued();
     const next = this.#waiting.shift();
@@ -154,15 +154,15 @@ class Pipeline {
 
   #scheduleNext(): void {
     const { inFlightMax, scheduler } = this.#context;
-    if (this.#isQueued || this.#waiting.length === 0 || this.#inFlight >= inFlightMax) return;
+    if (this.#isNextScheduled || this.#waiting.length === 0 || this.#inFlight >= inFlightMax) return;
     // Starts one request per slice, so that connections are served round-robin.
-    this.#isQueued = true;
+    this.#isNextScheduled = true;
     scheduler.defer("a request that has waited", () => this.#beginNext());
   }
 
   /**
-   * Releases the queue slots only after the close, so that one connection cannot reuse them
-   * repeatedly in one turn.
+   * Frees the queue slots only after the socket closes, so that a connection cannot refill them
+   * within one event loop iteration.
    */
   #dropQueued(): void {
     const { length } = this.#waiting.splice(0);

@@ -42,7 +42,7 @@ class StreamSocket extends Duplex {
   readonly #guard: RequestGuard;
   readonly #isChunked: boolean;
   #receivedBytes = 0;
-  #widenAt = 0;
+  #growWindowAt = 0;
   /**
    * Data that arrived while the server was not reading. It is coalesced to avoid per-chunk
    * overhead.
@@ -57,7 +57,8 @@ class StreamSocket extends Duplex {
   #timer: NodeJS.Timeout | undefined;
 
   constructor(stream: Stream, remoteAddress: string | undefined, scheduler: SocketScheduler) {
-    // The request inherits this high-water mark, so neither queues more than a chunk or two.
+    // The request inherits this high-water mark, so the socket and the request each buffer at most
+    // a chunk or two.
     super({ readableHighWaterMark: 1 });
     this.remoteAddress = remoteAddress;
     this.#stream = stream;
@@ -91,8 +92,8 @@ class StreamSocket extends Duplex {
     this.#isReading = true;
     this.#pushWaiting();
     const bytes = Math.min(this.#receivedBytes, WINDOW_BYTES_MAX);
-    if (this.#receivedBytes < this.#widenAt) return this.#stream.openWindow();
-    this.#widenAt = this.#receivedBytes + bytes / 2;
+    if (this.#receivedBytes < this.#growWindowAt) return this.#stream.openWindow();
+    this.#growWindowAt = this.#receivedBytes + bytes / 2;
     this.#stream.openWindow(bytes);
   }
 

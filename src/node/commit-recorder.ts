@@ -9,7 +9,7 @@ import { EMPTY_WRITE, type Wal } from "../storage/wal.ts";
  * after an election timeout. That also bounds how far behind a node can be after a crash.
  *
  * Recording starts once the node may serve clients. Until then its commit index can be lower than
- * what it served before a log loss, or under a release without commit records.
+ * one that it has served: the log may have been lost, or written without commit records.
  */
 export class CommitRecorder {
   readonly #core: Core;

@@ -44,8 +44,8 @@ interface Unsent extends SharedBytes {
 const UNSENT_BYTES_MAX = 128 * 1024;
 /** The memory of a queued part besides its bytes. */
 const PART_BYTES = 128;
-/** The fraction of a body's reservation that caches encoded pieces while its length is measured. */
-const KEPT_SHARE = 2 / 3;
+/** While a body is measured, this fraction of its reserved memory may cache encoded pieces. */
+const CACHE_SHARE = 2 / 3;
 
 /**
  * Buffers for the pieces of large responses. Each piece is sent to one client, and its transport
@@ -154,7 +154,7 @@ export class ResponseStream {
     let kept: Uint8Array[] | null = [];
     for await (const piece of this.#inSlices(body)) {
       length += Buffer.byteLength(piece);
-      if (length > body.memoryBytes * KEPT_SHARE) kept = null;
+      if (length > body.memoryBytes * CACHE_SHARE) kept = null;
       kept?.push(bytesOf(piece));
     }
     return { length, kept };

@@ -43,7 +43,7 @@ export function isAuthError(code: KvRefusal): code is AuthRefused {
   return code in AUTH_TEXTS;
 }
 
-/** `user` is the rejected user's name as a byte string, and `need` what it lacks, if known. */
+/** `user` is the user's name as a byte string. `need` is the missing permission, if known. */
 export function accessRefused(
   code: AuthRefused,
   user?: string,

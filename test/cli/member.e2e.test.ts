@@ -79,7 +79,7 @@ test("replace waits for the new member to catch up, and prints its progress", as
   expect(parseJsonLines(left)).toMatchObject([{ name: "n4", role: "voter", leads: true }]);
 });
 
-test("leader shows the leader, and transfers leadership", async () => {
+test("`quorate leader` shows the leader and transfers leadership", async () => {
   const fixture = await start(3);
   const { name, url } = await fixture.cluster.leader();
   const shown = printed(await fixture.call(["leader"]));
@@ -95,7 +95,7 @@ test("leader shows the leader, and transfers leadership", async () => {
   expect(nobody.stderr).toContain("MEMBER_NOT_FOUND: n9 is not a member");
 });
 
-test("the client fails over from a removed node, which status shows as removed", async () => {
+test("the client fails over from a removed node, which `quorate status` shows as removed", async () => {
   const fixture = await start(3);
   const { cluster } = fixture;
   const gone = cluster.member("n1");

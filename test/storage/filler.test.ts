@@ -48,7 +48,7 @@ describe("preallocating WAL space with filler", () => {
     expect(fillerBytes(logOf([1, 9, 1, 1, 9, 1, 1, 1, 9, 9]))).toBe(0);
   });
 
-  test("filler is written, and batches are flagged for it, only once the format allows it", () => {
+  test("filler and its batch flag are not written until the format version supports them", () => {
     let isAllowed = false;
     const rig = logOf([1, 1, 1, 1, 1], { allowsFiller: () => isAllowed });
     expect(fillerBytes(rig)).toBe(0);
