@@ -72,11 +72,14 @@ function dropLease(leader: Leader): void {
   leader.mayLease = false;
 }
 
+/** Prefers voters in mode `replicate`, because a voter that has just stopped is being probed. */
 function mostUpToDate(core: Core, leader: Leader): NodeId | null {
+  const eligible = [...leader.progress].filter(([id]) => canTakeOver(core, leader, id));
+  const replicating = eligible.filter(([, { mode }]) => mode === "replicate");
   let best: NodeId | null = null;
   let bestIndex = 0;
-  for (const [id, { ackedIndex }] of leader.progress) {
-    if (ackedIndex <= bestIndex || !canTakeOver(core, leader, id)) continue;
+  for (const [id, { ackedIndex }] of replicating.length > 0 ? replicating : eligible) {
+    if (ackedIndex <= bestIndex) continue;
     best = id;
     bestIndex = ackedIndex;
   }
