@@ -79,7 +79,8 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
     }).finally(() => progress.end());
     const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
     const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
-    const source = flags.to === undefined ? `from ${file}` : `with --to ${formatRestorePoint(flags.to)}`;
+    const source =
+      flags.to === undefined ? `from ${file}` : `with --to ${formatRestorePoint(flags.to)}`;
     output.print(
       `${dataDir} holds node ${name} of a new cluster: ` +
         `revision ${revision}, ${keys} keys${when}.\n` +

@@ -56,7 +56,10 @@ export function countHeaders(
 }
 
 function countedBytes(lines: readonly string[], url: string): number {
-  return lines.reduce((sum, { length }) => sum + length + STRING_BYTES, url.length - UNCHARGED_BYTES);
+  return lines.reduce(
+    (sum, { length }) => sum + length + STRING_BYTES,
+    url.length - UNCHARGED_BYTES,
+  );
 }
 
 /** The parser keeps a request until its body has ended, which can be after the response. */

@@ -154,7 +154,8 @@ class Pipeline {
 
   #scheduleNext(): void {
     const { inFlightMax, scheduler } = this.#context;
-    if (this.#isNextScheduled || this.#waiting.length === 0 || this.#inFlight >= inFlightMax) return;
+    if (this.#isNextScheduled || this.#waiting.length === 0 || this.#inFlight >= inFlightMax)
+      return;
     // Starts one request per slice, so that connections are served round-robin.
     this.#isNextScheduled = true;
     scheduler.defer("a request that has waited", () => this.#beginNext());

@@ -95,7 +95,7 @@ test("`quorate leader` shows the leader and transfers leadership", async () => {
   expect(nobody.stderr).toContain("MEMBER_NOT_FOUND: n9 is not a member");
 });
 
-test("the client fails over from a removed node, which `quorate status` shows as removed", async () => {
+test("the client fails over from a removed node; `status` shows it as removed", async () => {
   const fixture = await start(3);
   const { cluster } = fixture;
   const gone = cluster.member("n1");

@@ -87,7 +87,7 @@ test("a compaction before the first initial key causes no reset event", async ()
   expect(await seen(scripted(["a"], { 3: failsLate(COMPACTED) }))).toEqual(["a", "synced"]);
 });
 
-test("a watch without the `since` option survives the compaction of its start revision", async () => {
+test("a watch without `since` survives the compaction of its start revision", async () => {
   const caller = scripted(["a"], { 3: failsLate(COMPACTED), 7: fails(TIMED_OUT) });
   expect(await seen(caller, {})).toEqual(["reset", "a", "synced"]);
 });

@@ -36,7 +36,7 @@ test("a ReadIndex request neither waits for an earlier call nor reuses its resul
   await expect.poll(() => replies.map(({ index }) => index)).toEqual([0, 1, 1, 2]);
 });
 
-test("a follower forwards two calls at once and delays later ones, with at most eight in flight", () => {
+test("a follower forwards two calls at once, and up to eight after a delay", () => {
   const { sent, submitAt } = follower(forwardCalls);
   submitAt([0, 1, 2, 10, 20, 30, 40, 50, 60, 70], new Uint8Array(1));
   expect(sent.map(({ at }) => at)).toEqual([0, 1, 3, 10, 20, 30, 40, 50]);
