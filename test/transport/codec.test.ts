@@ -61,7 +61,7 @@ describe("round trip", () => {
     const meta = { ...at, configuration };
     const snapshot: Message = { ...envelope, term: 1 as Term, type: "snapshot", meta };
     expect(() => encodeMessages([snapshot])).toThrow(AssertionError);
-    expect(() => decode(tuple(99, 1, 1))).toThrow("kind 99");
+    expect(() => decode(tuple(99, 1, 1))).toThrow("enum value 99");
   });
 });
 
