@@ -26,6 +26,7 @@ Keys keep their revisions, versions and leases, and users their passwords. If et
 must have the role root. A snapshot of etcd is kept in a temporary file meanwhile (see TMPDIR).
 Leases do not expire here while the import runs; afterwards their owners must renew them here.
 The cluster refuses other writes meanwhile, unless it has keys outside --prefix.
+A failed import can leave a partial copy, even with exit code 3.
 With --follow, changes are copied until Ctrl-C. Both sides are compared at the end. The command can
 be run again: it then copies what has changed, and deletes what etcd has deleted.
 If a snapshot cannot be imported (no role root, no HTTP/2), only keys and leases are copied, with a

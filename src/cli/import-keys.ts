@@ -32,6 +32,11 @@ export async function importKeys(
   try {
     for await (const one of found) await work.add(one);
     await work.send();
+  } catch (error) {
+    if (work.imported === 0) throw error;
+    work.end();
+    session.warn(`the import is incomplete: it stopped after ${pluralize(work.imported, "key")}`);
+    throw error;
   } finally {
     work.end();
   }

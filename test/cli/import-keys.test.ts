@@ -33,3 +33,24 @@ test("a repeated key gets its last valid value, and each entry is counted", asyn
     "valid",
   ]);
 });
+
+test("an import that is refused after its first batch reports the keys that it wrote", async () => {
+  const { cluster, client, end } = await clusterAndClient({ size: 1 });
+  onTestFinished(end);
+  await client.quotas.set("k/", { maxKeys: 150 });
+  const caller = new Caller({ endpoints: urlsOf(cluster), timeoutMs: 60_000 });
+  onTestFinished(() => caller.close());
+  const warnings: string[] = [];
+  const output = new Output({ write: () => {} });
+  const session = { caller, output, warn: (text) => warnings.push(text) };
+  const importFrom = (first: number) => {
+    const lines = Array.from({ length: 200 }, (_, at) => `{"key":"k/${first + at}","value":""}\n`);
+    const found = readJsonLines(Readable.from([Buffer.from(lines.join(""))]), "FILE");
+    return importKeys(session, found, new AbortController().signal);
+  };
+
+  await expect(importFrom(0)).rejects.toMatchObject({ code: "NO_SPACE" });
+  expect(await Array.fromAsync(client.listAll({ prefix: "k/" }))).toHaveLength(100);
+  await expect(importFrom(200)).rejects.toMatchObject({ code: "NO_SPACE" });
+  expect(warnings).toEqual([expect.stringContaining("stopped after 100 keys")]);
+});
