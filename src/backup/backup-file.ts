@@ -147,8 +147,8 @@ async function listLocation(
   if (chosen === undefined && clusters.size > 1) {
     const names = [...clusters.values()].map((each) => each.at(-1)?.name);
     throw new StartError(
-      `${from} has backups of ${clusters.size} clusters: use one, such as the newest of each, ` +
-        names.join(" or "),
+      `${from} has backups of ${clusters.size} clusters: name one file. ` +
+        `The newest of each cluster: ${names.join(", ")}`,
     );
   }
   return { target, backups: [oldest, ...others] };

@@ -59,7 +59,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   UNREACHABLE: "check that a node is running there, or set --endpoints",
   BAD_ANSWER: "check --endpoints: they must be the client URLs of Quorate nodes",
   NO_LEADER: "check with quorate status that a majority of the nodes is running",
-  REVISION_COMPACTED: "use a later revision",
+  REVISION_COMPACTED: "use a later revision or time",
   CONFIG_CHANGE_IN_PROGRESS: "wait until it is complete, and try again",
   MEMBER_NOT_FOUND: "quorate member list shows the members",
   UNSAFE_CHANGE: "quorate member list shows the lag of each member",

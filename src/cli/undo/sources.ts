@@ -58,7 +58,10 @@ export async function openSource(
 
 function suggestBackup(error: unknown): never {
   if (!(error instanceof QuorateError) || error.code !== "REVISION_COMPACTED") throw error;
-  throw new CommandError(`${error.message}; use a backup with --from`, EXIT.failed);
+  throw new CommandError(
+    `${error.message}; choose a later --to, or use a backup with --from`,
+    EXIT.failed,
+  );
 }
 
 function labelOf(revision: number, time: number | null): string {
