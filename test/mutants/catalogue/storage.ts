@@ -357,7 +357,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     tests: ["test/storage/filler.test.ts"],
   },
   {
-    id: "W15-filler-in-format-1",
+    id: "W15-filler-in-old-format",
     breaks: "Filler is written while a downgrade is still possible.",
     edits: [
       { file: wal, from: "allowsFiller && this.batchesUntilFiller", to: "this.batchesUntilFiller" },
