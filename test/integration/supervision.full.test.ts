@@ -1,11 +1,11 @@
 /** A supervised node whose log output is blocked, or whose data directory or disk fails. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, expect, test } from "vitest";
 import { call, keyUrl, put } from "../support/client.ts";
-import { Cluster, type Member, temporaryDirectory } from "../support/cluster.ts";
+import { temporaryDirectory } from "../support/cluster.ts";
 import { PROGRAM } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
@@ -109,16 +109,27 @@ test("a node whose data directory is removed acknowledges no write, and exits", 
 });
 
 test("a second signal forces an exit while the disk hangs", async () => {
-  const cluster = await Cluster.start({ size: 1, stopped: true });
-  onTestFinished(() => cluster[Symbol.asyncDispose]());
-  const node = cluster.members[0] as Member;
-  mkdirSync(node.dataDir);
-  // Opening a FIFO blocks until its other end is opened.
-  execFileSync("mkfifo", [join(node.dataDir, "identity.json.tmp")]);
-  const process = node.start();
-  await process.waitForLog(/^quorate .* starts: /);
-  process.signal("SIGTERM");
-  await process.waitForLog(/^SIGTERM/);
-  process.signal("SIGHUP");
-  expect(await process.exited).toEqual({ code: 129, signal: null });
+  const [client, peer] = await freePorts(2);
+  const fifo = join(folder, "never-written");
+  execFileSync("mkfifo", [fifo]);
+  // Opening the FIFO blocks libuv's only thread, so every later write to the disk hangs.
+  const preload = join(folder, "hang.cjs");
+  const hang = `require("node:fs").open(${JSON.stringify(fifo)}, () => {})`;
+  writeFileSync(preload, `process.on("SIGUSR2", () => { ${hang}; console.log("hanging"); });`);
+  const flags = ["--client-listen", `127.0.0.1:${client}`, "--peer-listen", `127.0.0.1:${peer}`];
+  const args = ["--require", preload, PROGRAM, "serve", "--data-dir", join(folder, "hung")];
+  const child = spawn(process.execPath, [...args, ...flags], {
+    env: { ...process.env, UV_THREADPOOL_SIZE: "1" },
+  });
+  started.push(child);
+  const exited = once(child, "exit");
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
+  await until("the node is ready", () => output.includes("ready to serve"));
+  child.kill("SIGUSR2");
+  await until("the disk hangs", () => output.includes("hanging"));
+  child.kill("SIGTERM");
+  await until("the shutdown has begun", () => output.includes("SIGTERM"));
+  child.kill("SIGHUP");
+  expect(await exited).toEqual([129, null]);
 });
