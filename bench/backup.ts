@@ -11,7 +11,7 @@ import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { SnapshotScanner } from "../src/storage/snapshot-format.ts";
+import { SnapshotScanner } from "../src/core/storage/snapshot-format.ts";
 import { Cluster } from "../test/support/cluster.ts";
 import { NodeProcess } from "../test/support/node-process.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";

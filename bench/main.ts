@@ -4,7 +4,7 @@
  * generator shares the machine with the servers, so compare ratios, not absolute numbers.
  */
 import { cpus, loadavg } from "node:os";
-import { LONG_TASK_MS } from "../src/process/event-loop-monitor.ts";
+import { LONG_TASK_MS } from "../src/server/process/event-loop-monitor.ts";
 import { startServer } from "./child.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";
 import { syncMs } from "./disk.ts";

@@ -1,17 +1,17 @@
 /** The cases of scaling.ts. They run in one process, on the store, watch hub and waiters. */
-import type { AuthChange } from "../src/kv/auth/change.ts";
-import type { Command, PlainCommand } from "../src/kv/commands/command.ts";
-import { FORMAT } from "../src/kv/format.ts";
-import type { Key } from "../src/kv/mvcc/key.ts";
-import type { Operation } from "../src/kv/commands/operation.ts";
-import { type KeyRange, prefixRange } from "../src/kv/mvcc/query.ts";
-import { KvStore } from "../src/kv/store.ts";
+import type { AuthChange } from "../src/core/kv/auth/change.ts";
+import type { Command, PlainCommand } from "../src/core/kv/commands/command.ts";
+import { FORMAT } from "../src/core/kv/format.ts";
+import type { Key } from "../src/core/kv/mvcc/key.ts";
+import type { Operation } from "../src/core/kv/commands/operation.ts";
+import { type KeyRange, prefixRange } from "../src/core/kv/mvcc/query.ts";
+import { KvStore } from "../src/core/kv/store.ts";
 import { assert } from "../src/lib/assert.ts";
-import { Waiters } from "../src/node/waiters.ts";
-import { asIndex, asTerm } from "../src/raft/types.ts";
+import { Waiters } from "../src/core/driver/waiters.ts";
+import { asIndex, asTerm } from "../src/core/raft/types.ts";
 import { LockQueues } from "../src/service/locks/queues.ts";
 import { apply, runQuery, key, run, pageQuery } from "../test/kv/fixtures.ts";
-import { watchLimits } from "../src/watch/limits.ts";
+import { watchLimits } from "../src/core/watch/limits.ts";
 import { FakeWatchClient, WatchFixture } from "../test/watch/fixtures.ts";
 
 export interface ScalingCase {

@@ -2,8 +2,8 @@
  * Reports latency and CPU time against their targets: `node bench/targets.ts`, and the last part of
  * `make bench`. Tests count steps instead, because these figures depend on the machine.
  */
-import { LONG_TASK_MS, cpuTimeMs } from "../src/process/event-loop-monitor.ts";
-import { rulesOfFormat } from "../src/kv/rules.ts";
+import { LONG_TASK_MS, cpuTimeMs } from "../src/server/process/event-loop-monitor.ts";
+import { rulesOfFormat } from "../src/core/kv/rules.ts";
 import { longHistory } from "../test/checker/long-history.ts";
 import { checkWitness } from "../test/checker/witness.ts";
 import { peerTargets } from "../test/fuzz/peer-targets.ts";

@@ -3,11 +3,11 @@
  * counters and 100 prefix quotas cost a put.
  */
 import { QuorateClient } from "../src/client/index.ts";
-import { Traffic } from "../src/cluster/traffic.ts";
-import type { Key } from "../src/kv/mvcc/key.ts";
-import { Keyspace } from "../src/kv/mvcc/keyspace.ts";
-import { exceededQuota } from "../src/kv/prefix-growth.ts";
-import { PrefixQuotas } from "../src/kv/prefix-quotas.ts";
+import { Traffic } from "../src/service/cluster/traffic.ts";
+import type { Key } from "../src/core/kv/mvcc/key.ts";
+import { Keyspace } from "../src/core/kv/mvcc/keyspace.ts";
+import { exceededQuota } from "../src/core/kv/prefix-growth.ts";
+import { PrefixQuotas } from "../src/core/kv/prefix-quotas.ts";
 import { nodeClock } from "../src/lib/node-clock.ts";
 import { cpuSeconds } from "./child.ts";
 import { type BenchCluster, startCluster } from "./cluster.ts";

@@ -2,7 +2,7 @@
 /** The program `quorate`: the server (`serve`), and a client for people and scripts. */
 import { EXIT } from "./cli/exit.ts";
 import { warn } from "./cli/session.ts";
-import { ensureHeapLimit } from "./process/heap-limit.ts";
+import { ensureHeapLimit } from "./server/process/heap-limit.ts";
 import { runCommandLine } from "./cli/program.ts";
 
 // The single executable and the source begin here, not in bin.ts.

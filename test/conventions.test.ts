@@ -23,7 +23,7 @@ const sources = folders
   .filter((path) => !isGenerated(path))
   .map(load);
 const inSrc = sources.filter((source) => source.path.startsWith("src/"));
-const inKv = sources.filter((source) => source.path.startsWith("src/kv/"));
+const inKv = sources.filter((source) => source.path.startsWith("src/core/kv/"));
 const inTests = sources.filter((source) => source.path.startsWith("test/"));
 const pure = inSrc.filter(
   ({ path }) =>

@@ -1,16 +1,16 @@
 /** Fills data directories with a generated snapshot, which is much faster than writing the keys. */
-import { Digest } from "../../src/kv/digest.ts";
-import { IdempotencyTable } from "../../src/kv/idempotency.ts";
-import type { Key } from "../../src/kv/mvcc/key.ts";
-import { Keyspace } from "../../src/kv/mvcc/keyspace.ts";
-import { Leases } from "../../src/kv/leases.ts";
-import { NO_QUOTA } from "../../src/kv/quota.ts";
-import { encodeSnapshot } from "../../src/kv/snapshot/writer.ts";
+import { Digest } from "../../src/core/kv/digest.ts";
+import { IdempotencyTable } from "../../src/core/kv/idempotency.ts";
+import type { Key } from "../../src/core/kv/mvcc/key.ts";
+import { Keyspace } from "../../src/core/kv/mvcc/keyspace.ts";
+import { Leases } from "../../src/core/kv/leases.ts";
+import { NO_QUOTA } from "../../src/core/kv/quota.ts";
+import { encodeSnapshot } from "../../src/core/kv/snapshot/writer.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
-import { readIdentity } from "../../src/node/identity.ts";
-import { SEGMENT_BYTES_MAX } from "../../src/config/sizing.ts";
-import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
-import { openStorage } from "../../src/storage/open.ts";
+import { readIdentity } from "../../src/core/driver/identity.ts";
+import { SEGMENT_BYTES_MAX } from "../../src/server/config/sizing.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
 import { objectKey, VALUE } from "./load.ts";
 import type { Node } from "./node.ts";
 

@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CertsFolder } from "../../src/tls/certs/folder.ts";
+import { CertsFolder } from "../../src/server/tls/certs/folder.ts";
 
 export class Certificates {
   readonly #folder = mkdtempSync(join(tmpdir(), "quorate-bench-"));

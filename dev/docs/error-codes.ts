@@ -1,6 +1,6 @@
 /** The table of the error codes of the HTTP API. The compiler requires a meaning for each code. */
 import { type Code, HttpError, STATUS_CODES } from "../../src/http/errors.ts";
-import { isErrorCode, ServiceError } from "../../src/request/errors.ts";
+import { isErrorCode, ServiceError } from "../../src/net/request/errors.ts";
 import { code, table } from "./markdown.ts";
 
 const MEANINGS: Readonly<Record<Code, string>> = {

@@ -1,6 +1,6 @@
 /** The flags of etcd, grouped by what `quorate etcd` does with them. */
-import { type EtcdFlag, etcdFlags, isObsolete } from "../../src/config/etcd/flags.ts";
-import { flagOf } from "../../src/config/settings.ts";
+import { type EtcdFlag, etcdFlags, isObsolete } from "../../src/server/config/etcd/flags.ts";
+import { flagOf } from "../../src/server/config/settings.ts";
 import { code, prose, table } from "./markdown.ts";
 
 type Named = readonly [name: string, flag: EtcdFlag];

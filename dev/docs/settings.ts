@@ -1,5 +1,5 @@
 /** The table of the settings of `quorate serve`. */
-import { type Setting, settingsByFlag } from "../../src/config/settings.ts";
+import { type Setting, settingsByFlag } from "../../src/server/config/settings.ts";
 import { code, prose, table } from "./markdown.ts";
 
 const MIB = 1024 * 1024;

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
-import { CertsFolder } from "../../src/tls/certs/folder.ts";
+import { CertsFolder } from "../../src/server/tls/certs/folder.ts";
 
 /** The validity of certificates for added nodes, the same as in `quorate certs create`. */
 const DAYS = 365;

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { createInterface } from "node:readline";
-import { machineMemoryBytes } from "../../src/process/heap-limit.ts";
+import { machineMemoryBytes } from "../../src/server/process/heap-limit.ts";
 import type { DevCerts } from "./certs.ts";
 
 export interface DevNodeOptions {

@@ -4,7 +4,7 @@ import type { ZodOpenApiResponseObject, ZodOpenApiResponsesObject } from "zod-op
 import { type Code, STATUS_CODES } from "../../src/http/errors.ts";
 import { NODE_HEADERS, RESPONSE_HEADERS, type ResponseHeader } from "../../src/http/headers.ts";
 import { errorOf } from "../../src/http/openapi/status-responses.ts";
-import { REFUSALS } from "../../src/kv/commands/result.ts";
+import { REFUSALS } from "../../src/core/kv/commands/result.ts";
 import { refusalError } from "../../src/service/refusals.ts";
 import type { Operation } from "./requests.ts";
 

@@ -4,7 +4,7 @@ import { chmodSync, copyFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync 
 import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import about from "../../package.json" with { type: "json" };
-import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
+import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
 import type { Architecture } from "./executable.ts";
 
 const { version } = about;

@@ -1,7 +1,7 @@
 /** The names and contents of the files of a log archive: see docs/STORAGE.md#log-archive. */
 import { bytesOfHex, hexOf, MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
-import { decodeEntryCopy, type Entry, entryLength } from "../raft/entry.ts";
+import { decodeEntryCopy, type Entry, entryLength } from "../core/raft/entry.ts";
 
 /** A log entry, or the last entry of a snapshot. */
 export type EntryId = Pick<Entry, "index" | "term" | "time">;

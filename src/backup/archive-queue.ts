@@ -2,9 +2,9 @@
  * Holds applied entries until they are archived, because Raft may drop them from its log sooner.
  */
 import { nodeClock } from "../lib/node-clock.ts";
-import type { Entry } from "../raft/entry.ts";
-import type { RaftLog } from "../raft/log.ts";
-import { asIndex, type SnapshotMeta } from "../raft/types.ts";
+import type { Entry } from "../core/raft/entry.ts";
+import type { RaftLog } from "../core/raft/log.ts";
+import { asIndex, type SnapshotMeta } from "../core/raft/types.ts";
 import type { EntryId } from "./archive-format.ts";
 
 /** The memory of an entry's objects. */

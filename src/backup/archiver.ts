@@ -7,11 +7,11 @@
 import { Readable } from "node:stream";
 import { AssertionError } from "../lib/assert.ts";
 import { nodeClock } from "../lib/node-clock.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { RaftNode } from "../node/node.ts";
-import type { Jobs } from "../process/jobs.ts";
-import type { Log } from "../process/log.ts";
-import { asIndex } from "../raft/types.ts";
+import type { KvStore } from "../core/kv/store.ts";
+import type { RaftNode } from "../core/driver/node.ts";
+import type { Jobs } from "../lib/node-jobs.ts";
+import type { Log } from "../server/process/log.ts";
+import { asIndex } from "../core/raft/types.ts";
 import {
   archiveFolder,
   type EntryId,

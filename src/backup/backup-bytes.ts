@@ -1,10 +1,10 @@
 /** Decodes a backup from Quorate's API, or from the Snapshot RPC of an earlier release. */
 import { createHash } from "node:crypto";
-import { KvStore } from "../kv/store.ts";
+import { KvStore } from "../core/kv/store.ts";
 import { MalformedError } from "../lib/bytes.ts";
-import type { SnapshotMeta } from "../raft/types.ts";
-import { SnapshotScanner } from "../storage/snapshot-format.ts";
-import { StartError } from "../process/lifetime.ts";
+import type { SnapshotMeta } from "../core/raft/types.ts";
+import { SnapshotScanner } from "../core/storage/snapshot-format.ts";
+import { StartError } from "../server/process/lifetime.ts";
 
 /** Files that are easily mistaken for a backup, by their first bytes in hexadecimal. */
 const MISTAKEN_FORMATS: readonly (readonly [start: RegExp, advice: string])[] = [

@@ -1,9 +1,9 @@
 /** The contents of a Quorate backup or an etcd snapshot, in a common form. */
-import { asIndex, asTerm } from "../raft/types.ts";
-import type { FrozenStore } from "../kv/snapshot/writer.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { FrozenState } from "../node/interfaces.ts";
-import type { SnapshotMeta } from "../raft/types.ts";
+import { asIndex, asTerm } from "../core/raft/types.ts";
+import type { FrozenStore } from "../core/kv/snapshot/writer.ts";
+import type { KvStore } from "../core/kv/store.ts";
+import type { FrozenState } from "../core/driver/interfaces.ts";
+import type { SnapshotMeta } from "../core/raft/types.ts";
 
 /**
  * A fixed log position for data from etcd, whose members can differ in index despite equal data.

@@ -2,12 +2,12 @@
 import { createReadStream, existsSync, statSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import type { Readable } from "node:stream";
-import { isBolt } from "../etcd-data/bolt-format.ts";
-import { openFile, spoolToTempFile } from "../etcd-data/files.ts";
-import { UnsupportedError } from "../etcd-data/limit-violations.ts";
+import { isBolt } from "../etcd/files/bolt-format.ts";
+import { openFile, spoolToTempFile } from "../etcd/files/files.ts";
+import { UnsupportedError } from "../etcd/files/limit-violations.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
-import { describeFsError } from "../storage/node-files.ts";
-import { SLICE_BYTES } from "../storage/snapshot-files.ts";
+import { describeFsError } from "../core/storage/node-files.ts";
+import { SLICE_BYTES } from "../core/storage/snapshot-files.ts";
 import { isS3, openTarget } from "./open-target.ts";
 import {
   type BackupTarget,
@@ -15,7 +15,7 @@ import {
   parseBackupName,
   type StoredBackup,
 } from "./target.ts";
-import { StartError } from "../process/lifetime.ts";
+import { StartError } from "../server/process/lifetime.ts";
 import { decodeBackup } from "./backup-bytes.ts";
 import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import { Identities } from "./decryption.ts";

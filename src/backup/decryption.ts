@@ -1,10 +1,10 @@
 /** Decrypts backups and archives that are in the age format. */
 import type { Readable } from "node:stream";
 import type { Decrypter } from "age-encryption";
-import { Meta } from "../etcd-data/bolt-format.ts";
+import { Meta } from "../etcd/files/bolt-format.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { bufferOf, decodeText, readFileBytes } from "../lib/node-text.ts";
-import { StartError } from "../process/lifetime.ts";
+import { StartError } from "../server/process/lifetime.ts";
 
 const AGE_HEADER = "age-encryption.org/";
 const AGE_ARMOR = "-----BEGIN AGE ENCRYPTED FILE-----";

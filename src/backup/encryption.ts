@@ -1,7 +1,7 @@
 /** Encrypts backups and archives in the age format (https://age-encryption.org/v1). */
 import { Readable } from "node:stream";
 import { Encrypter } from "age-encryption";
-import { StartError } from "../process/lifetime.ts";
+import { StartError } from "../server/process/lifetime.ts";
 import type { BackupTarget } from "./target.ts";
 
 /** Returns a target that encrypts all that is written to it. Rejects with StartError. */

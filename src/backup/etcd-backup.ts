@@ -1,6 +1,6 @@
 /** Reads an etcd snapshot so that it can be restored like a Quorate backup. */
-import { inSlices, type OpenFile, readSnapshot } from "../etcd-data/files.ts";
-import type { ClusterTime } from "../raft/types.ts";
+import { inSlices, type OpenFile, readSnapshot } from "../etcd/files/files.ts";
+import type { ClusterTime } from "../core/raft/types.ts";
 import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import { ETCD_POSITION } from "./backup-content.ts";
 

@@ -1,6 +1,6 @@
 /** Opens the backup target given by `--backup-to`. */
-import type { Config } from "../config/config.ts";
-import { StartError } from "../process/lifetime.ts";
+import type { Config } from "../server/config/config.ts";
+import { StartError } from "../server/process/lifetime.ts";
 import type { BackupTarget } from "./target.ts";
 
 /** Opens the target of a node, or returns null if it has none. Rejects with StartError. */

@@ -1,7 +1,7 @@
 /** Loads a past state from any kind of backup into memory, for commands that read it offline. */
-import { KvStore } from "../kv/store.ts";
+import { KvStore } from "../core/kv/store.ts";
 import { formatTime } from "../lib/node-time.ts";
-import { StartError } from "../process/lifetime.ts";
+import { StartError } from "../server/process/lifetime.ts";
 import type { BackupContent, ReadBackupOptions, RestorePoint } from "./backup-content.ts";
 import { findLocation, readBackup } from "./backup-file.ts";
 import { replay } from "./replay.ts";

@@ -1,10 +1,10 @@
 /** Rebuilds the state at a time or revision from a full backup and the log archive after it. */
 import { buffer } from "node:stream/consumers";
-import { KvStore } from "../kv/store.ts";
+import { KvStore } from "../core/kv/store.ts";
 import { AssertionError, must } from "../lib/assert.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { formatTime } from "../lib/node-time.ts";
-import { StartError } from "../process/lifetime.ts";
+import { StartError } from "../server/process/lifetime.ts";
 import {
   archiveFolder,
   comparePoints,

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { StartError } from "../process/lifetime.ts";
+import { StartError } from "../server/process/lifetime.ts";
 
 export interface S3Settings {
   readonly bucket: string;

@@ -80,7 +80,7 @@ async function receive(
   { write, output }: Destination,
 ): Promise<number> {
   // Imported here, as the other commands start faster without it.
-  const { SnapshotScanner } = await import("../storage/snapshot-format.ts");
+  const { SnapshotScanner } = await import("../core/storage/snapshot-format.ts");
   const scanner = new SnapshotScanner();
   const progress = new Progress(output);
   let bytes = 0;

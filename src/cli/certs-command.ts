@@ -3,16 +3,16 @@ import { existsSync, mkdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
-import type { Subject } from "../tls/certs/authority.ts";
-import type { CertsFolder } from "../tls/certs/folder.ts";
+import type { Subject } from "../server/tls/certs/authority.ts";
+import type { CertsFolder } from "../server/tls/certs/folder.ts";
 import { InputError } from "../lib/node-text.ts";
 import { parseList } from "../lib/parse.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { readMember, integerParser } from "./argument-parsers.ts";
-import { lockDirectory } from "../storage/node-lock.ts";
-import { StorageError } from "../storage/storage-error.ts";
+import { lockDirectory } from "../core/storage/node-lock.ts";
+import { StorageError } from "../core/storage/storage-error.ts";
 
 interface CertsFlags extends OutputFlags {
   readonly dir: string;
@@ -80,7 +80,7 @@ async function withFolder(
 ): Promise<void> {
   const { dir, days, output: format } = flags;
   // Imported here, as other commands start faster without it.
-  const folders = await import("../tls/certs/folder.ts");
+  const folders = await import("../server/tls/certs/folder.ts");
   try {
     if (createIfMissing) mkdirSync(dir, { recursive: true, mode: 0o700 });
     // Concurrent commands would overwrite each other's record of issued certificates.

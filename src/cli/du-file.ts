@@ -1,8 +1,8 @@
 /** Measures the prefixes in a backup or an etcd snapshot. */
 import { readStore } from "../backup/read-store.ts";
 import type { Usage } from "../client/index.ts";
-import { keyFromBytes } from "../kv/mvcc/key.ts";
-import { runToCompletion } from "../kv/mvcc/range.ts";
+import { keyFromBytes } from "../core/kv/mvcc/key.ts";
+import { runToCompletion } from "../core/kv/mvcc/range.ts";
 import { byteStringToBytes } from "../lib/bytes.ts";
 import { valueToJson } from "./output.ts";
 

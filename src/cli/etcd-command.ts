@@ -4,8 +4,8 @@ import type { Command } from "commander";
 import { exitOnOutputError } from "./session.ts";
 import { variableWarnings } from "./variables.ts";
 import { start } from "./serve-command.ts";
-import { setProcessName } from "../process/process-name.ts";
-import { parseArguments } from "../config/etcd/sources.ts";
+import { setProcessName } from "../server/process/process-name.ts";
+import { parseArguments } from "../server/config/etcd/sources.ts";
 
 const NOTES = `
 It takes the flags, ETCD_* variables and YAML file of etcd 3.4 to 3.7. The program does the same if
@@ -42,14 +42,14 @@ export async function runAsEtcd(args: readonly string[], program: Command): Prom
   const flags = parseArguments(args);
   if (flags === null || flags.get("version")?.text === "true") {
     // Imported here and below, as the client commands start faster without it.
-    const { helpText, versionText } = await import("../config/etcd/help.ts");
+    const { helpText, versionText } = await import("../server/config/etcd/help.ts");
     process.stdout.on("error", (error) => exitOnOutputError(error, "read"));
     process.stdout.write(flags === null ? helpText() : versionText());
     return;
   }
   // Scripts and audit tools find etcd with `ps -C etcd`, and read its flags there.
   if (isNamedEtcd(process)) setProcessName("etcd", args);
-  const { translate, withEtcdFlags } = await import("../config/etcd/translate.ts");
+  const { translate, withEtcdFlags } = await import("../server/config/etcd/translate.ts");
   const { config, warnings } = translate(flags, process.env);
   await start(config, [...warnings, ...variableWarnings(program, process.env)], withEtcdFlags);
 }

@@ -42,8 +42,8 @@ async function saveSnapshot(file: string, dataDirs: string[], output: Output): P
     initialClusterOf,
     configuredMemberName: nameIn,
     readNewestState,
-  } = await import("../bootstrap/stopped-members.ts");
-  const { etcdSnapshot, passwordWarning } = await import("../etcd-data/snapshot-writer.ts");
+  } = await import("../server/offline/stopped-members.ts");
+  const { etcdSnapshot, passwordWarning } = await import("../etcd/files/snapshot-writer.ts");
   const { member, store, unchecked } = await readNewestState(dataDirs);
   const state = store.freeze();
   const bytes = await interruptible((signal) => {

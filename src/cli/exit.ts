@@ -1,5 +1,5 @@
 /** Exit codes, the errors that map to them, and interruption by signals. */
-import { SHUTDOWN_SIGNALS, exitCodeOf } from "../process/signals.ts";
+import { SHUTDOWN_SIGNALS, exitCodeOf } from "../server/process/signals.ts";
 
 export const EXIT = {
   done: 0,

@@ -47,7 +47,7 @@ export function addInspectCommand(program: Command): void {
     .action((path: string, { from, to, identity, ...flags }: Flags) => {
       return runOffline(flags, async (output) => {
         // Imported here, as the other commands start faster without them.
-        const { inspectEtcdSnapshot } = await import("../bootstrap/swap/etcd-check.ts");
+        const { inspectEtcdSnapshot } = await import("../server/bootstrap/swap/etcd-check.ts");
         const report = await inspectEtcdSnapshot(path);
         if (report !== null) {
           printEtcdSnapshotReport(path, report, output);
@@ -56,7 +56,7 @@ export function addInspectCommand(program: Command): void {
         }
         const { inspectBackup, isBackupFile } = await import("./inspect-backup.ts");
         if (isBackupFile(path)) return inspectBackup(path, identity, output);
-        const { inspect } = await import("../bootstrap/inspect.ts");
+        const { inspect } = await import("../server/bootstrap/inspect.ts");
         const { printDirectoryReport: show } = await import("./inspect-output.ts");
         const found = inspect(path);
         const last = to ?? found.entries.at(-1)?.index ?? 0;

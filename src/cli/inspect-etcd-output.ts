@@ -1,5 +1,5 @@
 /** Prints what `quorate inspect` has found in an etcd snapshot. */
-import type { EtcdSnapshotReport } from "../bootstrap/swap/etcd-check.ts";
+import type { EtcdSnapshotReport } from "../server/bootstrap/swap/etcd-check.ts";
 import { oneLine, type Output } from "./output.ts";
 import { pluralize, formatSize } from "./units.ts";
 

@@ -1,12 +1,12 @@
 /** Prints what `quorate inspect` has found in a data directory. */
 import { Buffer } from "node:buffer";
 import { truncate, oneLine, type Output, type Row, decodeUtf8 } from "./output.ts";
-import { decodeCommand } from "../kv/commands/command.ts";
-import { roleOf } from "../cluster/cluster-view.ts";
-import type { DirectoryReport } from "../bootstrap/inspect.ts";
+import { decodeCommand } from "../core/kv/commands/command.ts";
+import { roleOf } from "../service/cluster/cluster-view.ts";
+import type { DirectoryReport } from "../server/bootstrap/inspect.ts";
 import { byteStringToBytes, MalformedError } from "../lib/bytes.ts";
-import { decodeRecoveryRequest, type Entry } from "../raft/entry.ts";
-import { decodeConfiguration } from "../raft/membership.ts";
+import { decodeRecoveryRequest, type Entry } from "../core/raft/entry.ts";
+import { decodeConfiguration } from "../core/raft/membership.ts";
 
 /** Prints tables or JSON, with the entries `from` to `to`. */
 export function printDirectoryReport(

@@ -2,8 +2,8 @@
 import { CommandError, EXIT } from "./exit.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { exitOnOutputError } from "./session.ts";
-import { StorageError } from "../storage/storage-error.ts";
-import { StartError } from "../process/lifetime.ts";
+import { StorageError } from "../core/storage/storage-error.ts";
+import { StartError } from "../server/process/lifetime.ts";
 
 /** Runs `work`, and converts startup and storage errors to CommandError. */
 export async function runOffline(

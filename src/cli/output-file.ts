@@ -2,7 +2,7 @@
 import { open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncDirectory } from "../lib/node-files.ts";
-import { describeFsError } from "../storage/node-files.ts";
+import { describeFsError } from "../core/storage/node-files.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 export type WriteChunk = (chunk: Uint8Array) => Promise<void>;

@@ -4,9 +4,9 @@ import { CommandError, EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import type { OutputFlags } from "./output.ts";
 import { integerParser } from "./argument-parsers.ts";
-import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
+import { addSettings, type Config, resolveOfflineConfig } from "../server/config/config.ts";
 import { runOffline } from "./offline-command.ts";
-import type { RecoverOptions } from "../bootstrap/recover.ts";
+import type { RecoverOptions } from "../server/offline/recover.ts";
 
 const NOTES = `
 Use this only if a majority of the nodes is lost permanently; otherwise restart the missing nodes.
@@ -45,7 +45,7 @@ export function addRecoverCommand(program: Command): void {
 function recoverAndPrint(config: Config, { beforeEntry, ...flags }: Flags): Promise<void> {
   return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
-    const { recover } = await import("../bootstrap/recover.ts");
+    const { recover } = await import("../server/offline/recover.ts");
     const { name, dataDir } = config;
     const { cluster, lastIndex, lastTerm, wasRecovering } = await recover(config, { beforeEntry });
     const until = beforeEntry === undefined ? "" : ` before entry ${beforeEntry}`;

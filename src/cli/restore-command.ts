@@ -6,11 +6,11 @@ import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
 import { formatLocalTime, readPoint } from "./times.ts";
 import { formatSize } from "./units.ts";
-import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
+import { addSettings, type Config, resolveOfflineConfig } from "../server/config/config.ts";
 import { runOffline } from "./offline-command.ts";
 import type { RestorePoint } from "../backup/backup-content.ts";
 import { formatTime } from "../lib/node-time.ts";
-import type { RestoreOptions } from "../bootstrap/restore.ts";
+import type { RestoreOptions } from "../server/offline/restore.ts";
 
 const NOTES = `
 Given a directory or s3://bucket/prefix, as in --backup-to, it restores the newest backup there.
@@ -66,7 +66,7 @@ function formatRestorePoint(to: RestorePoint): string {
 function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<void> {
   return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
-    const { restore } = await import("../bootstrap/restore.ts");
+    const { restore } = await import("../server/offline/restore.ts");
     const { name, dataDir } = config;
     const progress = new Progress(new Output(process.stderr));
     const restored = await restore(from, config, {

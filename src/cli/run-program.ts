@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { isatty } from "node:tty";
-import { exitCodeOf, SHUTDOWN_SIGNALS } from "../process/signals.ts";
+import { exitCodeOf, SHUTDOWN_SIGNALS } from "../server/process/signals.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 export interface ProgramOptions {

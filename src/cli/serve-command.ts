@@ -5,10 +5,10 @@ import { type Command, Option } from "commander";
 import about from "../../package.json" with { type: "json" };
 import { variableWarnings } from "./variables.ts";
 import { readTextFile } from "../lib/node-text.ts";
-import { ignoredVariableWarnings } from "../config/etcd/sources.ts";
-import { addSettings, type Config, formatAsFlags, resolveConfig } from "../config/config.ts";
-import { variableOf } from "../config/settings.ts";
-import { portsWithTls } from "../config/tls-settings.ts";
+import { ignoredVariableWarnings } from "../server/config/etcd/sources.ts";
+import { addSettings, type Config, formatAsFlags, resolveConfig } from "../server/config/config.ts";
+import { variableOf } from "../server/config/settings.ts";
+import { portsWithTls } from "../server/config/tls-settings.ts";
 
 const NOTES = `
 Flags override environment variables, which override the file.
@@ -61,9 +61,9 @@ export async function start(
     ports,
     { serve },
   ] = await Promise.all([
-    import("../process/v8-flags.ts"),
-    import("../process/log.ts"),
-    import("../process/lifetime.ts"),
+    import("../server/process/v8-flags.ts"),
+    import("../server/process/log.ts"),
+    import("../server/process/lifetime.ts"),
     import("../server/insecure-ports.ts"),
     import("../server/serve.ts"),
   ]);

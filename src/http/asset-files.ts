@@ -53,7 +53,7 @@ export const SHARED_FILES: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** The folder with the console's own files. */
-export const UI_FOLDER = join(import.meta.dirname, "..", "ui");
+export const UI_FOLDER = join(import.meta.dirname, "console");
 /** The name's length is limited, because an ENAMETOOLONG error would reveal the folder's path. */
 const UI_FILE = /^[a-z-]{1,40}\.(js|css|html)$/;
 

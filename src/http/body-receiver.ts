@@ -1,8 +1,8 @@
 /** Receives request bodies completely or not at all, and within limits. */
 import type { IncomingMessage } from "node:http";
-import { ServiceError } from "../request/errors.ts";
-import { INLINE_WORK_BYTES, workingMemoryBytes } from "../request/limits.ts";
-import type { RequestScope } from "../request/scope.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import { INLINE_WORK_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
+import type { RequestScope } from "../net/request/scope.ts";
 import { type Failure, HttpError, withHeaders } from "./errors.ts";
 
 /** The limit on tiny chunks per body. Parsing one chunk costs as much as a thousand bytes. */

@@ -2,10 +2,10 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
-import { type Key, KEY_BYTES_MAX, keyFromBytes } from "../kv/mvcc/key.ts";
+import { type Key, KEY_BYTES_MAX, keyFromBytes } from "../core/kv/mvcc/key.ts";
 import { checkJsonLimits } from "../lib/json-scanner.ts";
 import { InputError, toUtf8 } from "../lib/node-text.ts";
-import { type ErrorCode, ServiceError } from "../request/errors.ts";
+import { type ErrorCode, ServiceError } from "../net/request/errors.ts";
 import { HttpError, isFailure } from "./errors.ts";
 import { invalidParam } from "./request.ts";
 

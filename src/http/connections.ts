@@ -2,7 +2,7 @@
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { STATUS_CODES as REASONS } from "../lib/node-http.ts";
-import { nextResponseOf } from "../net/node-internals.ts";
+import { nextResponseOf } from "../net/listener/node-internals.ts";
 import {
   asParserFailure,
   type Failure,

@@ -1,13 +1,13 @@
 /**
  * Maps errors to HTTP statuses and headers. The service's error codes are documented in
- * `src/request/errors.ts`.
+ * `src/net/request/errors.ts`.
  */
 import {
   type ErrorCode,
   type FailureOutcome,
   ERROR_DEFINITIONS,
   ServiceError,
-} from "../request/errors.ts";
+} from "../net/request/errors.ts";
 
 /** The statuses of HTTP-specific errors. A request that fails with one has changed nothing. */
 const HTTP_STATUS = {

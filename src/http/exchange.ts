@@ -1,10 +1,10 @@
 /** Adapts an HTTP request to the request layer: receives its body and authenticates its user. */
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { AuthInfo } from "../kv/auth/users.ts";
+import type { AuthInfo } from "../core/kv/auth/users.ts";
 import { must } from "../lib/assert.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
-import { abortResponse, Client } from "../net/client.ts";
-import type { RequestHandler, RequestScope } from "../request/scope.ts";
+import { abortResponse, Client } from "../net/listener/client.ts";
+import type { RequestHandler, RequestScope } from "../net/request/scope.ts";
 import type { Gate } from "../service/gate.ts";
 import type { ReceiveBody } from "./body-receiver.ts";
 import { type Failure, HttpError } from "./errors.ts";

@@ -1,11 +1,11 @@
 /** Charges large headers to the memory budget while a connection or a request holds them. */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { Client } from "../net/client.ts";
-import { onHeaderLines } from "../net/node-internals.ts";
-import { abortConnection } from "../net/pipelining.ts";
-import { ServiceError } from "../request/errors.ts";
-import type { RequestLayer, RequestScope } from "../request/scope.ts";
+import { Client } from "../net/listener/client.ts";
+import { onHeaderLines } from "../net/listener/node-internals.ts";
+import { abortConnection } from "../net/listener/pipelining.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import type { RequestLayer, RequestScope } from "../net/request/scope.ts";
 import { type ErrorRenderer, refuseRequest } from "./connections.ts";
 import { withHeaders } from "./errors.ts";
 

@@ -2,7 +2,7 @@
  * Serializes large values to JSON in pieces, because 1 MiB can expand to 6 MiB, and each MiB takes
  * a few milliseconds. The concatenated pieces equal the result of `JSON.stringify`.
  */
-import { PIECE_BYTES, INLINE_WORK_BYTES } from "../request/limits.ts";
+import { PIECE_BYTES, INLINE_WORK_BYTES } from "../net/request/limits.ts";
 
 /** How many characters of a string are encoded at once. */
 const PART_CHARS = 16 * 1024;

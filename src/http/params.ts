@@ -1,6 +1,6 @@
 /** Schemas of parameters and fields, and the parameters that many routes share. */
 import { z } from "zod";
-import { keyFromBytes } from "../kv/mvcc/key.ts";
+import { keyFromBytes } from "../core/kv/mvcc/key.ts";
 import { uint64Of } from "../lib/bytes.ts";
 import { parseBoolean, parseDuration } from "../lib/parse.ts";
 import { parseTime } from "../lib/node-time.ts";

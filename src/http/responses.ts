@@ -1,17 +1,17 @@
 /** Sends responses, with headers about the node and about the key. */
 import type { ServerResponse } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { SuccessResult } from "../kv/commands/result.ts";
-import type { Metadata } from "../kv/mvcc/version.ts";
-import { NotLeaderError, ServiceError } from "../request/errors.ts";
+import type { SuccessResult } from "../core/kv/commands/result.ts";
+import type { Metadata } from "../core/kv/mvcc/version.ts";
+import { NotLeaderError, ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Expiry, ReadResult, WithExpiry } from "../service/reads.ts";
 import { type Failure, type Headers, HttpError, STATUS_CODES } from "./errors.ts";
 import { LargeJson } from "./incremental-json.ts";
 import { acceptsEvents, pathAndQueryOf, pathOf, urlOf } from "./request.ts";
-import { PIECE_BYTES, INLINE_WORK_BYTES, workingMemoryBytes } from "../request/limits.ts";
-import type { LargeBody } from "../request/response-stream.ts";
-import type { RequestScope } from "../request/scope.ts";
+import { PIECE_BYTES, INLINE_WORK_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
+import type { LargeBody } from "../net/request/response-stream.ts";
+import type { RequestScope } from "../net/request/scope.ts";
 import { noMemoryForResult } from "../service/refusals.ts";
 
 /** A response that a route handler returns. */

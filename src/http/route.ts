@@ -2,8 +2,8 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { z } from "zod";
 import { must } from "../lib/assert.ts";
-import type { Call } from "../request/call.ts";
-import { ServiceError } from "../request/errors.ts";
+import type { Call } from "../net/request/call.ts";
+import { ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { validateBody, hasBody, jsonFields, rejectBody, rawBytes } from "./body.ts";
@@ -28,7 +28,7 @@ import {
   urlOf,
 } from "./request.ts";
 import type { HttpResponse, Responder } from "./responses.ts";
-import type { RequestScope } from "../request/scope.ts";
+import type { RequestScope } from "../net/request/scope.ts";
 import { exchangeOf } from "./exchange.ts";
 
 export type Method = "get" | "put" | "post" | "patch" | "delete";

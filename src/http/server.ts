@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { tlsConnectionOf } from "../lib/node-tls.ts";
 import type { RequestStats } from "../lib/request-stats.ts";
-import { ServiceError } from "../request/errors.ts";
+import { ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { Access, type AccessRules, memberOrigins } from "./access.ts";
 import { bodyReceiver, type ReceiveBody } from "./body-receiver.ts";
@@ -50,18 +50,18 @@ import { uiRoutes } from "./routes/ui.ts";
 import { usageRoutes } from "./routes/usage.ts";
 import { userRoutes } from "./routes/users.ts";
 import { watchRoutes } from "./routes/watch.ts";
-import { clientLimit } from "../net/connection-limits.ts";
-import type { Http2Options } from "../net/http2-server.ts";
-import { CoalescingRequest } from "../net/coalescing-request.ts";
-import { Listener } from "../net/listener.ts";
-import { limitPipelines, limitReading } from "../net/pipelining.ts";
-import { onResponseClosed } from "../net/client.ts";
+import { clientLimit } from "../net/listener/connection-limits.ts";
+import type { Http2Options } from "../net/listener/http2-server.ts";
+import { CoalescingRequest } from "../net/listener/coalescing-request.ts";
+import { Listener } from "../net/listener/listener.ts";
+import { limitPipelines, limitReading } from "../net/listener/pipelining.ts";
+import { onResponseClosed } from "../net/listener/client.ts";
 import {
   internalError,
   type RequestLayer,
   type RequestScope,
   runRequest,
-} from "../request/scope.ts";
+} from "../net/request/scope.ts";
 import { EXCHANGE, HttpExchange, type RouteTarget } from "./exchange.ts";
 
 export interface ClientServerOptions {

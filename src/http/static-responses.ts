@@ -2,7 +2,7 @@
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { FastifyRequest } from "fastify";
-import { ServiceError } from "../request/errors.ts";
+import { ServiceError } from "../net/request/errors.ts";
 import { readAsset } from "./asset-files.ts";
 import { asFailure, noRoute } from "./errors.ts";
 import type { ResponseHeader } from "./headers.ts";

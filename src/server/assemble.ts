@@ -1,11 +1,11 @@
 /** The startup stage that loads the data, and connects the components of a node. */
 import { randomBytes } from "node:crypto";
 import { EventEmitter } from "node:events";
-import { newClusterIds } from "../bootstrap/first-start.ts";
-import { newIncarnation, ownPeerUrl } from "../bootstrap/local-identity.ts";
-import { wallClockLogger } from "../cluster/wall-clock.ts";
-import { LeaderWatch } from "../cluster/leader-watch.ts";
-import type { Config } from "../config/config.ts";
+import { newClusterIds } from "./bootstrap/first-start.ts";
+import { newIncarnation, ownPeerUrl } from "./bootstrap/local-identity.ts";
+import { wallClockLogger } from "../service/cluster/wall-clock.ts";
+import { LeaderWatch } from "../service/cluster/leader-watch.ts";
+import type { Config } from "./config/config.ts";
 import {
   fitToResources,
   quotaBytes,
@@ -13,28 +13,28 @@ import {
   segmentBytes,
   serviceSettings,
   snapshotLimits,
-} from "../config/sizing.ts";
-import { memoryAllowances } from "../config/memory.ts";
-import type { Quota } from "../kv/commands/command.ts";
-import { FORMAT, FORMAT_4 } from "../kv/format.ts";
-import { DOWNGRADE_FORMAT } from "../kv/snapshot/downgrade.ts";
-import { type KvResult, KvStore } from "../kv/store.ts";
+} from "./config/sizing.ts";
+import { memoryAllowances } from "./config/memory.ts";
+import type { Quota } from "../core/kv/commands/command.ts";
+import { FORMAT, FORMAT_4 } from "../core/kv/format.ts";
+import { DOWNGRADE_FORMAT } from "../core/kv/snapshot/downgrade.ts";
+import { type KvResult, KvStore } from "../core/kv/store.ts";
 import type { Runtime } from "../lib/clock.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { isClientUrl } from "../lib/node-url.ts";
 import { Prng } from "../lib/random.ts";
-import type { CurrentConfiguration } from "../node/node.ts";
-import { openOrRepair, type RepairResult, type RepairOptions } from "../node/repair.ts";
-import type { SnapshotEvent } from "../node/snapshots.ts";
-import type { Log } from "../process/log.ts";
-import { collectGarbage } from "../process/v8-flags.ts";
-import { isJoint, memberOf } from "../raft/membership.ts";
-import type { RaftStatus } from "../raft/status.ts";
-import type { NodeId } from "../raft/types.ts";
+import type { CurrentConfiguration } from "../core/driver/node.ts";
+import { openOrRepair, type RepairResult, type RepairOptions } from "../core/driver/repair.ts";
+import type { SnapshotEvent } from "../core/driver/snapshots.ts";
+import type { Log } from "./process/log.ts";
+import { collectGarbage } from "./process/v8-flags.ts";
+import { isJoint, memberOf } from "../core/raft/membership.ts";
+import type { RaftStatus } from "../core/raft/status.ts";
+import type { NodeId } from "../core/raft/types.ts";
 import { KvService, type KvServiceDeps } from "../service/kv-service.ts";
 import { serviceLimits } from "../service/limits.ts";
-import type { Headroom } from "../storage/headroom.ts";
-import { StorageError } from "../storage/storage-error.ts";
+import type { Headroom } from "../core/storage/headroom.ts";
+import { StorageError } from "../core/storage/storage-error.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { Context } from "./context.ts";
 import { beginRecovery, endRecovery, reportOpenedData, openPeerRegistry } from "./damage.ts";

@@ -2,16 +2,16 @@
 import { fstatSync, openSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { serializeKeys } from "../http/routes/serializers.ts";
-import { BOUND_BYTES_MAX } from "../kv/mvcc/key.ts";
-import type { KeyRange } from "../kv/mvcc/query.ts";
+import { BOUND_BYTES_MAX } from "../core/kv/mvcc/key.ts";
+import type { KeyRange } from "../core/kv/mvcc/query.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import type { AuditAction, AuditLog, AuditRecord } from "../service/audit.ts";
 import { nameFromByteString } from "../service/auth/names.ts";
-import { ServiceError } from "../request/errors.ts";
-import { StartError } from "../process/lifetime.ts";
-import type { Log } from "../process/log.ts";
-import { LogSink } from "../process/log-sink.ts";
-import { throttled } from "../process/throttle.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import { StartError } from "./process/lifetime.ts";
+import type { Log } from "./process/log.ts";
+import { LogSink } from "./process/log-sink.ts";
+import { throttled } from "./process/throttle.ts";
 
 export interface AuditOptions {
   /** The name of the node. */

@@ -1,11 +1,11 @@
 /** Starts Raft and all recurring work of a node. */
 import { startBackups } from "../backup/schedule.ts";
-import { shouldJoin } from "../bootstrap/join.ts";
-import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "../process/idle-collector.ts";
-import { announceReady } from "../process/ready.ts";
-import { allocatedBytes, startCollection } from "../process/v8-flags.ts";
+import { shouldJoin } from "./bootstrap/join.ts";
+import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "./process/idle-collector.ts";
+import { announceReady } from "./process/ready.ts";
+import { allocatedBytes, startCollection } from "./process/v8-flags.ts";
 import type { Gate } from "../service/gate.ts";
-import { SCRUB_STEP_MS } from "../storage/scrub.ts";
+import { SCRUB_STEP_MS } from "../core/storage/scrub.ts";
 import { backupSourceOf } from "./backup-source.ts";
 import type { Context } from "./context.ts";
 import { startMemberDiscovery } from "./members/moved-members.ts";

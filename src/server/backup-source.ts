@@ -1,6 +1,6 @@
 /** Connects the backup schedule to a node. */
 import { type BackupSource, backupPriorityOf } from "../backup/schedule.ts";
-import type { NodeId } from "../raft/types.ts";
+import type { NodeId } from "../core/raft/types.ts";
 import type { NodeComponents } from "./components.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 

@@ -1,13 +1,13 @@
 /** The components of an open node. */
-import type { LocalIdentity } from "../bootstrap/local-identity.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
-import type { Peers } from "../cluster/peers.ts";
-import type { KvResult, KvStore } from "../kv/store.ts";
-import type { PeerRegistry } from "../node/identity.ts";
-import type { OpenNode } from "../node/open-node.ts";
+import type { LocalIdentity } from "./bootstrap/local-identity.ts";
+import type { LeaderWatch } from "../service/cluster/leader-watch.ts";
+import type { Peers } from "../service/cluster/peers.ts";
+import type { KvResult, KvStore } from "../core/kv/store.ts";
+import type { PeerRegistry } from "../core/driver/identity.ts";
+import type { OpenNode } from "../core/driver/open-node.ts";
 import type { KvService } from "../service/kv-service.ts";
-import type { NodeDisk } from "../storage/node-disk.ts";
-import type { HttpTransport } from "../transport/http-transport.ts";
+import type { NodeDisk } from "../core/storage/node-disk.ts";
+import type { HttpTransport } from "../net/peer/http-transport.ts";
 
 export interface NodeComponents {
   readonly disk: NodeDisk;

@@ -1,15 +1,15 @@
 /** Logs damaged or lost data, and starts and ends the node's recovery. */
 import { must } from "../lib/assert.ts";
-import type { KvResult } from "../kv/store.ts";
-import { PeerRegistry } from "../node/identity.ts";
-import type { OpenNode } from "../node/open-node.ts";
-import type { RaftStatus } from "../raft/status.ts";
-import type { Disk } from "../storage/disk.ts";
-import { DamageError, StorageError } from "../storage/storage-error.ts";
-import type { RefusalCode } from "../transport/identity.ts";
-import { failStop } from "../process/lifetime.ts";
-import type { Log } from "../process/log.ts";
-import { type LocalIdentity, newIncarnation } from "../bootstrap/local-identity.ts";
+import type { KvResult } from "../core/kv/store.ts";
+import { PeerRegistry } from "../core/driver/identity.ts";
+import type { OpenNode } from "../core/driver/open-node.ts";
+import type { RaftStatus } from "../core/raft/status.ts";
+import type { Disk } from "../core/storage/disk.ts";
+import { DamageError, StorageError } from "../core/storage/storage-error.ts";
+import type { RefusalCode } from "../net/peer/identity.ts";
+import { failStop } from "./process/lifetime.ts";
+import type { Log } from "./process/log.ts";
+import { type LocalIdentity, newIncarnation } from "./bootstrap/local-identity.ts";
 
 interface RecoveryParts {
   readonly disk: Disk;

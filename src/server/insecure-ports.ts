@@ -4,18 +4,18 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { memberPathsOf } from "../bootstrap/directory/member-directory.ts";
-import { INSECURE_FILE } from "../bootstrap/directory/file-names.ts";
-import { decodeType } from "../kv/commands/command.ts";
-import { mayIncludeFirstRelease } from "../kv/quota.ts";
-import { unappliedCommands } from "../node/restart.ts";
-import { replaceFile, RESERVE_FILE } from "../storage/disk.ts";
+import { memberPathsOf } from "./bootstrap/directory/member-directory.ts";
+import { INSECURE_FILE } from "./bootstrap/directory/file-names.ts";
+import { decodeType } from "../core/kv/commands/command.ts";
+import { mayIncludeFirstRelease } from "../core/kv/quota.ts";
+import { unappliedCommands } from "../core/driver/restart.ts";
+import { replaceFile, RESERVE_FILE } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
-import { type Config, ConfigError } from "../config/config.ts";
-import { asAddress, isLoopback } from "../config/values.ts";
-import { StartError } from "../process/lifetime.ts";
-import type { Log } from "../process/log.ts";
-import { flagOf } from "../config/settings.ts";
+import { type Config, ConfigError } from "./config/config.ts";
+import { asAddress, isLoopback } from "./config/values.ts";
+import { StartError } from "./process/lifetime.ts";
+import type { Log } from "./process/log.ts";
+import { flagOf } from "./config/settings.ts";
 
 const MARKER_TEXT = "Data of Quorate 0.1.0. Delete this file to require TLS or --insecure.\n";
 

@@ -4,12 +4,12 @@
  * before. If it can do neither, it serves only its status.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Config } from "../config/config.ts";
+import type { Config } from "./config/config.ts";
 import { timeoutsFor } from "../lib/timeouts.ts";
-import { hasRestoredState, isReplaying, unappliedCommands } from "../node/restart.ts";
-import type { Jobs } from "../process/jobs.ts";
-import { callWithTimeout, internalCall } from "../request/call.ts";
-import { asServiceError, ServiceError } from "../request/errors.ts";
+import { hasRestoredState, isReplaying, unappliedCommands } from "../core/driver/restart.ts";
+import type { Jobs } from "../lib/node-jobs.ts";
+import { callWithTimeout, internalCall } from "../net/request/call.ts";
+import { asServiceError, ServiceError } from "../net/request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 import type { NodeComponents } from "./components.ts";

@@ -1,13 +1,17 @@
 /** Handles requests from peers, including those that arrive before Raft has started. */
-import { finalStatusHandler } from "../bootstrap/swap/status.ts";
-import { JoinHandler } from "../cluster/join-handler.ts";
-import { acceptForward, acceptMembershipRequest, acceptRead } from "../cluster/leader-rpc.ts";
-import type { PeerVerifier } from "../cluster/peer-verifier.ts";
-import type { SelfReport } from "../cluster/self-report.ts";
-import { memberOf } from "../raft/membership.ts";
-import type { CallRefused, IdentityClaim } from "../transport/call-schemas.ts";
-import type { Sender } from "../transport/identity.ts";
-import type { PeerHandlers } from "../transport/peer-calls.ts";
+import { finalStatusHandler } from "./bootstrap/swap/status.ts";
+import { JoinHandler } from "../service/cluster/join-handler.ts";
+import {
+  acceptForward,
+  acceptMembershipRequest,
+  acceptRead,
+} from "../service/cluster/leader-rpc.ts";
+import type { PeerVerifier } from "../service/cluster/peer-verifier.ts";
+import type { SelfReport } from "../service/cluster/self-report.ts";
+import { memberOf } from "../core/raft/membership.ts";
+import type { CallRefused, IdentityClaim } from "../net/peer/call-schemas.ts";
+import type { Sender } from "../net/peer/identity.ts";
+import type { PeerHandlers } from "../net/peer/peer-calls.ts";
 import type { NodeComponents } from "./components.ts";
 import { confirmPeerIdentity } from "./peer-transport.ts";
 

@@ -1,19 +1,19 @@
 /** Sets up the peer port: the admission checks and the request handlers. */
-import { createPeerAdmission } from "../cluster/admission.ts";
-import { clusterMismatchMessage } from "../cluster/cluster-mismatch.ts";
-import { PeerVerifier } from "../cluster/peer-verifier.ts";
-import { provesRollback } from "../cluster/rollback-detection.ts";
-import { FORMAT } from "../kv/format.ts";
-import { memberOf } from "../raft/membership.ts";
-import type { IdentityClaim } from "../transport/call-schemas.ts";
-import type { Admission, Sender } from "../transport/identity.ts";
-import { createPeerServer, type PeerServer, peerServerLimits } from "../transport/peer-server.ts";
+import { createPeerAdmission } from "../service/cluster/admission.ts";
+import { clusterMismatchMessage } from "../service/cluster/cluster-mismatch.ts";
+import { PeerVerifier } from "../service/cluster/peer-verifier.ts";
+import { provesRollback } from "../service/cluster/rollback-detection.ts";
+import { FORMAT } from "../core/kv/format.ts";
+import { memberOf } from "../core/raft/membership.ts";
+import type { IdentityClaim } from "../net/peer/call-schemas.ts";
+import type { Admission, Sender } from "../net/peer/identity.ts";
+import { createPeerServer, type PeerServer, peerServerLimits } from "../net/peer/peer-server.ts";
 import type { NodeComponents } from "./components.ts";
 import { confirmPeerIdentity } from "./peer-transport.ts";
-import type { Config } from "../config/config.ts";
+import type { Config } from "./config/config.ts";
 import type { Context } from "./context.ts";
 import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
-import { throttled } from "../process/throttle.ts";
+import { throttled } from "./process/throttle.ts";
 
 /** A process that was in contact within this time may still be running. */
 export function livenessWindowMs({ electionMs }: Config): number {

@@ -1,12 +1,12 @@
 /** The outgoing connections of a node to its peers. */
 import { EventEmitter } from "node:events";
-import { Peers } from "../cluster/peers.ts";
+import { Peers } from "../service/cluster/peers.ts";
 import type { Random } from "../lib/random.ts";
-import type { NodeId } from "../raft/types.ts";
-import type { IdentityClaim, HelloReply } from "../transport/call-schemas.ts";
-import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
-import type { RefusalCode } from "../transport/identity.ts";
-import { PeerCallError } from "../transport/peer-link.ts";
+import type { NodeId } from "../core/raft/types.ts";
+import type { IdentityClaim, HelloReply } from "../net/peer/call-schemas.ts";
+import { HttpTransport, transportLimits } from "../net/peer/http-transport.ts";
+import type { RefusalCode } from "../net/peer/identity.ts";
+import { PeerCallError } from "../net/peer/peer-link.ts";
 import type { Context } from "./context.ts";
 import { revealsDataLoss } from "./damage.ts";
 import type { NodeComponents } from "./components.ts";

@@ -2,16 +2,16 @@
  * Quarantine: a node whose state has diverged stops serving clients and leaves Raft. A marker file
  * keeps it quarantined after a restart, because its snapshots hold the diverged state.
  */
-import { QUARANTINE_FILE } from "../node/identity.ts";
+import { QUARANTINE_FILE } from "../core/driver/identity.ts";
 import { byteString, byteStringToBytes } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
 import { nodeClock } from "../lib/node-clock.ts";
-import { type MemberDigests, DivergenceCheck } from "../cluster/divergence.ts";
-import { replaceFile } from "../storage/disk.ts";
+import { type MemberDigests, DivergenceCheck } from "../service/cluster/divergence.ts";
+import { replaceFile } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
-import type { Log } from "../process/log.ts";
-import { throttled } from "../process/throttle.ts";
+import type { Log } from "./process/log.ts";
+import { throttled } from "./process/throttle.ts";
 
 /** Limits the text from the file, which may be damaged. */
 const REASON_CHARACTERS_MAX = 80;

@@ -1,8 +1,8 @@
 /** Checks whether a node without a leader can reach enough voters to elect one. */
-import { quorumReached } from "../raft/quorum.ts";
-import type { NodeId } from "../raft/types.ts";
-import { asCallError } from "../cluster/leader-calls.ts";
-import { PeerCallError } from "../transport/peer-link.ts";
+import { quorumReached } from "../core/raft/quorum.ts";
+import type { NodeId } from "../core/raft/types.ts";
+import { asCallError } from "../service/cluster/leader-calls.ts";
+import { PeerCallError } from "../net/peer/peer-link.ts";
 import type { NodeComponents } from "./components.ts";
 import { sendHello } from "./peer-transport.ts";
 

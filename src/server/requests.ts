@@ -4,12 +4,12 @@ import { Guard, type GuardDeps } from "../lib/guard.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import type { WorkProfiler } from "../lib/work-profiler.ts";
-import { RequestLayer } from "../request/scope.ts";
-import { failStop } from "../process/lifetime.ts";
-import { memoryAllowances } from "../config/memory.ts";
-import type { Log } from "../process/log.ts";
-import { counter, gauge, type Metrics, type MetricTable } from "../metrics/registry.ts";
-import { throttled } from "../process/throttle.ts";
+import { RequestLayer } from "../net/request/scope.ts";
+import { failStop } from "./process/lifetime.ts";
+import { memoryAllowances } from "./config/memory.ts";
+import type { Log } from "./process/log.ts";
+import { counter, gauge, type Metrics, type MetricTable } from "./metrics/registry.ts";
+import { throttled } from "./process/throttle.ts";
 
 const REQUEST_METRICS: MetricTable<{ requests: RequestLayer; bytesMax: number }> = {
   quorate_internal_errors_total: counter(

@@ -11,12 +11,12 @@
  * - `openPeerPort`, `confirmFirstStart`: peers can identify the node, and check a new directory.
  * - `startServing`: Raft and the background jobs run.
  */
-import { prepareDataDirectory } from "../bootstrap/directory/data-directory.ts";
-import { listen, reserveAddresses, attachTlsOptions } from "../bootstrap/listen.ts";
-import { ROLLBACK_REASON } from "../cluster/rollback-detection.ts";
-import { DRAIN_TIMEOUT_MS } from "../config/sizing.ts";
-import type { RunningServer } from "../process/lifetime.ts";
-import type { Log } from "../process/log.ts";
+import { prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
+import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
+import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
+import { DRAIN_TIMEOUT_MS } from "./config/sizing.ts";
+import type { RunningServer } from "./process/lifetime.ts";
+import type { Log } from "./process/log.ts";
 import { Gate } from "../service/gate.ts";
 import { openNode } from "./assemble.ts";
 import { startBackgroundJobs } from "./background-jobs.ts";

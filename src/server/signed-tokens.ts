@@ -1,13 +1,13 @@
 /** Signs and verifies JWTs (RFC 7519), compatible with etcd's `--auth-token jwt,…`. */
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
-import type { AuthInfo } from "../kv/auth/users.ts";
+import type { AuthInfo } from "../core/kv/auth/users.ts";
 import { readPemFile } from "../lib/node-pem.ts";
 import { readFileBytes } from "../lib/node-text.ts";
 import { parseDuration, parseList } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { nameToByteString, nameFromByteString } from "../service/auth/names.ts";
-import { ServiceError } from "../request/errors.ts";
-import { StartError } from "../process/lifetime.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import { StartError } from "./process/lifetime.ts";
 
 /** etcd has the same defaults. */
 const DEFAULTS = { "sign-method": "", "pub-key": "", "priv-key": "", ttl: "5m" };

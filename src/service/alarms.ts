@@ -1,17 +1,17 @@
 /** Lists, raises and disarms the alarms of the cluster. See kv/alarms.ts. */
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import { QUOTA_WARNING_RATIO } from "../cluster/space-warning.ts";
-import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../kv/alarms.ts";
-import { encodeCommand } from "../kv/commands/command.ts";
-import { FORMAT_3, FORMAT_4 } from "../kv/format.ts";
-import { FIXED_RULES } from "../kv/rules.ts";
-import type { KvStore } from "../kv/store.ts";
+import type { ReadBarrier } from "./cluster/read-barrier.ts";
+import { QUOTA_WARNING_RATIO } from "./cluster/space-warning.ts";
+import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../core/kv/alarms.ts";
+import { encodeCommand } from "../core/kv/commands/command.ts";
+import { FORMAT_3, FORMAT_4 } from "../core/kv/format.ts";
+import { FIXED_RULES } from "../core/kv/rules.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
-import type { RaftNode } from "../node/node.ts";
-import type { NodeId } from "../raft/types.ts";
-import type { Call } from "../request/call.ts";
-import { asServiceError } from "../request/errors.ts";
+import type { RaftNode } from "../core/driver/node.ts";
+import type { NodeId } from "../core/raft/types.ts";
+import type { Call } from "../net/request/call.ts";
+import { asServiceError } from "../net/request/errors.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import type { Propagation } from "./auth/propagation.ts";
 

@@ -1,16 +1,16 @@
 /** Audit records. They contain keys and names, but never values, passwords or tokens. */
-import type { AuthChange } from "../kv/auth/change.ts";
-import type { Permission } from "../kv/auth/users.ts";
-import type { PlainCommand } from "../kv/commands/command.ts";
-import type { ImportedChange } from "../kv/commands/import.ts";
-import type { Operation, Txn } from "../kv/commands/operation.ts";
-import { type KeyRange, prefixRange } from "../kv/mvcc/query.ts";
-import type { OperationResult, TxnResult } from "../kv/commands/result.ts";
-import type { KvResult } from "../kv/store.ts";
-import type { LeaseId } from "../kv/mvcc/version.ts";
+import type { AuthChange } from "../core/kv/auth/change.ts";
+import type { Permission } from "../core/kv/auth/users.ts";
+import type { PlainCommand } from "../core/kv/commands/command.ts";
+import type { ImportedChange } from "../core/kv/commands/import.ts";
+import type { Operation, Txn } from "../core/kv/commands/operation.ts";
+import { type KeyRange, prefixRange } from "../core/kv/mvcc/query.ts";
+import type { OperationResult, TxnResult } from "../core/kv/commands/result.ts";
+import type { KvResult } from "../core/kv/store.ts";
+import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import { unreachable } from "../lib/assert.ts";
 import { tokenId } from "./auth/names.ts";
-import type { ErrorCode } from "../request/errors.ts";
+import type { ErrorCode } from "../net/request/errors.ts";
 
 /** One action that a client performed or attempted. */
 export interface AuditAction {

@@ -2,8 +2,8 @@
  * etcd's compaction schedules. Unlike the default retention, they never drop history early because
  * of its size: the history counts towards the quota instead.
  */
-import { Timeline } from "../kv/mvcc/retention.ts";
-import type { KvStore } from "../kv/store.ts";
+import { Timeline } from "../core/kv/mvcc/retention.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import type { Clock } from "../lib/clock.ts";
 
 export interface CompactionPolicy {

@@ -1,21 +1,21 @@
 /** Streams backups to clients, and saves snapshots on request. */
-import { FIRST_KEY } from "../kv/mvcc/key.ts";
-import type { FrozenStore } from "../kv/snapshot/writer.ts";
-import type { KvResult, KvStore } from "../kv/store.ts";
+import { FIRST_KEY } from "../core/kv/mvcc/key.ts";
+import type { FrozenStore } from "../core/kv/snapshot/writer.ts";
+import type { KvResult, KvStore } from "../core/kv/store.ts";
 import { FairShares } from "../lib/fair-shares.ts";
-import type { FrozenState } from "../node/interfaces.ts";
-import type { RaftNode } from "../node/node.ts";
-import type { SavedSnapshot } from "../node/snapshots.ts";
-import type { SnapshotMeta } from "../raft/types.ts";
+import type { FrozenState } from "../core/driver/interfaces.ts";
+import type { RaftNode } from "../core/driver/node.ts";
+import type { SavedSnapshot } from "../core/driver/snapshots.ts";
+import type { SnapshotMeta } from "../core/raft/types.ts";
 import type { Permissions } from "./auth/permissions.ts";
-import type { Call, ReadCall } from "../request/call.ts";
+import type { Call, ReadCall } from "../net/request/call.ts";
 import type { Clock } from "../lib/clock.ts";
-import { ServiceError } from "../request/errors.ts";
-import type { ReadBarrier, ReadGuarantee } from "../cluster/read-barrier.ts";
-import type { CompletedBackup } from "../cluster/self-report.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import type { ReadBarrier, ReadGuarantee } from "./cluster/read-barrier.ts";
+import type { CompletedBackup } from "./cluster/self-report.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
-import { cancelled } from "../request/scope.ts";
-import { nextSlice } from "../request/slices.ts";
+import { cancelled } from "../net/request/scope.ts";
+import { nextSlice } from "../net/request/slices.ts";
 
 /**
  * The limit on concurrent backups, each of which pins old versions in memory. One client can use

@@ -2,14 +2,14 @@
  * Compacts the history: the leader proposes it when the history is old or large enough, and every
  * node then frees the memory in small steps.
  */
-import { encodeCommand } from "../kv/commands/command.ts";
-import type { Retention } from "../kv/mvcc/retention.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { RaftNode } from "../node/node.ts";
+import { encodeCommand } from "../core/kv/commands/command.ts";
+import type { Retention } from "../core/kv/mvcc/retention.ts";
+import type { KvStore } from "../core/kv/store.ts";
+import type { RaftNode } from "../core/driver/node.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
-import type { Call } from "../request/call.ts";
-import { waitForFirstSlice } from "../request/slices.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import type { Call } from "../net/request/call.ts";
+import { waitForFirstSlice } from "../net/request/slices.ts";
+import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import { type CompactionPolicy, compactionSchedule } from "./auto-compaction.ts";
 
 export interface CompactionDeps {

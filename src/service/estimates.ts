@@ -1,10 +1,10 @@
 /** Estimates the size of a result, so that memory can be reserved before it is built. */
-import type { PlainCommand } from "../kv/commands/command.ts";
-import type { Operation } from "../kv/commands/operation.ts";
-import type { KeyRange } from "../kv/mvcc/query.ts";
-import type { KvStore } from "../kv/store.ts";
-import { FORMAT } from "../kv/format.ts";
-import { rulesOfFormat } from "../kv/rules.ts";
+import type { PlainCommand } from "../core/kv/commands/command.ts";
+import type { Operation } from "../core/kv/commands/operation.ts";
+import type { KeyRange } from "../core/kv/mvcc/query.ts";
+import type { KvStore } from "../core/kv/store.ts";
+import { FORMAT } from "../core/kv/format.ts";
+import { rulesOfFormat } from "../core/kv/rules.ts";
 
 /** The store rejects a transaction with a larger result, so this caps the reservation. */
 export const TXN_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;

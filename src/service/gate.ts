@@ -1,5 +1,5 @@
 /** Admits client requests on both APIs only while this node can serve them. */
-import { ServiceError } from "../request/errors.ts";
+import { ServiceError } from "../net/request/errors.ts";
 import { Health } from "./health.ts";
 import type { KvService } from "./kv-service.ts";
 

@@ -2,12 +2,12 @@
  * Decides whether this node is healthy. The readiness checks, the responses of `/health`, `/livez`
  * and `/readyz`, and their counts all come from here. The APIs only route requests to it.
  */
-import { spaceWarning } from "../cluster/space-warning.ts";
-import { hasAlarm } from "../kv/alarms.ts";
-import type { KvStore } from "../kv/store.ts";
+import { spaceWarning } from "./cluster/space-warning.ts";
+import { hasAlarm } from "../core/kv/alarms.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
-import type { RaftStatus } from "../raft/status.ts";
+import type { RaftStatus } from "../core/raft/status.ts";
 import type { Alarms } from "./alarms.ts";
 
 /** One condition of readiness. */

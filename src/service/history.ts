@@ -1,9 +1,9 @@
 /** Converts between revisions and wall-clock times, which are Unix milliseconds. */
-import type { KvStore } from "../kv/store.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import { formatTime } from "../lib/node-time.ts";
-import type { ReadCall } from "../request/call.ts";
-import { ServiceError } from "../request/errors.ts";
-import { checkRevisionReadable, revisionErrorDetails } from "../request/revisions.ts";
+import type { ReadCall } from "../net/request/call.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import { checkRevisionReadable, revisionErrorDetails } from "../net/request/revisions.ts";
 import type { ReadResult, Reads } from "./reads.ts";
 
 export interface HistoryDeps {

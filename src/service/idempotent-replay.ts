@@ -3,9 +3,9 @@
  * its CRC-32C, so a client can craft a different command that gets the same stored result. The
  * store cannot reject this itself, because all versions must apply the log identically.
  */
-import type { PlainCommand } from "../kv/commands/command.ts";
-import type { Txn } from "../kv/commands/operation.ts";
-import type { SuccessResult, KvResult, TxnResult } from "../kv/commands/result.ts";
+import type { PlainCommand } from "../core/kv/commands/command.ts";
+import type { Txn } from "../core/kv/commands/operation.ts";
+import type { SuccessResult, KvResult, TxnResult } from "../core/kv/commands/result.ts";
 
 /** Returns the result, or a conflict if it is a replay that does not match this command. */
 export function validateReplayedResult(command: PlainCommand, result: KvResult): KvResult {

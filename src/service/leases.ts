@@ -1,14 +1,14 @@
 /** Renews leases in batches, and expires overdue leases and tokens. */
 import { must } from "../lib/assert.ts";
-import { hasAlarm, minAlarmEnd } from "../kv/alarms.ts";
-import { encodeCommand, LEASES_MAX } from "../kv/commands/command.ts";
-import type { Lease } from "../kv/leases.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { LeaseId } from "../kv/mvcc/version.ts";
-import type { RaftNode } from "../node/node.ts";
+import { hasAlarm, minAlarmEnd } from "../core/kv/alarms.ts";
+import { encodeCommand, LEASES_MAX } from "../core/kv/commands/command.ts";
+import type { Lease } from "../core/kv/leases.ts";
+import type { KvStore } from "../core/kv/store.ts";
+import type { LeaseId } from "../core/kv/mvcc/version.ts";
+import type { RaftNode } from "../core/driver/node.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
-import { ServiceError } from "../request/errors.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import type { LeaderWatch } from "./cluster/leader-watch.ts";
 import type { Writer } from "./writes.ts";
 
 export interface RenewalsDeps {

@@ -1,6 +1,6 @@
 /** The limits of the service. */
-import type { Retention } from "../kv/mvcc/retention.ts";
-import type { WatchLimits } from "../watch/limits.ts";
+import type { Retention } from "../core/kv/mvcc/retention.ts";
+import type { WatchLimits } from "../core/watch/limits.ts";
 import type { CompactionPolicy } from "./auto-compaction.ts";
 import type { WriteLimits } from "./writes.ts";
 

@@ -1,8 +1,8 @@
 /** Hashes all keys at a revision, so that nodes can be compared. */
 import { createHash } from "node:crypto";
 import { ByteWriter } from "../lib/bytes.ts";
-import type { Page } from "../kv/mvcc/range.ts";
-import { keyValue } from "../kv/commands/result.ts";
+import type { Page } from "../core/kv/mvcc/range.ts";
+import { keyValue } from "../core/kv/commands/result.ts";
 
 /** The first hashed byte. Increment it when the key encoding changes. */
 const FORMAT = 1;

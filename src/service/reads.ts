@@ -1,34 +1,34 @@
 /** Reads of this node's state. Each read sees the state at one revision. */
 import { uint64Of } from "../lib/bytes.ts";
-import type { Selection } from "../kv/mvcc/selection.ts";
-import { FIRST_KEY, type Key } from "../kv/mvcc/key.ts";
-import { rangeRequirement, leaseKeyRequirements } from "../kv/auth/authorize.ts";
-import type { AccessRequirement } from "../kv/auth/users.ts";
-import type { KeyPage, KeyPageLimits, Lease } from "../kv/leases.ts";
-import { type Txn, flattenTxns } from "../kv/commands/operation.ts";
-import { type PageQuery, prefixRange, type Query } from "../kv/mvcc/query.ts";
-import type { IncrementalRead, Page } from "../kv/mvcc/range.ts";
-import { type SuccessResult, resultBytes, type TxnResult } from "../kv/commands/result.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { KeyValue, LeaseId, Metadata } from "../kv/mvcc/version.ts";
-import type { RaftNode } from "../node/node.ts";
+import type { Selection } from "../core/kv/mvcc/selection.ts";
+import { FIRST_KEY, type Key } from "../core/kv/mvcc/key.ts";
+import { rangeRequirement, leaseKeyRequirements } from "../core/kv/auth/authorize.ts";
+import type { AccessRequirement } from "../core/kv/auth/users.ts";
+import type { KeyPage, KeyPageLimits, Lease } from "../core/kv/leases.ts";
+import { type Txn, flattenTxns } from "../core/kv/commands/operation.ts";
+import { type PageQuery, prefixRange, type Query } from "../core/kv/mvcc/query.ts";
+import type { IncrementalRead, Page } from "../core/kv/mvcc/range.ts";
+import { type SuccessResult, resultBytes, type TxnResult } from "../core/kv/commands/result.ts";
+import type { KvStore } from "../core/kv/store.ts";
+import type { KeyValue, LeaseId, Metadata } from "../core/kv/mvcc/version.ts";
+import type { RaftNode } from "../core/driver/node.ts";
 import type { Permissions } from "./auth/permissions.ts";
-import { type Call, type ReadCall, userOf } from "../request/call.ts";
-import { ServiceError } from "../request/errors.ts";
-import type { ReadBarrier, ReadGuarantee } from "../cluster/read-barrier.ts";
-import type { Traffic } from "../cluster/traffic.ts";
-import type { UsageQuery, UsageReport } from "../kv/mvcc/usage.ts";
+import { type Call, type ReadCall, userOf } from "../net/request/call.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import type { ReadBarrier, ReadGuarantee } from "./cluster/read-barrier.ts";
+import type { Traffic } from "./cluster/traffic.ts";
+import type { UsageQuery, UsageReport } from "../core/kv/mvcc/usage.ts";
 import { ContentHash } from "./node-content-hash.ts";
-import { checkRevisionReadable } from "../request/revisions.ts";
+import { checkRevisionReadable } from "../net/request/revisions.ts";
 import { refusalError } from "./refusals.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
-import { listMemoryBytes, WINDOW_BYTES, workingMemoryBytes } from "../request/limits.ts";
+import { listMemoryBytes, WINDOW_BYTES, workingMemoryBytes } from "../net/request/limits.ts";
 import {
   reserveBeyondEstimate,
   inSlices,
   resultBytesMax,
   waitForFirstSlice,
-} from "../request/slices.ts";
+} from "../net/request/slices.ts";
 import { rangeBytes, returnedBytes, TXN_BYTES_MAX } from "./estimates.ts";
 
 export interface KeysAtRevision {

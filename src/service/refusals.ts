@@ -1,15 +1,15 @@
 /** Converts rejections from the store and the watch hub into actionable client errors. */
-import type { ExceededQuota } from "../kv/prefix-growth.ts";
-import type { KvRefusal, RefusedResult } from "../kv/commands/result.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { Metadata } from "../kv/mvcc/version.ts";
-import type { WatchRefusal } from "../watch/hub.ts";
-import type { AccessRequirement } from "../kv/auth/users.ts";
+import type { ExceededQuota } from "../core/kv/prefix-growth.ts";
+import type { KvRefusal, RefusedResult } from "../core/kv/commands/result.ts";
+import type { KvStore } from "../core/kv/store.ts";
+import type { Metadata } from "../core/kv/mvcc/version.ts";
+import type { WatchRefusal } from "../core/watch/hub.ts";
+import type { AccessRequirement } from "../core/kv/auth/users.ts";
 import { deniedMessage } from "./auth/denied-message.ts";
 import { nameFromByteString, quotedName } from "./auth/names.ts";
-import { FIXED_RULES } from "../kv/rules.ts";
-import { ServiceError } from "../request/errors.ts";
-import { revisionErrorDetails } from "../request/revisions.ts";
+import { FIXED_RULES } from "../core/kv/rules.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import { revisionErrorDetails } from "../net/request/revisions.ts";
 
 const TXN_TOO_LARGE =
   "the transaction would read too much: read fewer keys in one transaction, or use a list";

@@ -2,7 +2,7 @@
 import type { Clock } from "../lib/clock.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import type { Actor } from "./auth/permissions.ts";
-import { ServiceError } from "../request/errors.ts";
+import { ServiceError } from "../net/request/errors.ts";
 
 /** A large request counts as one extra request per this many bytes. */
 const BYTES_PER_REQUEST = 64 * 1024;

@@ -1,13 +1,13 @@
 /** Reports where the space of the store goes: the largest prefixes, and the use of their quotas. */
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import { FIRST_KEY, type Key } from "../kv/mvcc/key.ts";
-import type { IncrementalRead } from "../kv/mvcc/range.ts";
-import { type ChildUsage, endOf, totalOf } from "../kv/mvcc/usage.ts";
-import type { QuotaUse } from "../kv/prefix-growth.ts";
-import type { KvStore } from "../kv/store.ts";
+import type { ReadBarrier } from "./cluster/read-barrier.ts";
+import { FIRST_KEY, type Key } from "../core/kv/mvcc/key.ts";
+import type { IncrementalRead } from "../core/kv/mvcc/range.ts";
+import { type ChildUsage, endOf, totalOf } from "../core/kv/mvcc/usage.ts";
+import type { QuotaUse } from "../core/kv/prefix-growth.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
-import type { Call } from "../request/call.ts";
-import { inSlices, nextSlice, waitForFirstSlice } from "../request/slices.ts";
+import type { Call } from "../net/request/call.ts";
+import { inSlices, nextSlice, waitForFirstSlice } from "../net/request/slices.ts";
 import type { Permissions } from "./auth/permissions.ts";
 
 export interface SpaceDeps {

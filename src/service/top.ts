@@ -1,24 +1,24 @@
 /** The busiest prefixes and clients of the whole cluster, combined from all members' counters. */
-import { asCallError } from "../cluster/leader-calls.ts";
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import { asCallError } from "./cluster/leader-calls.ts";
+import type { ReadBarrier } from "./cluster/read-barrier.ts";
 import {
   addressOf,
   byRequests,
   type Traffic,
   type TrafficGroup,
   TrafficTable,
-} from "../cluster/traffic.ts";
-import { FIRST_KEY } from "../kv/mvcc/key.ts";
+} from "./cluster/traffic.ts";
+import { FIRST_KEY } from "../core/kv/mvcc/key.ts";
 import type { Clock } from "../lib/clock.ts";
 import { memoizeFor } from "../lib/memoize.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
-import type { RaftNode } from "../node/node.ts";
-import { membersOf } from "../raft/membership.ts";
-import type { NodeId } from "../raft/types.ts";
-import type { Call } from "../request/call.ts";
-import type { TrafficRow } from "../transport/call-schemas.ts";
-import type { PeerCalls } from "../transport/peer-calls.ts";
-import { PeerCallError } from "../transport/peer-link.ts";
+import type { RaftNode } from "../core/driver/node.ts";
+import { membersOf } from "../core/raft/membership.ts";
+import type { NodeId } from "../core/raft/types.ts";
+import type { Call } from "../net/request/call.ts";
+import type { TrafficRow } from "../net/peer/call-schemas.ts";
+import type { PeerCalls } from "../net/peer/peer-calls.ts";
+import { PeerCallError } from "../net/peer/peer-link.ts";
 import type { Permissions } from "./auth/permissions.ts";
 
 export interface TopDeps {

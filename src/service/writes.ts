@@ -3,33 +3,33 @@
  * own store when it applies the entry. A failed write reports whether it may have been applied. It
  * reports "not applied" only if it certainly was not and never will be.
  */
-import { hasAlarm } from "../kv/alarms.ts";
+import { hasAlarm } from "../core/kv/alarms.ts";
 import {
   decodeCommand,
   encodeValidatedCommand,
   type IdempotentCommand,
   type PlainCommand,
-} from "../kv/commands/command.ts";
-import { formatOf } from "../kv/format.ts";
-import { withLegacyTtlEncoding } from "../kv/commands/legacy-ttl.ts";
-import { mayIncludeFirstRelease } from "../kv/quota.ts";
-import { unmetRequirement } from "../kv/auth/authorize.ts";
-import type { KvResult, KvStore } from "../kv/store.ts";
-import { validateCommand } from "../kv/commands/validate.ts";
-import type { RaftNode } from "../node/node.ts";
-import type { Outcome } from "../node/waiters.ts";
-import { memberOf } from "../raft/membership.ts";
+} from "../core/kv/commands/command.ts";
+import { formatOf } from "../core/kv/format.ts";
+import { withLegacyTtlEncoding } from "../core/kv/commands/legacy-ttl.ts";
+import { mayIncludeFirstRelease } from "../core/kv/quota.ts";
+import { unmetRequirement } from "../core/kv/auth/authorize.ts";
+import type { KvResult, KvStore } from "../core/kv/store.ts";
+import { validateCommand } from "../core/kv/commands/validate.ts";
+import type { RaftNode } from "../core/driver/node.ts";
+import type { Outcome } from "../core/driver/waiters.ts";
+import { memberOf } from "../core/raft/membership.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
-import type { NodeId } from "../raft/types.ts";
-import { PeerCallError } from "../transport/peer-link.ts";
-import { ServiceError } from "../request/errors.ts";
-import type { ReadBarrier } from "../cluster/read-barrier.ts";
-import type { ForwardResult, LeaderCalls } from "../cluster/leader-calls.ts";
-import { LeaderRequest, type LeaderRequestSteps } from "../cluster/leader-request.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
-import type { Traffic } from "../cluster/traffic.ts";
-import type { ClientRequestStats } from "../cluster/client-request-stats.ts";
+import type { NodeId } from "../core/raft/types.ts";
+import { PeerCallError } from "../net/peer/peer-link.ts";
+import { ServiceError } from "../net/request/errors.ts";
+import type { ReadBarrier } from "./cluster/read-barrier.ts";
+import type { ForwardResult, LeaderCalls } from "./cluster/leader-calls.ts";
+import { LeaderRequest, type LeaderRequestSteps } from "./cluster/leader-request.ts";
+import type { LeaderWatch } from "./cluster/leader-watch.ts";
+import type { Traffic } from "./cluster/traffic.ts";
+import type { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import {
   accessRefused,
   isAuthError,
@@ -37,7 +37,7 @@ import {
   noSpace,
   refusalError,
 } from "./refusals.ts";
-import { userOf } from "../request/call.ts";
+import { userOf } from "../net/request/call.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { validateReplayedResult } from "./idempotent-replay.ts";
 

@@ -7,7 +7,7 @@ import { parseListing } from "../../src/backup/archive-format.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
 import { startBackups } from "../../src/backup/schedule.ts";
-import { Jobs } from "../../src/process/jobs.ts";
+import { Jobs } from "../../src/lib/node-jobs.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { Lab, type LabOptions, putOf, within } from "../service/lab.ts";
 import { Prng } from "../support/prng.ts";

@@ -10,7 +10,7 @@ import { buffer } from "node:stream/consumers";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { openS3 } from "../../src/backup/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
-import { StartError } from "../../src/process/lifetime.ts";
+import { StartError } from "../../src/server/process/lifetime.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { until } from "../support/until.ts";

@@ -5,8 +5,8 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { NodeComponents } from "../../src/server/components.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
 import { startBackups } from "../../src/backup/schedule.ts";
-import type { Config } from "../../src/config/config.ts";
-import type { Log } from "../../src/process/log.ts";
+import type { Config } from "../../src/server/config/config.ts";
+import type { Log } from "../../src/server/process/log.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["Date", "performance", "setInterval", "setImmediate"] });

@@ -2,9 +2,9 @@
 import { cpSync, existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { retireEtcdData } from "../../src/bootstrap/directory/member-directory.ts";
-import { readIdentity } from "../../src/node/identity.ts";
-import { ReadOnlyNodeDisk } from "../../src/storage/node-disk.ts";
+import { retireEtcdData } from "../../src/server/bootstrap/directory/member-directory.ts";
+import { readIdentity } from "../../src/core/driver/identity.ts";
+import { ReadOnlyNodeDisk } from "../../src/core/storage/node-disk.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 import {
   NODE_FILES,

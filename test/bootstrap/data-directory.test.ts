@@ -2,16 +2,16 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { nodeDirectoryOf } from "../../src/bootstrap/directory/data-directory.ts";
-import { durableFiles } from "../../src/bootstrap/directory/durable-files.ts";
-import { inspect } from "../../src/bootstrap/inspect.ts";
-import { retireEtcdData } from "../../src/bootstrap/directory/member-directory.ts";
-import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
-import { recover } from "../../src/bootstrap/recover.ts";
-import { clusterIdFromEtcdId } from "../../src/cluster/node-member-ids.ts";
-import { writeBolt } from "../../src/etcd-data/bolt-writer.ts";
-import { readIdentity, writeIdentity } from "../../src/node/identity.ts";
-import { ReadOnlyNodeDisk } from "../../src/storage/node-disk.ts";
+import { nodeDirectoryOf } from "../../src/server/bootstrap/directory/data-directory.ts";
+import { durableFiles } from "../../src/server/bootstrap/directory/durable-files.ts";
+import { inspect } from "../../src/server/bootstrap/inspect.ts";
+import { retireEtcdData } from "../../src/server/bootstrap/directory/member-directory.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
+import { recover } from "../../src/server/offline/recover.ts";
+import { clusterIdFromEtcdId } from "../../src/service/cluster/node-member-ids.ts";
+import { writeBolt } from "../../src/etcd/files/bolt-writer.ts";
+import { readIdentity, writeIdentity } from "../../src/core/driver/identity.ts";
+import { ReadOnlyNodeDisk } from "../../src/core/storage/node-disk.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 import {
   etcd,

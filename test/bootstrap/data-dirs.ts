@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { readIdentity } from "../../src/node/identity.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { openNodeDisk } from "../../src/storage/node-disk.ts";
-import { openStorage } from "../../src/storage/open.ts";
+import { readIdentity } from "../../src/core/driver/identity.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { openNodeDisk } from "../../src/core/storage/node-disk.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
 import { collectBackup } from "../service/backup-helpers.ts";
 import { Lab, linearizable, putOf, within } from "../service/lab.ts";
 

@@ -1,7 +1,7 @@
 /** The decisions of members that replace etcd: single cases, and a simulation with faults. */
 import assert from "node:assert/strict";
 import { describe, expect, test } from "vitest";
-import { comparePositions, nextSwapStep } from "../../src/bootstrap/swap/agreement.ts";
+import { comparePositions, nextSwapStep } from "../../src/server/bootstrap/swap/agreement.ts";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";
 

@@ -2,9 +2,9 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
-import { boltRecord, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
-import { keyRecordOf } from "../../src/etcd-data/records.ts";
+import { BoltReader } from "../../src/etcd/files/bolt-reader.ts";
+import { boltRecord, writeBolt } from "../../src/etcd/files/bolt-writer.ts";
+import { keyRecordOf } from "../../src/etcd/files/records.ts";
 import { quorate } from "../cli/run.ts";
 import { fixtureOf, sourceOf } from "../etcd-data/fixtures.ts";
 import { freePorts } from "../support/ports.ts";

@@ -3,7 +3,10 @@ import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { memberPathsOf, retireEtcdData } from "../../src/bootstrap/directory/member-directory.ts";
+import {
+  memberPathsOf,
+  retireEtcdData,
+} from "../../src/server/bootstrap/directory/member-directory.ts";
 import { PROGRAM } from "../cli/run.ts";
 import { keysAt, Members } from "../etcd-data/members.ts";
 import { crashAfter, hashesIn, prepare, restoreInto } from "./member-dirs.ts";

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { joinCluster } from "../../src/bootstrap/join.ts";
-import { StartError } from "../../src/process/lifetime.ts";
-import type { Log } from "../../src/process/log.ts";
-import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
+import { joinCluster } from "../../src/server/bootstrap/join.ts";
+import { StartError } from "../../src/server/process/lifetime.ts";
+import type { Log } from "../../src/server/process/log.ts";
+import { type NodeDisk, openNodeDisk } from "../../src/core/storage/node-disk.ts";
 import { Site } from "../http/site.ts";
 import { configWith } from "../config/configuration.ts";
 

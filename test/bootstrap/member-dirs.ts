@@ -14,10 +14,13 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "vitest";
-import { prepareDataDirectory } from "../../src/bootstrap/directory/data-directory.ts";
-import { type DurableFiles, durableFiles } from "../../src/bootstrap/directory/durable-files.ts";
-import { memberPathsOf } from "../../src/bootstrap/directory/member-directory.ts";
-import { restore } from "../../src/bootstrap/restore.ts";
+import { prepareDataDirectory } from "../../src/server/bootstrap/directory/data-directory.ts";
+import {
+  type DurableFiles,
+  durableFiles,
+} from "../../src/server/bootstrap/directory/durable-files.ts";
+import { memberPathsOf } from "../../src/server/bootstrap/directory/member-directory.ts";
+import { restore } from "../../src/server/offline/restore.ts";
 import { fixtureOf } from "../etcd-data/fixtures.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 

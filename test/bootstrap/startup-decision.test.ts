@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import {
   decideStartup,
   type DirectoryContents,
-} from "../../src/bootstrap/directory/startup-decision.ts";
+} from "../../src/server/bootstrap/directory/startup-decision.ts";
 
 const EMPTY: DirectoryContents = {
   top: "none",

@@ -1,15 +1,15 @@
 /** A member installs a received state only if it is exactly the source's file. */
 import { expect, test } from "vitest";
-import { openEtcdSource } from "../../src/bootstrap/swap/etcd-source.ts";
-import { memberPathsOf } from "../../src/bootstrap/directory/member-directory.ts";
-import { withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
+import { openEtcdSource } from "../../src/server/bootstrap/swap/etcd-source.ts";
+import { memberPathsOf } from "../../src/server/bootstrap/directory/member-directory.ts";
+import { withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
 import {
   buildState,
   clearState,
   STATE_FILE,
   StateReceiver,
-} from "../../src/bootstrap/swap/state.ts";
-import { openStorage } from "../../src/storage/open.ts";
+} from "../../src/server/bootstrap/swap/state.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
 import { fixtureOf } from "../etcd-data/fixtures.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 

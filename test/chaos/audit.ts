@@ -3,13 +3,17 @@
  * reported outcome of every write against the recovered history.
  */
 import { unreachable } from "../../src/lib/assert.ts";
-import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
-import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import { storedValueBytes, type StoredValue, type Version } from "../../src/kv/mvcc/version.ts";
-import { openNodeDisk } from "../../src/storage/node-disk.ts";
-import { openStorage } from "../../src/storage/open.ts";
-import { readSnapshotChunks } from "../../src/storage/snapshot-files.ts";
+import { expandChanges } from "../../src/core/kv/mvcc/deleted-range.ts";
+import { keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import {
+  storedValueBytes,
+  type StoredValue,
+  type Version,
+} from "../../src/core/kv/mvcc/version.ts";
+import { openNodeDisk } from "../../src/core/storage/node-disk.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
+import { readSnapshotChunks } from "../../src/core/storage/snapshot-files.ts";
 import type { Operation } from "../checker/history.ts";
 
 /** The state of one node as of an index of its log. */

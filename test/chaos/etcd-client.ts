@@ -1,6 +1,6 @@
 /** A gRPC client of the etcd API, which derives each call's outcome from its status. */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import { Code } from "../../src/grpc/status.ts";
+import { Code } from "../../src/net/grpc/status.ts";
 import { type methodOf, RpcClient, type Status } from "../etcd/rpc-client.ts";
 import type { ClientContext, Outcome } from "./http-client.ts";
 import { UnexpectedResponse } from "./key-request.ts";

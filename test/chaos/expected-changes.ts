@@ -1,6 +1,6 @@
 /** Extracts from a store the changes that watches should report. */
-import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
-import type { KvStore } from "../../src/kv/store.ts";
+import { expandChanges } from "../../src/core/kv/mvcc/deleted-range.ts";
+import type { KvStore } from "../../src/core/kv/store.ts";
 import { expectedChange } from "../watch/expected-change.ts";
 import type { Change } from "../watch/validate.ts";
 

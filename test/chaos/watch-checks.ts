@@ -7,7 +7,7 @@ import {
   type Stream,
   type EventKeyValue,
 } from "../watch/validate.ts";
-import { EVENT_KINDS, type EventKind } from "../../src/watch/selection.ts";
+import { EVENT_KINDS, type EventKind } from "../../src/core/watch/selection.ts";
 
 /** One connection of a watcher, and the messages that it received. */
 export interface Connection {

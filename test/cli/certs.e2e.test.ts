@@ -6,9 +6,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { CertsFolder } from "../../src/tls/certs/folder.ts";
-import { parseRevocationLists } from "../../src/tls/certs/revoked.ts";
-import { lockDirectory } from "../../src/storage/node-lock.ts";
+import { CertsFolder } from "../../src/server/tls/certs/folder.ts";
+import { parseRevocationLists } from "../../src/server/tls/certs/revoked.ts";
+import { lockDirectory } from "../../src/core/storage/node-lock.ts";
 import { inProcess } from "./in-process.ts";
 import { printed, quorate } from "./run.ts";
 

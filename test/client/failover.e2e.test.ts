@@ -5,7 +5,7 @@ import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { WRITE_RETRY_MAX_MS } from "../../src/client/caller.ts";
 import { QuorateError } from "../../src/client/index.ts";
-import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
+import { RESPONSE_MIN_MS } from "../../src/core/kv/idempotency.ts";
 import { until } from "../support/until.ts";
 import {
   behindProxy,

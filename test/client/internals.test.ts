@@ -17,7 +17,7 @@ import {
   validateInteger,
 } from "../../src/client/values.ts";
 import { type Batch, decodeBatches } from "../../src/client/watch-stream.ts";
-import { FIXED_RULES } from "../../src/kv/rules.ts";
+import { FIXED_RULES } from "../../src/core/kv/rules.ts";
 
 describe("the retry budget", () => {
   test("allows a burst of 100 retries, and then one per ten requests", () => {

@@ -1,8 +1,8 @@
 /** Which peers a node admits during membership changes. */
 import { expect, test } from "vitest";
-import { createPeerAdmission } from "../../src/cluster/admission.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
+import { createPeerAdmission } from "../../src/service/cluster/admission.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { asIndex, type Configuration, type NodeId } from "../../src/core/raft/types.ts";
 
 const NEW_URL = "http://here.test:5001";
 

@@ -1,22 +1,22 @@
 /** The consistency check on real stores: which members it marks as corrupt. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { RaftStatus } from "../../src/raft/status.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { RaftStatus } from "../../src/core/raft/status.ts";
 import type { Clock, Millis } from "../../src/lib/clock.ts";
-import type { NodeId, Term } from "../../src/raft/types.ts";
-import { type MemberDigests, DivergenceCheck } from "../../src/cluster/divergence.ts";
-import { NO_QUOTA } from "../../src/kv/quota.ts";
-import { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
-import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
+import type { NodeId, Term } from "../../src/core/raft/types.ts";
+import { type MemberDigests, DivergenceCheck } from "../../src/service/cluster/divergence.ts";
+import { NO_QUOTA } from "../../src/core/kv/quota.ts";
+import { ConsistencyCheck } from "../../src/service/cluster/consistency-check.ts";
+import { LeaderWatch } from "../../src/service/cluster/leader-watch.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 import { apply, chunksOf, compact, put, restore } from "../kv/fixtures.ts";
 import { corruptStore } from "../kv/corrupt-store.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { timeoutsFor } from "../../src/lib/timeouts.ts";
-import type { DigestRequest } from "../../src/transport/call-schemas.ts";
-import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
+import type { DigestRequest } from "../../src/net/peer/call-schemas.ts";
+import { PEER_CALLS } from "../../src/net/peer/peer-calls.ts";
 
 const term = 7 as Term;
 const [n1, n2, n3, n4, n5] = ["n1", "n2", "n3", "n4", "n5"] as NodeId[] as [

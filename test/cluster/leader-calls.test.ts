@@ -1,7 +1,7 @@
 /** How many calls to the leader run at once, and which requests share one. */
 import { expect, test } from "vitest";
-import { forwardCalls, readIndexCalls } from "../../src/cluster/leader-calls.ts";
-import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
+import { forwardCalls, readIndexCalls } from "../../src/service/cluster/leader-calls.ts";
+import { LeaderWatch } from "../../src/service/cluster/leader-watch.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { EventQueue } from "../sim/events.ts";
 

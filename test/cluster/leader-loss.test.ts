@@ -1,6 +1,6 @@
 /** Detection of a leader that has stopped sending heartbeats. */
 import { expect, test, vi } from "vitest";
-import { LeaderLoss } from "../../src/cluster/leader-loss.ts";
+import { LeaderLoss } from "../../src/service/cluster/leader-loss.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { ManualClock } from "../watch/fixtures.ts";

@@ -1,8 +1,8 @@
 /** How a node handles forwarded writes and reads. It never forwards them again. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
-import { acceptForward, acceptRead } from "../../src/cluster/leader-rpc.ts";
+import { acceptForward, acceptRead } from "../../src/service/cluster/leader-rpc.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "../service/lab.ts";
 import { eventually } from "../support/until.ts";
 

@@ -1,10 +1,10 @@
 /** The outcome that a node reports for a membership change is accurate. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, expect, test, vi } from "vitest";
-import type { MemberChange } from "../../src/raft/change.ts";
-import { memberOf } from "../../src/raft/membership.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { ServiceError } from "../../src/request/errors.ts";
+import type { MemberChange } from "../../src/core/raft/change.ts";
+import { memberOf } from "../../src/core/raft/membership.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { ServiceError } from "../../src/net/request/errors.ts";
 import { failure, Lab, type LabNode, type LabOptions, putOf, within } from "../service/lab.ts";
 import { eventually } from "../support/until.ts";
 

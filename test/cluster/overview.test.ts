@@ -1,10 +1,10 @@
 /** The cluster overview, which every node can serve. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { encodeCommand, type Quota } from "../../src/kv/commands/command.ts";
-import { NO_QUOTA } from "../../src/kv/quota.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import type { Overview, OverviewCollector } from "../../src/cluster/overview.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
+import { encodeCommand, type Quota } from "../../src/core/kv/commands/command.ts";
+import { NO_QUOTA } from "../../src/core/kv/quota.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import type { Overview, OverviewCollector } from "../../src/service/cluster/overview.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 import { must } from "../../src/lib/assert.ts";
 import { eventually } from "../support/until.ts";
 import { Lab, type LabNode, putOf, within } from "../service/lab.ts";

@@ -1,10 +1,10 @@
 /** Verification of a peer's identity. */
 import { expect, test } from "vitest";
-import { PeerVerifier } from "../../src/cluster/peer-verifier.ts";
+import { PeerVerifier } from "../../src/service/cluster/peer-verifier.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import type { IdentityClaim } from "../../src/transport/call-schemas.ts";
-import type { Sender } from "../../src/transport/identity.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import type { IdentityClaim } from "../../src/net/peer/call-schemas.ts";
+import type { Sender } from "../../src/net/peer/identity.ts";
 
 const [n2, n3] = ["n2" as NodeId, "n3" as NodeId] as const;
 

@@ -1,8 +1,8 @@
 /** Peer addresses and last contact during membership changes. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import { Peers } from "../../src/cluster/peers.ts";
-import { initialConfiguration } from "../../src/raft/membership.ts";
-import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
+import { Peers } from "../../src/service/cluster/peers.ts";
+import { initialConfiguration } from "../../src/core/raft/membership.ts";
+import { asIndex, type Configuration, type NodeId } from "../../src/core/raft/types.ts";
 
 let urls: Readonly<Record<string, string>>;
 let notifications: number;

@@ -1,13 +1,13 @@
 /** The leader sets the quota to what the members can hold. */
 import { describe, expect, test } from "vitest";
-import { encodeCommand, type Quota } from "../../src/kv/commands/command.ts";
-import { FORMAT } from "../../src/kv/format.ts";
-import { NO_QUOTA } from "../../src/kv/quota.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
+import { encodeCommand, type Quota } from "../../src/core/kv/commands/command.ts";
+import { FORMAT } from "../../src/core/kv/format.ts";
+import { NO_QUOTA } from "../../src/core/kv/quota.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { asIndex, type NodeId, type Term } from "../../src/raft/types.ts";
-import { QuotaManager, type QuotaManagerDeps } from "../../src/cluster/quota-manager.ts";
+import { asIndex, type NodeId, type Term } from "../../src/core/raft/types.ts";
+import { QuotaManager, type QuotaManagerDeps } from "../../src/service/cluster/quota-manager.ts";
 import { chunksOf, del, put, restore } from "../kv/fixtures.ts";
 
 const SILENCE_MS = 60_000;

@@ -1,16 +1,16 @@
 /** How the only voter detects a rollback of its data directory from a peer's request. */
 import { expect, test } from "vitest";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { asIndex, type NodeId } from "../../src/raft/types.ts";
-import { clusterMismatchMessage } from "../../src/cluster/cluster-mismatch.ts";
-import { provesRollback } from "../../src/cluster/rollback-detection.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { asIndex, type NodeId } from "../../src/core/raft/types.ts";
+import { clusterMismatchMessage } from "../../src/service/cluster/cluster-mismatch.ts";
+import { provesRollback } from "../../src/service/cluster/rollback-detection.ts";
 import {
   checkAddress,
   type Identity,
   identityHeaders,
   type KnownPeer,
   knownPeerHeaders,
-} from "../../src/transport/identity.ts";
+} from "../../src/net/peer/identity.ts";
 import { identityOf } from "../transport/peers.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];

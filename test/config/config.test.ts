@@ -2,9 +2,9 @@
 import { mkdirSync } from "node:fs";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
-import { NATIVE_BEHAVIOR } from "../../src/config/compatibility.ts";
-import { formatAsFlags } from "../../src/config/config.ts";
-import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
+import { NATIVE_BEHAVIOR } from "../../src/server/config/compatibility.ts";
+import { formatAsFlags } from "../../src/server/config/config.ts";
+import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
 import { configWith } from "./configuration.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 

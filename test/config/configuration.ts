@@ -1,7 +1,7 @@
 /** Builds a configuration from flags, variables and a file, as `quorate serve` does. */
 import { Command } from "commander";
 import { vi } from "vitest";
-import { addSettings, type Config, resolveConfig } from "../../src/config/config.ts";
+import { addSettings, type Config, resolveConfig } from "../../src/server/config/config.ts";
 import { checkInsecurePorts } from "../../src/server/insecure-ports.ts";
 
 type Values = Readonly<Record<string, string>>;

@@ -1,6 +1,6 @@
 /** The memory limits of a node's components. */
 import { expect, test } from "vitest";
-import { maxClientConnections, memoryAllowances } from "../../src/config/memory.ts";
+import { maxClientConnections, memoryAllowances } from "../../src/server/config/memory.ts";
 
 const MIB = 1024 * 1024;
 

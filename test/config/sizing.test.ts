@@ -1,7 +1,7 @@
 /** The limits that a node derives from its memory and disk size. */
 import { expect, test } from "vitest";
-import { KvStore } from "../../src/kv/store.ts";
-import { largeQuotaWarning, quotaBytes, serviceSettings } from "../../src/config/sizing.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import { largeQuotaWarning, quotaBytes, serviceSettings } from "../../src/server/config/sizing.ts";
 import { apply, put } from "../kv/fixtures.ts";
 
 test("a quota too large for the memory causes a warning that suggests a smaller one", () => {

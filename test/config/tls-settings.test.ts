@@ -1,6 +1,6 @@
 /** Invalid combinations of TLS settings, and the default URL schemes. */
 import { expect, test } from "vitest";
-import { ConfigError } from "../../src/config/config.ts";
+import { ConfigError } from "../../src/server/config/config.ts";
 import { configWith } from "./configuration.ts";
 
 type Flags = Readonly<Record<string, string>>;

@@ -7,7 +7,12 @@ import { testPathsFor } from "../../dev/quick.ts";
 import { ROOT, toolMissing } from "./make-run.ts";
 
 test("selects changed tests, and the tests of changed source folders", () => {
-  const changed = ["README.md", "src/kv/mvcc/key.ts", "src/kv/store.ts", "test/http/keys.test.ts"];
+  const changed = [
+    "README.md",
+    "src/core/kv/mvcc/key.ts",
+    "src/core/kv/store.ts",
+    "test/http/keys.test.ts",
+  ];
   const places = testPathsFor([...changed, "test/http/site.ts", "src/main.ts"]);
   expect(places).toEqual(["test/conventions.test.ts", "test/kv/", "test/http/keys.test.ts"]);
   expect(places.filter((place) => !existsSync(join(ROOT, place)))).toEqual([]);

@@ -1,8 +1,8 @@
 /** Round trips through the bbolt writer and reader, and the rejection of damaged files. */
 import { expect, test } from "vitest";
-import { Meta } from "../../src/etcd-data/bolt-format.ts";
-import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
-import { boltRecord, writeBolt } from "../../src/etcd-data/bolt-writer.ts";
+import { Meta } from "../../src/etcd/files/bolt-format.ts";
+import { BoltReader } from "../../src/etcd/files/bolt-reader.ts";
+import { boltRecord, writeBolt } from "../../src/etcd/files/bolt-writer.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { sourceOf } from "./fixtures.ts";
 

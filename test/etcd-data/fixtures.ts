@@ -2,13 +2,13 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";
-import type { ByteSource } from "../../src/etcd-data/bolt-reader.ts";
-import { readSnapshot } from "../../src/etcd-data/files.ts";
-import type { Steps } from "../../src/etcd-data/key-scan.ts";
-import { etcdSnapshot } from "../../src/etcd-data/snapshot-writer.ts";
-import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import { isLive, valueOf } from "../../src/kv/mvcc/version.ts";
+import type { ByteSource } from "../../src/etcd/files/bolt-reader.ts";
+import { readSnapshot } from "../../src/etcd/files/files.ts";
+import type { Steps } from "../../src/etcd/files/key-scan.ts";
+import { etcdSnapshot } from "../../src/etcd/files/snapshot-writer.ts";
+import { expandChanges } from "../../src/core/kv/mvcc/deleted-range.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import { isLive, valueOf } from "../../src/core/kv/mvcc/version.ts";
 import { byteString } from "../../src/lib/bytes.ts";
 import { lineOf } from "./members.ts";
 

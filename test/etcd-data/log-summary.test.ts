@@ -1,8 +1,8 @@
 /** Which entries of etcd's log remain to be applied, after truncations and snapshots. */
 import { expect, test } from "vitest";
-import { summarize } from "../../src/etcd-data/log-summary.ts";
-import { encodeFields } from "../../src/etcd-data/protobuf.ts";
-import { uint64String } from "../../src/etcd-data/records.ts";
+import { summarize } from "../../src/etcd/files/log-summary.ts";
+import { encodeFields } from "../../src/etcd/files/protobuf.ts";
+import { uint64String } from "../../src/etcd/files/records.ts";
 import { finish } from "./fixtures.ts";
 
 const [PUT, RANGE] = [4, 3].map((field) => encodeFields([[field, new Uint8Array()]]));

@@ -1,6 +1,6 @@
 /** Which calls wait while a node starts. */
 import { expect, test } from "vitest";
-import { CallAccess } from "../../src/etcd/access.ts";
+import { CallAccess } from "../../src/etcd/api/access.ts";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { Gate } from "../../src/service/gate.ts";

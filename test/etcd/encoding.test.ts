@@ -2,11 +2,11 @@
 import { create, fromBinary, toBinary, toJson } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { encodeIds } from "../../src/etcd/encoding.ts";
-import { JsonEncoder } from "../../src/etcd/json-encoder.ts";
+import { encodeIds } from "../../src/etcd/api/encoding.ts";
+import { JsonEncoder } from "../../src/etcd/api/json-encoder.ts";
 import { TxnResponseSchema } from "../../src/etcd/proto/etcd_pb.ts";
-import { txnResponse } from "../../src/etcd/results.ts";
-import { etcdApi } from "../../src/etcd/api.ts";
+import { txnResponse } from "../../src/etcd/api/results.ts";
+import { etcdApi } from "../../src/etcd/api/api.ts";
 import { messageOf } from "../request/messages.ts";
 import { piecesOfEncoding } from "./encodings.ts";
 

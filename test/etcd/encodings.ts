@@ -1,6 +1,6 @@
 /** Runs a response's incremental encoding to completion. */
-import type { Encoding } from "../../src/etcd/encoding.ts";
-import { runToCompletion } from "../../src/kv/mvcc/range.ts";
+import type { Encoding } from "../../src/etcd/api/encoding.ts";
+import { runToCompletion } from "../../src/core/kv/mvcc/range.ts";
 
 export function piecesOfEncoding(encoding: Encoding): Uint8Array[] {
   const body = runToCompletion(encoding);

@@ -1,14 +1,14 @@
 /** An in-process node that serves gRPC, the JSON gateway and the HTTP API. */
 import { request } from "node:http";
 import { type ClientHttp2Session, connect } from "node:http2";
-import { CallAccess } from "../../src/etcd/access.ts";
-import { etcdApi } from "../../src/etcd/api.ts";
-import { Backend } from "../../src/etcd/backend.ts";
-import { addGateway } from "../../src/etcd/gateway.ts";
-import { GrpcServer, messageBytesFor } from "../../src/grpc/server.ts";
+import { CallAccess } from "../../src/etcd/api/access.ts";
+import { etcdApi } from "../../src/etcd/api/api.ts";
+import { Backend } from "../../src/etcd/api/backend.ts";
+import { addGateway } from "../../src/etcd/api/gateway.ts";
+import { GrpcServer, messageBytesFor } from "../../src/net/grpc/server.ts";
 import { Site } from "../http/site.ts";
 import { Lab, type LabOptions } from "../service/lab.ts";
-import { rpcMethodsOf } from "../../src/etcd/call.ts";
+import { rpcMethodsOf } from "../../src/etcd/api/call.ts";
 
 const HOST = "127.0.0.1";
 

@@ -4,7 +4,7 @@
  */
 import { create, type DescMessage, ScalarType, toJsonString } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test } from "vitest";
-import { GATEWAY_PATHS } from "../../src/etcd/gateway.ts";
+import { GATEWAY_PATHS } from "../../src/etcd/api/gateway.ts";
 import { finishOrCancel, ROUNDS, SEED } from "../fuzz/unusual-values.ts";
 import { Prng } from "../support/prng.ts";
 import { startEtcdSite } from "./etcd-site.ts";

@@ -3,7 +3,7 @@
  * accepted.
  */
 import { expect, test } from "vitest";
-import { parseRequest } from "../../src/etcd/json-requests.ts";
+import { parseRequest } from "../../src/etcd/api/json-requests.ts";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 
 const read = (method, text: string) =>

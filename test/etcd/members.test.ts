@@ -1,18 +1,18 @@
 /** etcd's membership API, on in-process nodes. */
 import { createHash } from "node:crypto";
 import { afterEach, expect, test } from "vitest";
-import { JoinHandler } from "../../src/cluster/join-handler.ts";
+import { JoinHandler } from "../../src/service/cluster/join-handler.ts";
 import {
   clusterIdFromEtcdId,
   etcdClusterId,
   memberIdOf,
-} from "../../src/cluster/node-member-ids.ts";
-import { Backend } from "../../src/etcd/backend.ts";
-import { clusterHandlers } from "../../src/etcd/cluster.ts";
-import { maintenanceHandlers } from "../../src/etcd/maintenance.ts";
-import { decodeConfiguration, encodeConfiguration } from "../../src/raft/membership.ts";
-import { truncatedProfile } from "../../src/raft/profile.ts";
-import { convertedMemberIdentity } from "../../src/bootstrap/swap/converted-membership.ts";
+} from "../../src/service/cluster/node-member-ids.ts";
+import { Backend } from "../../src/etcd/api/backend.ts";
+import { clusterHandlers } from "../../src/etcd/api/cluster.ts";
+import { maintenanceHandlers } from "../../src/etcd/api/maintenance.ts";
+import { decodeConfiguration, encodeConfiguration } from "../../src/core/raft/membership.ts";
+import { truncatedProfile } from "../../src/core/raft/profile.ts";
+import { convertedMemberIdentity } from "../../src/server/bootstrap/swap/converted-membership.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { Lab, type LabOptions, within } from "../service/lab.ts";
 

@@ -1,6 +1,6 @@
 /** A partitioned node fails etcd calls, so that clients move to another node. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { CallAccess } from "../../src/etcd/access.ts";
+import { CallAccess } from "../../src/etcd/api/access.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";

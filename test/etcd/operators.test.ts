@@ -1,10 +1,10 @@
 /** Operator requests through etcd's API, on in-process nodes. */
 import { create } from "@bufbuild/protobuf";
 import { afterEach, expect, test } from "vitest";
-import { Backend } from "../../src/etcd/backend.ts";
-import { clusterHandlers } from "../../src/etcd/cluster.ts";
-import type { CallContext } from "../../src/etcd/exchange.ts";
-import { maintenanceHandlers } from "../../src/etcd/maintenance.ts";
+import { Backend } from "../../src/etcd/api/backend.ts";
+import { clusterHandlers } from "../../src/etcd/api/cluster.ts";
+import type { CallContext } from "../../src/etcd/api/exchange.ts";
+import { maintenanceHandlers } from "../../src/etcd/api/maintenance.ts";
 import {
   AlarmRequest_AlarmAction as Action,
   AlarmRequestSchema,

@@ -4,7 +4,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
-import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
+import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
 import { configWith } from "../config/configuration.ts";
 import { sized } from "../support/sized.ts";
 

@@ -1,8 +1,8 @@
 /** Fuzz targets for etcd's database and WAL files. */
-import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
-import { UnsupportedError } from "../../src/etcd-data/limit-violations.ts";
-import { DecodedMessage } from "../../src/etcd-data/protobuf.ts";
-import { walRecords } from "../../src/etcd-data/wal.ts";
+import { BoltReader } from "../../src/etcd/files/bolt-reader.ts";
+import { UnsupportedError } from "../../src/etcd/files/limit-violations.ts";
+import { DecodedMessage } from "../../src/etcd/files/protobuf.ts";
+import { walRecords } from "../../src/etcd/files/wal.ts";
 import { assert } from "../../src/lib/assert.ts";
 import {
   chunksFrom,

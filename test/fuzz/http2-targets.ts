@@ -1,6 +1,12 @@
 /** The frame and HPACK decoders of the HTTP/2 transport. */
-import { encodeFields, HpackDecoder } from "../../src/http2/hpack.ts";
-import { ConnectionError, Flag, FrameType, PREFACE, Setting } from "../../src/http2/protocol.ts";
+import { encodeFields, HpackDecoder } from "../../src/net/http2/hpack.ts";
+import {
+  ConnectionError,
+  Flag,
+  FrameType,
+  PREFACE,
+  Setting,
+} from "../../src/net/http2/protocol.ts";
 import { assert } from "../../src/lib/assert.ts";
 import { Echo } from "../http2/echo.ts";
 import {

@@ -1,7 +1,12 @@
 /** Repairs the checksums of a mutated log segment, so that mutations reach the decoder. */
 import { ByteWriter } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { checksumToTag, SECTOR_BYTES, SectorReader, sectorsFor } from "../../src/storage/sector.ts";
+import {
+  checksumToTag,
+  SECTOR_BYTES,
+  SectorReader,
+  sectorsFor,
+} from "../../src/core/storage/sector.ts";
 
 /** The segment number of all inputs. */
 export const SEGMENT = 1;

@@ -1,11 +1,11 @@
 /** Checks that a node can start from every log that recovery accepts. */
 import { assert } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { type RecoveredLog, recoverLog } from "../../src/storage/recovery.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { type RecoveredLog, recoverLog } from "../../src/core/storage/recovery.ts";
 import { SEGMENT } from "./log-checksums.ts";
 import { assertSafeNumbers } from "./target.ts";
 

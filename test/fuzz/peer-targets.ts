@@ -8,16 +8,16 @@ import {
   ENTRY_HEADER_BYTES,
   type EntryKind,
   makeEntry,
-} from "../../src/raft/entry.ts";
+} from "../../src/core/raft/entry.ts";
 import {
   configurationOf,
   decodeConfiguration,
   encodeConfiguration,
-} from "../../src/raft/membership.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
-import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
-import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
+} from "../../src/core/raft/membership.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { ClusterTime, Index, NodeId, Term } from "../../src/core/raft/types.ts";
+import { decodeMessages, encodeMessages } from "../../src/net/peer/codec.ts";
+import { ALL_CALLS } from "../../src/net/peer/peer-calls.ts";
 import { message, n1, n2, withValidChecksum } from "../transport/arbitrary.ts";
 import { CALL_EXAMPLES } from "../transport/call-examples.ts";
 import type { Mutator } from "./mutator.ts";

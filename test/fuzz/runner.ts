@@ -3,7 +3,7 @@
  * failing inputs.
  */
 import { assert } from "../../src/lib/assert.ts";
-import { cpuTimeMs } from "../../src/process/event-loop-monitor.ts";
+import { cpuTimeMs } from "../../src/server/process/event-loop-monitor.ts";
 import { collect } from "../support/memory-in-use.ts";
 import { Prng } from "../support/prng.ts";
 import { Mutator } from "./mutator.ts";

@@ -6,17 +6,17 @@ import {
   decodeCommand,
   encodeCommand,
   type PlainCommand,
-} from "../../src/kv/commands/command.ts";
-import { ABSENT, type Condition, EXISTS } from "../../src/kv/commands/compare.ts";
-import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import type { Operation } from "../../src/kv/commands/operation.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import { IncomingSnapshot } from "../../src/node/incoming-snapshot.ts";
-import { makeEntry } from "../../src/raft/entry.ts";
-import { encodeConfiguration, configurationOf } from "../../src/raft/membership.ts";
-import type { ClusterTime, Index, NodeId, SnapshotMeta, Term } from "../../src/raft/types.ts";
-import { type Batch, encodeBatch, readBatch } from "../../src/storage/batch.ts";
-import { SnapshotEncoder, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
+} from "../../src/core/kv/commands/command.ts";
+import { ABSENT, type Condition, EXISTS } from "../../src/core/kv/commands/compare.ts";
+import { type Key, keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import type { Operation } from "../../src/core/kv/commands/operation.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import { IncomingSnapshot } from "../../src/core/driver/incoming-snapshot.ts";
+import { makeEntry } from "../../src/core/raft/entry.ts";
+import { encodeConfiguration, configurationOf } from "../../src/core/raft/membership.ts";
+import type { ClusterTime, Index, NodeId, SnapshotMeta, Term } from "../../src/core/raft/types.ts";
+import { type Batch, encodeBatch, readBatch } from "../../src/core/storage/batch.ts";
+import { SnapshotEncoder, SnapshotScanner } from "../../src/core/storage/snapshot-format.ts";
 import { allAt } from "../kv/fixtures.ts";
 import { SimDisk } from "../sim/disk.ts";
 import { entries, entry, hardState, meta, position, text } from "../storage/fixtures.ts";

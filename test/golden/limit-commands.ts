@@ -2,10 +2,10 @@
  * Generated logs for limits that a small data directory cannot reach, or that a node checks before
  * it proposes a command. The results of each release on these logs are recorded.
  */
-import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
-import { EXISTS } from "../../src/kv/commands/compare.ts";
-import type { Operation, Txn } from "../../src/kv/commands/operation.ts";
-import type { KvStore } from "../../src/kv/store.ts";
+import { type Command, encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { EXISTS } from "../../src/core/kv/commands/compare.ts";
+import type { Operation, Txn } from "../../src/core/kv/commands/operation.ts";
+import type { KvStore } from "../../src/core/kv/store.ts";
 import { key, put } from "../kv/fixtures.ts";
 
 /** Yields commands, and numbers that set the cluster time. */

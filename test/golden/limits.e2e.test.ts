@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { KvStore } from "../../src/kv/store.ts";
-import { SEGMENT_BYTES_MAX } from "../../src/config/sizing.ts";
-import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import { SEGMENT_BYTES_MAX } from "../../src/server/config/sizing.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
 import { ContentHash } from "../../src/service/node-content-hash.ts";
-import { openStorage } from "../../src/storage/open.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
 import { chunksOf, restored, run } from "../kv/fixtures.ts";
 import { fileOf, recordedBy, RELEASES } from "./releases.ts";
 

@@ -1,6 +1,6 @@
 /** Long logs at the state machine's limits produce the state that each release recorded. */
 import { describe, expect, test } from "vitest";
-import { KvStore } from "../../src/kv/store.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { logsOf, outcomeOf } from "./limit-commands.ts";
 import { recordedBy, RELEASES } from "./releases.ts";
 

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import type { KvStore } from "../../src/kv/store.ts";
+import type { KvStore } from "../../src/core/kv/store.ts";
 import { must } from "../../src/lib/assert.ts";
 import { NodeProcess } from "../support/node-process.ts";
 import { until } from "../support/until.ts";

@@ -10,34 +10,34 @@ import { AssertionError, must } from "../../src/lib/assert.ts";
 import { ByteWriter, byteStringToBytes, NewerFormatError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { Prng } from "../support/prng.ts";
-import { decodeCommand } from "../../src/kv/commands/command.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { decodeCommand } from "../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import {
   type NodeIdentity,
   PeerRegistry,
   readIdentity,
   writeIdentity,
-} from "../../src/node/identity.ts";
+} from "../../src/core/driver/identity.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import { openOrRepair } from "../../src/node/repair.ts";
+import { openOrRepair } from "../../src/core/driver/repair.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
-import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/config/sizing.ts";
-import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
-import { recover } from "../../src/bootstrap/recover.ts";
-import { type Entry, type EntryKind, makeEntry } from "../../src/raft/entry.ts";
+import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/server/config/sizing.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
+import { recover } from "../../src/server/offline/recover.ts";
+import { type Entry, type EntryKind, makeEntry } from "../../src/core/raft/entry.ts";
 import {
   decodeConfiguration,
   encodeConfiguration,
   initialConfiguration,
-} from "../../src/raft/membership.ts";
-import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
-import { encodeBatch, readBatch } from "../../src/storage/batch.ts";
-import type { Disk } from "../../src/storage/disk.ts";
-import { openStorage } from "../../src/storage/open.ts";
-import { SnapshotScanner } from "../../src/storage/snapshot-format.ts";
-import { DamageError, StorageError } from "../../src/storage/storage-error.ts";
-import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
-import { checkAddress, identityHeaders } from "../../src/transport/identity.ts";
+} from "../../src/core/raft/membership.ts";
+import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/core/raft/types.ts";
+import { encodeBatch, readBatch } from "../../src/core/storage/batch.ts";
+import type { Disk } from "../../src/core/storage/disk.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
+import { SnapshotScanner } from "../../src/core/storage/snapshot-format.ts";
+import { DamageError, StorageError } from "../../src/core/storage/storage-error.ts";
+import { decodeMessages, encodeMessages } from "../../src/net/peer/codec.ts";
+import { checkAddress, identityHeaders } from "../../src/net/peer/identity.ts";
 import { serve } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";
 import { appendOf, n1, n2 } from "../transport/arbitrary.ts";

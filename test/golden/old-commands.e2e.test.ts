@@ -5,9 +5,13 @@
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
-import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
-import { EXISTS } from "../../src/kv/commands/compare.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import {
+  type Command,
+  encodeCommand,
+  type PlainCommand,
+} from "../../src/core/kv/commands/command.ts";
+import { EXISTS } from "../../src/core/kv/commands/compare.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { commandOf, someLeases, someName, someValueChoice } from "../kv/commands.ts";
 import { chunksOf, key, sums } from "../kv/fixtures.ts";
 import { unpackOldVersion } from "./old-version.ts";

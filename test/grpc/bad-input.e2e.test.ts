@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { frameOf } from "./frames.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, RangeRequestSchema } from "../../src/etcd/proto/etcd_pb.ts";
-import { Code } from "../../src/grpc/status.ts";
+import { Code } from "../../src/net/grpc/status.ts";
 import { Mutator } from "../fuzz/mutator.ts";
 import { Cluster } from "../support/cluster.ts";
 import { until } from "../support/until.ts";

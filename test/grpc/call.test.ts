@@ -2,14 +2,14 @@
 import type { Socket } from "node:net";
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
-import type { RpcCaller, RpcTransport } from "../../src/grpc/rpc.ts";
-import { GrpcServer } from "../../src/grpc/server.ts";
-import { Code, RpcError } from "../../src/grpc/status.ts";
-import { WindowBudget } from "../../src/http2/receive-windows.ts";
-import { HpackDecoder } from "../../src/http2/hpack.ts";
-import { Flag, FrameType, Setting } from "../../src/http2/protocol.ts";
+import type { RpcCaller, RpcTransport } from "../../src/net/grpc/rpc.ts";
+import { GrpcServer } from "../../src/net/grpc/server.ts";
+import { Code, RpcError } from "../../src/net/grpc/status.ts";
+import { WindowBudget } from "../../src/net/http2/receive-windows.ts";
+import { HpackDecoder } from "../../src/net/http2/hpack.ts";
+import { Flag, FrameType, Setting } from "../../src/net/http2/protocol.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
-import { piecePool } from "../../src/request/response-stream.ts";
+import { piecePool } from "../../src/net/request/response-stream.ts";
 import {
   data,
   headers,

@@ -1,19 +1,19 @@
 /** The gRPC server in isolation, with handlers that the test controls. */
 import Fastify from "fastify";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { CallAccess } from "../../src/etcd/access.ts";
-import { type Handlers, type BoundMethod, bindService } from "../../src/etcd/exchange.ts";
+import { CallAccess } from "../../src/etcd/api/access.ts";
+import { type Handlers, type BoundMethod, bindService } from "../../src/etcd/api/exchange.ts";
 import { frameOf } from "./frames.ts";
 import { KV, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
-import { GrpcServer } from "../../src/grpc/server.ts";
-import { clientLimit } from "../../src/net/connection-limits.ts";
-import { Listener } from "../../src/net/listener.ts";
+import { GrpcServer } from "../../src/net/grpc/server.ts";
+import { clientLimit } from "../../src/net/listener/connection-limits.ts";
+import { Listener } from "../../src/net/listener/listener.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { until } from "../support/until.ts";
 import { callHeaders, Flag, type Frame, RawConnection, Type } from "./raw-http2.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
-import { rpcMethodsOf } from "../../src/etcd/call.ts";
+import { rpcMethodsOf } from "../../src/etcd/api/call.ts";
 import { testLayer } from "../request/layer.ts";
 
 async function listening(methods: Iterable<readonly [string, BoundMethod]>, gate = new Gate()) {

@@ -1,6 +1,6 @@
 /** Revisions, cursors and ids from before a restore never match new data by accident. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { Refusals } from "./refusals.ts";
 import type { RequestOptions } from "./site.ts";
 import { eventually } from "../support/until.ts";

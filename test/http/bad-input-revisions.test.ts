@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { encodeCursor } from "../../src/http/routes/cursor.ts";
-import type { Key } from "../../src/kv/mvcc/key.ts";
-import { queryForRange } from "../../src/kv/mvcc/query.ts";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
+import type { Key } from "../../src/core/kv/mvcc/key.ts";
+import { queryForRange } from "../../src/core/kv/mvcc/query.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { Refusals } from "./refusals.ts";
 import type { RequestOptions } from "./site.ts";
 

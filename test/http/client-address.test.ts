@@ -1,7 +1,7 @@
 /** How remote addresses are grouped for per-client limits. */
 import type { Socket } from "node:net";
 import { expect, test } from "vitest";
-import { Client } from "../../src/net/client.ts";
+import { Client } from "../../src/net/listener/client.ts";
 
 test.each([
   ["192.0.2.7", "192.0.2.7"],

@@ -1,6 +1,6 @@
 /** The membership and leadership routes, on the leader and through followers. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { errorIn, failureIn, type RequestOptions, type Reply, Site } from "./site.ts";
 import { eventually } from "../support/until.ts";

@@ -1,7 +1,7 @@
 /** The HTTP status and write outcome of every error code. */
 import { describe, expect, test } from "vitest";
 import { type Code, HttpError, STATUS_CODES } from "../../src/http/errors.ts";
-import { type ErrorCode, ServiceError } from "../../src/request/errors.ts";
+import { type ErrorCode, ServiceError } from "../../src/net/request/errors.ts";
 
 /** The expected error codes, by status. */
 const TABLE: Readonly<Record<number, readonly Code[]>> = {

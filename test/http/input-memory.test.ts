@@ -1,7 +1,7 @@
 /** Memory accounting for the headers and unread bodies of HTTP/1 requests. */
 import { once } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { cancelled, runRequest } from "../../src/request/scope.ts";
+import { cancelled, runRequest } from "../../src/net/request/scope.ts";
 import { eventually } from "../support/until.ts";
 import { memoryInUse } from "../support/memory-in-use.ts";
 import { parseRaw, type RawConnection, Site } from "./site.ts";

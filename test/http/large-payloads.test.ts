@@ -6,7 +6,7 @@ import { JSON_NON_STRING_BYTES_MAX } from "../../src/lib/json-scanner.ts";
 import type { Lab } from "../service/lab.ts";
 import { sampled, sized } from "../support/sized.ts";
 import { failureIn, Site } from "./site.ts";
-import { PIECE_BYTES } from "../../src/request/limits.ts";
+import { PIECE_BYTES } from "../../src/net/request/limits.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

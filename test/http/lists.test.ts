@@ -1,10 +1,10 @@
 /** Key lists at `GET /v1/kv`, and HEAD requests. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { queryForRange } from "../../src/kv/mvcc/query.ts";
+import { queryForRange } from "../../src/core/kv/mvcc/query.ts";
 import { encodeCursor } from "../../src/http/routes/cursor.ts";
 import { LIST_BYTES_MAX } from "../../src/http/limits.ts";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { type Key, keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
 import { bytes, keyFor, Lab, type LabNode, stale, within } from "../service/lab.ts";
 import { sized } from "../support/sized.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";

@@ -8,7 +8,7 @@ import { PIPELINE_LIMITS } from "../../src/http/limits.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { limitPipelines } from "../../src/net/pipelining.ts";
+import { limitPipelines } from "../../src/net/listener/pipelining.ts";
 import type { Backup } from "../../src/service/backups.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { connectionsOf, Site } from "./site.ts";

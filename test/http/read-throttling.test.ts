@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { expect, test } from "vitest";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { limitReading } from "../../src/net/pipelining.ts";
+import { limitReading } from "../../src/net/listener/pipelining.ts";
 import { eventually } from "../support/until.ts";
 import { connectionsOf } from "./site.ts";
 

@@ -1,6 +1,6 @@
 /** Well-formed but unusual requests must not cause internal errors. */
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
+import { encodeCommand, type PlainCommand } from "../../src/core/kv/commands/command.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { keyFor, type Lab, putOf, within } from "../service/lab.ts";
 import { failureIn, type RequestOptions, Site } from "./site.ts";

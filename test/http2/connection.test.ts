@@ -1,8 +1,8 @@
 /** The HTTP/2 state machine, frame by frame and on a simulated clock. */
 import { describe, expect, test, vi } from "vitest";
-import { Connection } from "../../src/http2/connection.ts";
-import { encodeFields } from "../../src/http2/hpack.ts";
-import { Flag, FrameType, Setting, UINT31_MAX } from "../../src/http2/protocol.ts";
+import { Connection } from "../../src/net/http2/connection.ts";
+import { encodeFields } from "../../src/net/http2/hpack.ts";
+import { Flag, FrameType, Setting, UINT31_MAX } from "../../src/net/http2/protocol.ts";
 import {
   cancel,
   data,

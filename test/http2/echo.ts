@@ -1,7 +1,7 @@
 /** An echo server on the HTTP/2 state machine, which records its requests. */
-import { Connection } from "../../src/http2/connection.ts";
-import { encodeFields } from "../../src/http2/hpack.ts";
-import type { Stream } from "../../src/http2/stream.ts";
+import { Connection } from "../../src/net/http2/connection.ts";
+import { encodeFields } from "../../src/net/http2/hpack.ts";
+import type { Stream } from "../../src/net/http2/stream.ts";
 import { LIMITS } from "./wire.ts";
 
 export class Echo {

@@ -1,8 +1,8 @@
 /** Header compression, with the examples of its RFC and with invalid blocks. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { encodeFields, HpackDecoder } from "../../src/http2/hpack.ts";
-import { ErrorCode } from "../../src/http2/protocol.ts";
+import { encodeFields, HpackDecoder } from "../../src/net/http2/hpack.ts";
+import { ErrorCode } from "../../src/net/http2/protocol.ts";
 
 function decode(decoder: HpackDecoder, hex: string) {
   return decoder.decode(Buffer.from(hex, "hex"))?.map(({ name, value }) => `${name} ${value}`);

@@ -1,8 +1,8 @@
 /** Enlarged initial flow-control windows, and their memory budget. */
 import { expect, onTestFinished, test } from "vitest";
 import { once } from "node:events";
-import { Flag, FrameType, Setting, WINDOW_BYTES } from "../../src/http2/protocol.ts";
-import { WIDE_WINDOW_BYTES, WindowBudget } from "../../src/http2/receive-windows.ts";
+import { Flag, FrameType, Setting, WINDOW_BYTES } from "../../src/net/http2/protocol.ts";
+import { WIDE_WINDOW_BYTES, WindowBudget } from "../../src/net/http2/receive-windows.ts";
 import { startEtcdSite } from "../etcd/etcd-site.ts";
 import { cancel, data, errorsIn, type Frame, headers, type ReadFrame, Wire } from "./wire.ts";
 

@@ -1,8 +1,8 @@
 /** Frames as bytes, and a connection that a test drives frame by frame. */
-import { Connection, type Http2Limits } from "../../src/http2/connection.ts";
-import { encodeFields } from "../../src/http2/hpack.ts";
-import { Flag, FrameType, PREFACE } from "../../src/http2/protocol.ts";
-import type { Stream } from "../../src/http2/stream.ts";
+import { Connection, type Http2Limits } from "../../src/net/http2/connection.ts";
+import { encodeFields } from "../../src/net/http2/hpack.ts";
+import { Flag, FrameType, PREFACE } from "../../src/net/http2/protocol.ts";
+import type { Stream } from "../../src/net/http2/stream.ts";
 
 export interface Frame {
   readonly type: number;

@@ -3,8 +3,8 @@
  * through the log, as a bit flip or a bug would.
  */
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
-import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { corruptStore } from "../kv/corrupt-store.ts";
 
 /** The key whose value is corrupted. Only hashing the stored data detects this. */

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { frameOf } from "../grpc/frames.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { Watch } from "../../src/etcd/proto/etcd_pb.ts";
-import { Code } from "../../src/grpc/status.ts";
+import { Code } from "../../src/net/grpc/status.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
 import { basic, call, type CallOptions } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";

@@ -4,9 +4,9 @@ import { type DescMessage, fromJson, type JsonValue, toJsonString } from "@bufbu
 import type { FastifyInstance } from "fastify";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { OPERATIONS } from "../../dev/openapi/document.ts";
-import { etcdApi } from "../../src/etcd/api.ts";
-import { Backend } from "../../src/etcd/backend.ts";
-import { addGateway, GATEWAY_PATHS, type GatewayOptions } from "../../src/etcd/gateway.ts";
+import { etcdApi } from "../../src/etcd/api/api.ts";
+import { Backend } from "../../src/etcd/api/backend.ts";
+import { addGateway, GATEWAY_PATHS, type GatewayOptions } from "../../src/etcd/api/gateway.ts";
 import { must } from "../../src/lib/assert.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";

@@ -1,11 +1,11 @@
 /** An entry that no node can apply is logged, and `quorate recover` truncates the log there. */
 import { expect, onTestFinished, test } from "vitest";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { must } from "../../src/lib/assert.ts";
-import { makeEntry } from "../../src/raft/entry.ts";
-import { asIndex } from "../../src/raft/types.ts";
-import { waitUntilDurable, withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
-import { openStorage } from "../../src/storage/open.ts";
+import { makeEntry } from "../../src/core/raft/entry.ts";
+import { asIndex } from "../../src/core/raft/types.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
 import { quorate } from "../cli/run.ts";
 import { put } from "../kv/fixtures.ts";
 import { Cluster, type Member } from "../support/cluster.ts";

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { readBackup } from "../../src/backup/backup-file.ts";
-import { restore } from "../../src/bootstrap/restore.ts";
+import { restore } from "../../src/server/offline/restore.ts";
 import { contentsOf } from "../bootstrap/data-dirs.ts";
 import { collectBackup } from "../service/backup-helpers.ts";
 import { Lab, linearizable, within } from "../service/lab.ts";

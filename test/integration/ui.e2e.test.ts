@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { dateTime, localInput } from "../../src/ui/format.js";
+import { dateTime, localInput } from "../../src/http/console/format.js";
 import { POD } from "../ui/pod.ts";
 import { browserPath, launchBrowser } from "../support/browser.ts";
 import { basic, call, get, put } from "../support/client.ts";

@@ -1,8 +1,8 @@
 /** Alarms in the replicated state. */
 import { expect, test } from "vitest";
-import { activeAlarms } from "../../src/kv/alarms.ts";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { activeAlarms } from "../../src/core/kv/alarms.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 
 const put = {
   type: "put",

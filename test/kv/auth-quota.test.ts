@@ -1,8 +1,8 @@
 /** From format 3 on, users, roles and tokens count against the quota, and sessions are kept. */
 import { expect, test } from "vitest";
-import type { AuthChange } from "../../src/kv/auth/change.ts";
-import { FIXED_RULES } from "../../src/kv/rules.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import type { AuthChange } from "../../src/core/kv/auth/change.ts";
+import { FIXED_RULES } from "../../src/core/kv/rules.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { apply, chunksOf, key, restored } from "./fixtures.ts";
 
 function storeOf(format: number, bytes: number): KvStore {

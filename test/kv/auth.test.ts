@@ -1,18 +1,18 @@
 /** Users, roles and permissions in the replicated state, and the authorization of commands. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
-import type { AuthChange } from "../../src/kv/auth/change.ts";
-import { KeyRanges, spansOf } from "../../src/kv/auth/key-ranges.ts";
-import type { AuthInfo, Permission } from "../../src/kv/auth/users.ts";
+import type { AuthChange } from "../../src/core/kv/auth/change.ts";
+import { KeyRanges, spansOf } from "../../src/core/kv/auth/key-ranges.ts";
+import type { AuthInfo, Permission } from "../../src/core/kv/auth/users.ts";
 import {
   type Command,
   encodeCommand,
   type IdempotentCommand,
   type PlainCommand,
-} from "../../src/kv/commands/command.ts";
-import type { Operation, Txn } from "../../src/kv/commands/operation.ts";
-import { isKeyInRange, type KeyRange } from "../../src/kv/mvcc/query.ts";
-import { KvStore } from "../../src/kv/store.ts";
+} from "../../src/core/kv/commands/command.ts";
+import type { Operation, Txn } from "../../src/core/kv/commands/operation.ts";
+import { isKeyInRange, type KeyRange } from "../../src/core/kv/mvcc/query.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { apply, chunksOf, key, restored } from "./fixtures.ts";
 

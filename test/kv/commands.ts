@@ -1,11 +1,11 @@
 /** fast-check generators for transactions, lease commands and their wrappers. */
 import fc from "fast-check";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
-import type { Command, PlainCommand } from "../../src/kv/commands/command.ts";
-import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
-import type { LeaseChoice, Operation, Txn } from "../../src/kv/commands/operation.ts";
-import type { Query } from "../../src/kv/mvcc/query.ts";
-import { validateTxn } from "../../src/kv/commands/validate-txn.ts";
+import type { Command, PlainCommand } from "../../src/core/kv/commands/command.ts";
+import { TTL_LEASE_ID_MIN } from "../../src/core/kv/leases.ts";
+import type { LeaseChoice, Operation, Txn } from "../../src/core/kv/commands/operation.ts";
+import type { Query } from "../../src/core/kv/mvcc/query.ts";
+import { validateTxn } from "../../src/core/kv/commands/validate-txn.ts";
 import { key } from "./fixtures.ts";
 
 /** Few keys and ids, so that commands often touch the same ones. */

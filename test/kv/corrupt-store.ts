@@ -1,7 +1,7 @@
 /** Simulates memory corruption in a store. */
-import type { Keyspace } from "../../src/kv/mvcc/keyspace.ts";
-import type { KvStore } from "../../src/kv/store.ts";
-import type { Version } from "../../src/kv/mvcc/version.ts";
+import type { Keyspace } from "../../src/core/kv/mvcc/keyspace.ts";
+import type { KvStore } from "../../src/core/kv/store.ts";
+import type { Version } from "../../src/core/kv/mvcc/version.ts";
 import { key } from "./fixtures.ts";
 
 /** Overwrites fields of an existing key's version in place. */

@@ -2,11 +2,15 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteReader, ByteWriter, byteStringToBytes } from "../../src/lib/bytes.ts";
-import { checkpointFor, CHECKPOINT_INTERVAL, CHECKPOINTS_MAX } from "../../src/kv/state-hash.ts";
-import { decodeDigest, Digest, encodeDigest } from "../../src/kv/digest.ts";
-import { digestOfPage } from "../../src/kv/digest.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import type { Version } from "../../src/kv/mvcc/version.ts";
+import {
+  checkpointFor,
+  CHECKPOINT_INTERVAL,
+  CHECKPOINTS_MAX,
+} from "../../src/core/kv/state-hash.ts";
+import { decodeDigest, Digest, encodeDigest } from "../../src/core/kv/digest.ts";
+import { digestOfPage } from "../../src/core/kv/digest.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import type { Version } from "../../src/core/kv/mvcc/version.ts";
 import { apply, chunksOf, compact, del, key, pageQuery, put, restored } from "./fixtures.ts";
 import { corruptStore } from "./corrupt-store.ts";
 

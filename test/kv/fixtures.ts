@@ -2,14 +2,14 @@
 import { must } from "../../src/lib/assert.ts";
 import { byteStringToBytes, byteString, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { toResultItem, type RangeResult } from "../../src/kv/mvcc/selection.ts";
-import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
-import type { Condition } from "../../src/kv/commands/compare.ts";
-import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import { type PageQuery, prefixRange, type Query } from "../../src/kv/mvcc/query.ts";
-import type { IncrementalRead } from "../../src/kv/mvcc/range.ts";
-import { type KvResult, KvStore } from "../../src/kv/store.ts";
-import type { KeyValue } from "../../src/kv/mvcc/version.ts";
+import { toResultItem, type RangeResult } from "../../src/core/kv/mvcc/selection.ts";
+import { type Command, encodeCommand } from "../../src/core/kv/commands/command.ts";
+import type { Condition } from "../../src/core/kv/commands/compare.ts";
+import { type Key, keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import { type PageQuery, prefixRange, type Query } from "../../src/core/kv/mvcc/query.ts";
+import type { IncrementalRead } from "../../src/core/kv/mvcc/range.ts";
+import { type KvResult, KvStore } from "../../src/core/kv/store.ts";
+import type { KeyValue } from "../../src/core/kv/mvcc/version.ts";
 
 export function key(text: string): Key {
   return keyFromBytes(byteStringToBytes(text));

@@ -5,12 +5,16 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byteString } from "../../src/lib/bytes.ts";
-import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
-import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
-import type { Key } from "../../src/kv/mvcc/key.ts";
-import { RESPONSE_TTL_MS } from "../../src/kv/idempotency.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import type { LeaseId } from "../../src/kv/mvcc/version.ts";
+import {
+  type Command,
+  encodeCommand,
+  type PlainCommand,
+} from "../../src/core/kv/commands/command.ts";
+import { expandChanges } from "../../src/core/kv/mvcc/deleted-range.ts";
+import type { Key } from "../../src/core/kv/mvcc/key.ts";
+import { RESPONSE_TTL_MS } from "../../src/core/kv/idempotency.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import type { LeaseId } from "../../src/core/kv/mvcc/version.ts";
 import { sized } from "../support/sized.ts";
 import { commandOf, someLeases, someName, someQuery } from "./commands.ts";
 import {

@@ -8,11 +8,11 @@ import {
   encodeCommand,
   type PlainCommand,
   type Put,
-} from "../../src/kv/commands/command.ts";
-import type { Compare } from "../../src/kv/commands/compare.ts";
-import type { Operation, Txn } from "../../src/kv/commands/operation.ts";
-import type { KeyRange, Query } from "../../src/kv/mvcc/query.ts";
-import type { LeaseId } from "../../src/kv/mvcc/version.ts";
+} from "../../src/core/kv/commands/command.ts";
+import type { Compare } from "../../src/core/kv/commands/compare.ts";
+import type { Operation, Txn } from "../../src/core/kv/commands/operation.ts";
+import type { KeyRange, Query } from "../../src/core/kv/mvcc/query.ts";
+import type { LeaseId } from "../../src/core/kv/mvcc/version.ts";
 import { valueOf } from "./model.ts";
 
 /** A key as it appears in results, with its value as text. */

@@ -1,21 +1,21 @@
 /** The response cache for idempotency keys: its contents and its limits. */
 import { describe, expect, test } from "vitest";
 import { byteString, ByteWriter } from "../../src/lib/bytes.ts";
-import { applyCommand } from "../../src/kv/commands/apply.ts";
+import { applyCommand } from "../../src/core/kv/commands/apply.ts";
 import {
   type Command,
   IDEMPOTENCY_KEY_MAX,
   type PlainCommand,
-} from "../../src/kv/commands/command.ts";
-import { Users } from "../../src/kv/auth/users.ts";
-import { Keyspace } from "../../src/kv/mvcc/keyspace.ts";
-import { Leases } from "../../src/kv/leases.ts";
-import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
-import { RESPONSE_BYTES_MAX, withoutValues } from "../../src/kv/idempotency.ts";
-import { FORMAT } from "../../src/kv/format.ts";
-import { NO_PREFIX_QUOTAS } from "../../src/kv/prefix-quotas.ts";
-import { NO_QUOTA } from "../../src/kv/quota.ts";
-import { rulesOfFormat } from "../../src/kv/rules.ts";
+} from "../../src/core/kv/commands/command.ts";
+import { Users } from "../../src/core/kv/auth/users.ts";
+import { Keyspace } from "../../src/core/kv/mvcc/keyspace.ts";
+import { Leases } from "../../src/core/kv/leases.ts";
+import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
+import { RESPONSE_BYTES_MAX, withoutValues } from "../../src/core/kv/idempotency.ts";
+import { FORMAT } from "../../src/core/kv/format.ts";
+import { NO_PREFIX_QUOTAS } from "../../src/core/kv/prefix-quotas.ts";
+import { NO_QUOTA } from "../../src/core/kv/quota.ts";
+import { rulesOfFormat } from "../../src/core/kv/rules.ts";
 import {
   TABLE_BYTES_MAX,
   RESPONSE_MIN_MS,
@@ -23,10 +23,10 @@ import {
   TABLE_BYTES_SOFT,
   TABLE_SIZE_SOFT,
   RESPONSE_TTL_MS,
-} from "../../src/kv/idempotency.ts";
-import { encodeResult, type KvResult } from "../../src/kv/commands/result.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import type { Metadata } from "../../src/kv/mvcc/version.ts";
+} from "../../src/core/kv/idempotency.ts";
+import { encodeResult, type KvResult } from "../../src/core/kv/commands/result.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import type { Metadata } from "../../src/core/kv/mvcc/version.ts";
 import { apply, chunksOf, key, put, restored, sums } from "./fixtures.ts";
 
 const RULES = rulesOfFormat(FORMAT);

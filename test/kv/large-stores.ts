@@ -4,8 +4,8 @@
  */
 import { assert } from "../../src/lib/assert.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
-import { type Command, encodeCommand, LEASES_MAX } from "../../src/kv/commands/command.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { type Command, encodeCommand, LEASES_MAX } from "../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { EXPIRED_KEYS_MAX } from "../../src/service/leases.ts";
 import { compact, del, key } from "./fixtures.ts";
 

@@ -1,11 +1,11 @@
 /** Compares the store with a naive model on random commands, at every readable revision. */
-import { ABSENT, EXISTS } from "../../src/kv/commands/compare.ts";
+import { ABSENT, EXISTS } from "../../src/core/kv/commands/compare.ts";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { type KvResult, KvStore } from "../../src/kv/store.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { type KvResult, KvStore } from "../../src/core/kv/store.ts";
 import {
   allAt,
   chunksOf,

@@ -1,9 +1,9 @@
 /** A naive model of the store: a list of changes that every read replays from the start. */
 import { byteString } from "../../src/lib/bytes.ts";
-import type { Delete, PlainCommand, Put } from "../../src/kv/commands/command.ts";
-import type { Condition } from "../../src/kv/commands/compare.ts";
-import type { KvRefusal, KvResult } from "../../src/kv/store.ts";
-import { VERSION_BYTES } from "../../src/kv/mvcc/version.ts";
+import type { Delete, PlainCommand, Put } from "../../src/core/kv/commands/command.ts";
+import type { Condition } from "../../src/core/kv/commands/compare.ts";
+import type { KvRefusal, KvResult } from "../../src/core/kv/store.ts";
+import { VERSION_BYTES } from "../../src/core/kv/mvcc/version.ts";
 
 interface ModelChange {
   readonly revision: number;

@@ -1,11 +1,11 @@
 /** Prefix quotas and usage in the store. usage-model.test.ts covers the decisions in general. */
 import { expect, test, vi } from "vitest";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { validateCommand } from "../../src/kv/commands/validate.ts";
-import { formatOf } from "../../src/kv/format.ts";
-import { downgradedChunks } from "../../src/kv/snapshot/downgrade.ts";
-import { PREFIX_QUOTAS } from "../../src/kv/snapshot/writer.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { validateCommand } from "../../src/core/kv/commands/validate.ts";
+import { formatOf } from "../../src/core/kv/format.ts";
+import { downgradedChunks } from "../../src/core/kv/snapshot/downgrade.ts";
+import { PREFIX_QUOTAS } from "../../src/core/kv/snapshot/writer.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { snapshotFrom, storeFrom } from "../etcd-data/fixtures.ts";
 import { apply, chunksOf, compact, del, put, restored, run } from "./fixtures.ts";

@@ -1,10 +1,14 @@
 /** At the quota, commands that add data are refused, and all others succeed. */
 import { describe, expect, test } from "vitest";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
-import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
-import type { LeaseChoice, Operation } from "../../src/kv/commands/operation.ts";
-import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import {
+  type Command,
+  encodeCommand,
+  type PlainCommand,
+} from "../../src/core/kv/commands/command.ts";
+import type { LeaseChoice, Operation } from "../../src/core/kv/commands/operation.ts";
+import { RESPONSE_MIN_MS } from "../../src/core/kv/idempotency.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { collect } from "../support/memory-in-use.ts";
 import { apply, chunksOf, key, put, restored } from "./fixtures.ts";
 

@@ -1,14 +1,14 @@
 /**
  * The rules of a released format never change. If a test here fails, do not edit its numbers: give
- * the new value to a new format, as src/kv/rules.ts describes.
+ * the new value to a new format, as src/core/kv/rules.ts describes.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { type Command, decodeCommand, encodeCommand } from "../../src/kv/commands/command.ts";
-import { FORMAT, formatOf } from "../../src/kv/format.ts";
-import { FIXED_RULES, rulesOfFormat } from "../../src/kv/rules.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { type Command, decodeCommand, encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { FORMAT, formatOf } from "../../src/core/kv/format.ts";
+import { FIXED_RULES, rulesOfFormat } from "../../src/core/kv/rules.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { NewerFormatError } from "../../src/lib/bytes.ts";
 import { apply, chunksOf, key, put, restored } from "./fixtures.ts";
 
@@ -104,7 +104,7 @@ const FORMAT_3 = {
 /** Unreleased: its values may change until it is released. */
 const FORMAT_4 = { ...FORMAT_3 };
 
-/** The numeric constants in src/kv outside rules.ts, by the reason why they are not rules. */
+/** The numeric constants in src/core/kv outside rules.ts, by the reason why they are not rules. */
 const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
     "commands/command.ts: HAS_LEASE",
@@ -145,7 +145,7 @@ test("the limits of every command format match the recorded values", () => {
 });
 
 test("every numeric constant outside rules.ts is listed as not affecting results", () => {
-  const folder = join(import.meta.dirname, "../../src/kv");
+  const folder = join(import.meta.dirname, "../../src/core/kv");
   // Snapshots have a format number of their own.
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
     (file) => file.endsWith(".ts") && file !== "rules.ts" && !file.startsWith("snapshot/"),

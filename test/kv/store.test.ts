@@ -1,9 +1,9 @@
 /** Revisions, conditions, compaction, ranges and the digest of the store. */
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../src/lib/assert.ts";
-import type { Command } from "../../src/kv/commands/command.ts";
-import { ABSENT, type Condition, EXISTS } from "../../src/kv/commands/compare.ts";
-import { type KvRefusal, KvStore } from "../../src/kv/store.ts";
+import type { Command } from "../../src/core/kv/commands/command.ts";
+import { ABSENT, type Condition, EXISTS } from "../../src/core/kv/commands/compare.ts";
+import { type KvRefusal, KvStore } from "../../src/core/kv/store.ts";
 import {
   allAt,
   apply,

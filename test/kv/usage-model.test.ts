@@ -1,8 +1,8 @@
 /** Compares usage and the decisions of prefix quotas with a naive model. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { validateCommand } from "../../src/kv/commands/validate.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { validateCommand } from "../../src/core/kv/commands/validate.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { sized } from "../support/sized.ts";
 import { apply, chunksOf, put as putOf, restore, run } from "./fixtures.ts";

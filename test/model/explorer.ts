@@ -5,11 +5,11 @@
  * therefore a growing set, and loss, duplication and reordering need no steps of their own. A
  * message is removed only once it can have no further effect.
  */
-import { cpuTimeMs } from "../../src/process/event-loop-monitor.ts";
+import { cpuTimeMs } from "../../src/server/process/event-loop-monitor.ts";
 import { assert } from "../../src/lib/assert.ts";
-import type { Entry } from "../../src/raft/entry.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import {
   type Disk,
   type Event,

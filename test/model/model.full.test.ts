@@ -86,7 +86,7 @@ describe("the model checker finds a bug planted in the Raft core", () => {
     "committing an older term's entry by counting replicas (§5.4.2)",
     () => {
       const change = [" && log.termAt(index) === core.term", ""] as const;
-      const output = explore("figure 8", "src/raft/leader.ts", change);
+      const output = explore("figure 8", "src/core/raft/leader.ts", change);
       expect(output).toContain("I4: the leader of term 4 lacks committed entry 1");
     },
     TIMEOUT_MS,
@@ -99,7 +99,11 @@ describe("the model checker finds a bug planted in the Raft core", () => {
         "if (candidate.lastTerm !== lastTerm) return candidate.lastTerm > lastTerm;",
         "if (lastTerm < 0) return false;",
       ] as const;
-      const output = explore("a longer log from an older term", "src/raft/follower.ts", change);
+      const output = explore(
+        "a longer log from an older term",
+        "src/core/raft/follower.ts",
+        change,
+      );
       expect(output).toContain("I4: the leader of term 4 lacks committed entry 1");
     },
     TIMEOUT_MS,

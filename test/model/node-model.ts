@@ -10,14 +10,14 @@
  * they promise nothing, and granting them only adds behaviors.
  */
 import { assert } from "../../src/lib/assert.ts";
-import type { Core } from "../../src/raft/core.ts";
-import type { Entry } from "../../src/raft/entry.ts";
+import type { Core } from "../../src/core/raft/core.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
 import { captureState, checkBasic, checkDelta } from "../raft/invariants.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Message, Ready, Write } from "../../src/raft/message.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Message, Ready, Write } from "../../src/core/raft/message.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { asIndex, type HardState, type Index, type NodeId } from "../../src/raft/types.ts";
+import { asIndex, type HardState, type Index, type NodeId } from "../../src/core/raft/types.ts";
 import { copyOf, describe, describeEntry, renamed } from "./values.ts";
 import { emptySavedState } from "../raft/defaults.ts";
 

@@ -1,6 +1,6 @@
 /** The model checker's scenarios: initial disks and bounds. */
-import { type Entry, makeEntry } from "../../src/raft/entry.ts";
-import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
+import { type Entry, makeEntry } from "../../src/core/raft/entry.ts";
+import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/core/raft/types.ts";
 import type { Bounds, ExplorerOptions } from "./explorer.ts";
 import type { Disk } from "./node-model.ts";
 

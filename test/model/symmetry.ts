@@ -2,7 +2,7 @@
  * Symmetry reduction. Nodes are interchangeable, so one canonical state represents all states that
  * differ only in node names.
  */
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { type NodeModel, NODES, type NodeState } from "./node-model.ts";
 import type { Interner } from "./state-table.ts";
 import type { Witness } from "./witness.ts";

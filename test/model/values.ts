@@ -2,7 +2,7 @@
  * Copies, renames and serializes a node's state by reflection, including private fields. No field
  * that affects its behavior can be left out, and none has to be listed.
  */
-import type { Entry } from "../../src/raft/entry.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
 
 /** Immutable fields that all copies share. */
 const SHARED: ReadonlySet<string> = new Set(["options"]);

@@ -1,5 +1,5 @@
 /** The model's history variables, and the invariants across nodes that are checked with them. */
-import { majority } from "../../src/raft/quorum.ts";
+import { majority } from "../../src/core/raft/quorum.ts";
 import type { View } from "./node-model.ts";
 
 /** The facts about the past that constrain future states. */

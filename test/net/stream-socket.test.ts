@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { socketForStream } from "../../src/net/stream-socket.ts";
+import { socketForStream } from "../../src/net/listener/stream-socket.ts";
 import { eventually } from "../support/until.ts";
 
 test.for([null, 1_000])(

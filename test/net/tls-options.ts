@@ -1,6 +1,6 @@
 /** TLS for a listener in this process. */
-import { validityPeriod, selfSign } from "../../src/tls/certs/authority.ts";
-import type { TlsOptions } from "../../src/net/tls.ts";
+import { validityPeriod, selfSign } from "../../src/server/tls/certs/authority.ts";
+import type { TlsOptions } from "../../src/net/listener/tls.ts";
 
 /** With a self-signed certificate for 127.0.0.1, which clients must trust as `ca`. */
 export async function selfSignedTls(given: Partial<TlsOptions> = {}) {

@@ -7,10 +7,10 @@ import {
   PeerRegistry,
   readIdentity,
   newStartNumber,
-} from "../../src/node/identity.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { DamageError } from "../../src/storage/storage-error.ts";
+} from "../../src/core/driver/identity.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { DamageError } from "../../src/core/storage/storage-error.ts";
 import { openRig } from "../storage/fixtures.ts";
 
 const n2 = "n2" as NodeId;

@@ -1,8 +1,8 @@
 /** The commit record, and the state that a node restores from it without a quorum. */
 import { expect, test } from "vitest";
-import { hasRestoredState } from "../../src/node/restart.ts";
-import { openStorage } from "../../src/storage/open.ts";
-import { EMPTY_WRITE } from "../../src/storage/wal.ts";
+import { hasRestoredState } from "../../src/core/driver/restart.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
+import { EMPTY_WRITE } from "../../src/core/storage/wal.ts";
 import { RepairCluster } from "../repair/cluster.ts";
 import { ELECTION_MS } from "../sim/options.ts";
 import { coreOf } from "../sim/sim-node.ts";

@@ -1,7 +1,7 @@
 /** Snapshots are written when they save space or restart time, and the log stays bounded. */
 import { expect, test } from "vitest";
-import { compactionIndex, isSnapshotDue } from "../../src/node/snapshot-policy.ts";
-import { RaftLog } from "../../src/raft/log.ts";
+import { compactionIndex, isSnapshotDue } from "../../src/core/driver/snapshot-policy.ts";
+import { RaftLog } from "../../src/core/raft/log.ts";
 import { emptySavedState } from "../raft/defaults.ts";
 import { entry } from "../storage/fixtures.ts";
 

@@ -2,14 +2,14 @@
 import { beforeEach, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
-import { type ChunkResponse, Snapshots } from "../../src/node/snapshots.ts";
-import { becomeLeader } from "../../src/raft/leader.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Input } from "../../src/raft/message.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { type ChunkResponse, Snapshots } from "../../src/core/driver/snapshots.ts";
+import { becomeLeader } from "../../src/core/raft/leader.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Input } from "../../src/core/raft/message.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { asIndex, asTerm, type NodeId } from "../../src/raft/types.ts";
-import { snapshotName } from "../../src/storage/snapshot-files.ts";
+import { asIndex, asTerm, type NodeId } from "../../src/core/raft/types.ts";
+import { snapshotName } from "../../src/core/storage/snapshot-files.ts";
 import {
   entry,
   hardState,

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, test } from "vitest";
 import type { Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import { SuspendDetector } from "../../src/node/suspend-detector.ts";
+import { SuspendDetector } from "../../src/core/driver/suspend-detector.ts";
 
 const LEASE_MS = 500;
 let now = 0;

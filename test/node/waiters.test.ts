@@ -1,7 +1,7 @@
 /** The outcomes that waiters get: `applied` with their own result, `lost` or `unknown`. */
 import { beforeEach, expect, test } from "vitest";
-import { type Outcome, Waiters } from "../../src/node/waiters.ts";
-import { asIndex } from "../../src/raft/types.ts";
+import { type Outcome, Waiters } from "../../src/core/driver/waiters.ts";
+import { asIndex } from "../../src/core/raft/types.ts";
 import { position } from "../storage/fixtures.ts";
 
 let waiters: Waiters<string>;

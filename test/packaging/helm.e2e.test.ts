@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import about from "../../package.json" with { type: "json" };
-import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
+import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
 import { configWith } from "../config/configuration.ts";
 
 const CHART = join(import.meta.dirname, "../../deploy/helm/quorate");

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import openapi from "../../docs/openapi.json" with { type: "json" };
-import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
+import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
 import { configWith } from "../config/configuration.ts";
 import { ROOT } from "../dev/make-run.ts";
 

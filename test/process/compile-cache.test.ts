@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { privateDirectoryIn } from "../../src/process/compile-cache.ts";
+import { privateDirectoryIn } from "../../src/server/process/compile-cache.ts";
 
 test("the compile cache directory is reused unless other users can modify or replace it", () => {
   const parent = mkdtempSync(join(tmpdir(), "quorate-cache-test-"));

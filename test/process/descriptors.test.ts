@@ -1,7 +1,11 @@
 /** Connection limits under a low `ulimit -n`. */
 import { expect, test } from "vitest";
-import { maxRefusedConnections } from "../../src/net/connection-limits.ts";
-import { clampToFdLimit, fdLimitWarning, openFileLimit } from "../../src/process/descriptors.ts";
+import { maxRefusedConnections } from "../../src/net/listener/connection-limits.ts";
+import {
+  clampToFdLimit,
+  fdLimitWarning,
+  openFileLimit,
+} from "../../src/server/process/descriptors.ts";
 
 const wanted = { clients: 12_288, peers: 512 };
 

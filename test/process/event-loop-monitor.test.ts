@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { WorkProfiler } from "../../src/lib/work-profiler.ts";
-import { EventLoopMonitor, cpuTimeMs } from "../../src/process/event-loop-monitor.ts";
+import { EventLoopMonitor, cpuTimeMs } from "../../src/server/process/event-loop-monitor.ts";
 import { eventually } from "../support/until.ts";
 import { collect } from "../support/memory-in-use.ts";
 

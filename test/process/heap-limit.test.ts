@@ -1,6 +1,6 @@
 /** When a process re-executes itself to get a larger heap. */
 import { expect, test } from "vitest";
-import { reexecEnvironment, type LaunchContext } from "../../src/process/heap-limit.ts";
+import { reexecEnvironment, type LaunchContext } from "../../src/server/process/heap-limit.ts";
 
 const GIB = 1024 ** 3;
 const usual: LaunchContext = {

@@ -1,8 +1,8 @@
 /** An idle node collects the garbage of a compaction or a burst, once. */
 import { constants, PerformanceObserver } from "node:perf_hooks";
 import { expect, test } from "vitest";
-import { IDLE_CHECKS, IdleCollector } from "../../src/process/idle-collector.ts";
-import { startCollection } from "../../src/process/v8-flags.ts";
+import { IDLE_CHECKS, IdleCollector } from "../../src/server/process/idle-collector.ts";
+import { startCollection } from "../../src/server/process/v8-flags.ts";
 import { eventually } from "../support/until.ts";
 
 const MIB = 1024 * 1024;

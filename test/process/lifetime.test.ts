@@ -1,7 +1,7 @@
 /** Signal handling and exit codes during startup and shutdown. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { type RunningServer, runUntilSignal } from "../../src/process/lifetime.ts";
-import type { Log } from "../../src/process/log.ts";
+import { type RunningServer, runUntilSignal } from "../../src/server/process/lifetime.ts";
+import type { Log } from "../../src/server/process/log.ts";
 
 const NAMES = ["exit", "uncaughtException", "SIGUSR1", "SIGINT", "SIGTERM", "SIGHUP"] as const;
 const lines: string[] = [];

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
-import { openLog } from "../../src/process/log.ts";
+import { openLog } from "../../src/server/process/log.ts";
 
 let folder = "";
 beforeEach(() => {

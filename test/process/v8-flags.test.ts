@@ -1,7 +1,7 @@
 /** A node sets only flags that its V8 version supports. */
 import { execFileSync } from "node:child_process";
 import { describe, expect, test } from "vitest";
-import { compilerFlags, gcFlags } from "../../src/process/v8-flags.ts";
+import { compilerFlags, gcFlags } from "../../src/server/process/v8-flags.ts";
 
 const ACCOUNTED = "--external-memory-accounted-in-global-limit";
 const MIB = 1024 * 1024;

@@ -9,15 +9,20 @@ import {
   nextConfiguration,
   leaveJoint,
   type MemberChange,
-} from "../../src/raft/change.ts";
+} from "../../src/core/raft/change.ts";
 import {
   configurationOf,
   decodeConfiguration,
   encodeConfiguration,
   isJoint,
-} from "../../src/raft/membership.ts";
-import { tally } from "../../src/raft/quorum.ts";
-import { asIndex, type Configuration, type VoterSets, type NodeId } from "../../src/raft/types.ts";
+} from "../../src/core/raft/membership.ts";
+import { tally } from "../../src/core/raft/quorum.ts";
+import {
+  asIndex,
+  type Configuration,
+  type VoterSets,
+  type NodeId,
+} from "../../src/core/raft/types.ts";
 
 const NAMES = ["n1", "n2", "n3", "n4", "n5", "n6", "n7"] as NodeId[];
 const RUNS = 3_000;

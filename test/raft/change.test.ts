@@ -7,9 +7,9 @@ import {
   isChangeApplied,
   leaveJoint,
   type MemberChange,
-} from "../../src/raft/change.ts";
-import { configurationOf, memberOf, MEMBERS_MAX } from "../../src/raft/membership.ts";
-import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
+} from "../../src/core/raft/change.ts";
+import { configurationOf, memberOf, MEMBERS_MAX } from "../../src/core/raft/membership.ts";
+import { asIndex, type Configuration, type NodeId } from "../../src/core/raft/types.ts";
 import { parseChange, parseConfiguration, showConfiguration } from "./notation.ts";
 
 const AT = asIndex(7);

@@ -1,10 +1,10 @@
 /** Cluster time advances while there is a leader, but not while its process is paused. */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { parseNodes } from "./notation.ts";
 

@@ -1,7 +1,7 @@
 /** Followers learn the commit index with the next append, a tick later, or at once if waiting. */
 import { expect, test } from "vitest";
-import type { Ready } from "../../src/raft/message.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { Ready } from "../../src/core/raft/message.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { TestLeader } from "./test-leader.ts";
 
 const PEER = "n2" as NodeId;

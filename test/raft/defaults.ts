@@ -1,7 +1,7 @@
 /** Defaults for a Raft core in tests: generous limits and an empty disk. */
-import type { RaftOptions } from "../../src/raft/options.ts";
-import type { SavedState } from "../../src/raft/options.ts";
-import { ZERO_POSITION, type Term } from "../../src/raft/types.ts";
+import type { RaftOptions } from "../../src/core/raft/options.ts";
+import type { SavedState } from "../../src/core/raft/options.ts";
+import { ZERO_POSITION, type Term } from "../../src/core/raft/types.ts";
 
 export const TICK_MS = 10;
 

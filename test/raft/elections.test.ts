@@ -4,13 +4,13 @@
  */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
-import type { RaftOptions } from "../../src/raft/options.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Message, Ready } from "../../src/raft/message.ts";
-import { Raft } from "../../src/raft/raft.ts";
-import type { SavedState } from "../../src/raft/options.ts";
+import type { RaftOptions } from "../../src/core/raft/options.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Message, Ready } from "../../src/core/raft/message.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
+import type { SavedState } from "../../src/core/raft/options.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { asIndex, asTerm, type NodeId } from "../../src/raft/types.ts";
+import { asIndex, asTerm, type NodeId } from "../../src/core/raft/types.ts";
 import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { parseEntries, parseNodes } from "./notation.ts";
 

@@ -8,9 +8,9 @@ import {
   type EntryFields,
   entryLength,
   makeEntry,
-} from "../../src/raft/entry.ts";
-import { encodeConfiguration, configurationOf } from "../../src/raft/membership.ts";
-import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
+} from "../../src/core/raft/entry.ts";
+import { encodeConfiguration, configurationOf } from "../../src/core/raft/membership.ts";
+import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/core/raft/types.ts";
 
 const configuration = encodeConfiguration(configurationOf({ voters: ["n1" as NodeId] }));
 const fields: EntryFields = {

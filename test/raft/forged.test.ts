@@ -1,13 +1,13 @@
 /** No forged message may crash a node: assertions are only for internal bugs. */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { makeEntry } from "../../src/raft/entry.ts";
-import type { MessageBody, Message } from "../../src/raft/message.ts";
-import { implausibleReason } from "../../src/raft/plausibility.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { makeEntry } from "../../src/core/raft/entry.ts";
+import type { MessageBody, Message } from "../../src/core/raft/message.ts";
+import { implausibleReason } from "../../src/core/raft/plausibility.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
+import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/core/raft/types.ts";
 import { forgedMessage } from "./forged.ts";
 import { LIMITS, emptySavedState } from "./defaults.ts";
 

@@ -1,11 +1,11 @@
 /** Generates well-formed but malicious Raft messages. */
 import type { Prng } from "../support/prng.ts";
-import { type EntryKind, makeEntry } from "../../src/raft/entry.ts";
-import { configurationOf, encodeConfiguration } from "../../src/raft/membership.ts";
-import type { MessageBody, Message } from "../../src/raft/message.ts";
-import { encodeRecoveryRequest } from "../../src/raft/entry.ts";
-import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
-import { decodeMessages, type Envelope, encodeMessages } from "../../src/transport/codec.ts";
+import { type EntryKind, makeEntry } from "../../src/core/raft/entry.ts";
+import { configurationOf, encodeConfiguration } from "../../src/core/raft/membership.ts";
+import type { MessageBody, Message } from "../../src/core/raft/message.ts";
+import { encodeRecoveryRequest } from "../../src/core/raft/entry.ts";
+import type { ClusterTime, Index, NodeId, Term } from "../../src/core/raft/types.ts";
+import { decodeMessages, type Envelope, encodeMessages } from "../../src/net/peer/codec.ts";
 
 const ABSURD = [2 ** 31, 2 ** 32 + 9, 2 ** 41, 2 ** 52, Number.MAX_SAFE_INTEGER];
 

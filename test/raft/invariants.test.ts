@@ -5,11 +5,11 @@
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
-import type { Core } from "../../src/raft/core.ts";
-import { Recovering } from "../../src/raft/recovering.ts";
+import type { Core } from "../../src/core/raft/core.ts";
+import { Recovering } from "../../src/core/raft/recovering.ts";
 import { captureState, checkBasic, checkDelta } from "./invariants.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import {
   asIndex,
@@ -19,7 +19,7 @@ import {
   type Member,
   type NodeId,
   type SnapshotMeta,
-} from "../../src/raft/types.ts";
+} from "../../src/core/raft/types.ts";
 import { LIMITS, emptySavedState } from "./defaults.ts";
 import { parseConfiguration, parseEntries, parseEntry, parseNodes } from "./notation.ts";
 

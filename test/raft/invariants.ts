@@ -6,11 +6,16 @@
  * Both throw AssertionError. Their cost depends only on the uncommitted part of the log.
  */
 import { assert, must } from "../../src/lib/assert.ts";
-import type { Core } from "../../src/raft/core.ts";
-import type { Role } from "../../src/raft/role.ts";
-import { encodeConfiguration, isJoint, isVoter, membersOf } from "../../src/raft/membership.ts";
-import type { Raft } from "../../src/raft/raft.ts";
-import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts";
+import type { Core } from "../../src/core/raft/core.ts";
+import type { Role } from "../../src/core/raft/role.ts";
+import {
+  encodeConfiguration,
+  isJoint,
+  isVoter,
+  membersOf,
+} from "../../src/core/raft/membership.ts";
+import type { Raft } from "../../src/core/raft/raft.ts";
+import type { Configuration, Index, NodeId, Term } from "../../src/core/raft/types.ts";
 
 type Leader = Extract<Role, { kind: "leader" }>;
 

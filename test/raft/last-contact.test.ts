@@ -1,11 +1,11 @@
 /** `lastContactMs` in a node's status, which the scripts do not print. */
 import { beforeEach, expect, test } from "vitest";
-import type { RaftOptions } from "../../src/raft/options.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Message, Ready } from "../../src/raft/message.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import type { RaftOptions } from "../../src/core/raft/options.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Message, Ready } from "../../src/core/raft/message.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import type { Index, NodeId } from "../../src/raft/types.ts";
+import type { Index, NodeId } from "../../src/core/raft/types.ts";
 import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { parseNodes } from "./notation.ts";
 

@@ -1,16 +1,16 @@
 /** The in-memory log, also compared with a plain array as a model. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
-import type { Entry } from "../../src/raft/entry.ts";
-import { RaftLog } from "../../src/raft/log.ts";
-import type { SavedState } from "../../src/raft/options.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
+import { RaftLog } from "../../src/core/raft/log.ts";
+import type { SavedState } from "../../src/core/raft/options.ts";
 import {
   asIndex,
   asTerm,
   type ClusterTime,
   type Position,
   type SnapshotMeta,
-} from "../../src/raft/types.ts";
+} from "../../src/core/raft/types.ts";
 import {
   parseConfiguration,
   parseEntries,

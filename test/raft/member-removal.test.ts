@@ -3,9 +3,9 @@
  * writes are committed.
  */
 import { expect, test } from "vitest";
-import { isJoint } from "../../src/raft/membership.ts";
+import { isJoint } from "../../src/core/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import type { Index, NodeId } from "../../src/raft/types.ts";
+import type { Index, NodeId } from "../../src/core/raft/types.ts";
 import { ELECTION_MS, TestLeader } from "./test-leader.ts";
 import { TICK_MS } from "./defaults.ts";
 

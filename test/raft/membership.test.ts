@@ -2,14 +2,14 @@
 import { describe, expect, test } from "vitest";
 import { ByteWriter, MalformedError } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
-import { ConfigurationHistory } from "../../src/raft/configuration-history.ts";
+import { ConfigurationHistory } from "../../src/core/raft/configuration-history.ts";
 import {
   configurationOf,
   decodeConfiguration,
   encodeConfiguration,
   isVoter,
   membersOf,
-} from "../../src/raft/membership.ts";
+} from "../../src/core/raft/membership.ts";
 import {
   asIndex,
   asTerm,
@@ -17,7 +17,7 @@ import {
   type Configuration,
   isNodeId,
   type NodeId,
-} from "../../src/raft/types.ts";
+} from "../../src/core/raft/types.ts";
 import { parseConfiguration } from "./notation.ts";
 
 const joint = parseConfiguration("{n1,n2,n3|n3,n4+n9}");

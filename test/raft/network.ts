@@ -1,6 +1,6 @@
 /** The network of a script: messages stay in flight until the script delivers or drops them. */
-import type { Message } from "../../src/raft/message.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { MESSAGE_TYPES } from "./notation.ts";
 
 /** A message selector, such as `n1→n2 append #2`. `*` and omitted parts match everything. */

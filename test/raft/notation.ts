@@ -5,16 +5,16 @@
  * incarnation x).
  */
 import { byteString, byteStringToBytes } from "../../src/lib/bytes.ts";
-import { type Entry, makeEntry } from "../../src/raft/entry.ts";
-import type { MemberChange } from "../../src/raft/change.ts";
+import { type Entry, makeEntry } from "../../src/core/raft/entry.ts";
+import type { MemberChange } from "../../src/core/raft/change.ts";
 import {
   configurationOf,
   decodeConfiguration,
   encodeConfiguration,
-} from "../../src/raft/membership.ts";
-import type { MessageBody, Message } from "../../src/raft/message.ts";
-import type { ChangeRefusal } from "../../src/raft/reconfigure.ts";
-import { decodeRecoveryRequest, encodeRecoveryRequest } from "../../src/raft/entry.ts";
+} from "../../src/core/raft/membership.ts";
+import type { MessageBody, Message } from "../../src/core/raft/message.ts";
+import type { ChangeRefusal } from "../../src/core/raft/reconfigure.ts";
+import { decodeRecoveryRequest, encodeRecoveryRequest } from "../../src/core/raft/entry.ts";
 import {
   asIndex,
   asTerm,
@@ -22,7 +22,7 @@ import {
   type Configuration,
   type NodeId,
   type Position,
-} from "../../src/raft/types.ts";
+} from "../../src/core/raft/types.ts";
 
 /** Entries written in a script are this far apart in cluster time. */
 const ENTRY_MS = 1000;

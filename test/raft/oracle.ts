@@ -7,11 +7,11 @@
  * state that they promise is durable (I7, I8).
  */
 import { assert } from "../../src/lib/assert.ts";
-import type { Entry } from "../../src/raft/entry.ts";
-import type { Message } from "../../src/raft/message.ts";
-import { quorumReached } from "../../src/raft/quorum.ts";
-import type { Raft } from "../../src/raft/raft.ts";
-import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import { quorumReached } from "../../src/core/raft/quorum.ts";
+import type { Raft } from "../../src/core/raft/raft.ts";
+import type { Configuration, Index, NodeId, Term } from "../../src/core/raft/types.ts";
 import type { ScriptDisk } from "./script-disk.ts";
 
 export class Oracle {

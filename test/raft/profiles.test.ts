@@ -1,14 +1,14 @@
 /** Member profiles: their encoding, and how membership changes affect them. */
 import { expect, test } from "vitest";
-import { configurationAfter, isChangeApplied } from "../../src/raft/change.ts";
-import { ConfigurationHistory } from "../../src/raft/configuration-history.ts";
+import { configurationAfter, isChangeApplied } from "../../src/core/raft/change.ts";
+import { ConfigurationHistory } from "../../src/core/raft/configuration-history.ts";
 import {
   decodeConfiguration,
   encodeConfiguration,
   initialConfiguration,
   memberOf,
-} from "../../src/raft/membership.ts";
-import { truncatedProfile } from "../../src/raft/profile.ts";
+} from "../../src/core/raft/membership.ts";
+import { truncatedProfile } from "../../src/core/raft/profile.ts";
 
 const [urlA, urlB] = ["http://a.test:2380", "http://b.test:2380"];
 const memberId = "00000000000000ab";

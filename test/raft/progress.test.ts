@@ -1,9 +1,9 @@
 /** The leader's replication state for one follower, and its three modes. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
-import { Progress } from "../../src/raft/progress.ts";
+import { Progress } from "../../src/core/raft/progress.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { asIndex } from "../../src/raft/types.ts";
+import { asIndex } from "../../src/core/raft/types.ts";
 
 const WINDOW = { messages: 3, bytes: 100 };
 

@@ -4,8 +4,8 @@
  */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
-import { majority, quorumReached, tally, type VoteResult } from "../../src/raft/quorum.ts";
-import type { VoterSets, NodeId } from "../../src/raft/types.ts";
+import { majority, quorumReached, tally, type VoteResult } from "../../src/core/raft/quorum.ts";
+import type { VoterSets, NodeId } from "../../src/core/raft/types.ts";
 
 const RANDOM_CASES = 50_000;
 const names = ["a", "b", "c", "d", "e", "f", "g", "h", "i"] as NodeId[];

@@ -1,6 +1,6 @@
 /** Hedged read rounds: sent to the last round's quorum first, and to the others after a delay. */
 import { expect, test } from "vitest";
-import type { Ready } from "../../src/raft/message.ts";
+import type { Ready } from "../../src/core/raft/message.ts";
 import { TestLeader } from "./test-leader.ts";
 
 const HEDGE_MS = 5;

@@ -1,8 +1,8 @@
 /** Read rounds (invariant I13): a round confirms only the reads that arrived before it, once. */
 import { expect, test } from "vitest";
-import { ReadQueue } from "../../src/raft/read-index.ts";
+import { ReadQueue } from "../../src/core/raft/read-index.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { asIndex } from "../../src/raft/types.ts";
+import { asIndex } from "../../src/core/raft/types.ts";
 
 const NOW = 5 as Millis;
 

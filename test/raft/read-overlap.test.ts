@@ -1,6 +1,6 @@
 /** Overlapping read rounds: a read need not wait for an earlier round, and never uses one (R1). */
 import { expect, test } from "vitest";
-import type { Ready } from "../../src/raft/message.ts";
+import type { Ready } from "../../src/core/raft/message.ts";
 import { TestLeader } from "./test-leader.ts";
 
 const OVERLAP_MS = 2;

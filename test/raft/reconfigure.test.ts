@@ -1,7 +1,7 @@
 /** `wasRemoved`: whether a committed configuration shows that a member was removed. */
 import { expect, test } from "vitest";
-import { wasRemoved } from "../../src/raft/reconfigure.ts";
-import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
+import { wasRemoved } from "../../src/core/raft/reconfigure.ts";
+import { asIndex, type Configuration, type NodeId } from "../../src/core/raft/types.ts";
 import { parseConfiguration } from "./notation.ts";
 
 /** The committed configuration {n1,n2} of entry 10, in which n2 was added by entry 6. */

@@ -1,9 +1,9 @@
 /** How a recovering node recognizes its own recovery request in the log. */
 import { expect, test } from "vitest";
-import { Recovering } from "../../src/raft/recovering.ts";
-import { makeEntry } from "../../src/raft/entry.ts";
-import { encodeRecoveryRequest, type RecoveryRequest } from "../../src/raft/entry.ts";
-import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
+import { Recovering } from "../../src/core/raft/recovering.ts";
+import { makeEntry } from "../../src/core/raft/entry.ts";
+import { encodeRecoveryRequest, type RecoveryRequest } from "../../src/core/raft/entry.ts";
+import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/core/raft/types.ts";
 
 const n1 = "n1" as NodeId;
 const n2 = "n2" as NodeId;

@@ -5,11 +5,11 @@
  */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
-import { configurationOf, encodeConfiguration } from "../../src/raft/membership.ts";
-import { type Entry, makeEntry } from "../../src/raft/entry.ts";
-import type { MessageBody, Message } from "../../src/raft/message.ts";
-import { Raft } from "../../src/raft/raft.ts";
-import type { SavedState } from "../../src/raft/options.ts";
+import { configurationOf, encodeConfiguration } from "../../src/core/raft/membership.ts";
+import { type Entry, makeEntry } from "../../src/core/raft/entry.ts";
+import type { MessageBody, Message } from "../../src/core/raft/message.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
+import type { SavedState } from "../../src/core/raft/options.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import {
   asIndex,
@@ -18,7 +18,7 @@ import {
   type Configuration,
   type NodeId,
   ZERO_POSITION,
-} from "../../src/raft/types.ts";
+} from "../../src/core/raft/types.ts";
 import { LIMITS, emptySavedState } from "./defaults.ts";
 import { parseConfiguration, parseEntries, parseNodes } from "./notation.ts";
 

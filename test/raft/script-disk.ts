@@ -1,8 +1,8 @@
 /** A node's disk in a script: the state that would survive a crash. */
-import type { Entry } from "../../src/raft/entry.ts";
-import type { Write } from "../../src/raft/message.ts";
-import type { SavedState } from "../../src/raft/options.ts";
-import type { HardState, Index, Position, SnapshotMeta, Term } from "../../src/raft/types.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
+import type { Write } from "../../src/core/raft/message.ts";
+import type { SavedState } from "../../src/core/raft/options.ts";
+import type { HardState, Index, Position, SnapshotMeta, Term } from "../../src/core/raft/types.ts";
 import { emptySavedState } from "./defaults.ts";
 
 export class ScriptDisk {

@@ -3,10 +3,10 @@
  * `Ready` in the prescribed order, and reports to `world`. Invariants are checked after every step.
  */
 import type { Random } from "../../src/lib/random.ts";
-import type { RaftOptions } from "../../src/raft/options.ts";
+import type { RaftOptions } from "../../src/core/raft/options.ts";
 import { captureState, checkBasic, checkDelta } from "./invariants.ts";
-import type { Input, Message, Ready, Write } from "../../src/raft/message.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import type { Input, Message, Ready, Write } from "../../src/core/raft/message.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import {
   asIndex,
@@ -15,7 +15,7 @@ import {
   type NodeId,
   type Position,
   type SnapshotMeta,
-} from "../../src/raft/types.ts";
+} from "../../src/core/raft/types.ts";
 import { showContent, showEntries, showMessage, showPosition } from "./notation.ts";
 import type { Oracle } from "./oracle.ts";
 import { ScriptDisk } from "./script-disk.ts";

@@ -4,9 +4,9 @@
  * `scripts/README.md` lists the commands.
  */
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { SavedState } from "../../src/raft/options.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { SavedState } from "../../src/core/raft/options.ts";
 import {
   asIndex,
   asTerm,
@@ -14,7 +14,7 @@ import {
   type Configuration,
   type NodeId,
   ZERO_POSITION,
-} from "../../src/raft/types.ts";
+} from "../../src/core/raft/types.ts";
 import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { ScriptNode, type SharedOptions, type ScriptContext } from "./script-node.ts";
 import { Network, parseLink, parsePattern } from "./network.ts";

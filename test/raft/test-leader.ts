@@ -1,10 +1,10 @@
 /** A test leader, n1, whose followers respond only when the test injects their messages. */
 import { Prng } from "../support/prng.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Message, Ready } from "../../src/raft/message.ts";
-import { Raft } from "../../src/raft/raft.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Message, Ready } from "../../src/core/raft/message.ts";
+import { Raft } from "../../src/core/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import type { Index, NodeId } from "../../src/raft/types.ts";
+import type { Index, NodeId } from "../../src/core/raft/types.ts";
 import { LIMITS, TICK_MS, emptySavedState } from "./defaults.ts";
 import { parseNodes } from "./notation.ts";
 

@@ -1,7 +1,7 @@
 /** Which voter a leader chooses when a transfer names no target. */
 import { expect, test } from "vitest";
 import type { Millis } from "../../src/lib/clock.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { TestLeader } from "./test-leader.ts";
 
 function targetOf(leader: TestLeader, unreachable: readonly string[]) {

@@ -2,9 +2,9 @@
 import { assert, must } from "../../src/lib/assert.ts";
 import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { EventQueue } from "../sim/events.ts";
 import { SimNetwork } from "../sim/network.ts";
 import { drawOptions, type SimOptions } from "../sim/options.ts";

@@ -5,9 +5,9 @@
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { Random } from "../../src/lib/random.ts";
-import { segmentName } from "../../src/storage/segment.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
 import { Prng } from "../support/prng.ts";
-import { DamageError } from "../../src/storage/storage-error.ts";
+import { DamageError } from "../../src/core/storage/storage-error.ts";
 import { openRig } from "../storage/fixtures.ts";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { sized } from "../support/sized.ts";

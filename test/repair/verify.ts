@@ -1,6 +1,6 @@
 /** Verifies that the files on a node's disk are intact. */
-import { readIdentity } from "../../src/node/identity.ts";
-import { Scrub } from "../../src/storage/scrub.ts";
+import { readIdentity } from "../../src/core/driver/identity.ts";
+import { Scrub } from "../../src/core/storage/scrub.ts";
 import { openRig } from "../storage/fixtures.ts";
 import type { SimNode } from "../sim/sim-node.ts";
 

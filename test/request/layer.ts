@@ -1,7 +1,7 @@
 /** A request layer for tests, and requests without a protocol. */
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { RequestLayer, runRequest } from "../../src/request/scope.ts";
+import { RequestLayer, runRequest } from "../../src/net/request/scope.ts";
 
 function rethrow(error: unknown): void {
   queueMicrotask(() => {

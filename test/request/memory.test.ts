@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { runRequest } from "../../src/request/scope.ts";
+import { runRequest } from "../../src/net/request/scope.ts";
 import { ManualClock } from "../watch/fixtures.ts";
 import { openRequest, testLayer } from "./layer.ts";
 

@@ -1,11 +1,11 @@
 /** Memory reservations and error handling in the service's operations. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { CallAccess } from "../../src/etcd/access.ts";
-import { rpcMethodsOf } from "../../src/etcd/call.ts";
+import { CallAccess } from "../../src/etcd/api/access.ts";
+import { rpcMethodsOf } from "../../src/etcd/api/call.ts";
 import { Watch } from "../../src/etcd/proto/etcd_pb.ts";
-import { Leases } from "../../src/kv/leases.ts";
-import { prefixRange } from "../../src/kv/mvcc/query.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { Leases } from "../../src/core/kv/leases.ts";
+import { prefixRange } from "../../src/core/kv/mvcc/query.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { Gate } from "../../src/service/gate.ts";

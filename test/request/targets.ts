@@ -2,8 +2,8 @@
 import { request } from "node:http";
 import type { ClientHttp2Session } from "node:http2";
 import { type DescMethod, toBinary, toJsonString } from "@bufbuild/protobuf";
-import { etcdApi } from "../../src/etcd/api.ts";
-import { GATEWAY_PATHS } from "../../src/etcd/gateway.ts";
+import { etcdApi } from "../../src/etcd/api/api.ts";
+import { GATEWAY_PATHS } from "../../src/etcd/api/gateway.ts";
 import type { RouteDescription } from "../../src/http/route.ts";
 import { routesOf } from "../../src/http/server.ts";
 import { Gate } from "../../src/service/gate.ts";

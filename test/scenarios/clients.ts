@@ -1,9 +1,9 @@
 /** Key-value clients for a simulated cluster, which record their history. */
 import { must } from "../../src/lib/assert.ts";
 import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import type { Condition } from "../../src/kv/commands/compare.ts";
-import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import type { Condition } from "../../src/core/kv/commands/compare.ts";
+import { type Key, keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
 import type { Operation, KeyResult } from "../checker/history.ts";
 import type { SimNode } from "../sim/sim-node.ts";
 import type { Cluster, SubmitOutcome } from "./harness.ts";

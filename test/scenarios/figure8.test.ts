@@ -1,7 +1,7 @@
 /** The exact schedule of Figure 8 in the Raft paper, which random crashes rarely produce. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 

@@ -1,8 +1,8 @@
 /** A simulated network with the faults of the MIT labs, and traffic counters. */
 import type { Prng } from "../support/prng.ts";
-import type { Transport } from "../../src/node/interfaces.ts";
-import type { Message } from "../../src/raft/message.ts";
-import { encodeMessages } from "../../src/transport/codec.ts";
+import type { Transport } from "../../src/core/driver/interfaces.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import { encodeMessages } from "../../src/net/peer/codec.ts";
 import type { EventQueue } from "../sim/events.ts";
 import { SimNetwork, type Source } from "../sim/network.ts";
 import type { SimOptions } from "../sim/options.ts";

@@ -1,19 +1,19 @@
 /** Recovery after a peer reveals that the data directory was rolled back. */
 import { beforeEach, expect, test, vi } from "vitest";
-import { readIdentity } from "../../src/node/identity.ts";
-import type { OpenNode } from "../../src/node/open-node.ts";
+import { readIdentity } from "../../src/core/driver/identity.ts";
+import type { OpenNode } from "../../src/core/driver/open-node.ts";
 import {
   beginRecovery,
   unrecoverableError,
   endRecovery,
   revealsDataLoss,
 } from "../../src/server/damage.ts";
-import type { Log } from "../../src/process/log.ts";
-import { LocalIdentity } from "../../src/bootstrap/local-identity.ts";
-import type { KvResult } from "../../src/kv/store.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { RaftStatus } from "../../src/raft/status.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { Log } from "../../src/server/process/log.ts";
+import { LocalIdentity } from "../../src/server/bootstrap/local-identity.ts";
+import type { KvResult } from "../../src/core/kv/store.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { RaftStatus } from "../../src/core/raft/status.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { openRig } from "../storage/fixtures.ts";
 
 const logged: string[] = [];

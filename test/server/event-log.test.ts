@@ -1,8 +1,8 @@
 /** The list of recent events on a node. */
 import { beforeEach, expect, test } from "vitest";
-import type { CurrentConfiguration } from "../../src/node/node.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Index, NodeId } from "../../src/raft/types.ts";
+import type { CurrentConfiguration } from "../../src/core/driver/node.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Index, NodeId } from "../../src/core/raft/types.ts";
 import { EventLog } from "../../src/server/monitoring/event-log.ts";
 import { n1, n2, n3 } from "../transport/arbitrary.ts";
 

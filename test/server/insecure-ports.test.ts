@@ -3,10 +3,10 @@ import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import { withLockedDisk } from "../../src/bootstrap/offline-disk.ts";
-import { INSECURE_FILE } from "../../src/bootstrap/directory/file-names.ts";
+import { type Command, encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import { withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
+import { INSECURE_FILE } from "../../src/server/bootstrap/directory/file-names.ts";
 import { checkInsecurePorts } from "../../src/server/insecure-ports.ts";
 import { configWith } from "../config/configuration.ts";
 

@@ -1,16 +1,16 @@
 /** The conditions under which a starting node begins to serve clients. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { Jobs } from "../../src/process/jobs.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { ServiceError } from "../../src/request/errors.ts";
+import { Jobs } from "../../src/lib/node-jobs.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { ServiceError } from "../../src/net/request/errors.ts";
 import { publicClusterId } from "../../src/server/members/cluster-id.ts";
 import { openGate } from "../../src/server/open-gate.ts";
 import { Gate } from "../../src/service/gate.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 import { eventually } from "../support/until.ts";
 
 const ELECTION_MS = 50;

@@ -1,7 +1,7 @@
 /** Compaction on etcd's schedules, with a real store and a simulated clock. */
 import { expect, test } from "vitest";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import type { CompactionPolicy } from "../../src/service/auto-compaction.ts";
 import { startCompaction } from "../../src/service/compaction.ts";

@@ -1,9 +1,9 @@
 /** Helpers to read backups, and to count the frozen store views that they hold. */
 import { MalformedError } from "../../src/lib/bytes.ts";
-import { KvStore } from "../../src/kv/store.ts";
-import type { SnapshotMeta } from "../../src/raft/types.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
+import type { SnapshotMeta } from "../../src/core/raft/types.ts";
 import type { Backup } from "../../src/service/backups.ts";
-import { SnapshotScanner } from "../../src/storage/snapshot-format.ts";
+import { SnapshotScanner } from "../../src/core/storage/snapshot-format.ts";
 
 /** The current and peak number of frozen views. */
 export interface Views {

@@ -1,7 +1,7 @@
 /** Backups from any node, and snapshots on request. */
 import { afterEach, describe, expect, test } from "vitest";
 import { BACKUPS_MAX } from "../../src/service/backups.ts";
-import type { ServiceError } from "../../src/request/errors.ts";
+import type { ServiceError } from "../../src/net/request/errors.ts";
 import { chunksOf, sums } from "../kv/fixtures.ts";
 import { collectBackup, contentOf, watchViews } from "./backup-helpers.ts";
 import { failure, keyFor, Lab, linearizable, putOf, stale, within } from "./lab.ts";

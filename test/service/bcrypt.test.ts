@@ -1,7 +1,7 @@
 /** Every password gets a hash that etcd can check, and that earlier releases ignore. */
 import { compareSync } from "bcryptjs";
 import { expect, onTestFinished, test } from "vitest";
-import { extractBcryptHash } from "../../src/kv/auth/password-hash.ts";
+import { extractBcryptHash } from "../../src/core/kv/auth/password-hash.ts";
 import { importUsers } from "../../src/service/auth/import-users.ts";
 import { hashPassword } from "../../src/service/auth/node-secrets.ts";
 import { startEtcdSite } from "../etcd/etcd-site.ts";

@@ -1,6 +1,6 @@
 /** Compaction of the history on real nodes. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
+import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { startCompaction } from "../../src/service/compaction.ts";

@@ -2,10 +2,10 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
-import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import type { Command } from "../../src/kv/commands/command.ts";
-import type { Page, IncrementalRead } from "../../src/kv/mvcc/range.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import type { Command } from "../../src/core/kv/commands/command.ts";
+import type { Page, IncrementalRead } from "../../src/core/kv/mvcc/range.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { ContentHash } from "../../src/service/node-content-hash.ts";
 import { apply, chunksOf, compact, del, put, restored } from "../kv/fixtures.ts";
 

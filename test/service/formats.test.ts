@@ -1,9 +1,13 @@
 /** Which writes are allowed while members run older versions, and the size limits on writes. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { decodeCommand, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
-import { FORMAT } from "../../src/kv/format.ts";
-import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
-import type { ServiceError } from "../../src/request/errors.ts";
+import {
+  decodeCommand,
+  encodeCommand,
+  type PlainCommand,
+} from "../../src/core/kv/commands/command.ts";
+import { FORMAT } from "../../src/core/kv/format.ts";
+import { TTL_LEASE_ID_MIN } from "../../src/core/kv/leases.ts";
+import type { ServiceError } from "../../src/net/request/errors.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
 import { eventually } from "../support/until.ts";
 

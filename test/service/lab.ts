@@ -5,33 +5,33 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
-import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import { FORMAT } from "../../src/kv/format.ts";
-import type { Quota } from "../../src/kv/commands/command.ts";
-import { NO_QUOTA } from "../../src/kv/quota.ts";
-import { KvStore, type KvResult } from "../../src/kv/store.ts";
-import type { RaftNode } from "../../src/node/node.ts";
+import { type Key, keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import { FORMAT } from "../../src/core/kv/format.ts";
+import type { Quota } from "../../src/core/kv/commands/command.ts";
+import { NO_QUOTA } from "../../src/core/kv/quota.ts";
+import { KvStore, type KvResult } from "../../src/core/kv/store.ts";
+import type { RaftNode } from "../../src/core/driver/node.ts";
 import type { Millis, Runtime } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import { type OpenNode, openNode } from "../../src/node/open-node.ts";
-import type { Transport } from "../../src/node/interfaces.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { NodeId, Term } from "../../src/raft/types.ts";
+import { type OpenNode, openNode } from "../../src/core/driver/open-node.ts";
+import type { Transport } from "../../src/core/driver/interfaces.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { NodeId, Term } from "../../src/core/raft/types.ts";
 import {
   acceptForward,
   acceptMembershipRequest,
   acceptRead,
-} from "../../src/cluster/leader-rpc.ts";
-import { type Call, callWithTimeout } from "../../src/request/call.ts";
+} from "../../src/service/cluster/leader-rpc.ts";
+import { type Call, callWithTimeout } from "../../src/net/request/call.ts";
 import { KvService } from "../../src/service/kv-service.ts";
 import { type ServiceLimits, serviceLimits } from "../../src/service/limits.ts";
-import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
-import type { ReadCall } from "../../src/request/call.ts";
-import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
-import type { StorageError } from "../../src/storage/storage-error.ts";
-import type { ForwardReply, MembershipRequest } from "../../src/transport/call-schemas.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
+import { LeaderWatch } from "../../src/service/cluster/leader-watch.ts";
+import type { ReadCall } from "../../src/net/request/call.ts";
+import { type NodeDisk, openNodeDisk } from "../../src/core/storage/node-disk.ts";
+import type { StorageError } from "../../src/core/storage/storage-error.ts";
+import type { ForwardReply, MembershipRequest } from "../../src/net/peer/call-schemas.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 import { eventually } from "../support/until.ts";
 
 /** Long enough for a busy machine. Tests force an election by partitioning a node. */

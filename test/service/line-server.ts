@@ -5,9 +5,9 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { createInterface } from "node:readline";
-import { keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import { type Call, callWithTimeout } from "../../src/request/call.ts";
-import { NotLeaderError, ServiceError } from "../../src/request/errors.ts";
+import { keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import { type Call, callWithTimeout } from "../../src/net/request/call.ts";
+import { NotLeaderError, ServiceError } from "../../src/net/request/errors.ts";
 import type { Gate } from "../../src/service/gate.ts";
 
 export interface LineServerOptions {

@@ -1,8 +1,8 @@
 /** The revision from which a lock is held. */
 import { Buffer } from "node:buffer";
 import { expect, test } from "vitest";
-import { encodeCommand } from "../../src/kv/commands/command.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { findHeldSince } from "../../src/service/locks/holder.ts";
 
 test("a lock's held-since revision is the previous holder's release, not the request", () => {

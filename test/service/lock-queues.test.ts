@@ -1,7 +1,7 @@
 /** Lock waiters are woken only by changes to their own queue. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { HeldLock } from "../../src/service/locks/locks.ts";
-import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
+import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
 import { LockQueues } from "../../src/service/locks/queues.ts";
 import { QUEUE_MAX } from "../../src/service/locks/layout.ts";
 import { keyFor, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";

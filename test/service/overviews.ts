@@ -1,9 +1,9 @@
 /** Builds overviews for in-process nodes, which exchange their reports directly. */
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { OverviewCollector } from "../../src/cluster/overview.ts";
-import { SelfReport, type ProcessStatus } from "../../src/cluster/self-report.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { OverviewCollector } from "../../src/service/cluster/overview.ts";
+import { SelfReport, type ProcessStatus } from "../../src/service/cluster/self-report.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 import type { LabNode } from "./lab.ts";
 
 const PROCESS_STATUS: Omit<ProcessStatus, "clientUrl"> = {

@@ -4,10 +4,10 @@ import { expect, test } from "vitest";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { asIndex, type NodeId } from "../../src/raft/types.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { asIndex, type NodeId } from "../../src/core/raft/types.ts";
 import { Propagation, SHORT_PROPAGATION_MS } from "../../src/service/auth/propagation.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 
 const CATCH_UP_MS = 7_000;
 const [n1, n2] = ["n1", "n2"] as [NodeId, NodeId];

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { ServiceError } from "../../src/request/errors.ts";
-import type { ReadCall } from "../../src/request/call.ts";
+import type { ServiceError } from "../../src/net/request/errors.ts";
+import type { ReadCall } from "../../src/net/request/call.ts";
 import { failure, keyFor, Lab, type LabNode, linearizable, putOf, stale, within } from "./lab.ts";
 import { eventually } from "../support/until.ts";
 

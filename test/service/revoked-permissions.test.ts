@@ -1,13 +1,13 @@
 /** Permissions that are revoked during a request, or that a lagging node has not applied yet. */
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { AuthInfo } from "../../src/kv/auth/users.ts";
-import type { AuthChange } from "../../src/kv/auth/change.ts";
-import { prefixEnd } from "../../src/kv/mvcc/key.ts";
+import type { AuthInfo } from "../../src/core/kv/auth/users.ts";
+import type { AuthChange } from "../../src/core/kv/auth/change.ts";
+import { prefixEnd } from "../../src/core/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import type { Call, ReadCall } from "../../src/request/call.ts";
+import type { Call, ReadCall } from "../../src/net/request/call.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 import { openRequest, testLayer } from "../request/layer.ts";
 import { eventually } from "../support/until.ts";
 import { failure, keyFor, Lab, type LabNode, linearizable, putOf, stale, within } from "./lab.ts";

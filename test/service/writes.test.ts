@@ -1,9 +1,9 @@
 /** Writes through any node, and the outcomes reported for failed writes. */
-import { ABSENT } from "../../src/kv/commands/compare.ts";
+import { ABSENT } from "../../src/core/kv/commands/compare.ts";
 import { afterEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { PlainCommand } from "../../src/kv/commands/command.ts";
-import type { ServiceError } from "../../src/request/errors.ts";
+import type { PlainCommand } from "../../src/core/kv/commands/command.ts";
+import type { ServiceError } from "../../src/net/request/errors.ts";
 import {
   bytes,
   failure,

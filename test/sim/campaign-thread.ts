@@ -1,5 +1,5 @@
 /** A campaign's worker thread. It runs seeds until the time is up or a seed fails. */
-import { cpuTimeMs } from "../../src/process/event-loop-monitor.ts";
+import { cpuTimeMs } from "../../src/server/process/event-loop-monitor.ts";
 import { parentPort, workerData } from "node:worker_threads";
 import { must } from "../../src/lib/assert.ts";
 import { NO_TOTALS, type RareCount, type Report, type SeedShare, sum } from "./campaign.ts";

@@ -4,10 +4,16 @@
  */
 import { assert } from "../../src/lib/assert.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import type { Core } from "../../src/raft/core.ts";
-import type { Entry } from "../../src/raft/entry.ts";
-import { configurationOf, decodeConfiguration } from "../../src/raft/membership.ts";
-import type { Configuration, Index, NodeId, SnapshotMeta, Term } from "../../src/raft/types.ts";
+import type { Core } from "../../src/core/raft/core.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
+import { configurationOf, decodeConfiguration } from "../../src/core/raft/membership.ts";
+import type {
+  Configuration,
+  Index,
+  NodeId,
+  SnapshotMeta,
+  Term,
+} from "../../src/core/raft/types.ts";
 import { Configurations, isQuorum, machineId } from "./configurations.ts";
 import { NodeInvariants } from "./node-invariants.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";

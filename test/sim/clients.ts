@@ -1,7 +1,7 @@
 /** Simulated clients, and the history of their requests and responses. */
 import type { Prng } from "../support/prng.ts";
 import type { AnyOperation, ExpireOperation } from "../checker/history.ts";
-import { callWithTimeout } from "../../src/request/call.ts";
+import { callWithTimeout } from "../../src/net/request/call.ts";
 import { isSupportedByEtcd, sendEtcdRequest } from "./etcd-requests.ts";
 import type { EventQueue } from "./events.ts";
 import type { SwarmOptions } from "./options.ts";

@@ -2,7 +2,7 @@
 import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { assert, must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { checkHistory } from "../checker/linearizable.ts";
 import { checkWitness } from "../checker/witness.ts";
 import { drawChanges } from "./change-schedule.ts";

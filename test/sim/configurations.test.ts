@@ -5,9 +5,9 @@ import {
   nextConfiguration,
   leaveJoint,
   type MemberChange,
-} from "../../src/raft/change.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
+} from "../../src/core/raft/change.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import { asIndex, type Configuration, type NodeId } from "../../src/core/raft/types.ts";
 import { Configurations, hasIntactQuorum, isQuorum } from "./configurations.ts";
 
 const [n1, n2, n3, n4] = ["n1", "n2", "n3", "n4"] as [NodeId, NodeId, NodeId, NodeId];

@@ -4,9 +4,9 @@
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { hexOf } from "../../src/lib/bytes.ts";
-import { encodeConfiguration, isJoint, memberOf } from "../../src/raft/membership.ts";
-import { tally } from "../../src/raft/quorum.ts";
-import type { Configuration, VoterSets, Index, Member, NodeId } from "../../src/raft/types.ts";
+import { encodeConfiguration, isJoint, memberOf } from "../../src/core/raft/membership.ts";
+import { tally } from "../../src/core/raft/quorum.ts";
+import type { Configuration, VoterSets, Index, Member, NodeId } from "../../src/core/raft/types.ts";
 
 /** The machine's id, which is unique even if its name is reused. */
 export function machineId({ id, epoch }: Pick<Member, "id" | "epoch">): string {

@@ -1,6 +1,6 @@
 /** The conditions that a cluster must reach after the fault phase. */
-import { isJoint } from "../../src/raft/membership.ts";
-import type { Configuration } from "../../src/raft/types.ts";
+import { isJoint } from "../../src/core/raft/membership.ts";
+import type { Configuration } from "../../src/core/raft/types.ts";
 import { machineId } from "./configurations.ts";
 import { coreOf, leaderOf, type SimNode } from "./sim-node.ts";
 

@@ -1,6 +1,6 @@
 /** Keeps an older copy of a node's disk, and tracks which peers would detect a rollback to it. */
 import { must } from "../../src/lib/assert.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import type { SimDisk } from "./disk.ts";
 
 /** The counters that order the states of a data directory. */

@@ -16,8 +16,8 @@ import {
   type Range,
   RESERVE_FILE,
   type DiskSpace,
-} from "../../src/storage/disk.ts";
-import { StorageError } from "../../src/storage/storage-error.ts";
+} from "../../src/core/storage/disk.ts";
+import { StorageError } from "../../src/core/storage/storage-error.ts";
 import { Directory } from "./directory.ts";
 import {
   type Change,

@@ -4,9 +4,9 @@
  * quorum.
  */
 import { assert } from "../../src/lib/assert.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import type { LogWrite } from "../../src/storage/wal.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import type { LogWrite } from "../../src/core/storage/wal.ts";
 import { isQuorum, machineId } from "./configurations.ts";
 import { coreOf, type SimProcess, type SimNode } from "./sim-node.ts";
 

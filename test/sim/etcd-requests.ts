@@ -7,9 +7,9 @@ import {
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
-import { Backend } from "../../src/etcd/backend.ts";
-import type { CallContext } from "../../src/etcd/exchange.ts";
-import { kvHandlers } from "../../src/etcd/kv.ts";
+import { Backend } from "../../src/etcd/api/backend.ts";
+import type { CallContext } from "../../src/etcd/api/exchange.ts";
+import { kvHandlers } from "../../src/etcd/api/kv.ts";
 import {
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
@@ -26,13 +26,13 @@ import {
   TxnRequestSchema,
   TxnResponseSchema,
 } from "../../src/etcd/proto/etcd_pb.ts";
-import { asRpcError } from "../../src/etcd/errors.ts";
-import { Code } from "../../src/grpc/status.ts";
-import { keyFromBytes, prefixEnd } from "../../src/kv/mvcc/key.ts";
-import { bytesOfKey } from "../../src/etcd/messages.ts";
+import { asRpcError } from "../../src/etcd/api/errors.ts";
+import { Code } from "../../src/net/grpc/status.ts";
+import { keyFromBytes, prefixEnd } from "../../src/core/kv/mvcc/key.ts";
+import { bytesOfKey } from "../../src/etcd/api/messages.ts";
 import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
 import { must } from "../../src/lib/assert.ts";
-import type { Call } from "../../src/request/call.ts";
+import type { Call } from "../../src/net/request/call.ts";
 import { Gate } from "../../src/service/gate.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type {

@@ -12,7 +12,7 @@ import {
   type ScheduledFault,
   type Fault,
 } from "./schedule.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";
 

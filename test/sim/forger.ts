@@ -3,8 +3,8 @@
  * message format, and forges all other fields.
  */
 import type { Prng } from "../support/prng.ts";
-import type { NodeId, Term } from "../../src/raft/types.ts";
-import type { Sender } from "../../src/transport/identity.ts";
+import type { NodeId, Term } from "../../src/core/raft/types.ts";
+import type { Sender } from "../../src/net/peer/identity.ts";
 import { forgedMessage, forgedNumber } from "../raft/forged.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";

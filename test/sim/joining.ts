@@ -4,9 +4,9 @@
  * name can be reused.
  */
 import type { Prng } from "../support/prng.ts";
-import type { MemberChange } from "../../src/raft/change.ts";
-import { memberOf } from "../../src/raft/membership.ts";
-import type { Configuration } from "../../src/raft/types.ts";
+import type { MemberChange } from "../../src/core/raft/change.ts";
+import { memberOf } from "../../src/core/raft/membership.ts";
+import type { Configuration } from "../../src/core/raft/types.ts";
 import type { Configurations } from "./configurations.ts";
 import type { EventQueue } from "./events.ts";
 import { leaderOf, type SimNode } from "./sim-node.ts";

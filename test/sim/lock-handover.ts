@@ -6,10 +6,10 @@
  * - no node reports a holder that has never acquired the lock.
  */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
-import { NO_QUOTA } from "../../src/kv/quota.ts";
+import { NO_QUOTA } from "../../src/core/kv/quota.ts";
 import { assert, must } from "../../src/lib/assert.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { type Call, callWithTimeout } from "../../src/request/call.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { type Call, callWithTimeout } from "../../src/net/request/call.ts";
 import type { Locks } from "../../src/service/locks/locks.ts";
 import { Prng } from "../support/prng.ts";
 import { EventQueue } from "./events.ts";

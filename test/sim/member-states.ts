@@ -1,7 +1,7 @@
 /** Detects the rare states of membership changes and leadership transfers. */
-import type { Core } from "../../src/raft/core.ts";
-import { isJoint, isVoter, memberOf } from "../../src/raft/membership.ts";
-import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts";
+import type { Core } from "../../src/core/raft/core.ts";
+import { isJoint, isVoter, memberOf } from "../../src/core/raft/membership.ts";
+import type { Configuration, Index, NodeId, Term } from "../../src/core/raft/types.ts";
 import { type Configurations, machineId } from "./configurations.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";

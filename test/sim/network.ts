@@ -2,12 +2,12 @@
  * A simulated network that drops, duplicates, delays and reorders messages. Each direction of a
  * link can be cut, stalled or saturated.
  */
-import type { Transport } from "../../src/node/interfaces.ts";
-import type { SnapshotChunk } from "../../src/node/incoming-snapshot.ts";
-import type { ChunkResponse } from "../../src/node/snapshots.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { NodeId, Term } from "../../src/raft/types.ts";
-import type { Sender } from "../../src/transport/identity.ts";
+import type { Transport } from "../../src/core/driver/interfaces.ts";
+import type { SnapshotChunk } from "../../src/core/driver/incoming-snapshot.ts";
+import type { ChunkResponse } from "../../src/core/driver/snapshots.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { NodeId, Term } from "../../src/core/raft/types.ts";
+import type { Sender } from "../../src/net/peer/identity.ts";
 import type { Prng } from "../support/prng.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimOptions } from "./options.ts";

@@ -1,7 +1,7 @@
 /** Checks the invariants of a single node, both on its state and between consecutive events. */
 import { assert } from "../../src/lib/assert.ts";
 import { captureState, checkBasic, checkDelta, type NodeState } from "../raft/invariants.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import type { SimNode } from "./sim-node.ts";
 
 /** Keeps each node's previous state until its process restarts. */

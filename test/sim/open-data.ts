@@ -1,16 +1,16 @@
 /** Opens the data directory of a simulated machine, as the server does at startup. */
 import { assert } from "../../src/lib/assert.ts";
-import type { KvResult } from "../../src/kv/store.ts";
-import { markJoined, PeerRegistry } from "../../src/node/identity.ts";
+import type { KvResult } from "../../src/core/kv/store.ts";
+import { markJoined, PeerRegistry } from "../../src/core/driver/identity.ts";
 import {
   openOrRepair,
   recoveringIdentity,
   recoverIdentity,
   type RepairResult,
   type RepairOptions,
-} from "../../src/node/repair.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { DamageError, StorageError } from "../../src/storage/storage-error.ts";
+} from "../../src/core/driver/repair.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { DamageError, StorageError } from "../../src/core/storage/storage-error.ts";
 import type { SimDisk } from "./disk.ts";
 
 /** A machine whose process is starting. */

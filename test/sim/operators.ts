@@ -2,9 +2,9 @@
  * Simulated operators, who request membership changes and leadership transfers concurrently and at
  * bad moments. Other modules check the results.
  */
-import { configurationAfter, type MemberChange } from "../../src/raft/change.ts";
-import type { ChangeRefusal, ChangeAccepted } from "../../src/raft/reconfigure.ts";
-import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts";
+import { configurationAfter, type MemberChange } from "../../src/core/raft/change.ts";
+import type { ChangeRefusal, ChangeAccepted } from "../../src/core/raft/reconfigure.ts";
+import type { Configuration, Index, NodeId, Term } from "../../src/core/raft/types.ts";
 import type { Checker } from "./checker.ts";
 import { hasIntactQuorum } from "./configurations.ts";
 import type { Joining } from "./joining.ts";

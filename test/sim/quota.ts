@@ -1,6 +1,6 @@
 /** The storage quota of a simulated cluster, which is temporarily too small in some runs. */
-import type { Quota } from "../../src/kv/commands/command.ts";
-import { NO_QUOTA } from "../../src/kv/quota.ts";
+import type { Quota } from "../../src/core/kv/commands/command.ts";
+import { NO_QUOTA } from "../../src/core/kv/quota.ts";
 import type { SwarmOptions } from "./options.ts";
 
 /** A few keys and cached responses fill this quota. */

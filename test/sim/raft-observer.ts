@@ -3,9 +3,9 @@
  * changes, vote requests from removed nodes, and lease reads.
  */
 import { assert } from "../../src/lib/assert.ts";
-import { memberOf } from "../../src/raft/membership.ts";
-import type { Input } from "../../src/raft/message.ts";
-import type { Raft } from "../../src/raft/raft.ts";
+import { memberOf } from "../../src/core/raft/membership.ts";
+import type { Input } from "../../src/core/raft/message.ts";
+import type { Raft } from "../../src/core/raft/raft.ts";
 import type { Configurations } from "./configurations.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";
 

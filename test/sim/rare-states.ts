@@ -1,6 +1,6 @@
 /** Detects the rare states that involve the logs and roles of several nodes. */
-import type { Core } from "../../src/raft/core.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { Core } from "../../src/core/raft/core.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import { isQuorum, machineId } from "./configurations.ts";
 import { coreOf, type SimNode } from "./sim-node.ts";
 import type { RareStateCounter } from "./rare-state-counter.ts";

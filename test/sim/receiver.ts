@@ -1,10 +1,10 @@
 /** Delivers messages to a simulated node, except from removed or replaced peers. */
-import type { RaftNode } from "../../src/node/node.ts";
-import type { PeerRegistry } from "../../src/node/identity.ts";
-import type { KvResult } from "../../src/kv/store.ts";
-import type { NodeId } from "../../src/raft/types.ts";
-import { createPeerAdmission } from "../../src/cluster/admission.ts";
-import type { Sender } from "../../src/transport/identity.ts";
+import type { RaftNode } from "../../src/core/driver/node.ts";
+import type { PeerRegistry } from "../../src/core/driver/identity.ts";
+import type { KvResult } from "../../src/core/kv/store.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import { createPeerAdmission } from "../../src/service/cluster/admission.ts";
+import type { Sender } from "../../src/net/peer/identity.ts";
 import type { DiskCopies } from "./disk-copies.ts";
 import type { Receiver, SimNetwork } from "./network.ts";
 

@@ -1,18 +1,18 @@
 /** Sends one client request to a node's service, and converts the response for the history. */
 import { must } from "../../src/lib/assert.ts";
 import { byteStringToBytes, byteString } from "../../src/lib/bytes.ts";
-import type { PlainCommand } from "../../src/kv/commands/command.ts";
-import { keyFromBytes, prefixEnd } from "../../src/kv/mvcc/key.ts";
-import type { Compare } from "../../src/kv/commands/compare.ts";
-import { NO_LEASE, type Operation, type Txn } from "../../src/kv/commands/operation.ts";
-import { queryForRange } from "../../src/kv/mvcc/query.ts";
-import type { OperationResult } from "../../src/kv/commands/result.ts";
-import { isReadOnly } from "../../src/kv/commands/txn.ts";
-import type { KeyValue } from "../../src/kv/mvcc/version.ts";
-import type { Call } from "../../src/request/call.ts";
-import { ServiceError } from "../../src/request/errors.ts";
+import type { PlainCommand } from "../../src/core/kv/commands/command.ts";
+import { keyFromBytes, prefixEnd } from "../../src/core/kv/mvcc/key.ts";
+import type { Compare } from "../../src/core/kv/commands/compare.ts";
+import { NO_LEASE, type Operation, type Txn } from "../../src/core/kv/commands/operation.ts";
+import { queryForRange } from "../../src/core/kv/mvcc/query.ts";
+import type { OperationResult } from "../../src/core/kv/commands/result.ts";
+import { isReadOnly } from "../../src/core/kv/commands/txn.ts";
+import type { KeyValue } from "../../src/core/kv/mvcc/version.ts";
+import type { Call } from "../../src/net/request/call.ts";
+import { ServiceError } from "../../src/net/request/errors.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
-import type { ReadCall } from "../../src/request/call.ts";
+import type { ReadCall } from "../../src/net/request/call.ts";
 import type {
   AnyOperation,
   Item,

@@ -2,7 +2,7 @@
  * Invariant I16: after a clean shutdown, a node never serves an older state than it served before.
  */
 import { assert, must } from "../../src/lib/assert.ts";
-import { hasRestoredState } from "../../src/node/restart.ts";
+import { hasRestoredState } from "../../src/core/driver/restart.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import { machineId } from "./configurations.ts";
 import { coreOf, type SimProcess, type SimNode } from "./sim-node.ts";

@@ -5,12 +5,12 @@
 import { assert, must } from "../../src/lib/assert.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import type { Prng } from "../support/prng.ts";
-import type { PlainCommand } from "../../src/kv/commands/command.ts";
-import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import type { SuccessResult } from "../../src/kv/commands/result.ts";
-import { type Call, callWithTimeout } from "../../src/request/call.ts";
-import type { LeaseId } from "../../src/kv/mvcc/version.ts";
-import { ServiceError } from "../../src/request/errors.ts";
+import type { PlainCommand } from "../../src/core/kv/commands/command.ts";
+import { type Key, keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import type { SuccessResult } from "../../src/core/kv/commands/result.ts";
+import { type Call, callWithTimeout } from "../../src/net/request/call.ts";
+import type { LeaseId } from "../../src/core/kv/mvcc/version.ts";
+import { ServiceError } from "../../src/net/request/errors.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNode } from "./sim-node.ts";

@@ -6,23 +6,23 @@
  * all pending callbacks before the next event.
  */
 import { assert, must } from "../../src/lib/assert.ts";
-import type { Quota } from "../../src/kv/commands/command.ts";
-import { FORMAT } from "../../src/kv/format.ts";
-import type { RaftStatus } from "../../src/raft/status.ts";
+import type { Quota } from "../../src/core/kv/commands/command.ts";
+import { FORMAT } from "../../src/core/kv/format.ts";
+import type { RaftStatus } from "../../src/core/raft/status.ts";
 import type { Clock, Millis } from "../../src/lib/clock.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
 import {
   acceptForward,
   acceptMembershipRequest,
   acceptRead,
   type LeaderNode,
-} from "../../src/cluster/leader-rpc.ts";
-import { DivergenceCheck } from "../../src/cluster/divergence.ts";
-import type { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
+} from "../../src/service/cluster/leader-rpc.ts";
+import { DivergenceCheck } from "../../src/service/cluster/divergence.ts";
+import type { ConsistencyCheck } from "../../src/service/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../src/service/kv-service.ts";
-import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
-import type { PeerCalls } from "../../src/transport/peer-calls.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
+import { LeaderWatch } from "../../src/service/cluster/leader-watch.ts";
+import type { PeerCalls } from "../../src/net/peer/peer-calls.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
 import type { SimProcess, SimNode } from "./sim-node.ts";

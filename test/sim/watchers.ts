@@ -4,10 +4,10 @@
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import type { Prng } from "../support/prng.ts";
-import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
-import { type Key, keyFromBytes } from "../../src/kv/mvcc/key.ts";
-import { isKeyInRange, prefixRange } from "../../src/kv/mvcc/query.ts";
-import { EVENT_KINDS, type Selection } from "../../src/watch/selection.ts";
+import { expandChanges } from "../../src/core/kv/mvcc/deleted-range.ts";
+import { type Key, keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
+import { isKeyInRange, prefixRange } from "../../src/core/kv/mvcc/query.ts";
+import { EVENT_KINDS, type Selection } from "../../src/core/watch/selection.ts";
 import { expectedChange } from "../watch/expected-change.ts";
 import { type Change, validateStream, lastEventId } from "../watch/validate.ts";
 import { FakeWatchClient } from "../watch/fixtures.ts";

@@ -1,10 +1,10 @@
 /** Startup skips large log segments that the snapshot covers. */
 import { expect, test, vi } from "vitest";
-import { COVERED_BYTES_MIN } from "../../src/storage/covered-segments.ts";
-import { encodeFiller } from "../../src/storage/filler.ts";
-import { openStorage } from "../../src/storage/open.ts";
-import { segmentName } from "../../src/storage/segment.ts";
-import { snapshotName } from "../../src/storage/snapshot-files.ts";
+import { COVERED_BYTES_MIN } from "../../src/core/storage/covered-segments.ts";
+import { encodeFiller } from "../../src/core/storage/filler.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
+import { snapshotName } from "../../src/core/storage/snapshot-files.ts";
 import {
   entry,
   hardState,

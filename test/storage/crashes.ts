@@ -10,7 +10,7 @@
  */
 import { expect } from "vitest";
 import type { Random } from "../../src/lib/random.ts";
-import type { Entry } from "../../src/raft/entry.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
 import { everyPath } from "../sim/exhaustive.ts";
 import { entries, entry, hardState, meta, openRig, type Rig, write } from "./fixtures.ts";
 import { StorageModel, summary } from "./storage-model.ts";

@@ -5,11 +5,11 @@
  */
 import { beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { SavedState } from "../../src/raft/options.ts";
-import { openStorage } from "../../src/storage/open.ts";
-import { recoverLog } from "../../src/storage/recovery.ts";
-import { SECTOR_BYTES } from "../../src/storage/sector.ts";
-import { segmentName } from "../../src/storage/segment.ts";
+import type { SavedState } from "../../src/core/raft/options.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
+import { recoverLog } from "../../src/core/storage/recovery.ts";
+import { SECTOR_BYTES } from "../../src/core/storage/sector.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
 import type { SimDisk } from "../sim/disk.ts";
 import { sized } from "../support/sized.ts";
 import {

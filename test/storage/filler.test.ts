@@ -1,13 +1,13 @@
 /** Log format 2: when filler is written, and that it hides no damage (W1, W2, W15). */
 import { describe, expect, test } from "vitest";
-import { inspectDisk } from "../../src/bootstrap/inspect.ts";
-import { readBatch } from "../../src/storage/batch.ts";
-import { RESERVE_FILE } from "../../src/storage/disk.ts";
-import { encodeFiller, FILLER_BYTES } from "../../src/storage/filler.ts";
-import { recoverLog } from "../../src/storage/recovery.ts";
-import { Scrub } from "../../src/storage/scrub.ts";
-import { SECTOR_BYTES } from "../../src/storage/sector.ts";
-import { segmentName } from "../../src/storage/segment.ts";
+import { inspectDisk } from "../../src/server/bootstrap/inspect.ts";
+import { readBatch } from "../../src/core/storage/batch.ts";
+import { RESERVE_FILE } from "../../src/core/storage/disk.ts";
+import { encodeFiller, FILLER_BYTES } from "../../src/core/storage/filler.ts";
+import { recoverLog } from "../../src/core/storage/recovery.ts";
+import { Scrub } from "../../src/core/storage/scrub.ts";
+import { SECTOR_BYTES } from "../../src/core/storage/sector.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
 import { everyPath } from "../sim/exhaustive.ts";
 import { entry, hardState, meta, openRig, type Rig, write, writeNow } from "./fixtures.ts";
 

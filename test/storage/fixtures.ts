@@ -1,8 +1,8 @@
 /** Small entries, writes and disks for the storage tests. */
 import { must } from "../../src/lib/assert.ts";
-import { type Entry, makeEntry } from "../../src/raft/entry.ts";
-import { configurationOf } from "../../src/raft/membership.ts";
-import type { Write } from "../../src/raft/message.ts";
+import { type Entry, makeEntry } from "../../src/core/raft/entry.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
+import type { Write } from "../../src/core/raft/message.ts";
 import {
   asIndex,
   asTerm,
@@ -11,11 +11,11 @@ import {
   type NodeId,
   type Position,
   type SnapshotMeta,
-} from "../../src/raft/types.ts";
-import type { OnDurable } from "../../src/storage/disk.ts";
-import { type OpenStorage, openStorage } from "../../src/storage/open.ts";
-import { readSnapshotChunks } from "../../src/storage/snapshot-files.ts";
-import type { WalOptions } from "../../src/storage/wal.ts";
+} from "../../src/core/raft/types.ts";
+import type { OnDurable } from "../../src/core/storage/disk.ts";
+import { type OpenStorage, openStorage } from "../../src/core/storage/open.ts";
+import { readSnapshotChunks } from "../../src/core/storage/snapshot-files.ts";
+import type { WalOptions } from "../../src/core/storage/wal.ts";
 import { type Schedule, SimDisk } from "../sim/disk.ts";
 
 export const text = (words: string): Uint8Array => new TextEncoder().encode(words);

@@ -1,6 +1,6 @@
 /** A valid piece of another node's log is rejected, even if its size and position fit. */
 import { expect, test } from "vitest";
-import { segmentName } from "../../src/storage/segment.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
 import { entry, hardState, openRig, type Rig, writeNow } from "./fixtures.ts";
 
 /** A log with two batches per segment, whose sizes and offsets do not depend on `fill`. */

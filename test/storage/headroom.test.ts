@@ -1,8 +1,8 @@
 /** Detection of low disk space, and how a node frees space (docs/DESIGN-NOTES.md#full-disks). */
 import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test } from "vitest";
-import { RESERVE_FILE } from "../../src/storage/disk.ts";
-import { Headroom } from "../../src/storage/headroom.ts";
+import { RESERVE_FILE } from "../../src/core/storage/disk.ts";
+import { Headroom } from "../../src/core/storage/headroom.ts";
 import type { SimDisk } from "../sim/disk.ts";
 import { entries, meta, openRig, type Rig, saveNow, text, writeNow } from "./fixtures.ts";
 

@@ -19,10 +19,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { OnDurable } from "../../src/storage/disk.ts";
-import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
-import { lockDirectory } from "../../src/storage/node-lock.ts";
-import { openStorage } from "../../src/storage/open.ts";
+import type { OnDurable } from "../../src/core/storage/disk.ts";
+import { type NodeDisk, openNodeDisk } from "../../src/core/storage/node-disk.ts";
+import { lockDirectory } from "../../src/core/storage/node-lock.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
 import { sized } from "../support/sized.ts";
 import { entries, hardState, text, write } from "./fixtures.ts";
 

@@ -1,7 +1,7 @@
 /** Opening the log and the snapshots together: which problems are repaired, and which are fatal. */
 import { describe, expect, test } from "vitest";
-import { segmentName } from "../../src/storage/segment.ts";
-import { snapshotName } from "../../src/storage/snapshot-files.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
+import { snapshotName } from "../../src/core/storage/snapshot-files.ts";
 import {
   entries,
   hardState,

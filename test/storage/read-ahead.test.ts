@@ -1,12 +1,12 @@
 /** A large log is read ahead at startup, and its entries stay in the buffers that were read. */
 import { expect, test } from "vitest";
-import { openStorage } from "../../src/storage/open.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
 import {
   READ_AHEAD_BYTES_MIN,
   readAhead,
   segmentsToReadAhead,
-} from "../../src/storage/read-ahead.ts";
-import { segmentName } from "../../src/storage/segment.ts";
+} from "../../src/core/storage/read-ahead.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
 import {
   entry,
   hardState,

@@ -1,7 +1,7 @@
 /** Logs that recovery rejects despite valid checksums, because only a bug can have written them. */
 import { expect, test } from "vitest";
-import { type Batch, encodeBatch } from "../../src/storage/batch.ts";
-import { recoverLog } from "../../src/storage/recovery.ts";
+import { type Batch, encodeBatch } from "../../src/core/storage/batch.ts";
+import { recoverLog } from "../../src/core/storage/recovery.ts";
 import { entries, hardState, positionsOf, position } from "./fixtures.ts";
 
 const NOTHING: Batch = { hardState: null, position: null, reset: null, entries: [] };

@@ -1,9 +1,9 @@
 /** The scrub rereads the files on disk, and reports any kind of damage. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { type Damage, Scrub, SCRUB_STEP_MS } from "../../src/storage/scrub.ts";
-import { segmentName } from "../../src/storage/segment.ts";
-import { snapshotName } from "../../src/storage/snapshot-files.ts";
+import { type Damage, Scrub, SCRUB_STEP_MS } from "../../src/core/storage/scrub.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
+import { snapshotName } from "../../src/core/storage/snapshot-files.ts";
 import {
   entries,
   entry,

@@ -2,8 +2,8 @@
 import { beforeAll, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
-import { segmentSequence } from "../../src/storage/segment.ts";
-import { SegmentScanner } from "../../src/storage/segment-scanner.ts";
+import { segmentSequence } from "../../src/core/storage/segment.ts";
+import { SegmentScanner } from "../../src/core/storage/segment-scanner.ts";
 import { entries, entry, hardState, openRig, writeNow } from "./fixtures.ts";
 
 /** The segments of a log, oldest first. */

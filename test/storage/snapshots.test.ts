@@ -1,13 +1,13 @@
 /** Snapshot files: their format, writing in slices, and retention. */
 import { describe, expect, test } from "vitest";
-import { asIndex, type SnapshotMeta } from "../../src/raft/types.ts";
+import { asIndex, type SnapshotMeta } from "../../src/core/raft/types.ts";
 import {
   newestSnapshot,
   snapshotName,
   snapshotPosition,
-} from "../../src/storage/snapshot-files.ts";
-import { SnapshotEncoder, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
-import { SnapshotStore, SnapshotWriter } from "../../src/storage/snapshots.ts";
+} from "../../src/core/storage/snapshot-files.ts";
+import { SnapshotEncoder, SnapshotScanner } from "../../src/core/storage/snapshot-format.ts";
+import { SnapshotStore, SnapshotWriter } from "../../src/core/storage/snapshots.ts";
 import { SimDisk } from "../sim/disk.ts";
 import { chunksOf, meta, openRig, DiskScheduler, saveNow, text } from "./fixtures.ts";
 

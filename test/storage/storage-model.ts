@@ -1,17 +1,17 @@
 /** Runs the storage alongside a model of the states that are valid after a crash. */
 import { expect } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { Entry } from "../../src/raft/entry.ts";
-import type { Write } from "../../src/raft/message.ts";
-import type { SavedState } from "../../src/raft/options.ts";
+import type { Entry } from "../../src/core/raft/entry.ts";
+import type { Write } from "../../src/core/raft/message.ts";
+import type { SavedState } from "../../src/core/raft/options.ts";
 import {
   type HardState,
   ZERO_POSITION,
   type Position,
   type SnapshotMeta,
-} from "../../src/raft/types.ts";
-import { snapshotName } from "../../src/storage/snapshot-files.ts";
-import { SnapshotEncoder } from "../../src/storage/snapshot-format.ts";
+} from "../../src/core/raft/types.ts";
+import { snapshotName } from "../../src/core/storage/snapshot-files.ts";
+import { SnapshotEncoder } from "../../src/core/storage/snapshot-format.ts";
 import type { SimDisk } from "../sim/disk.ts";
 import { chunksOf, meta, openRig, text, write } from "./fixtures.ts";
 

@@ -1,7 +1,7 @@
 /** The WAL: group commit, ordering, rotation, release and reset. */
 import { expect, test } from "vitest";
-import { asIndex } from "../../src/raft/types.ts";
-import { segmentName } from "../../src/storage/segment.ts";
+import { asIndex } from "../../src/core/raft/types.ts";
+import { segmentName } from "../../src/core/storage/segment.ts";
 import {
   entries,
   entry,

@@ -3,9 +3,9 @@
  * `open` to stdout, then the index of each durable entry, one per line.
  */
 import { writeSync } from "node:fs";
-import { asTerm, type NodeId } from "../../src/raft/types.ts";
-import { openNodeDisk } from "../../src/storage/node-disk.ts";
-import { openStorage } from "../../src/storage/open.ts";
+import { asTerm, type NodeId } from "../../src/core/raft/types.ts";
+import { openNodeDisk } from "../../src/core/storage/node-disk.ts";
+import { openStorage } from "../../src/core/storage/open.ts";
 import { entry, meta, text, write } from "./fixtures.ts";
 
 const [path = ""] = process.argv.slice(2);

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
-import { CertsFolder } from "../../src/tls/certs/folder.ts";
+import { CertsFolder } from "../../src/server/tls/certs/folder.ts";
 import type { Settings } from "./cluster.ts";
 
 const DAY_MS = 86_400_000;

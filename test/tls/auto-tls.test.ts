@@ -3,8 +3,8 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { autoTlsFiles } from "../../src/tls/auto-tls.ts";
-import { validityPeriod, selfSign } from "../../src/tls/certs/authority.ts";
+import { autoTlsFiles } from "../../src/server/tls/auto-tls.ts";
+import { validityPeriod, selfSign } from "../../src/server/tls/certs/authority.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 test.each(["cert", "key"])(

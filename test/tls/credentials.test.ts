@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { CertsFolder } from "../../src/tls/certs/folder.ts";
+import { CertsFolder } from "../../src/server/tls/certs/folder.ts";
 import { readTlsFiles } from "../../src/cli/tls-flags.ts";
-import { readCredentials } from "../../src/tls/credentials.ts";
+import { readCredentials } from "../../src/server/tls/credentials.ts";
 import { SAVED_AS } from "../support/text-encodings.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 

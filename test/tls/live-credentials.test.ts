@@ -2,8 +2,8 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { CertsFolder } from "../../src/tls/certs/folder.ts";
-import { LiveCredentials } from "../../src/tls/live-credentials.ts";
+import { CertsFolder } from "../../src/server/tls/certs/folder.ts";
+import { LiveCredentials } from "../../src/server/tls/live-credentials.ts";
 import { temporaryDirectory } from "../support/cluster.ts";
 
 const DAY_MS = 86_400_000;

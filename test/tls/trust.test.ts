@@ -9,8 +9,8 @@ import { join } from "node:path";
 import { type ConnectionOptions, connect } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { commonNameOf, isValidForAnyHost, tlsConnectionOf } from "../../src/lib/node-tls.ts";
-import { createTlsAcceptor, type TlsOptions } from "../../src/net/tls.ts";
-import { openSecurity } from "../../src/tls/security.ts";
+import { createTlsAcceptor, type TlsOptions } from "../../src/net/listener/tls.ts";
+import { openSecurity } from "../../src/server/tls/security.ts";
 import { configWith } from "../config/configuration.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 

@@ -1,9 +1,9 @@
 /** Generators for every Raft message type on the wire, including boundary values. */
 import fc from "fast-check";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { type Entry, makeEntry } from "../../src/raft/entry.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
+import { type Entry, makeEntry } from "../../src/core/raft/entry.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { ClusterTime, Index, NodeId, Term } from "../../src/core/raft/types.ts";
 
 export const n1 = "n1" as NodeId;
 export const n2 = "n2" as NodeId;

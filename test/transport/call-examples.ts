@@ -1,5 +1,5 @@
 /** Requests and replies of every peer call, in every form that they can take. */
-import { configurationOf } from "../../src/raft/membership.ts";
+import { configurationOf } from "../../src/core/raft/membership.ts";
 import { appendOf, heartbeatOf, n1, n2, n3 } from "./arbitrary.ts";
 import { membershipRequests, memberReplies } from "./member-examples.ts";
 import { REPORT } from "./report-example.ts";

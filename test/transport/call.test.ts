@@ -2,11 +2,11 @@
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { Index, NodeId, Term } from "../../src/raft/types.ts";
-import type { CallRefused } from "../../src/transport/call-schemas.ts";
-import type { HttpTransport } from "../../src/transport/http-transport.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
-import { FORWARD_COUNT_MAX } from "../../src/transport/protocol.ts";
+import type { Index, NodeId, Term } from "../../src/core/raft/types.ts";
+import type { CallRefused } from "../../src/net/peer/call-schemas.ts";
+import type { HttpTransport } from "../../src/net/peer/http-transport.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
+import { FORWARD_COUNT_MAX } from "../../src/net/peer/protocol.ts";
 import { n1, n2, n3 } from "./arbitrary.ts";
 import { until } from "../support/until.ts";
 import { Lab, LONG_TIMEOUT_MS } from "./peers.ts";

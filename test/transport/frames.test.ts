@@ -3,8 +3,8 @@ import { PassThrough } from "node:stream";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
-import { type Frame, FrameReader, nextFrameId, writeFrame } from "../../src/transport/frames.ts";
-import { MESSAGES_BODY_BYTES_MAX } from "../../src/transport/protocol.ts";
+import { type Frame, FrameReader, nextFrameId, writeFrame } from "../../src/net/peer/frames.ts";
+import { MESSAGES_BODY_BYTES_MAX } from "../../src/net/peer/protocol.ts";
 
 const frames = fc.array(
   fc.record({

@@ -1,10 +1,10 @@
 /** Raft messages to real servers: ordering, batching, limits and failures. */
 import { once } from "node:events";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { Transport } from "../../src/node/interfaces.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { Index, NodeId, Term } from "../../src/raft/types.ts";
-import { transportLimits } from "../../src/transport/http-transport.ts";
+import type { Transport } from "../../src/core/driver/interfaces.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { Index, NodeId, Term } from "../../src/core/raft/types.ts";
+import { transportLimits } from "../../src/net/peer/http-transport.ts";
 import { isPeerUrl } from "../../src/lib/node-url.ts";
 import { appendOf, heartbeatOf, n2, n3 } from "./arbitrary.ts";
 import { until } from "../support/until.ts";

@@ -1,12 +1,12 @@
 /** Every message that lists the members can be decoded for the largest allowed cluster. */
 import { expect, test } from "vitest";
 import { PEER_URL_CHARS_MAX } from "../../src/lib/node-url.ts";
-import { initialConfiguration, MEMBERS_MAX } from "../../src/raft/membership.ts";
-import { truncatedProfile } from "../../src/raft/profile.ts";
-import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
-import { snapshotBytes, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
-import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
-import { REPLY_BODY_BYTES_MAX } from "../../src/transport/protocol.ts";
+import { initialConfiguration, MEMBERS_MAX } from "../../src/core/raft/membership.ts";
+import { truncatedProfile } from "../../src/core/raft/profile.ts";
+import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/core/raft/types.ts";
+import { snapshotBytes, SnapshotScanner } from "../../src/core/storage/snapshot-format.ts";
+import { PEER_CALLS } from "../../src/net/peer/peer-calls.ts";
+import { REPLY_BODY_BYTES_MAX } from "../../src/net/peer/protocol.ts";
 import { REPORT } from "./report-example.ts";
 
 const members = Array.from({ length: MEMBERS_MAX }, (_, at) => ({

@@ -1,9 +1,9 @@
 /** One example of each kind of membership request and reply, for the codec tests. */
-import type { ChangeProblem } from "../../src/raft/change.ts";
-import type { ChangeRefusal } from "../../src/raft/reconfigure.ts";
-import type { TransferRefusal } from "../../src/raft/transfer.ts";
-import type { Index, NodeId, Term } from "../../src/raft/types.ts";
-import type { MembershipRequest, MemberReply } from "../../src/transport/call-schemas.ts";
+import type { ChangeProblem } from "../../src/core/raft/change.ts";
+import type { ChangeRefusal } from "../../src/core/raft/reconfigure.ts";
+import type { TransferRefusal } from "../../src/core/raft/transfer.ts";
+import type { Index, NodeId, Term } from "../../src/core/raft/types.ts";
+import type { MembershipRequest, MemberReply } from "../../src/net/peer/call-schemas.ts";
 
 const n4 = "n4" as NodeId;
 const n5 = "n5" as NodeId;

@@ -1,12 +1,12 @@
 /** The outbox's limits and drop policy, and the backoff. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { Index, Term } from "../../src/raft/types.ts";
-import { Backoff } from "../../src/transport/backoff.ts";
-import { messageBytes } from "../../src/transport/codec.ts";
-import { Outbox } from "../../src/transport/outbox.ts";
-import { MESSAGES_COUNT_MAX } from "../../src/transport/protocol.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { Index, Term } from "../../src/core/raft/types.ts";
+import { Backoff } from "../../src/net/peer/backoff.ts";
+import { messageBytes } from "../../src/net/peer/codec.ts";
+import { Outbox } from "../../src/net/peer/outbox.ts";
+import { MESSAGES_COUNT_MAX } from "../../src/net/peer/protocol.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
 
 const roomy = { messages: 1000, bytes: 1_000_000 };

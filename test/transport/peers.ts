@@ -4,24 +4,24 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import type { FastifyInstance } from "fastify";
 import { vi } from "vitest";
 import type { Random } from "../../src/lib/random.ts";
-import type { Listener } from "../../src/net/listener.ts";
+import type { Listener } from "../../src/net/listener/listener.ts";
 import { Prng } from "../support/prng.ts";
-import type { Message } from "../../src/raft/message.ts";
-import type { Index, NodeId, Term } from "../../src/raft/types.ts";
+import type { Message } from "../../src/core/raft/message.ts";
+import type { Index, NodeId, Term } from "../../src/core/raft/types.ts";
 import {
   HttpTransport,
   type TransportLimits,
   type TransportOptions,
   transportLimits,
-} from "../../src/transport/http-transport.ts";
-import type { Admission, Identity } from "../../src/transport/identity.ts";
+} from "../../src/net/peer/http-transport.ts";
+import type { Admission, Identity } from "../../src/net/peer/identity.ts";
 import {
   createPeerServer,
   type PeerServerLimits,
   peerServerLimits,
-} from "../../src/transport/peer-server.ts";
-import type { PeerHandlers } from "../../src/transport/peer-calls.ts";
-import type { RequestLayer } from "../../src/request/scope.ts";
+} from "../../src/net/peer/peer-server.ts";
+import type { PeerHandlers } from "../../src/net/peer/peer-calls.ts";
+import type { RequestLayer } from "../../src/net/request/scope.ts";
 import { testLayer } from "../request/layer.ts";
 import { freePorts } from "../support/ports.ts";
 import { n1, n2 } from "./arbitrary.ts";

@@ -1,10 +1,10 @@
 /** A snapshot transfer either delivers the complete file or fails, under any fault. */
 import { connect } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import type { NodeId } from "../../src/raft/types.ts";
-import type { ChunkReply } from "../../src/transport/call-schemas.ts";
-import type { SnapshotChunk } from "../../src/node/incoming-snapshot.ts";
-import { PeerLink } from "../../src/transport/peer-link.ts";
+import type { NodeId } from "../../src/core/raft/types.ts";
+import type { ChunkReply } from "../../src/net/peer/call-schemas.ts";
+import type { SnapshotChunk } from "../../src/core/driver/incoming-snapshot.ts";
+import { PeerLink } from "../../src/net/peer/peer-link.ts";
 import { n2 } from "./arbitrary.ts";
 import { until } from "../support/until.ts";
 import { Lab, LONG_TIMEOUT_MS, type RawServer, type RunningServer } from "./peers.ts";

@@ -2,10 +2,10 @@
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { ForwardReply } from "../../src/transport/call-schemas.ts";
-import type { Term } from "../../src/raft/types.ts";
-import { PeerCallError } from "../../src/transport/peer-link.ts";
-import { type Admission, identityHeaders } from "../../src/transport/identity.ts";
+import type { ForwardReply } from "../../src/net/peer/call-schemas.ts";
+import type { Term } from "../../src/core/raft/types.ts";
+import { PeerCallError } from "../../src/net/peer/peer-link.ts";
+import { type Admission, identityHeaders } from "../../src/net/peer/identity.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
 import { until } from "../support/until.ts";
 import { IDENTITY_LINES, identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer } from "./peers.ts";

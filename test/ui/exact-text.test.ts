@@ -6,7 +6,7 @@ import {
   jsonTree,
   revealInvisible,
   applyEdit,
-} from "../../src/ui/exact-text.js";
+} from "../../src/http/console/exact-text.js";
 
 test("formatting JSON preserves digits, escapes, key order and duplicate keys", () => {
   const json = '{"b":1234567890123456789,"1":[1.0,{}],"b":"\\u00e4\\",]"}';

@@ -4,15 +4,21 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { keyFromPath } from "../../src/http/request.ts";
 import { txnBody, txnFromBody } from "../../src/http/routes/txn-body.ts";
-import { childOf } from "../../src/kv/mvcc/usage.ts";
-import { bytesOfText, escapeBytes, hexDump, keyLabel, unescapeBytes } from "../../src/ui/bytes.js";
-import { curlCommand } from "../../src/ui/curl.js";
-import * as drafts from "../../src/ui/draft.js";
-import { localInput, parseLocalInput } from "../../src/ui/format.js";
-import { kubernetesObject } from "../../src/ui/kubernetes.js";
-import { quotaOf } from "../../src/ui/quota-rules.js";
-import { keysHash, parseRoute } from "../../src/ui/routes.js";
-import * as transactions from "../../src/ui/transactions.js";
+import { childOf } from "../../src/core/kv/mvcc/usage.ts";
+import {
+  bytesOfText,
+  escapeBytes,
+  hexDump,
+  keyLabel,
+  unescapeBytes,
+} from "../../src/http/console/bytes.js";
+import { curlCommand } from "../../src/http/console/curl.js";
+import * as drafts from "../../src/http/console/draft.js";
+import { localInput, parseLocalInput } from "../../src/http/console/format.js";
+import { kubernetesObject } from "../../src/http/console/kubernetes.js";
+import { quotaOf } from "../../src/http/console/quota-rules.js";
+import { keysHash, parseRoute } from "../../src/http/console/routes.js";
+import * as transactions from "../../src/http/console/transactions.js";
 import { POD } from "./pod.ts";
 
 const anyBytes = fc.oneof(

@@ -1,9 +1,9 @@
 /** The hub bounds how much it encodes, holds and reads at a time, for any keys and values. */
 import { describe, expect, test, vi } from "vitest";
 import { encodeEvents } from "../../src/http/routes/sse.ts";
-import { prefixRange } from "../../src/kv/mvcc/query.ts";
-import type { Fragment } from "../../src/watch/batch.ts";
-import { watchLimits } from "../../src/watch/limits.ts";
+import { prefixRange } from "../../src/core/kv/mvcc/query.ts";
+import type { Fragment } from "../../src/core/watch/batch.ts";
+import { watchLimits } from "../../src/core/watch/limits.ts";
 import { apply, key } from "../kv/fixtures.ts";
 import { memoryInUse } from "../support/memory-in-use.ts";
 import { type OpenedWatch, FakeWatchClient, WatchFixture } from "./fixtures.ts";

@@ -1,6 +1,6 @@
 /** Converts a stored version to the change that a watch should report. ASCII data only. */
 import { byteString } from "../../src/lib/bytes.ts";
-import { isLive, keyValueOf, type Version } from "../../src/kv/mvcc/version.ts";
+import { isLive, keyValueOf, type Version } from "../../src/core/kv/mvcc/version.ts";
 import type { Change, EventKeyValue } from "./validate.ts";
 
 export function expectedChange(version: Version): Change {

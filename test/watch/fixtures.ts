@@ -2,18 +2,23 @@
 import type { Millis } from "../../src/lib/clock.ts";
 import { Prng } from "../support/prng.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
-import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
-import { keyAfter } from "../../src/kv/mvcc/key.ts";
-import type { Operation } from "../../src/kv/commands/operation.ts";
-import { isKeyInRange, prefixRange } from "../../src/kv/mvcc/query.ts";
+import { type Command, encodeCommand } from "../../src/core/kv/commands/command.ts";
+import { keyAfter } from "../../src/core/kv/mvcc/key.ts";
+import type { Operation } from "../../src/core/kv/commands/operation.ts";
+import { isKeyInRange, prefixRange } from "../../src/core/kv/mvcc/query.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
-import { KvStore } from "../../src/kv/store.ts";
+import { KvStore } from "../../src/core/kv/store.ts";
 import { encodeBookmark, encodeEvents, encodeFailure } from "../../src/http/routes/sse.ts";
-import type { Fragment } from "../../src/watch/batch.ts";
-import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../../src/watch/hub.ts";
-import type { WatchLimits } from "../../src/watch/limits.ts";
-import { EVENT_KINDS, type EventKind, type Selection } from "../../src/watch/selection.ts";
-import type { WatchSink, WatchFailure } from "../../src/watch/watcher.ts";
+import type { Fragment } from "../../src/core/watch/batch.ts";
+import {
+  type Watch,
+  WatchHub,
+  type WatchOptions,
+  type WatchRefusal,
+} from "../../src/core/watch/hub.ts";
+import type { WatchLimits } from "../../src/core/watch/limits.ts";
+import { EVENT_KINDS, type EventKind, type Selection } from "../../src/core/watch/selection.ts";
+import type { WatchSink, WatchFailure } from "../../src/core/watch/watcher.ts";
 import { apply, chunksOf, compact, del, key, put, restore } from "../kv/fixtures.ts";
 import { type Change, validateStream, SseReader, type EventKeyValue } from "./validate.ts";
 

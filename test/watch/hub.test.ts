@@ -1,8 +1,8 @@
 /** Tests the watch hub's event delivery, progress events, failures and fairness. */
 import { describe, expect, test } from "vitest";
 import { apply, key } from "../kv/fixtures.ts";
-import { prefixRange } from "../../src/kv/mvcc/query.ts";
-import type { EventKind } from "../../src/watch/selection.ts";
+import { prefixRange } from "../../src/core/kv/mvcc/query.ts";
+import type { EventKind } from "../../src/core/watch/selection.ts";
 import { type OpenedWatch, FakeWatchClient, WatchFixture } from "./fixtures.ts";
 
 const SETTLE_MS = 1_000;

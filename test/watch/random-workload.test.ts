@@ -1,8 +1,8 @@
 /** Under random writes, watches and slow clients, no event is lost or duplicated. */
 import { expect, test } from "vitest";
 import { key } from "../kv/fixtures.ts";
-import { prefixRange } from "../../src/kv/mvcc/query.ts";
-import type { EventKind } from "../../src/watch/selection.ts";
+import { prefixRange } from "../../src/core/kv/mvcc/query.ts";
+import type { EventKind } from "../../src/core/watch/selection.ts";
 import { sized } from "../support/sized.ts";
 import { type OpenedWatch, selectAll, prng, WatchFixture } from "./fixtures.ts";
 

@@ -1,7 +1,7 @@
 /** The interval tree finds the same ranges as a linear scan, with less work. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { RangeIndex } from "../../src/watch/range-index.ts";
+import { RangeIndex } from "../../src/core/watch/range-index.ts";
 import { key } from "../kv/fixtures.ts";
 import { workOf } from "../support/work-done.ts";
 

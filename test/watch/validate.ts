@@ -1,5 +1,5 @@
 /** Validates a watch's stream against the store's actual history. */
-import type { EventKind } from "../../src/watch/selection.ts";
+import type { EventKind } from "../../src/core/watch/selection.ts";
 
 /** A key and its value, as they appear in an event. */
 export interface EventKeyValue {

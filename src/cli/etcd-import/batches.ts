@@ -1,7 +1,7 @@
 /** Batches changes into ordered import requests. A revision is split only if it is too large. */
-import type { KeyRecord } from "../../etcd-data/records.ts";
-import { IMPORT_PARTS_MAX } from "../../kv/commands/import.ts";
-import { keyAfter } from "../../kv/mvcc/key.ts";
+import type { KeyRecord } from "../../etcd/files/records.ts";
+import { IMPORT_PARTS_MAX } from "../../core/kv/commands/import.ts";
+import { keyAfter } from "../../core/kv/mvcc/key.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import { type ImportedLeases, leaseIdToJson } from "./leases.ts";
 import type { ImportTarget } from "./target.ts";

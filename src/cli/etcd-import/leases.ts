@@ -3,9 +3,9 @@
  * when their keys are deleted.
  */
 import { createClient } from "@connectrpc/connect";
-import type { LeaseRecord } from "../../etcd-data/records.ts";
+import type { LeaseRecord } from "../../etcd/files/records.ts";
 import { Lease } from "../../etcd/proto/etcd_pb.ts";
-import type { LeaseId } from "../../kv/mvcc/version.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import { uint64Of } from "../../lib/bytes.ts";
 import type { ImportSource } from "./source.ts";
 import type { ImportTarget } from "./target.ts";

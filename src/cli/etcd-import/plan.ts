@@ -1,9 +1,9 @@
 /** Computes the changes that make the target cluster match an etcd snapshot. */
 import { hash } from "node:crypto";
-import type { EtcdDatabase } from "../../etcd-data/database.ts";
-import type { KeyRecord } from "../../etcd-data/records.ts";
-import type { Key } from "../../kv/mvcc/key.ts";
-import type { CreationMetadata } from "../../kv/mvcc/version.ts";
+import type { EtcdDatabase } from "../../etcd/files/database.ts";
+import type { KeyRecord } from "../../etcd/files/records.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import type { CreationMetadata } from "../../core/kv/mvcc/version.ts";
 import type { ImportTarget } from "./target.ts";
 
 interface ExistingKey {

@@ -14,7 +14,7 @@ import {
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import type { Endpoint } from "../../client/endpoint.ts";
 import type { TlsOptions } from "../../client/tls-options.ts";
-import { type OpenFile, spoolToTempFile } from "../../etcd-data/files.ts";
+import { type OpenFile, spoolToTempFile } from "../../etcd/files/files.ts";
 import { Auth, KV, Maintenance, Watch, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { AccessError } from "./access-error.ts";

@@ -7,8 +7,8 @@ import type { Identity } from "../../client/endpoint.ts";
 import { isTransient, QuorateError } from "../../client/error.ts";
 import { listAll, listPage } from "../../client/lists.ts";
 import { Users } from "../../client/users.ts";
-import type { Key } from "../../kv/mvcc/key.ts";
-import type { KeyValue } from "../../kv/mvcc/version.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import { createGatewayClient } from "../etcd-gateway.ts";
 import { AccessError } from "./access-error.ts";
 

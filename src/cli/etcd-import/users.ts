@@ -1,7 +1,7 @@
 /** Copies the users and roles of etcd. */
 import { Buffer } from "node:buffer";
-import type { AuthData } from "../../etcd-data/auth-records.ts";
-import { ROOT } from "../../kv/auth/users.ts";
+import type { AuthData } from "../../etcd/files/auth-records.ts";
+import { ROOT } from "../../core/kv/auth/users.ts";
 import type { ImportTarget } from "./target.ts";
 
 export interface UsersOptions {

@@ -3,8 +3,8 @@
  * that an imported change needs. The lock expires if the import process dies.
  */
 import { QuorateError } from "../../client/error.ts";
-import type { Key } from "../../kv/mvcc/key.ts";
-import { FIXED_RULES } from "../../kv/rules.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { gatewayPrefixRange } from "../etcd-gateway.ts";
 import type { ImportTarget } from "./target.ts";
 

@@ -4,11 +4,16 @@
  * Patch releases of etcd have added checks, and its files do not name the release. So each request
  * is evaluated as the strictest and the most lenient release would, and the results must agree.
  */
-import { UnsupportedError } from "../../etcd-data/limit-violations.ts";
-import { authorizeCommand } from "../../kv/auth/authorize.ts";
-import type { AuthInfo } from "../../kv/auth/users.ts";
-import { NO_LEASE, type Operation, type Txn, flattenTxns } from "../../kv/commands/operation.ts";
-import type { ReplicatedState } from "../../kv/quota.ts";
+import { UnsupportedError } from "../files/limit-violations.ts";
+import { authorizeCommand } from "../../core/kv/auth/authorize.ts";
+import type { AuthInfo } from "../../core/kv/auth/users.ts";
+import {
+  NO_LEASE,
+  type Operation,
+  type Txn,
+  flattenTxns,
+} from "../../core/kv/commands/operation.ts";
+import type { ReplicatedState } from "../../core/kv/quota.ts";
 import type { LoggedRequest } from "./requests.ts";
 
 export interface AdmissionContext {

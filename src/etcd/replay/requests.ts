@@ -1,16 +1,21 @@
 /** Decodes the requests in etcd's log (etcdserverpb.InternalRaftRequest) that can change data. */
 import { fromBinary } from "@bufbuild/protobuf";
-import { UnsupportedError } from "../../etcd-data/limit-violations.ts";
-import { DecodedMessage } from "../../etcd-data/protobuf.ts";
-import type { AuthChange } from "../../kv/auth/change.ts";
-import { BCRYPT_COST_MAX, bcryptCostOf, NO_LOGIN_HASH } from "../../kv/auth/password-hash.ts";
-import type { AuthInfo } from "../../kv/auth/users.ts";
-import type { Operation, Txn } from "../../kv/commands/operation.ts";
-import type { LeaseId } from "../../kv/mvcc/version.ts";
-import { RpcError } from "../../grpc/status.ts";
+import { UnsupportedError } from "../files/limit-violations.ts";
+import { DecodedMessage } from "../files/protobuf.ts";
+import type { AuthChange } from "../../core/kv/auth/change.ts";
+import { BCRYPT_COST_MAX, bcryptCostOf, NO_LOGIN_HASH } from "../../core/kv/auth/password-hash.ts";
+import type { AuthInfo } from "../../core/kv/auth/users.ts";
+import type { Operation, Txn } from "../../core/kv/commands/operation.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
+import { RpcError } from "../../net/grpc/status.ts";
 import { bcrypt } from "../../service/auth/node-bcrypt.ts";
-import { permissionOf } from "../auth.ts";
-import { clampToSafeInteger, deleteFromRequest, keyRangeOf, putFromRequest } from "../messages.ts";
+import { permissionOf } from "../api/auth.ts";
+import {
+  clampToSafeInteger,
+  deleteFromRequest,
+  keyRangeOf,
+  putFromRequest,
+} from "../api/messages.ts";
 import {
   CompactionRequestSchema,
   DeleteRangeRequestSchema,
@@ -19,7 +24,7 @@ import {
   PutRequestSchema,
   TxnRequestSchema,
 } from "../proto/etcd_pb.ts";
-import { uncheckedTxnFromRequest } from "../txn.ts";
+import { uncheckedTxnFromRequest } from "../api/txn.ts";
 
 export type LoggedRequest =
   /** `isSingle` is true for a put or a delete that was not part of a transaction. */

@@ -1,6 +1,6 @@
 /** OpenAPI schemas for the requests and responses of the user, role and token routes. */
 import { z } from "zod";
-import { PERMISSION_TYPES } from "../../kv/auth/users.ts";
+import { PERMISSION_TYPES } from "../../core/kv/auth/users.ts";
 import { component } from "./common.ts";
 
 const name = z.string().min(1).max(256);

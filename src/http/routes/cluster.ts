@@ -1,7 +1,7 @@
 /** Routes that show and change the members and the leader. They work on any node. */
 import { z } from "zod";
-import type { MemberView } from "../../cluster/cluster-view.ts";
-import { ServiceError } from "../../request/errors.ts";
+import type { MemberView } from "../../service/cluster/cluster-view.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import {
   addMemberChange,
@@ -10,8 +10,8 @@ import {
   peerUrlChange,
   memberChangeByName,
   MEMBER_PATTERNS,
-} from "../../cluster/member-changes.ts";
-import type { MemberChanges } from "../../cluster/members.ts";
+} from "../../service/cluster/member-changes.ts";
+import type { MemberChanges } from "../../service/cluster/members.ts";
 import { type Code, noRoute } from "../errors.ts";
 import {
   COMMON_ERRORS,

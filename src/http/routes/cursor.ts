@@ -10,11 +10,11 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import { isKeySize, type Key, keyFromBytes } from "../../kv/mvcc/key.ts";
-import { type PageQuery, spanOf } from "../../kv/mvcc/query.ts";
-import { scanForQuery } from "../../kv/mvcc/range.ts";
+import { isKeySize, type Key, keyFromBytes } from "../../core/kv/mvcc/key.ts";
+import { type PageQuery, spanOf } from "../../core/kv/mvcc/query.ts";
+import { scanForQuery } from "../../core/kv/mvcc/range.ts";
 import { bufferOf } from "../../lib/node-text.ts";
-import type { ServiceError } from "../../request/errors.ts";
+import type { ServiceError } from "../../net/request/errors.ts";
 import { invalidParam } from "../request.ts";
 
 /** A position in a paginated list. */

@@ -1,11 +1,11 @@
 /** Routes for `quorate import etcd`, which copies another cluster's data. For root only. */
 import { z } from "zod";
-import { BCRYPT_COST_MAX, bcryptCostOf, NO_LOGIN_HASH } from "../../kv/auth/password-hash.ts";
-import { PERMISSION_TYPES } from "../../kv/auth/users.ts";
-import { IMPORT_PARTS_MAX, type ImportedChange } from "../../kv/commands/import.ts";
-import { type Key, keyFromBytes } from "../../kv/mvcc/key.ts";
-import type { KeyRange } from "../../kv/mvcc/query.ts";
-import { FIXED_RULES } from "../../kv/rules.ts";
+import { BCRYPT_COST_MAX, bcryptCostOf, NO_LOGIN_HASH } from "../../core/kv/auth/password-hash.ts";
+import { PERMISSION_TYPES } from "../../core/kv/auth/users.ts";
+import { IMPORT_PARTS_MAX, type ImportedChange } from "../../core/kv/commands/import.ts";
+import { type Key, keyFromBytes } from "../../core/kv/mvcc/key.ts";
+import type { KeyRange } from "../../core/kv/mvcc/query.ts";
+import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { importUsers } from "../../service/auth/import-users.ts";
 import {
   component,

@@ -1,12 +1,12 @@
 /** Single keys at `/keys/{key}/`. Bodies are exactly `{"value":"…"}`; metadata is in headers. */
 import { isUtf8 } from "node:buffer";
 import { z } from "zod";
-import type { PlainCommand } from "../../kv/commands/command.ts";
-import type { Key } from "../../kv/mvcc/key.ts";
-import { type LeaseChoice, NO_LEASE } from "../../kv/commands/operation.ts";
-import type { LeaseId } from "../../kv/mvcc/version.ts";
+import type { PlainCommand } from "../../core/kv/commands/command.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import { type LeaseChoice, NO_LEASE } from "../../core/kv/commands/operation.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import { bufferOf } from "../../lib/node-text.ts";
-import { ServiceError } from "../../request/errors.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import { textValue } from "../body.ts";
 import { HttpError, withHeaders } from "../errors.ts";
 import { serializeJson } from "../incremental-json.ts";

@@ -1,6 +1,6 @@
 /** Single keys at `/v1/kv/{key}`, with their metadata in the body. */
 import { z } from "zod";
-import type { SuccessResult } from "../../kv/commands/result.ts";
+import type { SuccessResult } from "../../core/kv/commands/result.ts";
 import { parseValue } from "../body.ts";
 import type { Headers } from "../errors.ts";
 import { serializeJson } from "../incremental-json.ts";

@@ -1,7 +1,7 @@
 /** Routes that grant, list, read, renew and revoke leases. */
 import { z } from "zod";
-import type { Lease } from "../../kv/leases.ts";
-import type { LeaseId } from "../../kv/mvcc/version.ts";
+import type { Lease } from "../../core/kv/leases.ts";
+import type { LeaseId } from "../../core/kv/mvcc/version.ts";
 import { must } from "../../lib/assert.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { LeaseWithKeys } from "../../service/reads.ts";

@@ -1,16 +1,16 @@
 /** Long polling: reads that wait until the result differs from the client's copy. */
 import type { FastifyRequest } from "fastify";
-import type { Key } from "../../kv/mvcc/key.ts";
-import type { KeyRange } from "../../kv/mvcc/query.ts";
-import type { KeyValue, Metadata } from "../../kv/mvcc/version.ts";
-import { type Call, callWithTimeout, type ReadCall, toReadCall } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import type { KeyRange } from "../../core/kv/mvcc/query.ts";
+import type { KeyValue, Metadata } from "../../core/kv/mvcc/version.ts";
+import { type Call, callWithTimeout, type ReadCall, toReadCall } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { WithExpiry } from "../../service/reads.ts";
 import { accessRefused, conditionFailed } from "../../service/refusals.ts";
-import { type ChangeListener, notifyingSink } from "../../watch/notifying-sink.ts";
-import { EVENT_KINDS } from "../../watch/selection.ts";
-import type { WatchFailure } from "../../watch/watcher.ts";
+import { type ChangeListener, notifyingSink } from "../../core/watch/notifying-sink.ts";
+import { EVENT_KINDS } from "../../core/watch/selection.ts";
+import type { WatchFailure } from "../../core/watch/watcher.ts";
 import { type Headers, withHeaders } from "../errors.ts";
 import type { readParams, waitParams } from "../params.ts";
 import {

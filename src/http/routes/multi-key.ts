@@ -1,10 +1,10 @@
 /** Multi-key reads at one revision: paginated lists, counts and batch gets. */
 import { z } from "zod";
-import { FIRST_KEY, type Key, prefixEnd } from "../../kv/mvcc/key.ts";
-import { type PageQuery, prefixRange } from "../../kv/mvcc/query.ts";
+import { FIRST_KEY, type Key, prefixEnd } from "../../core/kv/mvcc/key.ts";
+import { type PageQuery, prefixRange } from "../../core/kv/mvcc/query.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { ReadResult } from "../../service/reads.ts";
-import type { ReadCall } from "../../request/call.ts";
+import type { ReadCall } from "../../net/request/call.ts";
 import { parseKey, parsePrefix } from "../body.ts";
 import { serializeJson, LazyArray } from "../incremental-json.ts";
 import {

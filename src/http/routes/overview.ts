@@ -1,7 +1,7 @@
 /** `/v1/overview`: the state of all nodes, for the console and `quorate top`. */
 import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
-import type { Overview, MemberOverview } from "../../cluster/overview.ts";
+import type { Overview, MemberOverview } from "../../service/cluster/overview.ts";
 import { COMMON_ERRORS, AUTH_ERRORS, component, json } from "../openapi/common.ts";
 import { historySince } from "../openapi/responses.ts";
 import { serializeTime } from "./history.ts";

@@ -1,6 +1,6 @@
 /** Serializes keys and values for JSON responses: as text if valid UTF-8, otherwise as base64. */
 import { isUtf8 } from "node:buffer";
-import type { Key } from "../../kv/mvcc/key.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import type { WithExpiry } from "../../service/reads.ts";
 import {
@@ -9,7 +9,7 @@ import {
   type LeaseId,
   type Metadata,
   type StoredValue,
-} from "../../kv/mvcc/version.ts";
+} from "../../core/kv/mvcc/version.ts";
 
 /** A key with its metadata, and with its value unless the request wanted only keys. */
 export function serializeItem(

@@ -1,11 +1,11 @@
 /** Sends the events of a watch as Server-Sent Events. */
 import type { ServerResponse } from "node:http";
-import type { KeyValue } from "../../kv/mvcc/version.ts";
-import type { Fragment } from "../../watch/batch.ts";
-import type { Watch } from "../../watch/hub.ts";
-import type { WatchSink, WatchFailure } from "../../watch/watcher.ts";
-import { abortResponse } from "../../net/client.ts";
-import type { RequestScope } from "../../request/scope.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
+import type { Fragment } from "../../core/watch/batch.ts";
+import type { Watch } from "../../core/watch/hub.ts";
+import type { WatchSink, WatchFailure } from "../../core/watch/watcher.ts";
+import { abortResponse } from "../../net/listener/client.ts";
+import type { RequestScope } from "../../net/request/scope.ts";
 import {
   KEEP_ALIVE_COMMENT,
   encodeBookmark,

@@ -1,8 +1,8 @@
 /** Encodes watch events as Server-Sent Events. */
-import { type KeyValue, keyValueOf } from "../../kv/mvcc/version.ts";
-import type { Encoder } from "../../watch/batch.ts";
-import type { WatchEvent } from "../../watch/selection.ts";
-import type { WatchFailure } from "../../watch/watcher.ts";
+import { type KeyValue, keyValueOf } from "../../core/kv/mvcc/version.ts";
+import type { Encoder } from "../../core/watch/batch.ts";
+import type { WatchEvent } from "../../core/watch/selection.ts";
+import type { WatchFailure } from "../../core/watch/watcher.ts";
 import { serializeItem, serializeKey } from "./serializers.ts";
 
 /** The start of a stream. It tells clients to reconnect one second after a disconnect. */

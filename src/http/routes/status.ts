@@ -1,9 +1,9 @@
 /** The status of this node. These routes work at any time, and are never forwarded. */
-import type { Alarm } from "../../kv/alarms.ts";
-import { NO_QUOTA } from "../../kv/quota.ts";
+import type { Alarm } from "../../core/kv/alarms.ts";
+import { NO_QUOTA } from "../../core/kv/quota.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import type { Overview } from "../../cluster/overview.ts";
+import type { Overview } from "../../service/cluster/overview.ts";
 import { COMMON_ERRORS, AUTH_ERRORS, json } from "../openapi/common.ts";
 import { jsonResponse } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";

@@ -1,9 +1,9 @@
 /** The schemas of transaction bodies, and their conversion to operations. */
 import { z } from "zod";
-import type { Compare } from "../../kv/commands/compare.ts";
-import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
-import { type KeyRange, prefixRange } from "../../kv/mvcc/query.ts";
-import { validateTxn } from "../../kv/commands/validate-txn.ts";
+import type { Compare } from "../../core/kv/commands/compare.ts";
+import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../core/kv/commands/operation.ts";
+import { type KeyRange, prefixRange } from "../../core/kv/mvcc/query.ts";
+import { validateTxn } from "../../core/kv/commands/validate-txn.ts";
 import { parseKey, parsePrefix, parseValue } from "../body.ts";
 import { leaseId, ttlOrKeep } from "../params.ts";
 import { invalidParam } from "../request.ts";

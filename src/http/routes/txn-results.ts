@@ -1,5 +1,5 @@
 /** Serializes the results of transaction operations for JSON responses. */
-import type { OperationResult } from "../../kv/commands/result.ts";
+import type { OperationResult } from "../../core/kv/commands/result.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { serializeItem, serializeMetadata } from "./serializers.ts";
 import { LazyArray } from "../incremental-json.ts";

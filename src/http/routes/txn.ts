@@ -1,9 +1,13 @@
 /** Routes for transactions, and for deletes by prefix, which run as transactions. */
 import { z } from "zod";
-import type { Operation } from "../../kv/commands/operation.ts";
-import { type SuccessResult, resultBytes, type OperationResult } from "../../kv/commands/result.ts";
+import type { Operation } from "../../core/kv/commands/operation.ts";
+import {
+  type SuccessResult,
+  resultBytes,
+  type OperationResult,
+} from "../../core/kv/commands/result.ts";
 import { must } from "../../lib/assert.ts";
-import type { Call } from "../../request/call.ts";
+import type { Call } from "../../net/request/call.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import { type Headers, HttpError } from "../errors.ts";
 import { serializeJson } from "../incremental-json.ts";

@@ -1,4 +1,4 @@
-/** Serves the console. Its files are in `src/ui`. */
+/** Serves the console. Its files are in `src/http/console`. */
 import type { Gate } from "../../service/gate.ts";
 import { memberOrigins } from "../access.ts";
 import { assetHandler, FILE_HEADERS, withConnectSources } from "../static-responses.ts";

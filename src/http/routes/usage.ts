@@ -1,9 +1,9 @@
 /** Routes that show what fills and loads the cluster, and that limit prefixes. */
 import { z } from "zod";
-import { addressOf, type TrafficGroup, WINDOW_MS } from "../../cluster/traffic.ts";
-import type { Key } from "../../kv/mvcc/key.ts";
-import type { Child, Usage } from "../../kv/mvcc/usage.ts";
-import type { PrefixQuotaChange } from "../../kv/prefix-quotas.ts";
+import { addressOf, type TrafficGroup, WINDOW_MS } from "../../service/cluster/traffic.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import type { Child, Usage } from "../../core/kv/mvcc/usage.ts";
+import type { PrefixQuotaChange } from "../../core/kv/prefix-quotas.ts";
 import { nameFromByteString } from "../../service/auth/names.ts";
 import type { TopReport } from "../../service/top.ts";
 import { parsePrefix } from "../body.ts";

@@ -1,14 +1,14 @@
 /** Routes for users, roles and API tokens (see docs/SECURITY.md). */
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
-import type { Permission, Role, User } from "../../kv/auth/users.ts";
-import { prefixEnd } from "../../kv/mvcc/key.ts";
-import { type KeyRange, prefixRange } from "../../kv/mvcc/query.ts";
+import type { Permission, Role, User } from "../../core/kv/auth/users.ts";
+import { prefixEnd } from "../../core/kv/mvcc/key.ts";
+import { type KeyRange, prefixRange } from "../../core/kv/mvcc/query.ts";
 import { parseCredentials } from "../../service/auth/credentials.ts";
 import { nameToByteString, nameFromByteString } from "../../service/auth/names.ts";
 import type { TokenView } from "../../service/auth/users.ts";
-import { type Call, userOf } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
+import { type Call, userOf } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import { parseKey, parsePrefix } from "../body.ts";
 import { ttl } from "../params.ts";
 import {

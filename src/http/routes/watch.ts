@@ -1,16 +1,16 @@
 /** `/v1/watch`, and single-key watches for requests that accept `text/event-stream`. */
 import { z } from "zod";
-import { type Key, keyAfter } from "../../kv/mvcc/key.ts";
-import { type KeyRange, type PageQuery, prefixRange } from "../../kv/mvcc/query.ts";
-import type { KeyValue } from "../../kv/mvcc/version.ts";
+import { type Key, keyAfter } from "../../core/kv/mvcc/key.ts";
+import { type KeyRange, type PageQuery, prefixRange } from "../../core/kv/mvcc/query.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
 import { parseList } from "../../lib/parse.ts";
 import { TIMEOUT_MAX_MS } from "../../lib/timeouts.ts";
-import { callWithTimeout, type ReadCall } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
+import { callWithTimeout, type ReadCall } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import { EVENT_KINDS, type EventKind } from "../../watch/selection.ts";
+import { EVENT_KINDS, type EventKind } from "../../core/watch/selection.ts";
 import { parseKey, parsePrefix } from "../body.ts";
-import { PIECE_BYTES } from "../../request/limits.ts";
+import { PIECE_BYTES } from "../../net/request/limits.ts";
 import { LIST_ENTRIES_MAX } from "../limits.ts";
 import { flag, readParams, wholeNumber } from "../params.ts";
 import { eventStream, READ_ERRORS } from "../openapi/common.ts";

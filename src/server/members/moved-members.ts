@@ -1,20 +1,20 @@
 /** Rediscovers the other members after peer addresses have changed. */
 import type { Dispatcher } from "undici";
-import { asCallError } from "../../cluster/leader-calls.ts";
-import type { Config } from "../../config/config.ts";
-import type { Jobs } from "../../process/jobs.ts";
-import { memberOf } from "../../raft/membership.ts";
-import type { NodeId } from "../../raft/types.ts";
-import { PeerCallError } from "../../transport/peer-link.ts";
-import type { NodeReport } from "../../transport/report-codec.ts";
+import { asCallError } from "../../service/cluster/leader-calls.ts";
+import type { Config } from "../config/config.ts";
+import type { Jobs } from "../../lib/node-jobs.ts";
+import { memberOf } from "../../core/raft/membership.ts";
+import type { NodeId } from "../../core/raft/types.ts";
+import { PeerCallError } from "../../net/peer/peer-link.ts";
+import type { NodeReport } from "../../net/peer/report-codec.ts";
 import type { NodeComponents } from "../components.ts";
-import type { Log } from "../../process/log.ts";
+import type { Log } from "../process/log.ts";
 import {
   matchesInitialMembers,
   wrongClusterError,
   saltWithClusterToken,
-} from "../../bootstrap/first-start.ts";
-import { fetchCluster, internalClusterIdOf, shouldJoin } from "../../bootstrap/join.ts";
+} from "../bootstrap/first-start.ts";
+import { fetchCluster, internalClusterIdOf, shouldJoin } from "../bootstrap/join.ts";
 
 /** The interval between discovery attempts. */
 const DISCOVERY_INTERVAL_MS = 1_000;

@@ -1,14 +1,14 @@
 /** Handles this node's own address change, leadership transfer at shutdown, and removal. */
-import type { Jobs } from "../../process/jobs.ts";
-import { memberOf } from "../../raft/membership.ts";
-import { internalCall } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
+import type { Jobs } from "../../lib/node-jobs.ts";
+import { memberOf } from "../../core/raft/membership.ts";
+import { internalCall } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { NodeComponents } from "../components.ts";
 import type { PeerEvents } from "../peer-transport.ts";
-import type { Config } from "../../config/config.ts";
-import type { Log } from "../../process/log.ts";
-import { throttled } from "../../process/throttle.ts";
+import type { Config } from "../config/config.ts";
+import type { Log } from "../process/log.ts";
+import { throttled } from "../process/throttle.ts";
 
 /** How often a node checks whether the configuration has its address. */
 const CHECK_INTERVAL_MS = 1_000;

@@ -1,15 +1,15 @@
 /** Publishes the name and the URLs of this node in the configuration of the cluster. */
-import { profileOf } from "../../bootstrap/local-identity.ts";
-import { FORMAT_3 } from "../../kv/format.ts";
-import type { KvStore } from "../../kv/store.ts";
-import type { Jobs } from "../../process/jobs.ts";
-import { isChangeApplied } from "../../raft/change.ts";
-import { isJoint, memberOf } from "../../raft/membership.ts";
-import { internalCall } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
+import { profileOf } from "../bootstrap/local-identity.ts";
+import { FORMAT_3 } from "../../core/kv/format.ts";
+import type { KvStore } from "../../core/kv/store.ts";
+import type { Jobs } from "../../lib/node-jobs.ts";
+import { isChangeApplied } from "../../core/raft/change.ts";
+import { isJoint, memberOf } from "../../core/raft/membership.ts";
+import { internalCall } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import type { Config } from "../../config/config.ts";
-import type { LocalIdentity } from "../../bootstrap/local-identity.ts";
+import type { Config } from "../config/config.ts";
+import type { LocalIdentity } from "../bootstrap/local-identity.ts";
 
 /** How often a node checks whether the configuration has its profile. */
 const CHECK_INTERVAL_MS = 1_000;

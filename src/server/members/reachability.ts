@@ -1,14 +1,14 @@
 /** Warns if members of a cluster do not reach each other. */
-import type { Config } from "../../config/config.ts";
+import type { Config } from "../config/config.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
-import type { Jobs } from "../../process/jobs.ts";
+import type { Jobs } from "../../lib/node-jobs.ts";
 import { urlHostname } from "../../lib/node-tls.ts";
-import type { NodeId } from "../../raft/types.ts";
-import type { MemberView } from "../../cluster/cluster-view.ts";
+import type { NodeId } from "../../core/raft/types.ts";
+import type { MemberView } from "../../service/cluster/cluster-view.ts";
 import type { NodeComponents } from "../components.ts";
 import type { EventLog } from "../monitoring/event-log.ts";
-import { formatAddress, isLoopback } from "../../config/values.ts";
-import type { Log } from "../../process/log.ts";
+import { formatAddress, isLoopback } from "../config/values.ts";
+import type { Log } from "../process/log.ts";
 
 /** A member is reported as unreachable after this many election timeouts without contact. */
 const QUIET_ELECTIONS = 4;

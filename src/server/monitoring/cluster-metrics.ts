@@ -1,14 +1,8 @@
 /** The metrics of an open node: consensus, data, disk, peers and watches. */
-import { NO_QUOTA } from "../../kv/quota.ts";
-import {
-  counter,
-  gauge,
-  histogram,
-  type MetricTable,
-  type Sample,
-} from "../../metrics/registry.ts";
-import type { FollowerStatus } from "../../raft/status.ts";
-import type { PeerStats } from "../../transport/http-transport.ts";
+import { NO_QUOTA } from "../../core/kv/quota.ts";
+import { counter, gauge, histogram, type MetricTable, type Sample } from "../metrics/registry.ts";
+import type { FollowerStatus } from "../../core/raft/status.ts";
+import type { PeerStats } from "../../net/peer/http-transport.ts";
 import type { NodeComponents } from "../components.ts";
 
 export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups: boolean }> = {

@@ -1,10 +1,10 @@
 /** The latest events of this node, as text for the overview of the cluster. */
-import { isJoint } from "../../raft/membership.ts";
-import type { CurrentConfiguration } from "../../node/node.ts";
-import type { SnapshotEvent } from "../../node/snapshots.ts";
-import type { RaftStatus } from "../../raft/status.ts";
-import type { Configuration, NodeId } from "../../raft/types.ts";
-import type { NodeEvent } from "../../transport/report-codec.ts";
+import { isJoint } from "../../core/raft/membership.ts";
+import type { CurrentConfiguration } from "../../core/driver/node.ts";
+import type { SnapshotEvent } from "../../core/driver/snapshots.ts";
+import type { RaftStatus } from "../../core/raft/status.ts";
+import type { Configuration, NodeId } from "../../core/raft/types.ts";
+import type { NodeEvent } from "../../net/peer/report-codec.ts";
 
 const EVENTS_MAX = 50;
 

@@ -1,22 +1,22 @@
 /** Collects a node's metrics and events, and builds the cluster overview from them. */
-import { openFileLimit } from "../../process/descriptors.ts";
+import { openFileLimit } from "../process/descriptors.ts";
 import packageJson from "../../../package.json" with { type: "json" };
-import { ETCD_VERSION } from "../../etcd/backend.ts";
+import { ETCD_VERSION } from "../../etcd/api/backend.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import type { WorkProfiler } from "../../lib/work-profiler.ts";
-import type { NodeId } from "../../raft/types.ts";
-import { type Overview, OverviewCollector } from "../../cluster/overview.ts";
-import { SelfReport, type ProcessStatus } from "../../cluster/self-report.ts";
+import type { NodeId } from "../../core/raft/types.ts";
+import { type Overview, OverviewCollector } from "../../service/cluster/overview.ts";
+import { SelfReport, type ProcessStatus } from "../../service/cluster/self-report.ts";
 import type { NodeComponents } from "../components.ts";
 import { EventLog } from "./event-log.ts";
-import type { Config } from "../../config/config.ts";
-import type { Log } from "../../process/log.ts";
-import { EventLoopMonitor } from "../../process/event-loop-monitor.ts";
+import type { Config } from "../config/config.ts";
+import type { Log } from "../process/log.ts";
+import { EventLoopMonitor } from "../process/event-loop-monitor.ts";
 import { CLUSTER_METRICS } from "./cluster-metrics.ts";
-import { counter, gauge, histogram, Metrics, type MetricTable } from "../../metrics/registry.ts";
-import { PROCESS_METRICS } from "../../metrics/process-metrics.ts";
-import type { Security } from "../../tls/security.ts";
+import { counter, gauge, histogram, Metrics, type MetricTable } from "../metrics/registry.ts";
+import { PROCESS_METRICS } from "../metrics/process-metrics.ts";
+import type { Security } from "../tls/security.ts";
 
 /** The first histogram bucket, as in etcd's fsync metric. */
 const FSYNC_FIRST_MS = 1;

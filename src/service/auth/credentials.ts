@@ -1,15 +1,15 @@
 /** Authenticates a request by its token, password or client certificate. */
-import type { AuthChange } from "../../kv/auth/change.ts";
-import { lacksBcrypt } from "../../kv/auth/password-hash.ts";
-import { type AuthInfo, USER_BYTES_MAX } from "../../kv/auth/users.ts";
-import { FORMAT_3 } from "../../kv/format.ts";
-import type { KvStore } from "../../kv/store.ts";
+import type { AuthChange } from "../../core/kv/auth/change.ts";
+import { lacksBcrypt } from "../../core/kv/auth/password-hash.ts";
+import { type AuthInfo, USER_BYTES_MAX } from "../../core/kv/auth/users.ts";
+import { FORMAT_3 } from "../../core/kv/format.ts";
+import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
-import type { RaftNode } from "../../node/node.ts";
-import { callWithTimeout } from "../../request/call.ts";
-import { asServiceError, ServiceError } from "../../request/errors.ts";
-import type { ReadBarrier } from "../../cluster/read-barrier.ts";
+import type { RaftNode } from "../../core/driver/node.ts";
+import { callWithTimeout } from "../../net/request/call.ts";
+import { asServiceError, ServiceError } from "../../net/request/errors.ts";
+import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { nameToByteString } from "./names.ts";
 import { hashForEtcd, hashToken } from "./node-secrets.ts";
 import { type Password, Passwords } from "./passwords.ts";

@@ -1,7 +1,7 @@
 /** Says which permission a user lacks. */
-import type { AccessRequirement } from "../../kv/auth/users.ts";
-import { prefixEnd } from "../../kv/mvcc/key.ts";
-import type { KeyRange } from "../../kv/mvcc/query.ts";
+import type { AccessRequirement } from "../../core/kv/auth/users.ts";
+import { prefixEnd } from "../../core/kv/mvcc/key.ts";
+import type { KeyRange } from "../../core/kv/mvcc/query.ts";
 import { quotedName } from "./names.ts";
 
 const DENIED = "this user does not have permission";

@@ -1,8 +1,8 @@
 /** Imports etcd's users and roles. Their passwords are available only as hashes. */
-import { extractBcryptHash, NO_LOGIN_HASH } from "../../kv/auth/password-hash.ts";
-import type { Role, User } from "../../kv/auth/users.ts";
-import type { Call } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
+import { extractBcryptHash, NO_LOGIN_HASH } from "../../core/kv/auth/password-hash.ts";
+import type { Role, User } from "../../core/kv/auth/users.ts";
+import type { Call } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { KvService } from "../kv-service.ts";
 
 export interface ImportedUsers {

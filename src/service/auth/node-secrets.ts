@@ -1,6 +1,6 @@
 /** Hashes and verifies passwords, and generates and hashes tokens. */
 import { hash, randomBytes, scrypt, timingSafeEqual } from "node:crypto";
-import { bcryptCostOf, withBcrypt } from "../../kv/auth/password-hash.ts";
+import { bcryptCostOf, withBcrypt } from "../../core/kv/auth/password-hash.ts";
 import { bcrypt } from "./node-bcrypt.ts";
 
 /**

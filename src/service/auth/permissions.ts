@@ -2,12 +2,12 @@
  * Authorizes client requests and records them in the audit log, for both APIs. Commands that go
  * through the Raft log are authorized again when they are applied.
  */
-import type { AccessRequirement } from "../../kv/auth/users.ts";
-import type { PlainCommand } from "../../kv/commands/command.ts";
-import type { KvResult, KvStore } from "../../kv/store.ts";
+import type { AccessRequirement } from "../../core/kv/auth/users.ts";
+import type { PlainCommand } from "../../core/kv/commands/command.ts";
+import type { KvResult, KvStore } from "../../core/kv/store.ts";
 import { type AuditLog, type AuditAction, auditActionsOf } from "../audit.ts";
-import { type Call, userOf } from "../../request/call.ts";
-import { type ErrorCode, ServiceError } from "../../request/errors.ts";
+import { type Call, userOf } from "../../net/request/call.ts";
+import { type ErrorCode, ServiceError } from "../../net/request/errors.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 
 /** The user and address behind a request. */

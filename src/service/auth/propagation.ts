@@ -5,13 +5,13 @@
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
-import type { RaftNode } from "../../node/node.ts";
-import { membersOf } from "../../raft/membership.ts";
-import type { NodeId } from "../../raft/types.ts";
-import type { PeerCalls } from "../../transport/peer-calls.ts";
-import { PeerCallError } from "../../transport/peer-link.ts";
-import { asCallError } from "../../cluster/leader-calls.ts";
-import type { LeaderWatch } from "../../cluster/leader-watch.ts";
+import type { RaftNode } from "../../core/driver/node.ts";
+import { membersOf } from "../../core/raft/membership.ts";
+import type { NodeId } from "../../core/raft/types.ts";
+import type { PeerCalls } from "../../net/peer/peer-calls.ts";
+import { PeerCallError } from "../../net/peer/peer-link.ts";
+import { asCallError } from "../cluster/leader-calls.ts";
+import type { LeaderWatch } from "../cluster/leader-watch.ts";
 
 export interface PropagationDeps {
   readonly node: Pick<RaftNode<unknown>, "currentMembers">;

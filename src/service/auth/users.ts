@@ -1,11 +1,11 @@
 /** Manages users, roles and tokens. Only root may do so, but users manage their own tokens. */
-import type { AuthChange } from "../../kv/auth/change.ts";
-import type { Token } from "../../kv/auth/tokens.ts";
-import type { AccessRequirement, Role, User } from "../../kv/auth/users.ts";
-import type { KvStore } from "../../kv/store.ts";
-import { type Call, userOf } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
-import type { ReadBarrier } from "../../cluster/read-barrier.ts";
+import type { AuthChange } from "../../core/kv/auth/change.ts";
+import type { Token } from "../../core/kv/auth/tokens.ts";
+import type { AccessRequirement, Role, User } from "../../core/kv/auth/users.ts";
+import type { KvStore } from "../../core/kv/store.ts";
+import { type Call, userOf } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
+import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
 import { nameToByteString, nameFromByteString, tokenId } from "./names.ts";
@@ -13,10 +13,10 @@ import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./node-se
 import type { Password } from "./passwords.ts";
 import type { Propagation } from "./propagation.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
-import { listMemoryBytes } from "../../request/limits.ts";
-import { waitForFirstSlice } from "../../request/slices.ts";
-import { FIXED_RULES } from "../../kv/rules.ts";
-import { cancelled } from "../../request/scope.ts";
+import { listMemoryBytes } from "../../net/request/limits.ts";
+import { waitForFirstSlice } from "../../net/request/slices.ts";
+import { FIXED_RULES } from "../../core/kv/rules.ts";
+import { cancelled } from "../../net/request/scope.ts";
 
 export interface UserAdminDeps extends AuthenticatorDeps {
   readonly readBarrier: ReadBarrier;

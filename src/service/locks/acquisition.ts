@@ -4,15 +4,15 @@
  * Requests with the same owner share one key, even across nodes. Each request puts the key when it
  * enters, so the mod revision shows whether a later request has arrived.
  */
-import type { Lease } from "../../kv/leases.ts";
-import type { LeaseChoice } from "../../kv/commands/operation.ts";
-import type { KvResult } from "../../kv/commands/result.ts";
-import type { Key } from "../../kv/mvcc/key.ts";
-import type { KeyValue } from "../../kv/mvcc/version.ts";
-import type { KvStore } from "../../kv/store.ts";
+import type { Lease } from "../../core/kv/leases.ts";
+import type { LeaseChoice } from "../../core/kv/commands/operation.ts";
+import type { KvResult } from "../../core/kv/commands/result.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
+import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
-import type { Call } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
+import type { Call } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import {
   keyCompare,
   enqueueCommand,

@@ -4,11 +4,11 @@
  * A waiter claims the lock by putting its key again once that key is the oldest. So the oldest key
  * belongs to a holder if it was already the oldest at its last put. A dead waiter never claims.
  */
-import type { Key } from "../../kv/mvcc/key.ts";
-import { prefixRange } from "../../kv/mvcc/query.ts";
-import { SLICE_STEPS } from "../../kv/mvcc/range.ts";
-import type { KeyValue } from "../../kv/mvcc/version.ts";
-import type { KvStore } from "../../kv/store.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import { prefixRange } from "../../core/kv/mvcc/query.ts";
+import { SLICE_STEPS } from "../../core/kv/mvcc/range.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
+import type { KvStore } from "../../core/kv/store.ts";
 
 export type HolderStore = Pick<KvStore, "revision" | "compactRevision" | "readQuery">;
 

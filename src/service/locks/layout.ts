@@ -1,14 +1,14 @@
 /** The keys of Quorate's own locks, and the commands that change them. */
 import { must } from "../../lib/assert.ts";
-import { isKeySize, type Key, keyFromBytes, prefixEnd } from "../../kv/mvcc/key.ts";
-import type { KvStore } from "../../kv/store.ts";
-import type { PlainCommand } from "../../kv/commands/command.ts";
-import type { Compare } from "../../kv/commands/compare.ts";
-import { prefixRange } from "../../kv/mvcc/query.ts";
-import type { LeaseChoice, Operation } from "../../kv/commands/operation.ts";
-import type { SuccessResult } from "../../kv/commands/result.ts";
-import type { KeyValue } from "../../kv/mvcc/version.ts";
-import { ServiceError } from "../../request/errors.ts";
+import { isKeySize, type Key, keyFromBytes, prefixEnd } from "../../core/kv/mvcc/key.ts";
+import type { KvStore } from "../../core/kv/store.ts";
+import type { PlainCommand } from "../../core/kv/commands/command.ts";
+import type { Compare } from "../../core/kv/commands/compare.ts";
+import { prefixRange } from "../../core/kv/mvcc/query.ts";
+import type { LeaseChoice, Operation } from "../../core/kv/commands/operation.ts";
+import type { SuccessResult } from "../../core/kv/commands/result.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import { findHeldSince, findHolder, type HolderStore } from "./holder.ts";
 import { QUEUE_KEYS_MAX, readQueue } from "./queues.ts";
 

@@ -1,12 +1,12 @@
 /** Performs the writes and permission checks of one lock request, on behalf of its client. */
-import type { IdempotentCommand, PlainCommand } from "../../kv/commands/command.ts";
-import type { Compare } from "../../kv/commands/compare.ts";
-import type { Operation } from "../../kv/commands/operation.ts";
-import type { SuccessResult, KvResult } from "../../kv/commands/result.ts";
-import { prefixRange } from "../../kv/mvcc/query.ts";
+import type { IdempotentCommand, PlainCommand } from "../../core/kv/commands/command.ts";
+import type { Compare } from "../../core/kv/commands/compare.ts";
+import type { Operation } from "../../core/kv/commands/operation.ts";
+import type { SuccessResult, KvResult } from "../../core/kv/commands/result.ts";
+import { prefixRange } from "../../core/kv/mvcc/query.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
-import type { Call } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
+import type { Call } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { Actor, Permissions } from "../auth/permissions.ts";
 import { refusalError } from "../refusals.ts";
 import type { Writer } from "../writes.ts";

@@ -4,15 +4,15 @@
  * when its key expires. The key's create revision is a fencing token, which increases with every
  * holder.
  */
-import type { ReadBarrier } from "../../cluster/read-barrier.ts";
-import type { Key } from "../../kv/mvcc/key.ts";
-import type { KeyValue } from "../../kv/mvcc/version.ts";
-import type { KvStore } from "../../kv/store.ts";
+import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import type { Key } from "../../core/kv/mvcc/key.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
+import type { KvStore } from "../../core/kv/store.ts";
 import type { Scheduler } from "../../lib/scheduler.ts";
-import type { Call } from "../../request/call.ts";
-import { ServiceError } from "../../request/errors.ts";
-import { workingMemoryBytes } from "../../request/limits.ts";
-import { waitForFirstSlice } from "../../request/slices.ts";
+import type { Call } from "../../net/request/call.ts";
+import { ServiceError } from "../../net/request/errors.ts";
+import { workingMemoryBytes } from "../../net/request/limits.ts";
+import { waitForFirstSlice } from "../../net/request/slices.ts";
 import { Acquisition } from "./acquisition.ts";
 import { findHeldSince } from "./holder.ts";
 import {

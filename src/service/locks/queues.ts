@@ -2,13 +2,13 @@
  * The queues behind locks and elections, both Quorate's and etcd's. A queue is all keys with a
  * prefix that ends in a slash, and its oldest key holds the lock.
  */
-import { DeletedRange } from "../../kv/mvcc/deleted-range.ts";
-import { type Key, prefixEnd } from "../../kv/mvcc/key.ts";
-import { prefixRange, type Query } from "../../kv/mvcc/query.ts";
-import type { KvStore } from "../../kv/store.ts";
-import { isLive, type KeyValue } from "../../kv/mvcc/version.ts";
-import type { RaftNode } from "../../node/node.ts";
-import { asIndex } from "../../raft/types.ts";
+import { DeletedRange } from "../../core/kv/mvcc/deleted-range.ts";
+import { type Key, prefixEnd } from "../../core/kv/mvcc/key.ts";
+import { prefixRange, type Query } from "../../core/kv/mvcc/query.ts";
+import type { KvStore } from "../../core/kv/store.ts";
+import { isLive, type KeyValue } from "../../core/kv/mvcc/version.ts";
+import type { RaftNode } from "../../core/driver/node.ts";
+import { asIndex } from "../../core/raft/types.ts";
 import { findHolder, type HolderStore } from "./holder.ts";
 
 /**

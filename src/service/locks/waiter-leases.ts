@@ -2,11 +2,11 @@
  * The leases of waiters' keys. They are short, and the node renews them while their requests wait.
  * If the node fails, its waiters therefore leave the queue soon.
  */
-import type { Lease } from "../../kv/leases.ts";
-import type { KeyValue } from "../../kv/mvcc/version.ts";
-import type { KvStore } from "../../kv/store.ts";
+import type { Lease } from "../../core/kv/leases.ts";
+import type { KeyValue } from "../../core/kv/mvcc/version.ts";
+import type { KvStore } from "../../core/kv/store.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
-import { ServiceError } from "../../request/errors.ts";
+import { ServiceError } from "../../net/request/errors.ts";
 import type { Renewals } from "../leases.ts";
 
 export interface WaiterLeasesDeps {

@@ -1,7 +1,7 @@
 /** Compares the table of flags with the help text of the installed etcd. */
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { etcdFlags } from "../../../src/config/etcd/flags.ts";
+import { etcdFlags } from "../../../src/server/config/etcd/flags.ts";
 
 const help = spawnSync("etcd", ["--help"], { encoding: "utf8" });
 

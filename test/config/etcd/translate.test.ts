@@ -5,9 +5,12 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { InputError } from "../../../src/lib/node-text.ts";
 import { etcdArguments } from "../../../src/cli/etcd-command.ts";
-import { etcdFlags } from "../../../src/config/etcd/flags.ts";
-import { ignoredVariableWarnings, parseArguments } from "../../../src/config/etcd/sources.ts";
-import { translate } from "../../../src/config/etcd/translate.ts";
+import { etcdFlags } from "../../../src/server/config/etcd/flags.ts";
+import {
+  ignoredVariableWarnings,
+  parseArguments,
+} from "../../../src/server/config/etcd/sources.ts";
+import { translate } from "../../../src/server/config/etcd/translate.ts";
 import { SAVED_AS } from "../../support/text-encodings.ts";
 import { temporaryFolder } from "../../bootstrap/data-dirs.ts";
 

@@ -12,18 +12,18 @@ import {
   LEASES_MAX,
   type PlainCommand,
   type Put,
-} from "../../../src/kv/commands/command.ts";
+} from "../../../src/core/kv/commands/command.ts";
 import {
   ABSENT,
   type Condition,
   CONDITIONS_MAX,
   EXISTS,
-} from "../../../src/kv/commands/compare.ts";
-import { type Key, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../src/kv/mvcc/key.ts";
-import type { Operation, Txn } from "../../../src/kv/commands/operation.ts";
-import { isKeyInRange } from "../../../src/kv/mvcc/query.ts";
-import { validateCommand } from "../../../src/kv/commands/validate.ts";
-import { validateTxn } from "../../../src/kv/commands/validate-txn.ts";
+} from "../../../src/core/kv/commands/compare.ts";
+import { type Key, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../src/core/kv/mvcc/key.ts";
+import type { Operation, Txn } from "../../../src/core/kv/commands/operation.ts";
+import { isKeyInRange } from "../../../src/core/kv/mvcc/query.ts";
+import { validateCommand } from "../../../src/core/kv/commands/validate.ts";
+import { validateTxn } from "../../../src/core/kv/commands/validate-txn.ts";
 import { commandOf, someLeases } from "../commands.ts";
 import { compact, del, isMalformed, key, put } from "../fixtures.ts";
 

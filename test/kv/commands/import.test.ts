@@ -6,10 +6,10 @@ import {
   decodeCommand,
   encodeCommand,
   encodeValidatedCommand,
-} from "../../../src/kv/commands/command.ts";
-import { formatOf } from "../../../src/kv/format.ts";
-import { KvStore } from "../../../src/kv/store.ts";
-import { validateCommand } from "../../../src/kv/commands/validate.ts";
+} from "../../../src/core/kv/commands/command.ts";
+import { formatOf } from "../../../src/core/kv/format.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
+import { validateCommand } from "../../../src/core/kv/commands/validate.ts";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import { historyIn, snapshotFrom, storeFrom } from "../../etcd-data/fixtures.ts";
 import { apply, chunksOf, compact, del, put, restored, sums } from "../fixtures.ts";

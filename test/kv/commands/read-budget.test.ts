@@ -1,11 +1,11 @@
 /** The read budget of transactions is deterministic, and is checked before any write. */
 import { describe, expect, test } from "vitest";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
-import { encodeCommand, type PlainCommand } from "../../../src/kv/commands/command.ts";
-import type { Compare } from "../../../src/kv/commands/compare.ts";
-import type { Operation } from "../../../src/kv/commands/operation.ts";
-import { FIXED_RULES, rulesOfFormat } from "../../../src/kv/rules.ts";
-import { KvStore } from "../../../src/kv/store.ts";
+import { encodeCommand, type PlainCommand } from "../../../src/core/kv/commands/command.ts";
+import type { Compare } from "../../../src/core/kv/commands/compare.ts";
+import type { Operation } from "../../../src/core/kv/commands/operation.ts";
+import { FIXED_RULES, rulesOfFormat } from "../../../src/core/kv/rules.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
 import { apply, chunksOf, compact, key, restored } from "../fixtures.ts";
 
 const { readKeyBytes: READ_KEY_BYTES, txnRevisionsMax: TXN_REVISIONS_MAX } = FIXED_RULES;

@@ -1,8 +1,8 @@
 /** Read-only transactions run in slices, with the same results as through the log. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { Operation, Txn } from "../../../src/kv/commands/operation.ts";
-import { KvStore } from "../../../src/kv/store.ts";
+import type { Operation, Txn } from "../../../src/core/kv/commands/operation.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import { apply, compact, del, key, put, run } from "../fixtures.ts";
 import { DELETE_ALL, filled } from "../large-stores.ts";

@@ -1,11 +1,11 @@
 /** Bulk deletions take little work, and are indistinguishable from individual deletions. */
 import { expect, test, vi } from "vitest";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
-import type { Command, Put } from "../../../src/kv/commands/command.ts";
-import { DeletedRange, expandChanges } from "../../../src/kv/mvcc/deleted-range.ts";
-import { KvStore } from "../../../src/kv/store.ts";
-import type { LiveVersion } from "../../../src/kv/mvcc/version.ts";
-import { VersionTree } from "../../../src/kv/mvcc/version-tree.ts";
+import type { Command, Put } from "../../../src/core/kv/commands/command.ts";
+import { DeletedRange, expandChanges } from "../../../src/core/kv/mvcc/deleted-range.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
+import type { LiveVersion } from "../../../src/core/kv/mvcc/version.ts";
+import { VersionTree } from "../../../src/core/kv/mvcc/version-tree.ts";
 import {
   allAt,
   apply,

@@ -8,8 +8,8 @@ import {
   KEY_BYTES_MAX,
   keyAfter,
   prefixEnd,
-} from "../../../src/kv/mvcc/key.ts";
-import { KvStore } from "../../../src/kv/store.ts";
+} from "../../../src/core/kv/mvcc/key.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
 import { allAt, apply, chunksOf, key, put, restored } from "../fixtures.ts";
 
 /** In bytewise order, which differs from numeric, property and UTF-16 order. */

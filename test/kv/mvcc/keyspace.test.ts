@@ -2,15 +2,15 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError, must } from "../../../src/lib/assert.ts";
-import { Digest } from "../../../src/kv/digest.ts";
-import { Keyspace } from "../../../src/kv/mvcc/keyspace.ts";
-import { Leases } from "../../../src/kv/leases.ts";
-import { NO_QUOTA } from "../../../src/kv/quota.ts";
-import { IdempotencyTable } from "../../../src/kv/idempotency.ts";
-import { encodeSnapshot } from "../../../src/kv/snapshot/writer.ts";
-import { SnapshotReader } from "../../../src/kv/snapshot/reader.ts";
-import { runToCompletion, readQuery } from "../../../src/kv/mvcc/range.ts";
-import { keyValueOf, type Version } from "../../../src/kv/mvcc/version.ts";
+import { Digest } from "../../../src/core/kv/digest.ts";
+import { Keyspace } from "../../../src/core/kv/mvcc/keyspace.ts";
+import { Leases } from "../../../src/core/kv/leases.ts";
+import { NO_QUOTA } from "../../../src/core/kv/quota.ts";
+import { IdempotencyTable } from "../../../src/core/kv/idempotency.ts";
+import { encodeSnapshot } from "../../../src/core/kv/snapshot/writer.ts";
+import { SnapshotReader } from "../../../src/core/kv/snapshot/reader.ts";
+import { runToCompletion, readQuery } from "../../../src/core/kv/mvcc/range.ts";
+import { keyValueOf, type Version } from "../../../src/core/kv/mvcc/version.ts";
 import { drain, key, withTextValue, sums } from "../fixtures.ts";
 import { Model } from "../model.ts";
 

@@ -3,11 +3,11 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../src/lib/assert.ts";
 import { byteString } from "../../../src/lib/bytes.ts";
-import { type Key, prefixEnd } from "../../../src/kv/mvcc/key.ts";
-import { Keyspace } from "../../../src/kv/mvcc/keyspace.ts";
-import type { Grouping, PageQuery, Query } from "../../../src/kv/mvcc/query.ts";
-import { countRange, type Page } from "../../../src/kv/mvcc/range.ts";
-import { KvStore } from "../../../src/kv/store.ts";
+import { type Key, prefixEnd } from "../../../src/core/kv/mvcc/key.ts";
+import { Keyspace } from "../../../src/core/kv/mvcc/keyspace.ts";
+import type { Grouping, PageQuery, Query } from "../../../src/core/kv/mvcc/query.ts";
+import { countRange, type Page } from "../../../src/core/kv/mvcc/range.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
 import { apply, compact, del, key, pageQuery, put, run } from "../fixtures.ts";
 
 interface Live {

@@ -1,7 +1,7 @@
 /** The work of a read depends on what it returns, and in a transaction on the read budget. */
 import { expect, test } from "vitest";
-import { rulesOfFormat } from "../../../src/kv/rules.ts";
-import { KvStore } from "../../../src/kv/store.ts";
+import { rulesOfFormat } from "../../../src/core/kv/rules.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
 import { workOf } from "../../support/work-done.ts";
 import { allAt, apply, runQuery, compact, del, key, pageQuery, put, run } from "../fixtures.ts";
 import { DELETE_ALL, filled, readsOfAll } from "../large-stores.ts";

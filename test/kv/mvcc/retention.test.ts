@@ -1,8 +1,8 @@
 /** Automatic compaction by the age and the size of the history. */
 import { describe, expect, test } from "vitest";
-import { encodeCommand } from "../../../src/kv/commands/command.ts";
-import { KvStore } from "../../../src/kv/store.ts";
-import { Timeline } from "../../../src/kv/mvcc/retention.ts";
+import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
+import { Timeline } from "../../../src/core/kv/mvcc/retention.ts";
 import { chunksOf, compact, put, restored } from "../fixtures.ts";
 
 const MINUTE = 60_000;

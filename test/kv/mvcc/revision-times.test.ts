@@ -1,7 +1,7 @@
 /** The times of revisions follow from the log alone, and survive snapshots and compactions. */
 import { expect, test } from "vitest";
-import { type Command, encodeCommand } from "../../../src/kv/commands/command.ts";
-import { KvStore } from "../../../src/kv/store.ts";
+import { type Command, encodeCommand } from "../../../src/core/kv/commands/command.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
 import { chunksOf, compact, drain, put, restored } from "../fixtures.ts";
 
 const NOON = Date.UTC(2026, 4, 4, 12);

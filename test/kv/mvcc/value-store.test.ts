@@ -1,10 +1,10 @@
 /** Slab allocation: fragmentation stays bounded, and moving values does not affect readers. */
 import { expect, test } from "vitest";
-import { encodeCommand } from "../../../src/kv/commands/command.ts";
-import { Keyspace } from "../../../src/kv/mvcc/keyspace.ts";
-import { KvStore } from "../../../src/kv/store.ts";
-import { UNUSED_BYTES_MIN, UNUSED_RATIO_MAX } from "../../../src/kv/mvcc/value-store.ts";
-import { storedValueBytes, valueOf } from "../../../src/kv/mvcc/version.ts";
+import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
+import { Keyspace } from "../../../src/core/kv/mvcc/keyspace.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
+import { UNUSED_BYTES_MIN, UNUSED_RATIO_MAX } from "../../../src/core/kv/mvcc/value-store.ts";
+import { storedValueBytes, valueOf } from "../../../src/core/kv/mvcc/version.ts";
 import { BytePool, byteString } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../support/prng.ts";
 import { apply, chunksOf, key, put, restored, sums } from "../fixtures.ts";

@@ -3,10 +3,10 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { must } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
-import type { Key } from "../../../src/kv/mvcc/key.ts";
-import type { Node } from "../../../src/kv/mvcc/tree-node.ts";
-import { type LiveVersion, versionBytes } from "../../../src/kv/mvcc/version.ts";
-import { VersionTree } from "../../../src/kv/mvcc/version-tree.ts";
+import type { Key } from "../../../src/core/kv/mvcc/key.ts";
+import type { Node } from "../../../src/core/kv/mvcc/tree-node.ts";
+import { type LiveVersion, versionBytes } from "../../../src/core/kv/mvcc/version.ts";
+import { VersionTree } from "../../../src/core/kv/mvcc/version-tree.ts";
 import { sized } from "../../support/sized.ts";
 import { key } from "../fixtures.ts";
 

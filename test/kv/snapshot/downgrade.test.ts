@@ -1,7 +1,7 @@
 /** Which states a restore writes in the format of an earlier release. */
 import { expect, test } from "vitest";
-import { downgradedChunks } from "../../../src/kv/snapshot/downgrade.ts";
-import { KvStore } from "../../../src/kv/store.ts";
+import { downgradedChunks } from "../../../src/core/kv/snapshot/downgrade.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
 import { byteStringToBytes } from "../../../src/lib/bytes.ts";
 import { apply, chunksOf, compact, del, put, restored, sums } from "../fixtures.ts";
 

@@ -3,9 +3,9 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { byteString } from "../../../src/lib/bytes.ts";
 import { Prng } from "../../support/prng.ts";
-import { encodeCommand } from "../../../src/kv/commands/command.ts";
-import { VALUE_BYTES_MAX } from "../../../src/kv/mvcc/key.ts";
-import { KvStore } from "../../../src/kv/store.ts";
+import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
+import { VALUE_BYTES_MAX } from "../../../src/core/kv/mvcc/key.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
 import { sized } from "../../support/sized.ts";
 import {
   allAt,

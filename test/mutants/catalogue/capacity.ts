@@ -1,8 +1,8 @@
 /** Planted bugs: quotas and full disks. */
 import type { Mutation } from "../mutation.ts";
 
-const keeper = "src/cluster/quota-manager.ts";
-const quota = "src/kv/quota.ts";
+const keeper = "src/service/cluster/quota-manager.ts";
+const quota = "src/core/kv/quota.ts";
 
 export const capacity: readonly Mutation[] = [
   {
@@ -10,7 +10,7 @@ export const capacity: readonly Mutation[] = [
     breaks: "A restore reports success although the disk has no space for the backup.",
     edits: [
       {
-        file: "src/bootstrap/initial-state.ts",
+        file: "src/server/bootstrap/initial-state.ts",
         from: "if (snapshot === null) {",
         to: "if (snapshot === undefined) {",
       },
@@ -22,7 +22,7 @@ export const capacity: readonly Mutation[] = [
     breaks: "A quota that exceeds the node's memory causes no warning.",
     edits: [
       {
-        file: "src/config/sizing.ts",
+        file: "src/server/config/sizing.ts",
         from: "bytes <= most) return null;",
         to: "bytes > 0) return null;",
       },
@@ -88,7 +88,7 @@ export const capacity: readonly Mutation[] = [
     breaks: "The versions removed by one large delete stay in memory, and are not counted.",
     edits: [
       {
-        file: "src/kv/mvcc/history.ts",
+        file: "src/core/kv/mvcc/history.ts",
         from: "return revisionAt(block, at) + 1;",
         to: "return revisionAt(block, at);",
       },
@@ -100,7 +100,7 @@ export const capacity: readonly Mutation[] = [
     breaks: "Leases whose keys were all deleted still count against the quota.",
     edits: [
       {
-        file: "src/kv/store.ts",
+        file: "src/core/kv/store.ts",
         from: "!this.state.leases.isFullyDetached || hasAmpleSpace",
         to: "hasAmpleSpace",
       },
@@ -113,7 +113,7 @@ export const capacity: readonly Mutation[] = [
       "A node that was restored from a snapshot has no quota, and accepts what others refuse.",
     edits: [
       {
-        file: "src/kv/snapshot/reader.ts",
+        file: "src/core/kv/snapshot/reader.ts",
         from: "this.quota = decodeQuota(source);",
         to: "decodeQuota(source);",
       },
@@ -139,7 +139,7 @@ export const capacity: readonly Mutation[] = [
     breaks: "The name of a leased key is stored twice, but counted once.",
     edits: [
       {
-        file: "src/kv/commands/changes.ts",
+        file: "src/core/kv/commands/changes.ts",
         from: "leases.attach(attachedTo, version.key);",
         to: "leases.attach(attachedTo, key);",
       },

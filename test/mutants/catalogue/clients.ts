@@ -1,14 +1,14 @@
 /** Planted bugs: the store, and the outcomes reported to clients. */
 import type { Mutation } from "../mutation.ts";
 
-const chain = "src/kv/state-hash.ts";
-const compare = "src/kv/commands/compare.ts";
-const errors = "src/request/errors.ts";
-const forward = "src/cluster/leader-calls.ts";
-const keyspace = "src/kv/mvcc/keyspace.ts";
-const kvSnapshot = "src/kv/snapshot/writer.ts";
-const snapshotReader = "src/kv/snapshot/reader.ts";
-const waiters = "src/node/waiters.ts";
+const chain = "src/core/kv/state-hash.ts";
+const compare = "src/core/kv/commands/compare.ts";
+const errors = "src/net/request/errors.ts";
+const forward = "src/service/cluster/leader-calls.ts";
+const keyspace = "src/core/kv/mvcc/keyspace.ts";
+const kvSnapshot = "src/core/kv/snapshot/writer.ts";
+const snapshotReader = "src/core/kv/snapshot/reader.ts";
+const waiters = "src/core/driver/waiters.ts";
 const writes = "src/service/writes.ts";
 
 export const clients: readonly Mutation[] = [
@@ -53,7 +53,7 @@ export const clients: readonly Mutation[] = [
     breaks: "A write that a leader refuses as overloaded still enters the log.",
     edits: [
       {
-        file: "src/raft/leader.ts",
+        file: "src/core/raft/leader.ts",
         from: 'data)) return "busy";',
         to: 'data)) return data.map((item) => core.appendNew("command", item)) && "busy";',
       },
@@ -95,7 +95,7 @@ export const clients: readonly Mutation[] = [
     breaks: "A proposal that was refused as too large a backlog still enters the log.",
     edits: [
       {
-        file: "src/raft/leader.ts",
+        file: "src/core/raft/leader.ts",
         from: 'if (isBusy(core, core.role, data)) return "busy";\n',
         to: `if (isBusy(core, core.role, data)) {
     for (const item of data) core.appendNew("command", item);
@@ -235,7 +235,7 @@ export const clients: readonly Mutation[] = [
     breaks: "Every command is applied twice when a restart replays the log.",
     edits: [
       {
-        file: "src/raft/log.ts",
+        file: "src/core/raft/log.ts",
         from: "this.applied = this.committed;\n",
         to: "this.applied = asIndex(Math.max(this.base.index, this.committed - 1));\n",
       },
@@ -246,7 +246,7 @@ export const clients: readonly Mutation[] = [
     breaks: "Reads that were pending when leadership was lost are served from local state.",
     edits: [
       {
-        file: "src/node/read-batches.ts",
+        file: "src/core/driver/read-batches.ts",
         from: 'for (const token of ready.readsLost) this.completeRead(token, null, "quorum");',
         to: `const { committed } = this.deps.raft.core.log;
     for (const token of ready.readsLost) this.completeRead(token, committed, "quorum");`,

@@ -1,13 +1,13 @@
 /** Planted bugs: divergent states and their detection. */
 import type { Mutation } from "../mutation.ts";
 
-const check = "src/cluster/divergence.ts";
-const hash = "src/kv/state-hash.ts";
-const consistencyCheck = "src/cluster/consistency-check.ts";
+const check = "src/service/cluster/divergence.ts";
+const hash = "src/core/kv/state-hash.ts";
+const consistencyCheck = "src/service/cluster/consistency-check.ts";
 const gate = "src/service/gate.ts";
-const page = "src/kv/digest.ts";
+const page = "src/core/kv/digest.ts";
 const quarantine = "src/server/quarantine.ts";
-const store = "src/kv/store.ts";
+const store = "src/core/kv/store.ts";
 
 const kv = ["test/kv/digest.test.ts"];
 const service = ["test/cluster/divergence.test.ts"];

@@ -1,12 +1,12 @@
 /** Planted bugs: elections and timers. */
 import type { Mutation } from "../mutation.ts";
 
-const candidate = "src/raft/candidate.ts";
-const core = "src/raft/core.ts";
-const follower = "src/raft/follower.ts";
-const leader = "src/raft/leader.ts";
-const raft = "src/raft/raft.ts";
-const identity = "src/transport/identity.ts";
+const candidate = "src/core/raft/candidate.ts";
+const core = "src/core/raft/core.ts";
+const follower = "src/core/raft/follower.ts";
+const leader = "src/core/raft/leader.ts";
+const raft = "src/core/raft/raft.ts";
+const identity = "src/net/peer/identity.ts";
 const runtime = "src/lib/node-clock.ts";
 
 export const elections: readonly Mutation[] = [
@@ -48,7 +48,7 @@ export const elections: readonly Mutation[] = [
     breaks: "A response that needs no write of its own is sent before earlier writes are durable.",
     edits: [
       {
-        file: "src/node/node.ts",
+        file: "src/core/driver/node.ts",
         from: "if (write === null && promises.length === 0) return;",
         to: "if (write === null) return this.send(promises);",
       },

@@ -33,7 +33,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "A gRPC connection is closed after it cancels a thousand calls.",
     edits: [
       {
-        file: "src/http2/flood-guard.ts",
+        file: "src/net/http2/flood-guard.ts",
         from: "ALLOWANCE_MAX = 10_000",
         to: "ALLOWANCE_MAX = 1_000",
       },
@@ -45,7 +45,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "Linearizable reads through the etcd API return the node's local state.",
     edits: [
       {
-        file: "src/etcd/kv.ts",
+        file: "src/etcd/api/kv.ts",
         from: 'const consistency = isSerializable ? "stale" : "linearizable";',
         to: 'const consistency = isSerializable ? "stale" : "stale";',
       },
@@ -57,7 +57,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "etcd clients get a no-leader error when the outcome of their write is unknown.",
     edits: [
       {
-        file: "src/etcd/errors.ts",
+        file: "src/etcd/api/errors.ts",
         from: '  COMMIT_TIMEOUT: "timeout",\n',
         to: '  COMMIT_TIMEOUT: "noLeader",\n',
       },
@@ -69,7 +69,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "A stream's progress is reported for its first watch instead of its slowest.",
     edits: [
       {
-        file: "src/etcd/watch.ts",
+        file: "src/etcd/api/watch.ts",
         from: "if (this.#progress === null || this.#progress.unconfirmed.size > 0) return;",
         to: "if (this.#progress === null) return;",
       },
@@ -81,7 +81,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "An etcd transaction compares only one key of a range.",
     edits: [
       {
-        file: "src/etcd/txn.ts",
+        file: "src/etcd/api/txn.ts",
         from: "return numberCompare(range, { relation, target, number: toStoreLeaseId(number) });",
         to: "return { key: range.key, relation, target, number: toStoreLeaseId(number) };",
       },
@@ -93,7 +93,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "A transaction that compares an oversized key crashes the node.",
     edits: [
       {
-        file: "src/kv/commands/validate.ts",
+        file: "src/core/kv/commands/validate.ts",
         from: "(each) => checkKey(each) ?? (",
         to: "(each) => (",
       },
@@ -103,7 +103,7 @@ export const etcd: readonly Mutation[] = [
   {
     id: "B8-gateway-writes-after-the-end",
     breaks: "The gateway writes a response to a stream that has ended.",
-    edits: [{ file: "src/etcd/call.ts", from: "    if (this.isOver) return true;\n", to: "" }],
+    edits: [{ file: "src/etcd/api/call.ts", from: "    if (this.isOver) return true;\n", to: "" }],
     tests: ["test/grpc/server.test.ts"],
   },
   {
@@ -117,7 +117,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "A hundred messages in one gateway body count as one request.",
     edits: [
       {
-        file: "src/etcd/call.ts",
+        file: "src/etcd/api/call.ts",
         from: "    access.chargeRateLimit(method,",
         to: "    if (!this.isServing) access.chargeRateLimit(method,",
       },
@@ -129,7 +129,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "The gateway handles every message of a body for a single-request method.",
     edits: [
       {
-        file: "src/etcd/json-transport.ts",
+        file: "src/etcd/api/json-transport.ts",
         from: 'served.method.methodKind === "bidi_streaming"',
         to: "served.unary === null",
       },

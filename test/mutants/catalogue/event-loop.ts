@@ -53,7 +53,7 @@ export const eventLoop: readonly Mutation[] = [
     breaks: "Many small requests after a pause are reported as one long task.",
     edits: [
       {
-        file: "src/process/event-loop-monitor.ts",
+        file: "src/server/process/event-loop-monitor.ts",
         from: "return ms >= this.#iterationLimitMs",
         to: "return ms >= LONG_TASK_MS",
       },
@@ -64,7 +64,11 @@ export const eventLoop: readonly Mutation[] = [
     id: "T2-snapshot-parts-are-one",
     breaks: "The slices of a received snapshot are added up, and attributed to an earlier request.",
     edits: [
-      { file: "src/node/open-node.ts", from: 'runtime.labelWork("a received snapshot");', to: "" },
+      {
+        file: "src/core/driver/open-node.ts",
+        from: 'runtime.labelWork("a received snapshot");',
+        to: "",
+      },
     ],
     tests: ["test/node/turns.test.ts"],
   },
@@ -73,7 +77,7 @@ export const eventLoop: readonly Mutation[] = [
     breaks: "Short pieces of work in many iterations of the event loop are reported as a long one.",
     edits: [
       {
-        file: "src/process/event-loop-monitor.ts",
+        file: "src/server/process/event-loop-monitor.ts",
         from: "next = setImmediate(again).unref();\n  };",
         to: "setTimeout(again, CHECK_INTERVAL_MS).unref();\n  };",
       },
@@ -89,7 +93,9 @@ export const eventLoop: readonly Mutation[] = [
   {
     id: "T1-watch-slices-stay-small",
     breaks: "A lagging watcher reads the history more slowly than it grows, and never catches up.",
-    edits: [{ file: "src/watch/catch-up.ts", from: "changes: 4_000", to: "changes: Infinity" }],
+    edits: [
+      { file: "src/core/watch/catch-up.ts", from: "changes: 4_000", to: "changes: Infinity" },
+    ],
     tests: ["test/watch/hub.test.ts"],
   },
   {
@@ -97,7 +103,7 @@ export const eventLoop: readonly Mutation[] = [
     breaks: "A node without a leader decodes all commands of its log in one turn.",
     edits: [
       {
-        file: "src/kv/commands/command.ts",
+        file: "src/core/kv/commands/command.ts",
         from: 'if (type !== "as") return type;',
         to: 'if (type !== "as") return decodeCommand(bytes).type;',
       },
@@ -107,7 +113,7 @@ export const eventLoop: readonly Mutation[] = [
   {
     id: "T1-large-batches",
     breaks: "The log encodes 16 MiB at once, which blocks the event loop for 100 ms.",
-    edits: [{ file: "src/storage/wal.ts", from: "_MAX = 2 * 1024", to: "_MAX = 16 * 1024" }],
+    edits: [{ file: "src/core/storage/wal.ts", from: "_MAX = 2 * 1024", to: "_MAX = 16 * 1024" }],
     tests: ["test/storage/wal.test.ts"],
   },
   {
@@ -123,7 +129,7 @@ export const eventLoop: readonly Mutation[] = [
     breaks: "A thousand overdue leases expire in one turn, however many keys they have.",
     edits: [
       {
-        file: "src/kv/leases.ts",
+        file: "src/core/kv/leases.ts",
         from: "count += Math.max(1, this.keys.count(id));",
         to: "count += 1;",
       },

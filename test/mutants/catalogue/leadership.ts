@@ -1,11 +1,11 @@
 /** Planted bugs: leadership transfers and leader leases. */
 import type { Mutation } from "../mutation.ts";
 
-const core = "src/raft/core.ts";
-const follower = "src/raft/follower.ts";
-const leader = "src/raft/leader.ts";
-const raft = "src/raft/raft.ts";
-const transfer = "src/raft/transfer.ts";
+const core = "src/core/raft/core.ts";
+const follower = "src/core/raft/follower.ts";
+const leader = "src/core/raft/leader.ts";
+const raft = "src/core/raft/raft.ts";
+const transfer = "src/core/raft/transfer.ts";
 
 export const leadership: readonly Mutation[] = [
   {
@@ -41,7 +41,7 @@ export const leadership: readonly Mutation[] = [
     breaks: "A leader uses a lease that expired while its machine was suspended.",
     edits: [
       {
-        file: "src/node/read-batches.ts",
+        file: "src/core/driver/read-batches.ts",
         from: " && !this.suspend.mayHaveSuspended(now) ?",
         to: " ?",
       },

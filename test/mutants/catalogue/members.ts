@@ -1,14 +1,14 @@
 /** Planted bugs: membership changes. */
 import type { Mutation } from "../mutation.ts";
 
-const change = "src/raft/change.ts";
-const core = "src/raft/core.ts";
-const history = "src/raft/configuration-history.ts";
-const leader = "src/raft/leader.ts";
-const progress = "src/raft/progress.ts";
-const quorum = "src/raft/quorum.ts";
-const raft = "src/raft/raft.ts";
-const reconfigure = "src/raft/reconfigure.ts";
+const change = "src/core/raft/change.ts";
+const core = "src/core/raft/core.ts";
+const history = "src/core/raft/configuration-history.ts";
+const leader = "src/core/raft/leader.ts";
+const progress = "src/core/raft/progress.ts";
+const quorum = "src/core/raft/quorum.ts";
+const raft = "src/core/raft/raft.ts";
+const reconfigure = "src/core/raft/reconfigure.ts";
 
 export const members: readonly Mutation[] = [
   {
@@ -57,7 +57,7 @@ export const members: readonly Mutation[] = [
     breaks: "A change that was lost in a leader change is reported as successful.",
     edits: [
       {
-        file: "src/node/node.ts",
+        file: "src/core/driver/node.ts",
         from: 'return found === term ? "committed" : "lost";',
         to: 'return "committed";',
       },
@@ -69,7 +69,7 @@ export const members: readonly Mutation[] = [
     breaks: "A removed node reports all its pending changes as successful.",
     edits: [
       {
-        file: "src/cluster/members.ts",
+        file: "src/service/cluster/members.ts",
         from: 'return status === "committed" ? "done" : "removed";',
         to: 'return "done";',
       },
@@ -201,7 +201,7 @@ export const members: readonly Mutation[] = [
     breaks: "A message to a removed member is accepted by a later member of the same name.",
     edits: [
       {
-        file: "src/transport/identity.ts",
+        file: "src/net/peer/identity.ts",
         from: "if (toEpoch !== undefined && toEpoch !== String(self.epoch)) {",
         to: "if (toEpoch === null) {",
       },
@@ -213,7 +213,7 @@ export const members: readonly Mutation[] = [
     breaks: "Messages to a member are addressed to an earlier member of the same name.",
     edits: [
       {
-        file: "src/cluster/peers.ts",
+        file: "src/service/cluster/peers.ts",
         from: "this.epoch = Math.max(epoch, this.epoch ?? 0);",
         to: "this.epoch = Math.min(epoch, this.epoch ?? epoch);",
       },
@@ -225,7 +225,7 @@ export const members: readonly Mutation[] = [
     breaks: "A member is called only at its old address, although the operator gave a new one.",
     edits: [
       {
-        file: "src/cluster/peers.ts",
+        file: "src/service/cluster/peers.ts",
         from: "if (tried !== undefined) this.#setCandidates(id, [...others, tried]);",
         to: "void [tried, others];",
       },
@@ -237,7 +237,7 @@ export const members: readonly Mutation[] = [
     breaks: "A listed address overrides the new address that a member advertises.",
     edits: [
       {
-        file: "src/cluster/peers.ts",
+        file: "src/service/cluster/peers.ts",
         from: "    peer.candidates = [];\n    peer.advertised = peerUrl",
         to: "    peer.advertised = peerUrl",
       },

@@ -7,7 +7,7 @@ export const overload: readonly Mutation[] = [
     breaks: "A connection is still read while its pipelined requests are queued.",
     edits: [
       {
-        file: "src/net/pipelining.ts",
+        file: "src/net/listener/pipelining.ts",
         from: "this.#socket.pause();\n  };",
         to: "};",
       },
@@ -31,7 +31,7 @@ export const overload: readonly Mutation[] = [
     breaks: "Bytes that a watcher shares with others stay counted after it has sent them.",
     edits: [
       {
-        file: "src/request/memory.ts",
+        file: "src/net/request/memory.ts",
         from: 'else this.add(next.holder, "unread", bytes.length);',
         to: "",
       },
@@ -43,7 +43,7 @@ export const overload: readonly Mutation[] = [
     breaks: "Another client's request is evicted for a client that already holds more.",
     edits: [
       {
-        file: "src/request/memory.ts",
+        file: "src/net/request/memory.ts",
         from: "shares.heldBy(client) <= share &&",
         to: "share >= 0 &&",
       },
@@ -67,7 +67,7 @@ export const overload: readonly Mutation[] = [
     breaks: "Idle connections at the peer port keep out active ones.",
     edits: [
       {
-        file: "src/net/connection-limits.ts",
+        file: "src/net/listener/connection-limits.ts",
         from: "untrusted.values().next().value?.destroy();",
         to: "socket.destroy();",
       },
@@ -79,7 +79,7 @@ export const overload: readonly Mutation[] = [
     breaks: "Unauthenticated connections that make a permitted call keep out members.",
     edits: [
       {
-        file: "src/transport/peer-server.ts",
+        file: "src/net/peer/peer-server.ts",
         from: '=== "unauthenticated") return sender;',
         to: '=== "unauthenticated") {\n    trust(request.raw.socket);\n    return sender;\n  }',
       },
@@ -103,7 +103,7 @@ export const overload: readonly Mutation[] = [
     breaks: "All connections with pending input are read in one turn.",
     edits: [
       {
-        file: "src/net/pipelining.ts",
+        file: "src/net/listener/pipelining.ts",
         from: "paused !== null || scheduler.hasTime()",
         to: "paused === null",
       },
@@ -115,7 +115,7 @@ export const overload: readonly Mutation[] = [
     breaks: "All requests that arrive together start in one turn of the event loop.",
     edits: [
       {
-        file: "src/net/pipelining.ts",
+        file: "src/net/listener/pipelining.ts",
         from: " && scheduler.hasTime()",
         to: "",
       },
@@ -157,7 +157,7 @@ export const overload: readonly Mutation[] = [
     breaks: "A pipelined watch keeps running after its connection is closed.",
     edits: [
       {
-        file: "src/net/client.ts",
+        file: "src/net/listener/client.ts",
         from: "else if (response.socket === null)",
         to: "else if (response.socket === undefined)",
       },
@@ -181,7 +181,7 @@ export const overload: readonly Mutation[] = [
     breaks: "An unauthenticated call expands a few bytes to 512 KiB of retained headers.",
     edits: [
       {
-        file: "src/http2/hpack.ts",
+        file: "src/net/http2/hpack.ts",
         from: "return bytes <= this.listBytesMax ? fields : null;",
         to: "return fields;",
       },
@@ -193,7 +193,7 @@ export const overload: readonly Mutation[] = [
     breaks: "A gRPC call that waits for admission buffers a megabyte that is not counted.",
     edits: [
       {
-        file: "src/etcd/inbound-queue.ts",
+        file: "src/etcd/api/inbound-queue.ts",
         from: "this.#queuedBytes + this.#transportBytes",
         to: "this.#queuedBytes",
       },
@@ -205,7 +205,7 @@ export const overload: readonly Mutation[] = [
     breaks: "Thousands of paused, unauthenticated calls each hold a megabyte of requests.",
     edits: [
       {
-        file: "src/etcd/inbound-queue.ts",
+        file: "src/etcd/api/inbound-queue.ts",
         from: "this.#queuedBytes + this.#transportBytes",
         to: "this.#transportBytes",
       },
@@ -217,7 +217,7 @@ export const overload: readonly Mutation[] = [
     breaks: "An unauthenticated client leaves thousands of small responses unread in each call.",
     edits: [
       {
-        file: "src/request/response-stream.ts",
+        file: "src/net/request/response-stream.ts",
         from: "PART_BYTES + (isShared ? 0 : bytes.length)",
         to: "0",
       },

@@ -1,7 +1,7 @@
 /** Planted bugs: bulk deletions, which record a range of keys as one change. */
 import type { Mutation } from "../mutation.ts";
 
-const newest = "src/kv/mvcc/key-index.ts";
+const newest = "src/core/kv/mvcc/key-index.ts";
 const tests = ["test/kv/full-model.test.ts", "test/kv/mvcc/deleted-range.test.ts"];
 
 export const ranges: readonly Mutation[] = [
@@ -10,7 +10,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "Keys inserted before the first key are not found, and listing them never ends.",
     edits: [
       {
-        file: "src/kv/mvcc/version-tree.ts",
+        file: "src/core/kv/mvcc/version-tree.ts",
         from: "    if (at === 0) node.keys[0] = FIRST_KEY;\n",
         to: "",
       },
@@ -22,7 +22,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "Keys inserted in reverse order take one tree node each, far more than is counted.",
     edits: [
       {
-        file: "src/kv/mvcc/version-tree.ts",
+        file: "src/core/kv/mvcc/version-tree.ts",
         from: "if (isNearEnd && next && next.keys.length < ENTRIES_MAX / 2)",
         to: "if (isNearEnd && next && node.keys.length < 0)",
       },
@@ -70,7 +70,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "A restore merges deletions into one range across surviving keys.",
     edits: [
       {
-        file: "src/kv/mvcc/deletion-run.ts",
+        file: "src/core/kv/mvcc/deletion-run.ts",
         from: "if (next.done !== true && next.value.key === key) {",
         to: "if (next.done !== true && next.value.key <= key) {",
       },
@@ -82,7 +82,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "Keys removed by a bulk deletion stay attached to their leases.",
     edits: [
       {
-        file: "src/kv/commands/changes.ts",
+        file: "src/core/kv/commands/changes.ts",
         from: "  leases.detachLater(deleted.leased());\n  return count;",
         to: "  return count;",
       },
@@ -94,7 +94,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "A fragment may hold any number of events if their keys are small.",
     edits: [
       {
-        file: "src/watch/batch.ts",
+        file: "src/core/watch/batch.ts",
         from: "const EVENT_BYTES = 128;",
         to: "const EVENT_BYTES = 0;",
       },
@@ -106,7 +106,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "A turn applies all committed entries, however long that takes.",
     edits: [
       {
-        file: "src/node/node.ts",
+        file: "src/core/driver/node.ts",
         from: "const isOver = () => runtime.now() - start >= APPLY_MS;",
         to: "const isOver = () => runtime.now() - start >= 100 * APPLY_MS;",
       },
@@ -118,7 +118,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "A snapshot right after a large delete does all the deferred work in one turn.",
     edits: [
       {
-        file: "src/node/snapshots.ts",
+        file: "src/core/driver/snapshots.ts",
         from: "    if (!machine.settle()) return;\n",
         to: "",
       },
@@ -130,7 +130,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "Ending a large lease also deletes interleaved keys of other leases.",
     edits: [
       {
-        file: "src/kv/mvcc/version-tree.ts",
+        file: "src/core/kv/mvcc/version-tree.ts",
         from: "version.lease === lease) {",
         to: "version.lease !== undefined) {",
       },

@@ -1,11 +1,11 @@
 /** Planted bugs: a node that lost its log must not count toward a quorum until it has recovered. */
 import type { Mutation } from "../mutation.ts";
 
-const core = "src/raft/core.ts";
-const recovering = "src/raft/recovering.ts";
-const follower = "src/raft/follower.ts";
-const leader = "src/raft/leader.ts";
-const progress = "src/raft/progress.ts";
+const core = "src/core/raft/core.ts";
+const recovering = "src/core/raft/recovering.ts";
+const follower = "src/core/raft/follower.ts";
+const leader = "src/core/raft/leader.ts";
+const progress = "src/core/raft/progress.ts";
 
 export const recoveringNodes: readonly Mutation[] = [
   {
@@ -216,7 +216,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A copy of a data directory displaces the original node, which is still running.",
     edits: [
       {
-        file: "src/cluster/admission.ts",
+        file: "src/service/cluster/admission.ts",
         from: ' || (known === "yes" && sender.since === null)',
         to: "",
       },
@@ -253,7 +253,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A rolled-back node gets a hello reply, and votes before it detects the rollback.",
     edits: [
       {
-        file: "src/transport/peer-server.ts",
+        file: "src/net/peer/peer-server.ts",
         from: ' || (code === "NAME_IN_USE" && since !== null)',
         to: "",
       },
@@ -265,7 +265,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "Messages sent while peers persist a node's start number are lost, including votes.",
     edits: [
       {
-        file: "src/transport/message-sender.ts",
+        file: "src/net/peer/message-sender.ts",
         from: '      if (error.refusal === "INCARNATION_PENDING") return false;\n',
         to: "",
       },
@@ -277,7 +277,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A recovering node is admitted, although another member now has its name.",
     edits: [
       {
-        file: "src/cluster/admission.ts",
+        file: "src/service/cluster/admission.ts",
         from: "  if (wasRemoved(committed",
         to: '  if (since === null && member) return "yes";\n  if (wasRemoved(committed',
       },
@@ -289,7 +289,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A force-recovered node claims to be a founder, so new members see it as removed.",
     edits: [
       {
-        file: "src/bootstrap/recover.ts",
+        file: "src/server/offline/recover.ts",
         from: "const member = { id, peerUrl, incarnation, epoch: at, isJoining: false };",
         to: "const member = { id, peerUrl, incarnation, epoch: asIndex(0), isJoining: false };",
       },
@@ -301,7 +301,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A single founder that lost its data founds a cluster with the same id again.",
     edits: [
       {
-        file: "src/bootstrap/first-start.ts",
+        file: "src/server/bootstrap/first-start.ts",
         from: "  if (founders.size === 1) return newClusterId();\n",
         to: "",
       },

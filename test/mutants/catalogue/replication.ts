@@ -1,14 +1,14 @@
 /** Planted bugs: replication, commits and linearizable reads. */
 import type { Mutation } from "../mutation.ts";
 
-const core = "src/raft/core.ts";
-const follower = "src/raft/follower.ts";
-const leader = "src/raft/leader.ts";
-const log = "src/raft/log.ts";
-const node = "src/node/node.ts";
-const progress = "src/raft/progress.ts";
-const raft = "src/raft/raft.ts";
-const readIndex = "src/raft/read-index.ts";
+const core = "src/core/raft/core.ts";
+const follower = "src/core/raft/follower.ts";
+const leader = "src/core/raft/leader.ts";
+const log = "src/core/raft/log.ts";
+const node = "src/core/driver/node.ts";
+const progress = "src/core/raft/progress.ts";
+const raft = "src/core/raft/raft.ts";
+const readIndex = "src/core/raft/read-index.ts";
 
 export const replication: readonly Mutation[] = [
   {
@@ -146,7 +146,7 @@ export const replication: readonly Mutation[] = [
     breaks: "Half of the nodes count as a majority.",
     edits: [
       {
-        file: "src/raft/quorum.ts",
+        file: "src/core/raft/quorum.ts",
         from: "return Math.floor(count / 2) + 1;",
         to: "return Math.ceil(count / 2);",
       },
@@ -207,7 +207,7 @@ export const replication: readonly Mutation[] = [
     breaks: "A peer may send an integer beyond 2^53, which loses precision.",
     edits: [
       {
-        file: "src/transport/msgpack.ts",
+        file: "src/net/peer/msgpack.ts",
         from: "if (!Number.isSafeInteger(value)) throw",
         to: "if (Number.isNaN(value)) throw",
       },

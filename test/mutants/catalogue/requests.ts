@@ -7,7 +7,7 @@ export const requests: readonly Mutation[] = [
     breaks: "A request whose handler rejects gets no response.",
     edits: [
       {
-        file: "src/request/scope.ts",
+        file: "src/net/request/scope.ts",
         from: "this.fail(error);\n          this.#onDone();",
         to: "this.#onDone();",
       },
@@ -19,7 +19,7 @@ export const requests: readonly Mutation[] = [
     breaks: "A request catches an exception that has left the leases partially changed.",
     edits: [
       {
-        file: "src/kv/store.ts",
+        file: "src/core/kv/store.ts",
         from: "this.guard.critical(() => this.state.leases.detachPending(DETACH_BATCH))",
         to: "this.state.leases.detachPending(DETACH_BATCH)",
       },
@@ -43,7 +43,7 @@ export const requests: readonly Mutation[] = [
     breaks: "Every large request gets its memory at once.",
     edits: [
       {
-        file: "src/request/memory.ts",
+        file: "src/net/request/memory.ts",
         from: 'this.#working.size === 0 || this.hasRoom("work", client)',
         to: "true",
       },
@@ -67,7 +67,7 @@ export const requests: readonly Mutation[] = [
     breaks: "A stream releases the memory of a request that is still arriving.",
     edits: [
       {
-        file: "src/etcd/inbound-queue.ts",
+        file: "src/etcd/api/inbound-queue.ts",
         from: "bytes !== queued) this.releaseReservation();",
         to: "bytes !== queued) this.#owner.scope.release();",
       },
@@ -79,7 +79,7 @@ export const requests: readonly Mutation[] = [
     breaks: "The watches of an address leave no request slots for its writes.",
     edits: [
       {
-        file: "src/request/scope.ts",
+        file: "src/net/request/scope.ts",
         from: "const SHORT_REQUEST_SHARE = 1 / 16;",
         to: "const SHORT_REQUEST_SHARE = 0;",
       },
@@ -90,7 +90,11 @@ export const requests: readonly Mutation[] = [
     id: "B2-events-are-collected-at-once",
     breaks: "One revision creates the events of all overlapping watches at once.",
     edits: [
-      { file: "src/watch/live.ts", from: "this.#pendingCount > limits.eventsMax", to: "false" },
+      {
+        file: "src/core/watch/live.ts",
+        from: "this.#pendingCount > limits.eventsMax",
+        to: "false",
+      },
     ],
     tests: ["test/watch/bounds.test.ts"],
   },
@@ -99,7 +103,7 @@ export const requests: readonly Mutation[] = [
     breaks: "Watches that catch up create all events of a large revision at once.",
     edits: [
       {
-        file: "src/watch/catch-up.ts",
+        file: "src/core/watch/catch-up.ts",
         from: "count > limits.eventsMax && some?.size !== 1",
         to: "false",
       },

@@ -1,7 +1,7 @@
 /** Planted bugs: what a node serves after a restart. */
 import type { Mutation } from "../mutation.ts";
 
-const recorder = "src/node/commit-recorder.ts";
+const recorder = "src/core/driver/commit-recorder.ts";
 const tests = ["test/node/restart.test.ts"];
 
 export const restarts: readonly Mutation[] = [
@@ -14,7 +14,7 @@ export const restarts: readonly Mutation[] = [
   {
     id: "R16-serves-during-replay",
     breaks: "A restarted node serves before it has applied its log up to the commit record.",
-    edits: [{ file: "src/node/restart.ts", from: " && !isReplaying(node)", to: "" }],
+    edits: [{ file: "src/core/driver/restart.ts", from: " && !isReplaying(node)", to: "" }],
   },
   {
     id: "R16-records-too-early",
@@ -25,7 +25,9 @@ export const restarts: readonly Mutation[] = [
   {
     id: "R16-record-outlives-another-writer",
     breaks: "A commit record stays valid after an earlier release has continued the log.",
-    edits: [{ file: "src/storage/commit-record.ts", from: " || batch.hardState !== null", to: "" }],
+    edits: [
+      { file: "src/core/storage/commit-record.ts", from: " || batch.hardState !== null", to: "" },
+    ],
     tests,
   },
 ];

@@ -1,7 +1,7 @@
 /** Planted bugs: after a restore, clients have seen newer data than the restored state. */
 import type { Mutation } from "../mutation.ts";
 
-const apply = "src/kv/commands/apply.ts";
+const apply = "src/core/kv/commands/apply.ts";
 
 const tests = ["test/http/after-restore.test.ts", "test/watch/hub.test.ts"];
 
@@ -11,7 +11,7 @@ export const restores: readonly Mutation[] = [
     breaks: "A restored cluster continues from the backup's revision, without a bump.",
     edits: [
       {
-        file: "src/bootstrap/restore.ts",
+        file: "src/server/offline/restore.ts",
         from: "const revision = Math.max(0, byClock);",
         to: "const revision = 0;",
       },
@@ -23,7 +23,7 @@ export const restores: readonly Mutation[] = [
     breaks: "After a restore, a long poll accepts the revision of a lost write.",
     edits: [
       {
-        file: "src/request/revisions.ts",
+        file: "src/net/request/revisions.ts",
         from: "if (revision <= FIRST_REVISION || revision >= store.bumpRevision) return;",
         to: "return;",
       },
@@ -35,7 +35,7 @@ export const restores: readonly Mutation[] = [
     breaks: "A client that waits for changes after a revision that no node has gets no error.",
     edits: [
       {
-        file: "src/request/revisions.ts",
+        file: "src/net/request/revisions.ts",
         from: "if (revision > store.revision) throw futureRevisionError(store, revision);\n",
         to: "",
       },
@@ -47,7 +47,7 @@ export const restores: readonly Mutation[] = [
     breaks: "Synced watchers continue across a revision bump as if it were a normal change.",
     edits: [
       {
-        file: "src/kv/store.ts",
+        file: "src/core/kv/store.ts",
         from: 'this.notify(isBumped ? "restored" : "applied")',
         to: 'this.notify(isBumped ? "applied" : "applied")',
       },
@@ -71,7 +71,7 @@ export const restores: readonly Mutation[] = [
     breaks: "A node that starts from a snapshot loses the revision of the last bump.",
     edits: [
       {
-        file: "src/kv/snapshot/reader.ts",
+        file: "src/core/kv/snapshot/reader.ts",
         from: "    this.keyspace.bumpRevision = bumpRevision;\n",
         to: "",
       },

@@ -1,13 +1,13 @@
 /** Planted bugs: transactions, leases, and the response cache for retries. */
 import type { Mutation } from "../mutation.ts";
 
-const apply = "src/kv/commands/apply.ts";
-const leader = "src/raft/leader.ts";
-const leases = "src/kv/leases.ts";
+const apply = "src/core/kv/commands/apply.ts";
+const leader = "src/core/raft/leader.ts";
+const leases = "src/core/kv/leases.ts";
 const lockQueues = "src/service/locks/queues.ts";
 const acquisition = "src/service/locks/acquisition.ts";
-const snapshotReader = "src/kv/snapshot/reader.ts";
-const txn = "src/kv/commands/txn.ts";
+const snapshotReader = "src/core/kv/snapshot/reader.ts";
+const txn = "src/core/kv/commands/txn.ts";
 
 export const sessions: readonly Mutation[] = [
   {
@@ -27,7 +27,7 @@ export const sessions: readonly Mutation[] = [
     breaks: "A different request with a used idempotency key gets the first request's response.",
     edits: [
       {
-        file: "src/kv/idempotency.ts",
+        file: "src/core/kv/idempotency.ts",
         from: 'if (!isSame) return "conflict";',
         to: "",
       },
@@ -111,7 +111,7 @@ export const sessions: readonly Mutation[] = [
     breaks: "Whether a transaction exceeds the read budget depends on what a node has purged.",
     edits: [
       {
-        file: "src/kv/commands/read-budget.ts",
+        file: "src/core/kv/commands/read-budget.ts",
         from: "1 : this.countIn(range);",
         to: "1 : [...this.keyspace.index.allAt(0)].length;",
       },
@@ -123,12 +123,12 @@ export const sessions: readonly Mutation[] = [
     breaks: "A transaction's read values are cached, and exceed the size of a snapshot chunk.",
     edits: [
       {
-        file: "src/kv/idempotency.ts",
+        file: "src/core/kv/idempotency.ts",
         from: "return { ...result, items: [], more: result.more || result.items.length > 0 };",
         to: "return result;",
       },
       {
-        file: "src/kv/idempotency.ts",
+        file: "src/core/kv/idempotency.ts",
         from: 'assert(out.length <= RESPONSE_BYTES_MAX, "a response is too large");',
         to: 'assert(out.length >= 0 * RESPONSE_BYTES_MAX, "never");',
       },
@@ -140,12 +140,12 @@ export const sessions: readonly Mutation[] = [
     breaks: "Previous values are cached, and large ones evict the responses of other clients.",
     edits: [
       {
-        file: "src/kv/idempotency.ts",
+        file: "src/core/kv/idempotency.ts",
         from: "return { ...result, previous: null, ...(txn !== undefined",
         to: "return { ...result, ...(txn !== undefined",
       },
       {
-        file: "src/kv/idempotency.ts",
+        file: "src/core/kv/idempotency.ts",
         from: 'assert(out.length <= RESPONSE_BYTES_MAX, "a response is too large");',
         to: 'assert(out.length >= 0 * RESPONSE_BYTES_MAX, "never");',
       },

@@ -1,18 +1,18 @@
 /** Planted bugs: snapshots, and lost data directories. */
 import type { Mutation } from "../mutation.ts";
 
-const files = "src/storage/snapshot-files.ts";
-const follower = "src/raft/follower.ts";
-const format = "src/storage/snapshot-format.ts";
-const identity = "src/node/identity.ts";
-const repair = "src/node/repair.ts";
-const leader = "src/raft/leader.ts";
-const log = "src/raft/log.ts";
-const open = "src/storage/open.ts";
-const raft = "src/raft/raft.ts";
-const sending = "src/node/snapshots.ts";
-const store = "src/storage/snapshots.ts";
-const wal = "src/storage/wal.ts";
+const files = "src/core/storage/snapshot-files.ts";
+const follower = "src/core/raft/follower.ts";
+const format = "src/core/storage/snapshot-format.ts";
+const identity = "src/core/driver/identity.ts";
+const repair = "src/core/driver/repair.ts";
+const leader = "src/core/raft/leader.ts";
+const log = "src/core/raft/log.ts";
+const open = "src/core/storage/open.ts";
+const raft = "src/core/raft/raft.ts";
+const sending = "src/core/driver/snapshots.ts";
+const store = "src/core/storage/snapshots.ts";
+const wal = "src/core/storage/wal.ts";
 
 const identityTests = ["test/node", "test/bootstrap/first-start.test.ts"];
 const repairTests = ["test/repair/crash.test.ts"];
@@ -146,7 +146,7 @@ export const snapshots: readonly Mutation[] = [
     breaks: "A chunk that is resent while it is being decoded is decoded twice.",
     edits: [
       {
-        file: "src/node/snapshots.ts",
+        file: "src/core/driver/snapshots.ts",
         from: "!incoming.isReading && ",
         to: "",
       },
@@ -180,7 +180,7 @@ export const snapshots: readonly Mutation[] = [
     breaks: "The leader compacts entries that a follower needs right after a snapshot.",
     edits: [
       {
-        file: "src/raft/raft.ts",
+        file: "src/core/raft/raft.ts",
         from: 'const keeps = role.kind === "leader" && !isUrgent;',
         to: 'const keeps = role.kind === "leader" && !isUrgent && core.transfers < 0;',
       },
@@ -192,7 +192,7 @@ export const snapshots: readonly Mutation[] = [
       "With large values, the leader compacts entries that a follower needs after a snapshot.",
     edits: [
       {
-        file: "src/node/snapshots.ts",
+        file: "src/core/driver/snapshots.ts",
         from: "    if (this.isRetainedForFollower(core)) return false;\n    const compactTo",
         to: "    const compactTo",
       },

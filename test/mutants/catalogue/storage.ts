@@ -1,14 +1,14 @@
 /** Planted bugs: the log on disk, and the disk itself. */
 import type { Mutation } from "../mutation.ts";
 
-const batch = "src/storage/batch.ts";
-const headroom = "src/storage/headroom.ts";
-const nodeDisk = "src/storage/node-disk.ts";
-const nodeLock = "src/storage/node-lock.ts";
-const openFiles = "src/storage/node-open-files.ts";
-const open = "src/storage/open.ts";
-const recovery = "src/storage/recovery.ts";
-const wal = "src/storage/wal.ts";
+const batch = "src/core/storage/batch.ts";
+const headroom = "src/core/storage/headroom.ts";
+const nodeDisk = "src/core/storage/node-disk.ts";
+const nodeLock = "src/core/storage/node-lock.ts";
+const openFiles = "src/core/storage/node-open-files.ts";
+const open = "src/core/storage/open.ts";
+const recovery = "src/core/storage/recovery.ts";
+const wal = "src/core/storage/wal.ts";
 
 export const storage: readonly Mutation[] = [
   {
@@ -352,7 +352,11 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     id: "W15-filler-fits-anywhere",
     breaks: "Filler that the disk misplaces over the last batch makes it look unfinished.",
     edits: [
-      { file: "src/storage/filler.ts", from: "putU64(sector, 12, offset);", to: "void offset;" },
+      {
+        file: "src/core/storage/filler.ts",
+        from: "putU64(sector, 12, offset);",
+        to: "void offset;",
+      },
     ],
     tests: ["test/storage/filler.test.ts"],
   },
@@ -401,7 +405,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     breaks: "The op codes of commands differ from those in existing logs.",
     edits: [
       {
-        file: "src/kv/commands/command.ts",
+        file: "src/core/kv/commands/command.ts",
         from: '  "grant",\n  "renew",\n  "revoke",\n  "expire",\n',
         to: '  "renew",\n  "grant",\n  "revoke",\n  "expire",\n',
       },
@@ -454,7 +458,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     breaks: "The quota ignores the disk size, so the data grows until no snapshot fits.",
     edits: [
       {
-        file: "src/config/sizing.ts",
+        file: "src/server/config/sizing.ts",
         from: "Math.min(memoryAllowances().data, ofDisk)",
         to: "memoryAllowances().data",
       },
@@ -464,6 +468,8 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   {
     id: "W4-full-log-takes-no-delete",
     breaks: "A new leader with a full log refuses the deletes that make room for a snapshot.",
-    edits: [{ file: "src/raft/leader.ts", from: "Math.min(SPARE_BYTES_MAX,", to: "Math.min(0," }],
+    edits: [
+      { file: "src/core/raft/leader.ts", from: "Math.min(SPARE_BYTES_MAX,", to: "Math.min(0," },
+    ],
   },
 ];

@@ -7,7 +7,7 @@ export const streams: readonly Mutation[] = [
     breaks: "A removed node's messages are still accepted on its open stream.",
     edits: [
       {
-        file: "src/transport/stream-server.ts",
+        file: "src/net/peer/stream-server.ts",
         from: "checkMember(this.#sender, admission) === null",
         to: "checkMember(this.#sender, admission) !== undefined",
       },
@@ -19,7 +19,7 @@ export const streams: readonly Mutation[] = [
     breaks: "A peer that has stopped reading is not reported as unreachable.",
     edits: [
       {
-        file: "src/transport/peer-stream.ts",
+        file: "src/net/peer/peer-stream.ts",
         from: "if (isLate || this.#unread >= PING_BYTES)",
         to: "if (isLate && this.#unread >= PING_BYTES)",
       },
@@ -31,7 +31,7 @@ export const streams: readonly Mutation[] = [
     breaks: "A node that has recovered keeps sending its identity from during recovery.",
     edits: [
       {
-        file: "src/transport/peer-link.ts",
+        file: "src/net/peer/peer-link.ts",
         from: "return isCurrent && this.#stream?.isClosed === false",
         to: "return this.#stream?.isClosed === false",
       },
@@ -42,7 +42,11 @@ export const streams: readonly Mutation[] = [
     id: "E14-slow-disk-holds-up-requests",
     breaks: "Requests wait for the disk of the leader, however long it takes.",
     edits: [
-      { file: "src/node/node.ts", from: "BATCH_DELAY_MS = 5;", to: "BATCH_DELAY_MS = 20_000;" },
+      {
+        file: "src/core/driver/node.ts",
+        from: "BATCH_DELAY_MS = 5;",
+        to: "BATCH_DELAY_MS = 20_000;",
+      },
     ],
     tests: ["test/node/turns.test.ts"],
   },

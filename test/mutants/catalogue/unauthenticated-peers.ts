@@ -1,16 +1,16 @@
 /** Planted bugs: unauthenticated peers, and a leader with a slow disk. */
 import type { Mutation } from "../mutation.ts";
 
-const plausible = "src/raft/plausibility.ts";
-const transfer = "src/raft/transfer.ts";
-const admission = "src/cluster/admission.ts";
-const proofs = "src/cluster/peer-verifier.ts";
-const recover = "src/bootstrap/recover.ts";
-const peerServer = "src/transport/peer-server.ts";
-const tlsListener = "src/net/tls.ts";
-const revoked = "src/tls/certs/revoked.ts";
+const plausible = "src/core/raft/plausibility.ts";
+const transfer = "src/core/raft/transfer.ts";
+const admission = "src/service/cluster/admission.ts";
+const proofs = "src/service/cluster/peer-verifier.ts";
+const recover = "src/server/offline/recover.ts";
+const peerServer = "src/net/peer/peer-server.ts";
+const tlsListener = "src/net/listener/tls.ts";
+const revoked = "src/server/tls/certs/revoked.ts";
 const signedTokens = "src/server/signed-tokens.ts";
-const revocations = "src/tls/revocations.ts";
+const revocations = "src/server/tls/revocations.ts";
 
 export const unauthenticatedPeers: readonly Mutation[] = [
   {
@@ -96,7 +96,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     breaks: "An unauthenticated upgrade behind a pipelined request crashes the node.",
     edits: [
       {
-        file: "src/transport/stream-server.ts",
+        file: "src/net/peer/stream-server.ts",
         from: '!== "ERR_HTTP_SOCKET_ASSIGNED"',
         to: '!== ""',
       },
@@ -108,7 +108,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     breaks: "An unauthenticated upgrade with a truncated body crashes the node.",
     edits: [
       {
-        file: "src/transport/stream-server.ts",
+        file: "src/net/peer/stream-server.ts",
         from: "if (stream !== socket)",
         to: "if (!stream)",
       },
@@ -120,7 +120,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
     breaks: "A node with TLS trusts any server at an address with http://.",
     edits: [
       {
-        file: "src/tls/connector.ts",
+        file: "src/server/tls/connector.ts",
         from: "allowPlain ? requested : withTls(requested)",
         to: "requested",
       },
@@ -130,7 +130,9 @@ export const unauthenticatedPeers: readonly Mutation[] = [
   {
     id: "E15-socket-is-taken-over",
     breaks: "A second node takes over the Unix socket of a running node, and gets its clients.",
-    edits: [{ file: "src/bootstrap/listen.ts", from: " && !(await isListening(path))", to: "" }],
+    edits: [
+      { file: "src/server/bootstrap/listen.ts", from: " && !(await isListening(path))", to: "" },
+    ],
     tests: ["test/integration/unix-socket.e2e.test.ts"],
   },
   {
@@ -160,7 +162,7 @@ export const unauthenticatedPeers: readonly Mutation[] = [
   {
     id: "E15-long-list-ends-the-node",
     breaks: "Reloading a long revocation list crashes the node.",
-    edits: [{ file: "src/tls/certs/revoked.ts", from: "rawData, ANY_SIZE", to: "rawData" }],
+    edits: [{ file: "src/server/tls/certs/revoked.ts", from: "rawData, ANY_SIZE", to: "rawData" }],
     tests: ["test/cli/certs.e2e.test.ts"],
   },
   {

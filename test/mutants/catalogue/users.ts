@@ -1,8 +1,8 @@
 /** Planted bugs: authentication and authorization. */
 import type { Mutation } from "../mutation.ts";
 
-const needs = "src/kv/auth/authorize.ts";
-const users = "src/kv/auth/users.ts";
+const needs = "src/core/kv/auth/authorize.ts";
+const users = "src/core/kv/auth/users.ts";
 const locks = "src/service/locks/locks.ts";
 const judged = ["test/kv/auth.test.ts"];
 const taken = ["test/service/revoked-permissions.test.ts"];
@@ -47,7 +47,9 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X12-names-of-any-length",
     breaks: "User names have no length limit, and a write with a very long one crashes nodes.",
-    edits: [{ file: "src/kv/commands/validate.ts", from: "length <= USER_BYTES_MAX", to: "true" }],
+    edits: [
+      { file: "src/core/kv/commands/validate.ts", from: "length <= USER_BYTES_MAX", to: "true" },
+    ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
@@ -81,7 +83,7 @@ export const userRights: readonly Mutation[] = [
     breaks: "Near the quota, errors reveal the size of a value to unauthorized clients.",
     edits: [
       {
-        file: "src/kv/store.ts",
+        file: "src/core/kv/store.ts",
         from: "if (authorizeCommand(this.state, command, author) !== null) return true;",
         to: "",
       },
@@ -140,7 +142,9 @@ export const userRights: readonly Mutation[] = [
   {
     id: "K7-watch-outlives-the-right",
     breaks: "A watch continues after its user has lost read permission.",
-    edits: [{ file: "src/watch/hub.ts", from: "if (!watcher.isPermitted())", to: "if (!watcher)" }],
+    edits: [
+      { file: "src/core/watch/hub.ts", from: "if (!watcher.isPermitted())", to: "if (!watcher)" },
+    ],
     tests: ["test/watch/hub.test.ts"],
   },
   {
@@ -164,7 +168,7 @@ export const userRights: readonly Mutation[] = [
     breaks: "A gateway watch stays open if its client disconnects before it starts.",
     edits: [
       {
-        file: "src/request/scope.ts",
+        file: "src/net/request/scope.ts",
         from: "if (this.#isClosed) queueMicrotask(() => this.#runClosers());",
         to: "",
       },
@@ -176,7 +180,7 @@ export const userRights: readonly Mutation[] = [
     breaks: "A few kilobytes of compressed requests block a node for seconds.",
     edits: [
       {
-        file: "src/grpc/decompressor.ts",
+        file: "src/net/grpc/decompressor.ts",
         from: "isLimited = bytesMax > FREE_RATIO * message.length",
         to: "isLimited = false",
       },
@@ -188,7 +192,7 @@ export const userRights: readonly Mutation[] = [
     breaks: "Every leader value is queued for an election observer that does not read.",
     edits: [
       {
-        file: "src/etcd/election.ts",
+        file: "src/etcd/api/election.ts",
         from: "await exchange.sendInSlices(",
         to: "void exchange.sendInSlices(",
       },
@@ -198,7 +202,9 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B9-watch-keeps-long-bounds",
     breaks: "Each watch retains megabytes of range bounds that no limit counts.",
-    edits: [{ file: "src/etcd/watch.ts", from: "bound.subarray(0, BOUND_BYTES_MAX)", to: "bound" }],
+    edits: [
+      { file: "src/etcd/api/watch.ts", from: "bound.subarray(0, BOUND_BYTES_MAX)", to: "bound" },
+    ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
@@ -206,7 +212,7 @@ export const userRights: readonly Mutation[] = [
     breaks: "One request with a million fields blocks the event loop.",
     edits: [
       {
-        file: "src/etcd/message-format.ts",
+        file: "src/etcd/api/message-format.ts",
         from: "checkFieldCount(schema, bytes, fieldsMax);",
         to: "",
       },
@@ -217,7 +223,7 @@ export const userRights: readonly Mutation[] = [
     id: "B9-waiting-calls-are-not-counted",
     breaks: "Each call that waits for a lock or observes an election retains megabytes.",
     edits: [
-      { file: "src/etcd/call.ts", from: "OPEN_CALL_BYTES + 2 * bytes", to: "OPEN_CALL_BYTES" },
+      { file: "src/etcd/api/call.ts", from: "OPEN_CALL_BYTES + 2 * bytes", to: "OPEN_CALL_BYTES" },
     ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
@@ -242,7 +248,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X12-any-text-is-an-address",
     breaks: "A member address from another node is used even if it is not a URL.",
-    edits: [{ file: "src/cluster/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
+    edits: [{ file: "src/service/cluster/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
     tests: ["test/cluster/peers.test.ts"],
   },
 ];

@@ -1,7 +1,7 @@
 /** Planted bugs: watches. */
 import type { Mutation } from "../mutation.ts";
 
-const live = "src/watch/live.ts";
+const live = "src/core/watch/live.ts";
 
 const tests = ["test/watch"];
 
@@ -47,7 +47,7 @@ export const watch: readonly Mutation[] = [
     breaks: "Only the first fragment of a large revision is sent.",
     edits: [
       {
-        file: "src/watch/watcher.ts",
+        file: "src/core/watch/watcher.ts",
         from: "this.partial = to < batch.length ? { batch, from: to } : null;",
         to: "this.partial = null;",
       },
@@ -59,7 +59,7 @@ export const watch: readonly Mutation[] = [
     breaks: "Events are sent although the memory for unread events is used up.",
     edits: [
       {
-        file: "src/watch/watcher.ts",
+        file: "src/core/watch/watcher.ts",
         from: "if (!this.isFull) this.isPausedForMemory = !this.sink.hasRoom();",
         to: "",
       },
@@ -71,7 +71,7 @@ export const watch: readonly Mutation[] = [
     breaks: "A watcher that is paused by memory pressure is closed as stalled.",
     edits: [
       {
-        file: "src/watch/watcher.ts",
+        file: "src/core/watch/watcher.ts",
         from: "this.isPausedForMemory = !this.sink.hasRoom();",
         to: "this.fullSince = this.sink.hasRoom() ? null : 0;",
       },
@@ -83,7 +83,7 @@ export const watch: readonly Mutation[] = [
     breaks: "Responses are built regardless of how much memory unread responses use.",
     edits: [
       {
-        file: "src/request/response-stream.ts",
+        file: "src/net/request/response-stream.ts",
         from: "await owner.reserve(body.memoryBytes);",
         to: "",
       },
@@ -107,7 +107,7 @@ export const watch: readonly Mutation[] = [
     breaks: "Watches never end on a partitioned node.",
     edits: [
       {
-        file: "src/watch/hub.ts",
+        file: "src/core/watch/hub.ts",
         from: "const isCutOff = now - this.#leaderSeenAt >= this.#limits.leaderlessMs;",
         to: "const isCutOff = false;",
       },
@@ -119,7 +119,7 @@ export const watch: readonly Mutation[] = [
     breaks: "A watcher that needs the last compacted change continues without it.",
     edits: [
       {
-        file: "src/watch/hub.ts",
+        file: "src/core/watch/hub.ts",
         from: "return revision + 1 < this.#deps.store.compactRevision;",
         to: "return revision + 2 < this.#deps.store.compactRevision;",
       },

@@ -2,12 +2,12 @@
 import { testJobs } from "../../support/jobs.ts";
 import { MockAgent } from "undici";
 import { expect, test } from "vitest";
-import { initialConfiguration } from "../../../src/raft/membership.ts";
-import type { NodeId } from "../../../src/raft/types.ts";
+import { initialConfiguration } from "../../../src/core/raft/membership.ts";
+import type { NodeId } from "../../../src/core/raft/types.ts";
 import type { NodeComponents } from "../../../src/server/components.ts";
-import type { Config } from "../../../src/config/config.ts";
+import type { Config } from "../../../src/server/config/config.ts";
 import { startMemberDiscovery } from "../../../src/server/members/moved-members.ts";
-import { Peers } from "../../../src/cluster/peers.ts";
+import { Peers } from "../../../src/service/cluster/peers.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
 

@@ -6,7 +6,7 @@ import {
   SilentMembers,
   loopbackListenerWarning,
 } from "../../../src/server/members/reachability.ts";
-import type { NodeId } from "../../../src/raft/types.ts";
+import type { NodeId } from "../../../src/core/raft/types.ts";
 import { configWith } from "../../config/configuration.ts";
 
 function member(name: string, lastContactMs: number | null) {

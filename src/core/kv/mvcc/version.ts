@@ -1,0 +1,124 @@
+/** The stored versions of keys, and the form in which reads return them. */
+import { byteStringToBytes, copyOfString, type Uint64 } from "../../../lib/bytes.ts";
+import type { Key } from "./key.ts";
+import { FIXED_RULES } from "../rules.ts";
+import type { SlabValue } from "./slab.ts";
+
+/** A lease id, from 1 up. Clients may choose their own. */
+export type LeaseId = Uint64;
+
+/** The metadata of a key. */
+export interface Metadata {
+  /** Counts the puts since the key was created: 1, 2, 3…, and 1 again after a delete. */
+  readonly version: number;
+  /** Revision of the put that created the key. */
+  readonly createRevision: number;
+  /** Revision of the last put. */
+  readonly modRevision: number;
+  /** The lease that the key is attached to, if any. */
+  readonly lease?: LeaseId | undefined;
+}
+
+/**
+ * A key as it is read. The value may be a view of a slab: it must not be changed, and should be
+ * copied if it is kept for long.
+ */
+export interface KeyValue extends Metadata {
+  readonly key: Key;
+  readonly value: Uint8Array;
+}
+
+/**
+ * A value in memory. A keyspace stores short values as byte strings, and others in slabs (see
+ * value-store.ts). Plain arrays occur only in versions outside a keyspace.
+ */
+export type StoredValue = string | SlabValue | Uint8Array;
+
+/**
+ * The state of a key at `modRevision`. It is immutable, except that a purge sets `prev` to null.
+ * Never follow `prev` below the compaction revision, where the result depends on purge progress.
+ */
+export interface Version extends Metadata {
+  readonly key: Key;
+  /** Null for a tombstone, whose version and createRevision are 0. */
+  readonly stored: StoredValue | null;
+  /** Set on a tombstone if the key was deleted because its lease expired. */
+  readonly expired?: true;
+  /** The version before this one. */
+  prev: Version | null;
+}
+
+/** A version that holds a value. */
+export type LiveVersion = Version & { readonly stored: StoredValue };
+
+/**
+ * The approximate overhead of a version besides key and value: objects, tree and history. A million
+ * 23-byte keys with 32-byte values count as 183 bytes each. Their measured heap use is 207 to 215
+ * bytes while in the history, and 186 to 194 after a purge.
+ */
+export const VERSION_BYTES = FIXED_RULES.versionBytes;
+
+/**
+ * Copies a new key for storage. A string that was used in a Set or Map, as transactions do with
+ * keys, stays in a V8 table for life. The garbage collector scans that table during a pause, which
+ * takes 45 ms with a million keys.
+ */
+export function storedKey(key: Key): Key {
+  return copyOfString(key) as Key;
+}
+
+export function isLive(version: Version): version is LiveVersion {
+  return version.stored !== null;
+}
+
+/** Metadata that is normally derived from the previous version. An import can override it. */
+export type CreationMetadata = Pick<Metadata, "version" | "createRevision">;
+
+/** Whether an import set the version or create revision. `prev` must not be purged yet. */
+export function hasImportedMetadata({
+  version,
+  createRevision,
+  modRevision,
+  prev,
+}: LiveVersion): boolean {
+  if (prev === null || !isLive(prev)) return version !== 1 || createRevision !== modRevision;
+  return version !== prev.version + 1 || createRevision !== prev.createRevision;
+}
+
+/** Creates the tombstone that deletes `prev`. */
+export function tombstoneOf(
+  prev: LiveVersion,
+  { revision, expired }: { readonly revision: number; readonly expired: boolean },
+): Version {
+  const { key } = prev;
+  const plain = { key, stored: null, version: 0, createRevision: 0, modRevision: revision, prev };
+  return expired ? { ...plain, expired: true } : plain;
+}
+
+/**
+ * The estimated memory of a version, identical on every node. A tombstone shares its key with the
+ * deleted version.
+ */
+export function versionBytes({ key, stored }: Version): number {
+  return VERSION_BYTES + (stored === null ? 0 : key.length + stored.length);
+}
+
+export function metadataOf(version: Version): Metadata {
+  const { createRevision, modRevision, lease } = version;
+  const known = { version: version.version, createRevision, modRevision };
+  return lease === undefined ? known : { ...known, lease };
+}
+
+export function valueOf({ stored }: LiveVersion): Uint8Array {
+  return storedValueBytes(stored);
+}
+
+/** Returns the bytes of a value. They may be a view of a slab, and must not be modified. */
+export function storedValueBytes(stored: StoredValue): Uint8Array {
+  if (typeof stored === "string") return byteStringToBytes(stored);
+  return stored instanceof Uint8Array ? stored : stored.bytes;
+}
+
+export function keyValueOf(version: LiveVersion): KeyValue {
+  return { key: version.key, value: valueOf(version), ...metadataOf(version) };
+}

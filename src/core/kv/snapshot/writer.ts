@@ -1,0 +1,312 @@
+/**
+ * Encodes a frozen state as the chunks of a snapshot. reader.ts decodes them.
+ *
+ * The chunks contain the history: the keys as they were just before the compaction revision, and
+ * then every change since. A restore replays these changes. Equal states have equal chunks,
+ * on every node and after any number of restores.
+ *
+ * ```
+ * snapshot = header, bases*, changes*, leases*, responses*, end; parts come directly before the
+ *            chunk that they belong to
+ * header   = 1 (u8), format (u8), revision, compactRevision, time, nextLease, commands (varints),
+ *            hash (two u32), from format 4 on bumpRevision (varint; 0: none), from format 5 on
+ *            quota: see command.ts, and in format 6 the format of commands (varint), and the
+ *            cluster ids if there are any. Format 7 has the wall clock in Unix milliseconds (0:
+ *            unknown) and the last revision without a time (varints) before the cluster ids
+ * format   = 3; 4 where there was a bump, and nothing was changed at the revision that it led to;
+ *            5 where there is a quota; or 6 where all members understand commands of format 2+:
+ *            then users come after the responses, and the end has their count, too; 7 from command
+ *            format 4 on
+ * bases    = 2 (u8), then to the end of the chunk, keys ascending:
+ *            key (sized), version, createRevision, modRevision, lease (0: none) (varints), value
+ * changes  = 3 (u8), then to the end of the chunk, in order:
+ *            op (u8: 0 put, 1 delete; plus 2 where it begins the next revision, plus 4 where a put
+ *            has a lease, or a delete is an expiry), key (sized), and for a put: lease (varint)
+ *            where it has one, value. From command format 3 on, for imported changes: plus 8 where
+ *            the number of skipped revisions (varint) follows the op, and plus 16 where version and
+ *            createRevision (varints) follow the key
+ * leases   = 4 (u8), then to the end of the chunk, ids ascending: see result.ts
+ * responses = 5 (u8), then to the end of the chunk, the oldest first: key, or key and user (sized),
+ *            fingerprint (u32), time (varint), result (sized)
+ * users    = 8 (u8), then to the end of the chunk: see auth/codec.ts
+ * alarms   = 9 (u8), then to the end of the chunk: see alarms.ts. They follow the users, from
+ *            command format 3 on
+ * times    = 10 (u8), then to the end of the chunk, ascending: a Unix second and its first revision
+ *            (varints). They follow the alarms, in format 7
+ * quotas   = 11 (u8), then to the end of the chunk: see prefix-quotas.ts. They follow the times, in
+ *            format 7
+ * end      = 6 (u8), counts of bases, changes, leases, responses and users (varints)
+ * part     = 7 (u8), then to the end of the chunk: the next part of a large value
+ * value    = length (varint), then the bytes, unless it is large: that has just come in parts, and
+ *            ends its chunk
+ * ```
+ */
+import { ByteWriter } from "../../../lib/bytes.ts";
+import { type RaisedAlarm, raisedAlarmCodec } from "../alarms.ts";
+import { recordCodec, type UsersRecord } from "../auth/codec.ts";
+import type { HashState } from "../state-hash.ts";
+import { encodeQuota, type Quota } from "../commands/command.ts";
+import { encodeDigest } from "../digest.ts";
+import { type ClusterIds, CommandWriter, encodeClusterIds, FORMAT_4 } from "../format.ts";
+import { encodeClock, encodeMark, type FrozenTimes } from "../mvcc/revision-times.ts";
+import type { ViewStep, KeyspaceView } from "../mvcc/keyspace.ts";
+import type { LeaseTree } from "../leases.ts";
+import { type PrefixQuota, prefixQuotaCodec } from "../prefix-quotas.ts";
+import { NO_QUOTA } from "../quota.ts";
+import type { CachedResponse, ResponseTree } from "../idempotency.ts";
+import { leaseCodec } from "../commands/result.ts";
+import {
+  storedValueBytes,
+  hasImportedMetadata,
+  isLive,
+  type LiveVersion,
+  type StoredValue,
+  type Version,
+} from "../mvcc/version.ts";
+
+/** The global fields in a snapshot's header. */
+export interface StateFields extends HashState {
+  /** Cluster time of the last command. */
+  readonly time: number;
+  readonly nextLease: number;
+}
+
+/** The frozen state other than keys and history. */
+export interface FrozenFields extends StateFields {
+  readonly leases: LeaseTree;
+  readonly responses: ResponseTree;
+  readonly users: readonly UsersRecord[];
+  readonly quota: Quota;
+  /** The command format: see format.ts. */
+  readonly format: number;
+  readonly clusterIds: ClusterIds | null;
+  readonly alarms: readonly RaisedAlarm[];
+  /**
+   * The revision times, or null if none are recorded. They are written from command format 4 on.
+   */
+  readonly times: FrozenTimes | null;
+  readonly prefixQuotas: readonly PrefixQuota[];
+}
+
+/** The keys and history of a snapshot: a `KeyspaceView`, or an equivalent from another source. */
+export interface KeysView
+  extends Pick<KeyspaceView, "revision" | "compactRevision" | "bumpRevision"> {
+  baseVersions(): Iterable<ViewStep<LiveVersion>>;
+  changes(): Iterable<Version>;
+}
+
+/** An immutable view of the whole state, until it is released. */
+export interface FrozenStore {
+  readonly view: KeysView;
+  readonly fields: FrozenFields;
+  chunks(): Iterator<Uint8Array>;
+  release(): void;
+}
+
+export const FORMAT = 3;
+export const FORMAT_BUMPED = 4;
+export const FORMAT_QUOTA = 5;
+export const FORMAT_RAISED = 6;
+export const FORMAT_7 = 7;
+export const HEADER = 1;
+export const BASES = 2;
+export const CHANGES = 3;
+export const LEASES = 4;
+export const RESPONSES = 5;
+export const END = 6;
+export const PART = 7;
+export const USERS = 8;
+export const ALARMS = 9;
+export const TIMES = 10;
+export const PREFIX_QUOTAS = 11;
+
+export const DELETE = 1;
+export const NEXT_REVISION = 2;
+export const LEASED_OR_EXPIRED = 4;
+export const AFTER_GAP = 8;
+export const OWN_ORIGIN = 16;
+
+/** A chunk ends with the record that reaches this size: about a millisecond of work. */
+const CHUNK_BYTES = 32 * 1024;
+/**
+ * The initial buffer size: a chunk plus one typical record. Growing the buffer would copy it and
+ * create garbage, which makes full collections much more frequent.
+ */
+const CHUNK_CAPACITY = CHUNK_BYTES + 8 * 1024;
+/** A chunk ends after this many steps, even if few of them produced a record. */
+const STEPS_MAX = 1024;
+/** Larger values are split into PART chunks, which keeps the size of chunks bounded. */
+export const INLINE_BYTES_MAX = 32 * 1024;
+export const PART_BYTES_MAX = 128 * 1024;
+/** An empty chunk, which lets the caller yield during work that produces no output. */
+const PAUSE = new Uint8Array();
+
+/**
+ * Lazily encodes a view as chunks. The view must stay open until the end. Empty chunks only mark
+ * pauses, and are not part of the snapshot.
+ */
+export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator<Uint8Array> {
+  const { time, commands, hash, nextLease, quota, format } = fields;
+  const header = new ByteWriter();
+  header.u8(HEADER);
+  const isBumped = view.bumpRevision > 0;
+  const isRaised = format > 1;
+  const hasQuota = isRaised || quota !== NO_QUOTA;
+  const known = hasQuota ? FORMAT_QUOTA : isBumped ? FORMAT_BUMPED : FORMAT;
+  const isFormat7 = format >= FORMAT_4;
+  header.u8(isFormat7 ? FORMAT_7 : isRaised ? FORMAT_RAISED : known);
+  header.varint(view.revision);
+  header.varint(view.compactRevision);
+  header.varint(time);
+  header.varint(nextLease);
+  header.varint(commands);
+  encodeDigest(header, hash);
+  if (isBumped || hasQuota) header.varint(view.bumpRevision);
+  if (hasQuota) encodeQuota(header, quota);
+  if (isRaised) header.varint(format);
+  if (isFormat7) encodeClock(header, fields.times);
+  encodeClusterIds(header, fields.clusterIds);
+  yield header.finish();
+
+  const bases = yield* encodeAll(BASES, view.baseVersions(), encodeBase);
+  let last = revisionBefore(view);
+  const changes = yield* encodeAll(CHANGES, view.changes(), (out, change) => {
+    encodeChange(out, change, change.modRevision - last);
+    last = change.modRevision;
+  });
+
+  const leases = yield* encodeRecords(LEASES, fields.leases.values(), leaseCodec.encode);
+  const responses = yield* encodeRecords(RESPONSES, fields.responses.values(), encodeResponse);
+
+  const counts = [bases, changes, leases, responses];
+  if (isRaised) counts.push(yield* encodeRecords(USERS, fields.users, recordCodec.encode));
+  yield* encodeRecords(ALARMS, fields.alarms, raisedAlarmCodec.encode);
+  if (isFormat7) yield* encodeRecords(TIMES, fields.times?.marks() ?? [], encodeMark);
+  yield* encodeRecords(PREFIX_QUOTAS, fields.prefixQuotas, prefixQuotaCodec.encode);
+
+  const end = new ByteWriter();
+  end.u8(END);
+  for (const count of counts) end.varint(count);
+  yield end.finish();
+}
+
+/** Encodes small records as chunks of one kind, and returns the number of records. */
+function* encodeRecords<Item>(
+  kind: number,
+  records: Iterable<Item>,
+  encode: (out: CommandWriter, record: Item) => void,
+): Generator<Uint8Array, number> {
+  let count = 0;
+  let out: CommandWriter | null = null;
+  for (const record of records) {
+    out ??= chunkOf(kind);
+    encode(out, record);
+    count++;
+    if (out.length < CHUNK_BYTES) continue;
+    yield out.finish();
+    out = null;
+  }
+  if (out !== null) yield out.finish();
+  return count;
+}
+
+function encodeResponse(
+  out: ByteWriter,
+  { label, fingerprint, time, result }: CachedResponse,
+): void {
+  out.sizedString(label);
+  out.u32(fingerprint);
+  out.varint(time);
+  out.sizedString(result);
+}
+
+/** The revision that precedes the first change in the history. */
+export function revisionBefore(
+  view: Pick<KeyspaceView, "compactRevision" | "bumpRevision">,
+): number {
+  const { compactRevision, bumpRevision } = view;
+  const isAtBump = bumpRevision > 0 && bumpRevision === compactRevision;
+  return isAtBump ? bumpRevision : Math.max(compactRevision - 1, 1);
+}
+
+/** Encodes versions as chunks of one kind, and returns the number of records. */
+function* encodeAll<V extends Version>(
+  kind: number,
+  steps: Iterable<ViewStep<V>>,
+  encode: (out: ByteWriter, version: V) => void,
+): Generator<Uint8Array, number> {
+  let records = 0;
+  let count = 0;
+  let out = chunkOf(kind);
+  for (const step of steps) {
+    if (step === "pause") {
+      yield PAUSE;
+      continue;
+    }
+    let isFull = ++count === STEPS_MAX;
+    if (step !== "passed") {
+      const large = largeValue(step);
+      if (large !== null) yield* encodeParts(large);
+      encode(out, step);
+      records++;
+      isFull ||= large !== null || out.length >= CHUNK_BYTES;
+    }
+    if (!isFull) continue;
+    yield out.finish();
+    out = chunkOf(kind);
+    count = 0;
+  }
+  yield out.finish();
+  return records;
+}
+
+function chunkOf(kind: number): CommandWriter {
+  const out = new CommandWriter(CHUNK_CAPACITY);
+  out.u8(kind);
+  return out;
+}
+
+/** Returns the value if it must be split into parts, otherwise null. */
+function largeValue({ stored }: Version): Uint8Array | null {
+  return stored !== null && stored.length > INLINE_BYTES_MAX ? storedValueBytes(stored) : null;
+}
+
+function* encodeParts(value: Uint8Array): Generator<Uint8Array> {
+  for (let at = 0; at < value.length; at += PART_BYTES_MAX) {
+    const out = new ByteWriter(1 + PART_BYTES_MAX);
+    out.u8(PART);
+    out.bytes(value.subarray(at, at + PART_BYTES_MAX));
+    yield out.finish();
+  }
+}
+
+function encodeBase(out: ByteWriter, base: LiveVersion): void {
+  out.sizedString(base.key);
+  out.varint(base.version);
+  out.varint(base.createRevision);
+  out.varint(base.modRevision);
+  out.varint64(base.lease ?? 0);
+  encodeValue(out, base.stored);
+}
+
+/** `step` is the difference between this change's revision and the previous one's. */
+function encodeChange(out: ByteWriter, change: Version, step: number): void {
+  const marked = isLive(change) ? change.lease !== undefined : change.expired === true;
+  const isOwn = isLive(change) && hasImportedMetadata(change);
+  const op = (step > 0 ? NEXT_REVISION : 0) + (marked ? LEASED_OR_EXPIRED : 0);
+  out.u8(
+    op + (isLive(change) ? 0 : DELETE) + (step > 1 ? AFTER_GAP : 0) + (isOwn ? OWN_ORIGIN : 0),
+  );
+  if (step > 1) out.varint(step - 1);
+  out.sizedString(change.key);
+  if (!isLive(change)) return;
+  if (isOwn) for (const number of [change.version, change.createRevision]) out.varint(number);
+  if (change.lease !== undefined) out.varint64(change.lease);
+  encodeValue(out, change.stored);
+}
+
+function encodeValue(out: ByteWriter, stored: StoredValue): void {
+  if (stored.length > INLINE_BYTES_MAX) out.varint(stored.length);
+  else if (typeof stored === "string") out.sizedString(stored);
+  else out.sized(storedValueBytes(stored));
+}

@@ -1,0 +1,201 @@
+/** The follower role: appends the leader's entries, votes, and campaigns on election timeout. */
+import { must } from "../../lib/assert.ts";
+import { campaign, startPreVote } from "./candidate.ts";
+import type { Core } from "./core.ts";
+import type { RaftLog } from "./log.ts";
+import type { MessageOf } from "./message.ts";
+import { asIndex, type Index, type NodeId, type Position, type Term } from "./types.ts";
+
+/** Campaigns when the election timer has run out. Candidates use the same timer. */
+export function onFollowerTick(core: Core): void {
+  if (core.now < core.electionAt) return;
+  // While the disk hangs the node cannot save its own vote.
+  if (core.mayCampaign && !core.diskHangs) startPreVote(core);
+  else core.resetElectionTimer();
+}
+
+/** Appends the leader's entries if both logs have the same entry just before them (§5.3). */
+export function onAppend(core: Core, m: MessageOf<"append">): void {
+  const { log } = core;
+  // Every leader has all committed entries (§5.4), so a message that contradicts them is forged.
+  const contradicts = ({ index, term }: Position) =>
+    index <= log.committed && conflicts(log, index, term);
+  if (contradicts({ index: m.prevIndex, term: m.prevTerm }) || m.entries.some(contradicts)) return;
+  if (!follow(core, m.from)) return;
+
+  if (!log.has(m.prevIndex, m.prevTerm)) {
+    if (m.prevIndex < log.committed) {
+      // The previous entry has been compacted away, so it is committed and must match.
+      return acknowledge(core, m.from, log.committed);
+    }
+    if (m.prevIndex <= core.acknowledged) return core.markRolledBack();
+    const last = asIndex(Math.min(m.prevIndex, log.lastIndex));
+    const { index: hint, term: hintTerm } = log.lastWithTermAtMost(last, m.prevTerm);
+    return core.reply(m.from, { type: "appendRejected", prevIndex: m.prevIndex, hint, hintTerm });
+  }
+  for (const entry of m.entries) {
+    if (log.has(entry.index, entry.term)) continue; // Duplicate.
+    if (entry.index <= core.acknowledged) return core.markRolledBack();
+    if (entry.index <= log.lastIndex) core.truncateFrom(entry.index);
+    core.append(entry);
+  }
+  // The log may be longer than this message. Those entries may differ from the leader's.
+  const matchIndex = asIndex(m.prevIndex + m.entries.length);
+  log.commitTo(asIndex(Math.min(m.commit, matchIndex)));
+  acknowledge(core, m.from, matchIndex);
+}
+
+export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
+  if (!follow(core, m.from)) return;
+  learnCommit(core, m.commit);
+  if (core.isRolledBack) return;
+  const { recovering } = core;
+  if (recovering === null && core.hasJoined)
+    core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq });
+  else if (recovering?.requestIndex === null)
+    core.reply(m.from, { type: "recoveryRequest", incarnation: recovering.request.incarnation });
+  // This response only shows that the node is alive. Append responses report the real match index.
+  else core.reply(m.from, { type: "appendedNonVoting", matchIndex: asIndex(0) });
+}
+
+export function onCommit(core: Core, m: MessageOf<"commit">): void {
+  if (follow(core, m.from)) learnCommit(core, m.commit);
+}
+
+/**
+ * `commit` never exceeds what this node has acknowledged in this term. After a restart, however,
+ * the log may be a rolled-back copy in which these entries are missing or different. So the commit
+ * index advances only as far as an append has verified the log. A rejection prompts the leader to
+ * send such an append.
+ */
+function learnCommit(core: Core, commit: Index): void {
+  const { recovering, leader, log, verified } = core;
+  log.commitTo(asIndex(Math.min(commit, verified)));
+  if (commit <= verified || recovering !== null) return;
+  if (commit > log.lastIndex) return core.markRolledBack();
+  core.acknowledged = asIndex(Math.max(core.acknowledged, commit));
+  const { lastIndex: hint, lastTerm: hintTerm } = log;
+  const prevIndex = asIndex(hint + 1);
+  core.reply(must(leader, "the leader is unknown"), {
+    type: "appendRejected",
+    prevIndex,
+    hint,
+    hintTerm,
+  });
+}
+
+/** Decides whether a received snapshot replaces the state (§7). The driver has read it already. */
+export function onSnapshot(core: Core, m: MessageOf<"snapshot">): void {
+  if (!follow(core, m.from)) return;
+  const { log } = core;
+  if (m.meta.index <= log.committed) return acknowledge(core, m.from, log.committed);
+  if (log.has(m.meta.index, m.meta.term)) {
+    // The log has the snapshot's last entry, so it is kept, and everything up to there is
+    // committed.
+    log.commitTo(m.meta.index);
+  } else if (m.meta.index <= core.acknowledged) {
+    return core.markRolledBack();
+  } else {
+    core.resetTo(m.meta);
+  }
+  acknowledge(core, m.from, m.meta.index);
+}
+
+/**
+ * Completes recovery once the entry with this node's request is committed and durable. The current
+ * leader was elected either without this node or with a vote that this node has lost. So the node
+ * records a vote for that leader, which prevents a second vote in this term.
+ */
+export function finishRecovery(core: Core): void {
+  const { recovering, leader, log } = core;
+  const requestIndex = recovering?.requestIndex ?? null;
+  if (recovering === null || requestIndex === null || leader === null) return;
+  if (requestIndex > log.committed || requestIndex > log.durable) return;
+  if (core.vote === null) core.setHardState(core.term, leader);
+  core.recovering = null;
+  core.recoveredIndex = requestIndex;
+  // Acknowledge everything that is known to match, as the next append may not come soon.
+  const matchIndex = asIndex(Math.max(log.committed, core.verified));
+  core.sendAfterPersist(leader, { type: "appended", matchIndex });
+}
+
+/**
+ * Campaigns for a leadership transfer. It skips the pre-vote, which voters with a live leader would
+ * reject. A duplicate of an old request costs one extra term.
+ */
+export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
+  const { role } = core;
+  if (role.kind !== "follower" || (role.leader !== null && role.leader !== m.from)) return;
+  if (core.mayCampaign && !core.diskHangs) campaign(core, true);
+}
+
+/** Reports whether this node would grant a vote now. The response is not binding. */
+export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
+  if (m.term === core.term) noteStepDown(core, m.from);
+  const granted = m.term >= core.term && mayVote(core, false) && isUpToDate(core, m);
+  core.reply(m.from, { type: "preVoteResponse", round: m.round, granted });
+}
+
+/**
+ * A node that requests pre-votes no longer leads this term, even if it did before a restart. Its
+ * leader messages stop resetting the election timer, because delayed duplicates would keep the
+ * followers from electing a new leader.
+ */
+function noteStepDown(core: Core, id: NodeId): void {
+  core.steppedDown.add(id);
+  if (core.leader === id) core.heardLeaderAt = null;
+}
+
+/** Grants or denies a vote in this term (§5.2, §5.4.1). */
+export function onVote(core: Core, m: MessageOf<"vote">): void {
+  const mustWait = core.now < core.mayVoteAt && !m.isTransfer;
+  const isFree = core.vote === null && core.leader === null && !mustWait;
+  const mayGrant = core.vote === m.from || isFree;
+  if (core.recovering !== null || !core.hasJoined || !mayGrant || !isUpToDate(core, m)) {
+    return core.reply(m.from, { type: "voteResponse", granted: false });
+  }
+  if (core.vote === null) core.setHardState(core.term, m.from);
+  core.resetElectionTimer();
+  core.sendAfterPersist(m.from, { type: "voteResponse", granted: true });
+}
+
+/**
+ * Whether this node may vote for a new leader. It may not while it is recovering (it may have voted
+ * already) or while its disk hangs. Except in a leadership transfer, it also may not while it has a
+ * live leader, or shortly after a restart, when it may have had one.
+ */
+export function mayVote(core: Core, isTransfer: boolean): boolean {
+  if (core.recovering !== null || !core.hasJoined || core.diskHangs) return false;
+  if (isTransfer) return true;
+  return !core.hasLiveLeader && core.now >= core.mayVoteAt;
+}
+
+/** Compares the terms of the last entries and, if they are equal, the lengths (§5.4.1). */
+function isUpToDate(core: Core, candidate: { lastIndex: Index; lastTerm: Term }): boolean {
+  const { lastIndex, lastTerm } = core.log;
+  if (candidate.lastTerm !== lastTerm) return candidate.lastTerm > lastTerm;
+  return candidate.lastIndex >= lastIndex;
+}
+
+/** Accepts the sender as leader. Returns false if another node already leads this term. */
+function follow(core: Core, leader: NodeId): boolean {
+  if (core.leader !== null && core.leader !== leader) return false;
+  if (core.leader === null) core.role = { kind: "follower", leader };
+  if (core.steppedDown.has(leader)) return true;
+  core.heardLeaderAt = core.now;
+  core.resetElectionTimer();
+  return true;
+}
+
+/** Whether the log has an entry of another term at `index`. */
+function conflicts(log: RaftLog, index: Index, term: Term): boolean {
+  const found = log.termAt(index);
+  return found !== null && found !== term;
+}
+
+function acknowledge(core: Core, leader: NodeId, matchIndex: Index): void {
+  core.verified = asIndex(Math.max(core.verified, matchIndex));
+  const type = core.recovering === null && core.hasJoined ? "appended" : "appendedNonVoting";
+  const watched = core.options.hasWatchers?.() === true && { hasWatchers: true };
+  core.sendAfterPersist(leader, { type, matchIndex, ...watched });
+}

@@ -1,0 +1,438 @@
+/** The leader: replicates, commits, confirms reads, and steps down when it has lost its quorum. */
+import { assert, must } from "../../lib/assert.ts";
+import type { Core } from "./core.ts";
+import { encodeRecoveryRequest } from "./entry.ts";
+import { membersOf } from "./membership.ts";
+import type { MessageOf, ProposalRefusal, SnapshotTransfer } from "./message.ts";
+import { Progress } from "./progress.ts";
+import { quorumReached } from "./quorum.ts";
+import { hasCommittedInTerm, onMembersTick, advanceReconfiguration } from "./reconfigure.ts";
+import type { Leader } from "./role.ts";
+import { onTransferTick, stepDown, advanceTransfer, transferFromSlowDisk } from "./transfer.ts";
+import type { Millis } from "../../lib/clock.ts";
+import { asIndex, type ClusterTime, type Index, type NodeId, type Position } from "./types.ts";
+
+const NO_DATA = new Uint8Array(0);
+/** How long a commit notification is delayed, so that an append can carry it instead. */
+const COMMIT_DELAY_MS = 20;
+/**
+ * The minimum interval between commit notifications to a follower that has watchers. This rate
+ * limit protects write throughput.
+ */
+const WATCHED_COMMIT_INTERVAL_MS = 5;
+/** How much a new leader may append to a full log: many deletes plus one large write. */
+const SPARE_BYTES_MAX = 2 * 1024 * 1024;
+
+export function becomeLeader(core: Core): void {
+  assert(core.termIsDurable, "cannot lead a term that is not on disk");
+  const progress = new Map<NodeId, Progress>();
+  for (const id of membersOf(core.configuration)) {
+    if (id !== core.id) progress.set(id, new Progress(asIndex(core.log.lastIndex + 1), core.now));
+  }
+  core.role = {
+    kind: "leader",
+    progress,
+    startedAt: core.now,
+    timeAtStart: core.log.lastTime as ClusterTime,
+    heartbeatAt: core.now,
+    hedgeAt: null,
+    transfer: null,
+    leaseUntil: core.now,
+    mayLease: core.options.leaseMs > 0,
+    leaveJointBy: null,
+    diskKeptUpAt: core.now,
+    proposedBytes: 0,
+  };
+  // Entries of earlier terms are committed only together with one of this term (§5.4.2), and reads
+  // have to wait for that (§6.4 of the thesis). So a leader appends an entry at once.
+  core.appendNew("noop", NO_DATA);
+}
+
+/** Appends all commands or none. Returns the position of the first one. */
+export function propose(core: Core, data: readonly Uint8Array[]): Position | ProposalRefusal {
+  // The log must not grow during a leadership transfer, so that the target can catch up.
+  if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
+  if (isBusy(core, core.role, data)) return "busy";
+  const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
+  for (const item of data) {
+    core.appendNew("command", item);
+    core.role.proposedBytes += item.length;
+  }
+  return first;
+}
+
+/**
+ * Followers accept all entries, so a new leader's log can exceed the limit. If its disk has no
+ * space for a snapshot, only deletes can free space, and deletes are entries too. So a new leader
+ * gets a small allowance beyond the limit.
+ */
+function isLogFull({ log, options }: Core, leader: Leader, bytes: number): boolean {
+  if (log.bytes + bytes <= options.logBytesMax) return false;
+  return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, options.logBytesMax / 4);
+}
+
+function isBusy(core: Core, leader: Leader, data: readonly Uint8Array[]): boolean {
+  const { log, options } = core;
+  const bytes = data.reduce((sum, item) => sum + item.length, 0);
+  if (isLogFull(core, leader, bytes)) return true;
+  if (log.unappliedBytes + bytes > options.unappliedBytesMax) return true;
+  return log.lastIndex - log.applied + data.length > options.unappliedEntriesMax;
+}
+
+/** Checks the leader's deadlines. `stalledMs` is how long the process was just paused. */
+export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): void {
+  for (const progress of leader.progress.values()) {
+    progress.heardAt = Math.min(progress.heardAt + stalledMs, core.now) as Millis;
+  }
+  // Clients could not renew their leases during the pause, so cluster time does not include it.
+  leader.startedAt = Math.min(leader.startedAt + stalledMs, core.now) as Millis;
+  if (core.diskHangs && hasQuorumWithoutSelf(core)) return stepDown(core, leader);
+  // Without a quorum this leader can neither commit nor read (CheckQuorum, §6.2 of the thesis).
+  const silence = core.now - lastQuorumContact(core, leader, core.now);
+  if (silence >= core.options.electionMs) return core.becomeFollower(core.term);
+  onTransferTick(core, leader);
+  onMembersTick(core, leader);
+  if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
+}
+
+/**
+ * Whether the other voters form a quorum. If they do not, stepping down for a hung disk would not
+ * help, because any leader would need this node's disk to commit.
+ */
+function hasQuorumWithoutSelf(core: Core): boolean {
+  return quorumReached(core.configuration, (id) => (id === core.id ? 0 : 1)) > 0;
+}
+
+/** When this leader last heard from a quorum. The leader itself counts as `now`. */
+export function lastQuorumContact(core: Core, leader: Leader, now: Millis): number {
+  return quorumReached(core.configuration, (id) => {
+    if (id === core.id) return now;
+    const progress = leader.progress.get(id);
+    return progress === undefined || progress.recoveringAs !== null ? 0 : progress.heardAt;
+  });
+}
+
+export function onAppended(
+  core: Core,
+  leader: Leader,
+  m: MessageOf<"appended" | "appendedNonVoting">,
+): void {
+  // No follower can match past the end of the leader's log.
+  if (m.matchIndex > core.log.lastIndex) return;
+  const progress = noteResponse(core, leader, m.from);
+  if (progress === null) return;
+  if (m.type === "appendedNonVoting" && progress.recoveringAs === null)
+    progress.startRecovering("");
+  const advanced = m.matchIndex > progress.matchIndex;
+  if (progress.mode === "snapshot") {
+    // The follower has installed a snapshot from this or an earlier transfer, so appends can
+    // resume.
+    if (m.matchIndex < core.log.base.index) return;
+    progress.probeFrom(m.matchIndex + 1);
+  }
+  progress.hasWatchers = m.type === "appended" && m.hasWatchers === true;
+  if (m.type === "appended") progress.noteAck(m.matchIndex);
+  else progress.noteMatch(m.matchIndex);
+  if (advanced) progress.retryAt = nextHeartbeatAt(core);
+  advanceCommit(core, leader);
+}
+
+/** Backtracks, one term at a time, to an index where both logs may agree (§5.3). */
+export function onAppendRejected(core: Core, leader: Leader, m: MessageOf<"appendRejected">): void {
+  const progress = noteResponse(core, leader, m.from);
+  if (progress === null || progress.mode === "snapshot") return;
+  const isProbe = progress.mode === "probe";
+  if (isProbe && m.prevIndex !== progress.nextIndex - 1) return;
+  if (m.prevIndex <= progress.matchIndex) {
+    // This response is late: the follower has accepted a later append since.
+    if (!isProbe) return;
+    // The follower lost entries that it had acknowledged: its data directory was rolled back.
+    progress.reset();
+  }
+  const agree = core.log.lastWithTermAtMost(m.hint, m.hintTerm);
+  progress.probeFrom(Math.min(m.prevIndex, agree.index + 1));
+}
+
+export function onHeartbeatResponse(
+  core: Core,
+  leader: Leader,
+  m: MessageOf<"heartbeatResponse">,
+): void {
+  // No follower can confirm a round that was never sent.
+  if (m.readSeq > core.reads.seq) return;
+  const progress = noteResponse(core, leader, m.from);
+  if (progress === null) return;
+  progress.readAcked = Math.max(progress.readAcked, m.readSeq);
+  // Recovery is complete, but the response that reported it was lost. A probe triggers another.
+  if (progress.recoveringAs !== null && progress.mode === "replicate")
+    progress.probeFrom(progress.nextIndex);
+}
+
+/** Appends the request of a recovering node. Its earlier acknowledgements do not count any more. */
+export function onRecoveryRequest(
+  core: Core,
+  leader: Leader,
+  m: MessageOf<"recoveryRequest">,
+): void {
+  const progress = noteResponse(core, leader, m.from);
+  if (progress === null) return;
+  if (progress.recoveringAs !== m.incarnation) progress.startRecovering(m.incarnation);
+  // Append a second request only if the follower is past the first and is still recovering. That
+  // means the first entry reached it inside a snapshot, where it is not visible.
+  const { recoveryIndex } = progress;
+  if (recoveryIndex !== null && recoveryIndex > progress.matchIndex) return;
+  const data = encodeRecoveryRequest({ id: m.from, incarnation: m.incarnation });
+  progress.recoveryIndex = core.appendNew("recovery", data).index;
+}
+
+/** Records that clients of the peer are waiting for the entry at `index` to commit. */
+export function awaitCommit(leader: Leader, peer: NodeId, index: Index): void {
+  const progress = leader.progress.get(peer);
+  if (progress === undefined) return;
+  progress.commitAwaited = asIndex(Math.max(progress.commitAwaited, index));
+}
+
+export function onUnreachable(leader: Leader, peer: NodeId): void {
+  const progress = leader.progress.get(peer);
+  if (progress?.mode === "replicate") progress.probeFrom(progress.matchIndex + 1);
+}
+
+/** Contacts a peer that is reachable again, without waiting for the next heartbeat. */
+export function onReachable(core: Core, leader: Leader, peer: NodeId): void {
+  const progress = leader.progress.get(peer);
+  if (progress === undefined) return;
+  progress.stopWaiting();
+  sendHeartbeat(core, peer, progress);
+}
+
+export function onSnapshotSent(core: Core, leader: Leader, result: SnapshotResult): void {
+  const progress = leader.progress.get(result.peer);
+  if (progress?.mode !== "snapshot" || progress.transfer !== result.transfer) return;
+  const after = result.ok ? progress.snapshotIndex + 1 : 0;
+  progress.probeFrom(Math.min(after, core.log.lastIndex + 1));
+  // After a failure, retry only once the peer has responded again.
+  if (!result.ok) pauseUntilResponse(core, progress);
+}
+
+/**
+ * The index after which entries must be retained for followers that have received or are receiving
+ * a snapshot. Otherwise a slow follower would need snapshot after snapshot.
+ */
+export function snapshotRetentionIndex(core: Core, leader: Leader): Index {
+  let index = core.log.lastIndex;
+  for (const { transfer, heardAt, matchIndex, mode, snapshotIndex } of leader.progress.values()) {
+    if (transfer === 0 || core.now - heardAt >= core.options.electionMs) continue;
+    const has = mode === "snapshot" ? Math.max(matchIndex, snapshotIndex) : matchIndex;
+    index = asIndex(Math.min(index, has));
+  }
+  return index;
+}
+
+interface SnapshotResult extends SnapshotTransfer {
+  readonly ok: boolean;
+}
+
+/** Advances commits, reads, membership changes, transfers and replication before a drain. */
+export function advanceLeader(core: Core, leader: Leader): void {
+  advanceCommit(core, leader);
+  confirmReads(core, leader);
+  advanceReconfiguration(core, leader);
+  if (core.role !== leader) return;
+  transferFromSlowDisk(core, leader);
+  if (core.reads.hasWaiting && hasCommittedInTerm(core)) startReads(core, leader);
+  advanceTransfer(core, leader);
+  for (const [peer, progress] of leader.progress) replicate(core, peer, progress);
+  if (leader.hedgeAt === null) return;
+  if (core.now >= leader.hedgeAt) broadcastHeartbeat(core, leader);
+  else core.requestTick(leader.hedgeAt);
+}
+
+/** Confirms waiting reads by the lease or in one round. Later reads wait for the next round. */
+function startReads(core: Core, leader: Leader): void {
+  const { reads, log } = core;
+  if (core.now < leader.leaseUntil) core.confirmedReads.push(...reads.takeLeased(log.committed));
+  const roundAt = reads.hasWaiting ? reads.nextRoundAt(core.options.readOverlapMs) : null;
+  if (roundAt === null) return;
+  if (core.now < roundAt) return core.requestTick(roundAt);
+  reads.startRound(core.now, log.committed);
+  if (!sendToFastFollowers(core, leader)) broadcastHeartbeat(core, leader);
+  confirmReads(core, leader);
+}
+
+/**
+ * Sends the read round only to the fastest followers, which halves the messages per read with three
+ * nodes. This is as safe as delaying the other heartbeats. Returns false if nothing was sent and
+ * the caller must broadcast.
+ */
+function sendToFastFollowers(core: Core, leader: Leader): boolean {
+  const { readHedgeMs } = core.options;
+  if (readHedgeMs === undefined || core.now >= leader.heartbeatAt) return false;
+  let hasFast = false;
+  for (const { isFast } of leader.progress.values()) hasFast ||= isFast;
+  if (!hasFast) return false;
+  for (const [peer, progress] of leader.progress) {
+    // Slow followers are skipped, unless they lack the commit index that their reads may wait for.
+    if (!progress.isFast && commitFor(core, progress) <= progress.commitSent) continue;
+    sendHeartbeat(core, peer, progress);
+  }
+  leader.hedgeAt ??= (core.now + readHedgeMs) as Millis;
+  return true;
+}
+
+/** Sends missing entries to the follower, within its window. */
+function replicate(core: Core, peer: NodeId, progress: Progress): void {
+  if (progress.mode === "snapshot") return;
+  const overdue = isOverdue(core, progress);
+  if (overdue && progress.mode === "probe") progress.stopWaiting();
+  let sent = false;
+  while (progress.mayAppend(core.options.window)) {
+    const pending = progress.nextIndex <= core.log.lastIndex;
+    if (!pending && progress.mode === "replicate") break;
+    if (!sendAppend(core, peer, progress)) return;
+    sent = true;
+  }
+  if (sent) return;
+  if (overdue) sendEmptyAppend(core, peer, progress);
+  else sendCommit(core, peer, progress);
+}
+
+/**
+ * Sends the commit index if no append has carried it. It is sent at once if the follower's clients
+ * are waiting for it. Otherwise it is delayed, because under load the next append will carry it.
+ */
+function sendCommit(core: Core, peer: NodeId, progress: Progress): void {
+  const commit = commitFor(core, progress);
+  if (commit <= progress.commitSent) {
+    progress.commitDueAt = null;
+    return;
+  }
+  const { tickMs } = core.options;
+  progress.commitDueAt ??= (core.now + Math.min(tickMs, COMMIT_DELAY_MS)) as Millis;
+  const isAwaited = progress.commitAwaited > progress.commitSent;
+  const dueAt = progress.hasWatchers
+    ? Math.min(progress.commitDueAt, progress.commitSentAt + WATCHED_COMMIT_INTERVAL_MS)
+    : progress.commitDueAt;
+  if (!isAwaited && core.now < dueAt) {
+    if (dueAt < core.lastTickAt + tickMs) core.requestTick(dueAt);
+    return;
+  }
+  progress.noteCommitSent(commit, core.now);
+  core.send(peer, { type: "commit", commit });
+}
+
+/** Whether an append is probably lost: the follower has since responded, but not to the append. */
+function isOverdue(core: Core, progress: Progress): boolean {
+  if (!progress.hasUnacked || core.now < progress.retryAt) return false;
+  return progress.heardAt + core.options.heartbeatMs > progress.retryAt;
+}
+
+/**
+ * Sends the next batch of entries. Returns false if they have been compacted away, so that the
+ * follower needs a snapshot.
+ */
+function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
+  const { log, options } = core;
+  const prevIndex = asIndex(progress.nextIndex - 1);
+  const prevTerm = log.termAt(prevIndex);
+  if (prevTerm === null) {
+    startSnapshot(core, peer, progress);
+    return false;
+  }
+  const limits = { entries: options.appendEntriesMax, bytes: options.appendBytesMax };
+  const entries = log.batchFrom(progress.nextIndex, limits);
+  core.send(peer, { type: "append", prevIndex, prevTerm, entries, commit: log.committed });
+  const last = asIndex(prevIndex + entries.length);
+  const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
+  if (!progress.hasUnacked) progress.retryAt = nextHeartbeatAt(core);
+  progress.sent(last, bytes);
+  progress.noteCommitSent(asIndex(Math.min(log.committed, last)), core.now);
+  return true;
+}
+
+/** Sends an empty append. The follower rejects it if an earlier append was lost. */
+function sendEmptyAppend(core: Core, peer: NodeId, progress: Progress): void {
+  const prevIndex = asIndex(progress.nextIndex - 1);
+  const prevTerm = core.log.termAt(prevIndex);
+  if (prevTerm === null) return startSnapshot(core, peer, progress);
+  progress.retryAt = nextHeartbeatAt(core);
+  const commit = core.log.committed;
+  core.send(peer, { type: "append", prevIndex, prevTerm, entries: [], commit });
+}
+
+function startSnapshot(core: Core, peer: NodeId, progress: Progress): void {
+  // A peer that is down cannot take a snapshot.
+  const silent = core.now - progress.heardAt >= core.options.electionMs;
+  if (silent) return pauseUntilResponse(core, progress);
+  const { index } = must(core.snapshot, "the log was compacted without a snapshot");
+  core.transfers += 1;
+  progress.startSnapshot(core.transfers, index);
+  core.snapshotsTo.push({ peer, transfer: core.transfers });
+}
+
+function sendHeartbeats(core: Core, leader: Leader): void {
+  // Heartbeat responses renew the lease, because a follower that responds does not vote for
+  // `electionMs`.
+  if (leader.mayLease) core.reads.startRound(core.now, null);
+  broadcastHeartbeat(core, leader);
+}
+
+/** A heartbeat carries the commit index only as far as the follower's log is known to match. */
+function broadcastHeartbeat(core: Core, leader: Leader): void {
+  leader.heartbeatAt = (core.now + core.options.heartbeatMs) as Millis;
+  leader.hedgeAt = null;
+  for (const [peer, progress] of leader.progress) sendHeartbeat(core, peer, progress);
+}
+
+function sendHeartbeat(core: Core, peer: NodeId, progress: Progress): void {
+  const commit = commitFor(core, progress);
+  core.send(peer, { type: "heartbeat", commit, readSeq: core.reads.seq });
+}
+
+/** Commits the highest entry that is durable on a quorum, if it is of this term (§5.3, §5.4.2). */
+function advanceCommit(core: Core, leader: Leader): void {
+  const { log } = core;
+  const index = quorumReached(core.configuration, (id) =>
+    id === core.id ? log.durable : (leader.progress.get(id)?.ackedIndex ?? 0),
+  );
+  if (index > log.committed && log.termAt(index) === core.term) log.commitTo(asIndex(index));
+}
+
+function confirmReads(core: Core, leader: Leader): void {
+  const { reads } = core;
+  if (!reads.hasRound) return;
+  const confirmed = quorumReached(core.configuration, (id) =>
+    id === core.id ? reads.seq : (leader.progress.get(id)?.readAcked ?? 0),
+  );
+  const { reads: served, sentAt } = reads.confirm(confirmed);
+  core.confirmedReads.push(...served);
+  if (served.length > 0) {
+    if (!reads.hasReadsInFlight) leader.hedgeAt = null;
+    for (const progress of leader.progress.values())
+      progress.isFast = progress.readAcked >= confirmed;
+  }
+  if (sentAt === null || !leader.mayLease) return;
+  leader.leaseUntil = Math.max(leader.leaseUntil, sentAt + core.options.leaseMs) as Millis;
+}
+
+/** Records a response in this term. Returns null if the sender is not a member. */
+function noteResponse(core: Core, leader: Leader, from: NodeId): Progress | null {
+  const progress = leader.progress.get(from);
+  if (progress === undefined) return null;
+  progress.heardAt = core.now;
+  return progress;
+}
+
+function commitFor(core: Core, progress: Progress): Index {
+  return asIndex(Math.min(core.log.committed, progress.matchIndex));
+}
+
+/** Pauses appends to the follower until it responds again. */
+function pauseUntilResponse(core: Core, progress: Progress): void {
+  progress.probeFrom(progress.nextIndex);
+  progress.retryAt = nextHeartbeatAt(core);
+  progress.sent(asIndex(progress.nextIndex - 1), 0);
+}
+
+function nextHeartbeatAt(core: Core): Millis {
+  return (core.now + core.options.heartbeatMs) as Millis;
+}

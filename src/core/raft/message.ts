@@ -1,0 +1,156 @@
+/** The messages between nodes, the inputs of the Raft core, and its outputs for the driver. */
+import type { Millis } from "../../lib/clock.ts";
+import type { Entry } from "./entry.ts";
+import type { ConfirmedRead } from "./read-index.ts";
+import type { HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
+
+/**
+ * A message between two nodes. The network may lose, repeat, delay or reorder it. `term` is the
+ * sender's term when it sent the message, so a receiver recognises old ones.
+ */
+export type Message = {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  readonly term: Term;
+} & MessageBody;
+
+export type MessageOf<T extends Message["type"]> = Extract<Message, { type: T }>;
+
+export type MessageBody =
+  /** Asks for a vote in `term + 1`, without effect on the receiver (§9.6 of the thesis). */
+  | {
+      readonly type: "preVote";
+      readonly round: number;
+      readonly lastIndex: Index;
+      readonly lastTerm: Term;
+    }
+  /** `round` is that of the request, so that a response to an older campaign is not counted. */
+  | { readonly type: "preVoteResponse"; readonly round: number; readonly granted: boolean }
+  /** `isTransfer`: the leader has asked the candidate to campaign. */
+  | {
+      readonly type: "vote";
+      readonly lastIndex: Index;
+      readonly lastTerm: Term;
+      readonly isTransfer: boolean;
+    }
+  | { readonly type: "voteResponse"; readonly granted: boolean }
+  | {
+      readonly type: "append";
+      readonly prevIndex: Index;
+      readonly prevTerm: Term;
+      readonly entries: readonly Entry[];
+      readonly commit: Index;
+    }
+  /** The follower's log matches the leader's up to `matchIndex`, and is durable. */
+  | {
+      readonly type: "appended";
+      readonly matchIndex: Index;
+      /** Whether clients have watches on the follower. See `RaftOptions.hasWatchers`. */
+      readonly hasWatchers?: boolean | undefined;
+    }
+  /**
+   * Like `appended`, but from a node that is recovering or has not joined. It does not count toward
+   * a quorum.
+   */
+  | { readonly type: "appendedNonVoting"; readonly matchIndex: Index }
+  /**
+   * The log has no entry of `prevTerm` at `prevIndex`. `hint` is the last index where both logs may
+   * agree, and `hintTerm` the term of the entry there.
+   */
+  | {
+      readonly type: "appendRejected";
+      readonly prevIndex: Index;
+      readonly hint: Index;
+      readonly hintTerm: Term;
+    }
+  /** `readSeq` is the newest read round, which a response confirms (read-index.ts). */
+  | { readonly type: "heartbeat"; readonly commit: Index; readonly readSeq: number }
+  | { readonly type: "heartbeatResponse"; readonly readSeq: number }
+  /** The response of a recovering node to a heartbeat (recovering.ts). */
+  | { readonly type: "recoveryRequest"; readonly incarnation: string }
+  /** Asks the receiver to campaign at once (§3.10 of the thesis). There is no response. */
+  | { readonly type: "timeoutNow" }
+  /** Sends a commit index without an append. There is no response. */
+  | { readonly type: "commit"; readonly commit: Index }
+  /** A snapshot from the leader, which the receiver's driver has already stored and verified. */
+  | { readonly type: "snapshot"; readonly meta: SnapshotMeta }
+  /** The response to a leader of an older term. It steps down when it sees the newer term. */
+  | { readonly type: "higherTerm" };
+
+/** The inputs of a node, besides `propose` and `read`. */
+export type Input =
+  /** A clock tick. */
+  | { readonly type: "tick" }
+  | { readonly type: "message"; readonly message: Message }
+  /** This write and all earlier ones are on disk. */
+  | { readonly type: "persisted"; readonly write: number }
+  /** The peer could not be reached, so messages to it are probably lost. */
+  | { readonly type: "unreachable"; readonly peer: NodeId }
+  /** A peer that was unreachable has contacted this node. */
+  | { readonly type: "reachable"; readonly peer: NodeId }
+  /** A snapshot transfer has ended. */
+  | ({ readonly type: "snapshotSent"; readonly ok: boolean } & SnapshotTransfer)
+  /**
+   * A peer has seen a later start number than this node's disk records, so the disk was rolled
+   * back.
+   */
+  | { readonly type: "rolledBack" }
+  /** The node starts to recover from a loss of data, with a new incarnation. */
+  | { readonly type: "recover"; readonly incarnation: string }
+  | SnapshotSaved;
+
+/**
+ * A snapshot of the applied state is on disk, so the log can be compacted to `compactTo`. A leader
+ * keeps entries that a follower still needs after a snapshot, unless memory runs out (`isUrgent`).
+ */
+export interface SnapshotSaved {
+  readonly type: "snapshotSaved";
+  readonly meta: SnapshotMeta;
+  readonly compactTo: Index;
+  readonly isUrgent: boolean;
+}
+
+/** A write to the log, which must be on disk before `messagesAfterPersist` may be sent. */
+export interface Write {
+  /** A sequence number, which the `persisted` input echoes. */
+  readonly number: number;
+  /** The new term and vote, or null if they have not changed. */
+  readonly hardState: HardState | null;
+  /** If set, a snapshot replaces the log, which continues after this position. */
+  readonly reset: SnapshotMeta | null;
+  /** Consecutive entries. They replace any existing entries from the index of the first one on. */
+  readonly entries: readonly Entry[];
+}
+
+/** What the driver must do after a batch of inputs, in the order of the fields. */
+export interface Ready {
+  /** Send now. */
+  readonly messages: readonly Message[];
+  /** Write this to the log, fsync once, and then pass the input `persisted`. May be null. */
+  readonly write: Write | null;
+  /** Send when all writes so far are on disk: votes and acknowledgements promise durability. */
+  readonly messagesAfterPersist: readonly Message[];
+  /** Replace the state by this snapshot, which the driver has read before. */
+  readonly restore: SnapshotMeta | null;
+  /** Apply in order. */
+  readonly committed: readonly Entry[];
+  /** There are more committed entries: drain again soon. */
+  readonly moreCommitted: boolean;
+  /** Reads that may be served from the state at `index` or later. */
+  readonly reads: readonly ConfirmedRead[];
+  /** Reads that were not confirmed before this node lost its leadership. */
+  readonly readsLost: readonly number[];
+  /** Peers that need the newest snapshot, because the entries they need are compacted. */
+  readonly snapshotsTo: readonly SnapshotTransfer[];
+  /** The time of an extra tick, or null if the next regular tick is soon enough. */
+  readonly tickAt: Millis | null;
+}
+
+/** Identifies a snapshot transfer, so that the leader can ignore late reports of earlier ones. */
+export interface SnapshotTransfer {
+  readonly peer: NodeId;
+  readonly transfer: number;
+}
+
+/** Why a proposal was refused. It will certainly never be applied. */
+export type ProposalRefusal = "not_leader" | "busy";

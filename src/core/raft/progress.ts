@@ -1,0 +1,196 @@
+/**
+ * The replication state that the leader keeps for one follower.
+ *
+ * ```
+ *            appended                      rejected, unreachable
+ *   probe ──────────────► replicate ──────────────────────────────► probe
+ *     │                       │
+ *     └── the log does not have `nextIndex` ──► snapshot ──► probe (the transfer ended)
+ * ```
+ *
+ * In mode `probe` the leader sends one append and waits for the response. In mode `replicate` it
+ * sends more appends before the responses, within a window. In mode `snapshot` it sends no appends.
+ */
+import { assert } from "../../lib/assert.ts";
+import type { Window } from "./options.ts";
+import type { Millis } from "../../lib/clock.ts";
+import { asIndex, type Index } from "./types.ts";
+
+export type ProgressMode = "probe" | "replicate" | "snapshot";
+
+/**
+ * Invariants: `ackedIndex <= matchIndex < nextIndex`; `inflight` is empty except in `replicate`.
+ */
+export class Progress {
+  mode: ProgressMode = "probe";
+  /** The last index at which the follower's durable log matches the leader's. */
+  matchIndex: Index = asIndex(0);
+  /**
+   * The last index for which the follower counts toward a commit. It is below `matchIndex` while
+   * the follower is recovering or has not joined.
+   */
+  ackedIndex: Index = asIndex(0);
+  /** Set while the follower is excluded from quorums: its incarnation, or "" if not known yet. */
+  recoveringAs: string | null = null;
+  /** The entry with the follower's recovery request. */
+  recoveryIndex: Index | null = null;
+  /** The next entry to send. */
+  nextIndex: Index;
+  /** When the last response arrived. */
+  heardAt: Millis;
+  /** The newest read round that the follower has confirmed. */
+  readAcked = 0;
+  /** Whether the follower was in the quorum that confirmed the last read round. */
+  isFast = false;
+  /** The last commit index that was sent to the follower. */
+  commitSent: Index = asIndex(0);
+  /** When `commitSent` last advanced. */
+  commitSentAt = Number.NEGATIVE_INFINITY;
+  /** Whether the follower's last acknowledgement said that it has watchers. */
+  hasWatchers = false;
+  /** The highest index whose commit the follower's clients are waiting for. */
+  commitAwaited: Index = asIndex(0);
+  /** When to send the commit index if no append has carried it. */
+  commitDueAt: Millis | null = null;
+  /** When an unacknowledged append is presumed lost. */
+  retryAt: Millis;
+  /** The id of the latest snapshot transfer, which is in flight in mode `snapshot`. */
+  transfer = 0;
+  /** The last entry that the snapshot covers. */
+  snapshotIndex: Index = asIndex(0);
+  /**
+   * Whether the follower caught up within the time limit when `measureCatchUp` last measured it.
+   */
+  keepsUp = false;
+  private round: { readonly target: Index; readonly startedAt: Millis };
+  /** Whether a probe is awaiting its response. No other probe is sent before `retryAt`. */
+  private waiting = false;
+  private inflight: { readonly last: Index; readonly bytes: number }[] = [];
+  private inflightBytes = 0;
+
+  constructor(next: Index, now: Millis) {
+    this.nextIndex = next;
+    this.heardAt = now;
+    this.retryAt = now;
+    this.round = { target: asIndex(next - 1), startedAt: now };
+  }
+
+  /**
+   * Measures whether the follower keeps up (§4.2.1 of the thesis): within `limitMs` it must get all
+   * entries that the log had when the measurement began. `last` is the end of the log now.
+   */
+  measureCatchUp(last: Index, now: Millis, limitMs: number): void {
+    const took = now - this.round.startedAt;
+    const isOver = this.matchIndex >= this.round.target;
+    if (isOver) this.round = { target: last, startedAt: now };
+    if (isOver || took > limitMs) this.keepsUp = isOver && took <= limitMs;
+  }
+
+  /** Discards the follower's progress, because it may have lost its log. */
+  startRecovering(incarnation: string): void {
+    this.recoveringAs = incarnation;
+    this.recoveryIndex = null;
+    this.reset();
+  }
+
+  /** Forgets all acknowledgements of the follower. */
+  reset(): void {
+    this.matchIndex = asIndex(0);
+    this.ackedIndex = asIndex(0);
+    this.commitSent = asIndex(0);
+    if (this.mode !== "snapshot") this.probeFrom(this.nextIndex);
+  }
+
+  /** Whether a message with entries may be sent now. */
+  mayAppend(window: Window): boolean {
+    switch (this.mode) {
+      case "probe":
+        return !this.waiting;
+      case "replicate":
+        return this.inflight.length < window.messages && this.inflightBytes < window.bytes;
+      case "snapshot":
+        return false;
+    }
+  }
+
+  noteCommitSent(commit: Index, now: Millis): void {
+    if (commit <= this.commitSent) return;
+    this.commitSent = commit;
+    this.commitSentAt = now;
+    this.commitDueAt = null;
+  }
+
+  /** Whether an append has no response yet. */
+  get hasUnacked(): boolean {
+    return this.waiting || this.inflight.length > 0;
+  }
+
+  /** Records an append with entries up to `last`. An empty append has `last < nextIndex`. */
+  sent(last: Index, bytes: number): void {
+    if (this.mode === "probe") {
+      this.waiting = true;
+      return;
+    }
+    assert(this.mode === "replicate", "cannot append during a snapshot transfer");
+    if (last < this.nextIndex) return;
+    this.inflight.push({ last, bytes });
+    this.inflightBytes += bytes;
+    this.nextIndex = asIndex(last + 1);
+  }
+
+  /**
+   * Records an acknowledgement up to `matchIndex` from a follower that is not recovering. Only such
+   * acknowledgements count toward a commit.
+   */
+  noteAck(matchIndex: Index): void {
+    this.recoveringAs = null;
+    if (matchIndex > this.ackedIndex) this.ackedIndex = matchIndex;
+    this.noteMatch(matchIndex);
+  }
+
+  /**
+   * Records that the follower has all entries up to `matchIndex`. Responses may be delayed,
+   * duplicated or reordered. A response below the probed index belongs to an older append.
+   */
+  noteMatch(matchIndex: Index): void {
+    const isProbeAcked = matchIndex >= this.nextIndex - 1;
+    if (matchIndex > this.matchIndex) this.matchIndex = matchIndex;
+    if (this.nextIndex <= this.matchIndex) this.nextIndex = asIndex(this.matchIndex + 1);
+    while (this.inflight[0] !== undefined && this.inflight[0].last <= this.matchIndex) {
+      this.inflightBytes -= this.inflight[0].bytes;
+      this.inflight.shift();
+    }
+    if (this.mode === "probe" && isProbeAcked) this.replicate();
+  }
+
+  /** Goes back to mode `probe`, from `next` or the first entry that may not match. */
+  probeFrom(next: number): void {
+    this.mode = "probe";
+    this.nextIndex = asIndex(Math.max(next, this.matchIndex + 1));
+    this.clear();
+  }
+
+  /** Allows the next probe to be sent, because the last one may have been lost. */
+  stopWaiting(): void {
+    this.waiting = false;
+  }
+
+  startSnapshot(transfer: number, index: Index): void {
+    this.mode = "snapshot";
+    this.transfer = transfer;
+    this.snapshotIndex = index;
+    this.clear();
+  }
+
+  private replicate(): void {
+    this.mode = "replicate";
+    this.nextIndex = asIndex(this.matchIndex + 1);
+    this.clear();
+  }
+
+  private clear(): void {
+    this.waiting = false;
+    this.inflight = [];
+    this.inflightBytes = 0;
+  }
+}

@@ -1,0 +1,122 @@
+/** Authenticates and admits calls. Each operation is later authorized against its keys. */
+import type { DescMethod } from "@bufbuild/protobuf";
+import type { AuthInfo } from "../../core/kv/auth/users.ts";
+import type { AuthRequest } from "../../service/auth/credentials.ts";
+import type { Gate } from "../../service/gate.ts";
+import { ServiceError } from "../../net/request/errors.ts";
+import { TIMEOUT_DEFAULT_MS } from "../../net/request/limits.ts";
+import { etcdError } from "./errors.ts";
+import { Election } from "../proto/election_pb.ts";
+import { Auth, KV, Watch } from "../proto/etcd_pb.ts";
+import { Health } from "../proto/health_pb.ts";
+import { Lock } from "../proto/lock_pb.ts";
+
+/**
+ * These methods ignore credentials, because etcd clients send an expired token when they request a
+ * new one.
+ */
+const IGNORES_CREDENTIALS: ReadonlySet<DescMethod> = new Set([
+  Health.method.check,
+  Health.method.watch,
+  Auth.method.authenticate,
+]);
+/**
+ * These methods need no user. Each watch is authorized on creation, without affecting its stream.
+ */
+const ANONYMOUS: ReadonlySet<DescMethod> = new Set([Auth.method.authStatus, Watch.method.watch]);
+/** These methods can block indefinitely. */
+const BLOCKING: ReadonlySet<DescMethod> = new Set([Lock.method.lock, Election.method.campaign]);
+
+export class CallAccess {
+  readonly #gate: Gate;
+
+  constructor(gate: Gate) {
+    this.#gate = gate;
+  }
+
+  /** Health checks are served even while this node is starting or overloaded. */
+  isProbe(method: DescMethod): boolean {
+    return method === Health.method.check;
+  }
+
+  /** Whether the call can stay open indefinitely, holding its request in memory. */
+  isLongLived(method: DescMethod): boolean {
+    return method.methodKind !== "unary" || BLOCKING.has(method);
+  }
+
+  /** Throws if this node has started and has no known leader. */
+  requireLeader(): void {
+    if (this.#gate.service?.leadership.leader === null) throw etcdError("noLeader");
+  }
+
+  /**
+   * Calls `run` when this node has been without a leader for too long. Returns a cancel function.
+   */
+  onLeaderLoss(run: () => void): () => void {
+    return this.#gate.service?.leaderLoss.whenCutOff(run) ?? (() => {});
+  }
+
+  /**
+   * How long a request may wait for the cluster. As in etcd, a client with a later deadline gets an
+   * error after 5 s and two election timeouts, and can try another node.
+   */
+  waitMs(method: DescMethod, timeoutMs: number): number {
+    const { service } = this.#gate;
+    if (service === null) return Math.min(timeoutMs, TIMEOUT_DEFAULT_MS);
+    // Leave the client time to retry the read on another node.
+    const isLeaderlessRead = service.leadership.leader === null && method === KV.method.range;
+    const serverMs = TIMEOUT_DEFAULT_MS + 2 * service.electionMs;
+    return Math.min(isLeaderlessRead ? timeoutMs / 2 : timeoutMs, serverMs);
+  }
+
+  /** Returns null if the call can start at once. Rejects with a ServiceError if it is refused. */
+  admit(method: DescMethod, request: AuthRequest): Promise<void> | null {
+    const { catchingUp } = this.#gate;
+    if (catchingUp !== null && method.parent !== Health) {
+      return catchingUp().then(() => this.#identify(method, request));
+    }
+    return this.#needsUser(method) ? this.#identify(method, request) : null;
+  }
+
+  async #identify(method: DescMethod, request: AuthRequest): Promise<void> {
+    if (!this.#needsUser(method)) return;
+    const { authenticator, permissions } = this.#gate.open();
+    const author = await authenticator.identify(request).catch((error: unknown) => {
+      const isToken = error instanceof ServiceError && error.code === "INVALID_TOKEN";
+      if (method === Watch.method.watch && isToken) return null;
+      throw error;
+    });
+    if (ANONYMOUS.has(method)) return;
+    permissions.authorize({ author, client: request.client }, "user");
+  }
+
+  /** Charges a request to the client's rate limit. Throws if the limit is exceeded. */
+  chargeRateLimit(method: DescMethod, request: AuthRequest, bytes: number): void {
+    const { client } = request;
+    const limit = this.#gate.service?.requestLimit ?? null;
+    // The handler rejects expired credentials itself, so that the other watches on the stream
+    // continue.
+    limit?.take({ author: this.#cachedAuthInfo(method, request) ?? null, client }, bytes);
+  }
+
+  /**
+   * The author of a call's next request. Throws if the credentials expired after the call began.
+   */
+  authInfoFor(method: DescMethod, request: AuthRequest): AuthInfo | null {
+    const author = this.#cachedAuthInfo(method, request);
+    if (author !== undefined) return author;
+    throw new ServiceError("INVALID_TOKEN", "this token has expired or was revoked");
+  }
+
+  /**
+   * Null: the caller is anonymous, or the method needs no user. Undefined: the credentials expired.
+   */
+  #cachedAuthInfo(method: DescMethod, request: AuthRequest): AuthInfo | null | undefined {
+    return this.#needsUser(method) ? this.#gate.open().authenticator.known(request) : null;
+  }
+
+  /** A node that is starting refuses all calls anyway. */
+  #needsUser(method: DescMethod): boolean {
+    return this.#gate.service?.authenticator.isEnabled === true && !IGNORES_CREDENTIALS.has(method);
+  }
+}

@@ -1,0 +1,73 @@
+/** The policies that bound the number of connections: one for clients, one for peers. */
+import type { Socket } from "node:net";
+import { tlsConnectionOf } from "../../lib/node-tls.ts";
+import { FairShares } from "../../lib/fair-shares.ts";
+import { Client } from "./client.ts";
+
+export interface ConnectionLimit {
+  /** Counts the connection until it closes. Returns false, and closes it, if there is no room. */
+  admit(socket: Socket, expects: "plain" | "tls"): boolean;
+}
+
+/** How long a refused connection stays open, so that the client can read the response. */
+const REFUSED_MS = 1_000;
+
+/** How many refused connections may be open. Further ones are closed without a response. */
+export function maxRefusedConnections(connectionsMax: number): number {
+  return 8 + Math.ceil(connectionsMax / 16);
+}
+
+/**
+ * Refuses connections beyond `max` or beyond their address's share. They receive `refusal` before
+ * any request is read, unless they expect TLS and could not read it.
+ */
+export function clientLimit(max: number, refusal: (why: string) => string): ConnectionLimit {
+  const shares = new FairShares(max);
+  let refused = 0;
+  const refuse = (socket: Socket) => {
+    const timer = setTimeout(() => socket.destroy(), REFUSED_MS);
+    refused += 1;
+    socket.once("close", () => {
+      refused -= 1;
+      clearTimeout(timer);
+    });
+    const who = shares.taken >= max ? "this node" : "this address";
+    // With unread input, closing would reset the connection, and the response could be lost.
+    socket.end(refusal(`${who} has reached its connection limit`)).resume();
+  };
+  return {
+    admit(socket, expects) {
+      const { address } = Client.of(socket);
+      if (shares.hasRoom(address)) {
+        shares.take(address);
+        socket.once("close", () => shares.release(address));
+        return true;
+      }
+      if (expects === "tls" || refused >= maxRefusedConnections(max)) socket.destroy();
+      else refuse(socket);
+      return false;
+    },
+  };
+}
+
+/**
+ * An unauthenticated peer can open many idle connections, while members authenticate immediately.
+ * So a connection beyond `max` closes the oldest untrusted connection, which may be the new one.
+ */
+export function peerLimit(max: number): ConnectionLimit & { trust: (socket: Socket) => void } {
+  const untrusted = new Set<Socket>();
+  let count = 0;
+  return {
+    admit(socket) {
+      count += 1;
+      untrusted.add(socket);
+      socket.once("close", () => {
+        count -= 1;
+        untrusted.delete(socket);
+      });
+      if (count > max) untrusted.values().next().value?.destroy();
+      return !socket.destroyed;
+    },
+    trust: (socket) => void untrusted.delete(tlsConnectionOf(socket)?.tcp ?? socket),
+  };
+}

@@ -1,0 +1,162 @@
+/**
+ * Sends Raft messages to one peer over a stream. A slow or unreachable peer costs one bounded
+ * outbox. Peers of version 0.1 have no streams, and get sequential POST requests.
+ */
+import type { Dispatcher } from "undici";
+import type { Message } from "../../core/raft/message.ts";
+import { Backoff, type BackoffOptions } from "./backoff.ts";
+import { encodeMessages } from "./codec.ts";
+import { Outbox, type OutboxLimits } from "./outbox.ts";
+import { PEER_CALLS } from "./peer-calls.ts";
+import { PeerCallError, type PeerLink } from "./peer-link.ts";
+import { transferTimeoutMs } from "./peer-stream.ts";
+
+export interface MessageSenderOptions {
+  readonly link: PeerLink;
+  readonly outbox: OutboxLimits;
+  readonly backoff: BackoffOptions;
+  /** The size limit of a batch. A single larger message is sent by itself. */
+  readonly batchBytesMax: number;
+  /** The base timeout for a peer to read a batch. Transfer time is added to it. */
+  readonly timeoutMs: number;
+  /** Called when messages to the peer may have been lost. */
+  onUnreachable(): void;
+}
+
+export interface MessageStats {
+  /**
+   * The number of batches sent, whether or not they arrived. `messages` and `bytes` count their
+   * contents.
+   */
+  readonly batches: number;
+  readonly messages: number;
+  readonly bytes: number;
+  readonly failures: number;
+  /** The messages in the outbox now. */
+  readonly queued: number;
+  /** The messages that were dropped from a full outbox. */
+  readonly dropped: number;
+}
+
+export class MessageSender {
+  readonly #options: MessageSenderOptions;
+  readonly #outbox: Outbox;
+  readonly #backoff: Backoff;
+  readonly #connection: Dispatcher;
+  readonly #closing = new AbortController();
+  #isClosed = false;
+  #isDraining = false;
+  /** Whether the peer turned out not to support streams. */
+  #lacksStreams = false;
+  #batches = 0;
+  #messages = 0;
+  #bytes = 0;
+  #failures = 0;
+
+  constructor(options: MessageSenderOptions) {
+    this.#options = options;
+    this.#outbox = new Outbox(options.outbox);
+    this.#backoff = new Backoff(options.backoff);
+    this.#connection = options.link.connect(1);
+  }
+
+  /**
+   * Sends messages without blocking. Those that cannot be written now are queued, and later sent as
+   * a batch.
+   */
+  send(messages: readonly Message[]): void {
+    if (this.#isClosed) return;
+    for (const message of messages) this.#outbox.push(message);
+    if (this.#isDraining || this.#outbox.length === 0) return;
+    const full = this.#options.link.openStream?.send(this.#takeBatch()) ?? null;
+    if (full === null && this.#outbox.length === 0) return;
+    this.#isDraining = true;
+    // `#drain` rejects only on a bug, and the unhandled rejection then exits the process.
+    void (full ?? Promise.resolve()).then(() => this.#drain());
+  }
+
+  /**
+   * Ends the backoff, so that the next attempt starts at once. Returns whether the last attempt had
+   * failed.
+   */
+  retryNow(): boolean {
+    const { hasFailed } = this.#backoff;
+    this.#backoff.reset();
+    return hasFailed;
+  }
+
+  stats(): MessageStats {
+    return {
+      batches: this.#batches,
+      messages: this.#messages,
+      bytes: this.#bytes,
+      failures: this.#failures,
+      queued: this.#outbox.length,
+      dropped: this.#outbox.dropped,
+    };
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#closing.abort();
+    await this.#options.link.disconnect(this.#connection);
+  }
+
+  #takeBatch(): Uint8Array {
+    const batch = this.#outbox.take(this.#options.batchBytesMax);
+    const body = encodeMessages(batch);
+    this.#batches += 1;
+    this.#messages += batch.length;
+    this.#bytes += body.length;
+    return body;
+  }
+
+  async #drain(): Promise<void> {
+    const { signal } = this.#closing;
+    while (!signal.aborted && this.#outbox.length > 0) {
+      const body = this.#takeBatch();
+      while (!(await this.#sendBatch(body)) && !signal.aborted) await this.#backoff.wait(signal);
+    }
+    this.#isDraining = false;
+  }
+
+  /**
+   * Sends one batch, and resolves to false if it should be resent. That happens only while the peer
+   * is still recording this node's incarnation, so that an election right after startup can
+   * succeed. After any other failure the batch is dropped, and Raft resends what is needed.
+   */
+  async #sendBatch(body: Uint8Array): Promise<boolean> {
+    try {
+      await this.#deliver(body);
+      this.#backoff.reset();
+      return true;
+    } catch (error) {
+      if (!(error instanceof PeerCallError)) throw error;
+      if (error.refusal === "INCARNATION_PENDING") return false;
+      this.#onLost();
+      await this.#backoff.wait(this.#closing.signal);
+      return true;
+    }
+  }
+
+  async #deliver(body: Uint8Array): Promise<void> {
+    const { link, timeoutMs } = this.#options;
+    const onLost = () => this.#onLost();
+    const stream = this.#lacksStreams
+      ? null
+      : await link.stream(this.#connection, { timeoutMs, onLost });
+    if (stream !== null) return void (await stream.send(body));
+    this.#lacksStreams = true;
+    const requestTimeoutMs = transferTimeoutMs(timeoutMs, body.length);
+    const { path } = PEER_CALLS.messages;
+    await link.post(this.#connection, { path, body, timeoutMs: requestTimeoutMs });
+  }
+
+  #onLost(): void {
+    if (this.#isClosed) return;
+    // Try a stream again next time, because the peer may restart with a newer version.
+    this.#lacksStreams = false;
+    this.#failures += 1;
+    this.#options.onUnreachable();
+  }
+}

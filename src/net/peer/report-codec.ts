@@ -1,0 +1,85 @@
+/**
+ * Encodes a node's status report for the cluster overview. It is JSON, so that nodes of different
+ * versions can read the fields that they have in common.
+ */
+import { z } from "zod";
+import { MalformedError } from "../../lib/bytes.ts";
+import { mapped } from "../../lib/codec.ts";
+import { isNodeId } from "../../core/raft/types.ts";
+import { sharedBytes, tuple } from "./wire.ts";
+
+const number = z.number().nonnegative();
+
+/** A notable event on a node. */
+const event = z.object({
+  /** Unique within the cluster. */
+  id: z.string(),
+  time: z.iso.datetime(),
+  text: z.string(),
+});
+
+const follower = z.object({
+  name: z.string(),
+  /**
+   * The number of entries that the member is behind; null if it has not responded to the leader.
+   */
+  lag: number.nullable(),
+  /** The time since its last response. */
+  heardMs: number,
+});
+
+const member = z.object({ name: z.string().refine(isNodeId), peerUrl: z.string() });
+
+const nodeReport = z.object({
+  version: z.string(),
+  clientUrl: z.string(),
+  role: z.enum(["leader", "follower", "candidate", "learner"]),
+  term: number,
+  /** The node's problem, as a clause; null if it is healthy. */
+  trouble: z.string().nullable(),
+  /** Whether the node would count toward the quorum as a voter. */
+  counts: z.boolean(),
+  /** How long it has been the leader; null if it is not. */
+  leadsForMs: number.nullable(),
+  /** The leader's view of the other members. Empty unless the node is the leader. */
+  followers: z.array(follower).readonly(),
+  writesPerS: number,
+  readsPerS: number,
+  eventsPerS: number,
+  /** Null if there were no recent requests. */
+  p99Ms: number.nullable(),
+  fsyncMs: number.nullable(),
+  loopDelayMs: number.nullable(),
+  memoryBytes: number,
+  diskBytes: number,
+  watchers: number,
+  /** The start time of the latest backup that the node knows of, or null. */
+  lastBackup: z.iso.datetime().nullable(),
+  /** Newest first. */
+  events: z.array(event).readonly(),
+  /** The peer URLs of all members known to the node. Older versions omit it. */
+  members: z.array(member).readonly().default([]),
+});
+
+export type NodeEvent = z.output<typeof event>;
+export type NodeReport = z.output<typeof nodeReport>;
+
+export const reportReply = mapped(
+  tuple(sharedBytes),
+  (report: NodeReport): Uint8Array => Buffer.from(JSON.stringify(report)),
+  readReport,
+);
+
+function readReport(json: Uint8Array): NodeReport {
+  const { success, data } = nodeReport.safeParse(parsed(Buffer.from(json).toString()));
+  if (!success) throw new MalformedError("not the report of a node");
+  return data;
+}
+
+function parsed(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    throw new MalformedError("a report is not JSON");
+  }
+}

@@ -1,0 +1,139 @@
+/** Carries out the startup decision, and finds a node's files in either layout. */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import type { Config } from "../../config/config.ts";
+import { IDENTITY_FILE } from "../../../core/driver/identity.ts";
+import type { Log } from "../../process/log.ts";
+import { makePrivate, describeFsError } from "../../../core/storage/node-files.ts";
+import { StorageError } from "../../../core/storage/storage-error.ts";
+import { describeDirectory, readLayoutVersion } from "./contents.ts";
+import { type DurableFiles, durableFiles } from "./durable-files.ts";
+import { shouldJoin } from "../join.ts";
+import {
+  isDirectory,
+  type MemberPaths,
+  memberPathsOf,
+  retireEtcdData,
+} from "./member-directory.ts";
+import {
+  migrateLayout,
+  readMigrationState,
+  moveSupersededFiles,
+  SUPERSEDED_DIRECTORY,
+} from "./migration.ts";
+import { withLockedDisk } from "../offline-disk.ts";
+import { foreignFileMessage, refusalMessage } from "./refusals.ts";
+import { decideStartup, LAYOUT_VERSION, type DirectoryRepair } from "./startup-decision.ts";
+
+export interface DataDirectory {
+  /** The directory of the node's files. */
+  readonly path: string;
+  /** `convert` means that the conversion of etcd's data has not started or not finished. */
+  readonly action: "create" | "open" | "join" | "convert";
+}
+
+export interface PrepareOptions {
+  readonly config: Pick<
+    Config,
+    "dataDir" | "walDir" | "convertsEtcdData" | "join" | "initialClusterState"
+  >;
+  readonly log: Pick<Log, "info" | "warn">;
+  readonly signal: AbortSignal;
+  readonly files?: DurableFiles;
+}
+
+/** Bounds the repair loop, in case another process keeps undoing the repairs. */
+const REPAIRS_MAX = 8;
+
+/**
+ * Migrates the directory if necessary, and returns how the node should start. Rejects with
+ * StorageError if the node must not start, or with the signal's reason if aborted.
+ */
+export async function prepareDataDirectory(options: PrepareOptions): Promise<DataDirectory> {
+  const { dataDir } = options.config;
+  try {
+    return await decideAndRepair(options);
+  } catch (error) {
+    if (!(error instanceof Error && "syscall" in error)) throw error;
+    const { path = dataDir } = error as NodeJS.ErrnoException;
+    throw new StorageError(`cannot use ${path}: ${describeFsError(error)}`, { cause: error });
+  }
+}
+
+async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> {
+  const { config, log, signal } = options;
+  const { dataDir, walDir, convertsEtcdData } = config;
+  const settings = { convertsEtcdData, joins: shouldJoin(config) };
+  for (let repairs = 0; repairs < REPAIRS_MAX; repairs++) {
+    const paths = memberPathsOf(dataDir, walDir);
+    const contents = await describeDirectory(paths, { convertsEtcdData, signal });
+    const decision = decideStartup(contents, settings);
+    if (decision.action === "refuse") {
+      throw new StorageError(refusalMessage(decision.refusal, paths, contents));
+    }
+    if (decision.action === "repair") {
+      await runRepair(decision.repair, paths, options);
+      continue;
+    }
+    const { action } = decision;
+    if (action !== "convert" && decision.location === "top") return { path: dataDir, action };
+    if (contents.foreignFile !== null && action !== "convert") {
+      log.warn(`${foreignFileMessage(dataDir, contents.foreignFile)}, which is ignored`);
+    }
+    makePrivate(resolve(dataDir));
+    return { path: paths.quorate, action };
+  }
+  throw new StorageError(`${dataDir} keeps changing: stop the other process that uses it`);
+}
+
+async function runRepair(
+  repair: DirectoryRepair,
+  paths: MemberPaths,
+  { log, files = durableFiles }: PrepareOptions,
+): Promise<void> {
+  const { dataDir, member, quorate } = paths;
+  const inMember = (work: () => void) => withLockedDisk(quorate, async () => work());
+  // Lock the data directory itself, in case a node is running on files at its top level.
+  await withLockedDisk(dataDir, async () => {
+    switch (repair) {
+      case "retire-etcd":
+        return inMember(() => retireEtcdData(paths, { files }));
+      case "unblock-etcd":
+        return files.remove(paths.walBlocker);
+      case "migrate":
+        await inMember(() => migrateLayout(paths, files));
+        return log.info(`moved this node's files to ${quorate}; etcd cannot start on ${dataDir}`);
+      case "set-aside":
+        if (!moveSupersededFiles(paths, files)) return;
+        return log.warn(
+          `${member} supersedes the node's files beside it. They were moved to ` +
+            `${join(member, SUPERSEDED_DIRECTORY)}, which you can delete`,
+        );
+    }
+  });
+}
+
+/**
+ * The directory of a node's files, for commands that work on a stopped node. Throws StorageError if
+ * those files may not be the member's current data.
+ */
+export function nodeDirectoryOf(dataDir: string): string {
+  const paths = memberPathsOf(dataDir);
+  if (readMigrationState(paths) !== null) {
+    throw new StorageError(`the migration of ${dataDir} was interrupted: start the node once`);
+  }
+  const layout = readLayoutVersion(paths);
+  const hasIdentity = (directory: string) => existsSync(join(directory, IDENTITY_FILE));
+  if (hasIdentity(dataDir)) {
+    if (layout === null || !hasIdentity(paths.quorate)) return dataDir;
+    throw new StorageError(refusalMessage("two-nodes", paths));
+  }
+  if (!isDirectory(paths.quorate)) return dataDir;
+  if (layout === null) {
+    throw new StorageError(
+      `the conversion of ${dataDir} is unfinished: start it with quorate etcd`,
+    );
+  }
+  if (layout > LAYOUT_VERSION) throw new StorageError(refusalMessage("newer-layout", paths));
+  return paths.quorate;
+}

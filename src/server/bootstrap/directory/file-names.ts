@@ -1,0 +1,36 @@
+/** Recognizes a node's own files in its data directory. */
+import { IDENTITY_FILE, PEERS_FILE, QUARANTINE_FILE } from "../../../core/driver/identity.ts";
+import { RESERVE_FILE } from "../../../core/storage/disk.ts";
+import { segmentSequence } from "../../../core/storage/segment.ts";
+import { snapshotPosition } from "../../../core/storage/snapshot-files.ts";
+import type { NodeFiles } from "./startup-decision.ts";
+
+/** Stores a joining node's incarnation, so that the cluster recognizes the node on a retry. */
+export const JOIN_FILE = "joining.txt";
+/** Marks a directory from version 0.1.0, which may still start without TLS or `--insecure`. */
+export const INSECURE_FILE = "allow-insecure";
+
+const FIXED_NAMES: ReadonlySet<string> = new Set([
+  IDENTITY_FILE,
+  PEERS_FILE,
+  QUARANTINE_FILE,
+  RESERVE_FILE,
+  JOIN_FILE,
+  INSECURE_FILE,
+]);
+
+/** Whether a node creates files with this name, including temporary and damaged ones. */
+export function isNodeFile(name: string): boolean {
+  const base = name.replace(/(\.\d+)?\.tmp$|\.damaged$/, "");
+  return FIXED_NAMES.has(base) || isLogOrSnapshot(base) || name.startsWith("incoming-");
+}
+
+export function classifyNodeFiles(names: readonly string[]): NodeFiles {
+  if (names.includes(IDENTITY_FILE)) return "complete";
+  if (names.some((name) => isLogOrSnapshot(name.replace(/\.damaged$/, "")))) return "no-identity";
+  return names.includes(JOIN_FILE) ? "joining" : "none";
+}
+
+function isLogOrSnapshot(name: string): boolean {
+  return segmentSequence(name) !== null || snapshotPosition(name) !== null;
+}

@@ -1,0 +1,210 @@
+/**
+ * The data directory of `quorate etcd`. As in etcd, `member/` holds all of the member's data.
+ *
+ * ```
+ * member/quorate/             the node's files
+ * member/quorate/layout.json  the layout version; written once etcd can no longer start
+ * member/snap                 the guard: a text file where etcd needs a directory
+ * member/etcd/                etcd's snap/ and wal/, as they were at the conversion
+ * ```
+ */
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+} from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { type EtcdPaths, etcdPathsOf } from "../../../etcd/files/data-dir.ts";
+import { isLockedByAnother } from "../../../core/storage/node-lock.ts";
+import { StorageError } from "../../../core/storage/storage-error.ts";
+import { type DurableFiles, durableFiles, replaceAtomically, unusedPath } from "./durable-files.ts";
+import { LAYOUT_VERSION } from "./startup-decision.ts";
+
+const LAYOUT_FILE = "layout.json";
+
+/** A directory whose name sorts as the last WAL segment, so that etcd fails to open its log. */
+const WAL_BLOCKER = "ffffffffffffffff-ffffffffffffffff.wal";
+/**
+ * The subdirectory for etcd's old WAL segments, if their directory cannot be moved into `member/`.
+ */
+const RETIRED_SEGMENTS = "before-quorate";
+
+const GUARD_TEXT = `This member runs Quorate, and its data is in the directory "quorate".
+This file keeps etcd from starting here with outdated or empty data. Do not remove it.
+To back up the member, use "etcdctl snapshot save".
+To go back to etcd, restore a snapshot: see docs/ETCD.md in Quorate's manual.
+`;
+
+export interface MemberPaths {
+  readonly dataDir: string;
+  readonly member: string;
+  /** The directory of Quorate's files. */
+  readonly quorate: string;
+  /** The paths of etcd's files while etcd still uses them. */
+  readonly etcd: EtcdPaths;
+  /** etcd's files after `retireEtcdData`. A log outside `member/` stays on its own disk. */
+  readonly retired: EtcdPaths;
+  /** etcd's `snap` directory. After retirement, the guard file that stops etcd takes its place. */
+  readonly snap: string;
+  readonly layoutFile: string;
+  /**
+   * A directory in etcd's WAL that keeps etcd from starting. It exists only while `retireEtcdData`
+   * is unfinished.
+   */
+  readonly walBlocker: string;
+}
+
+export function memberPathsOf(dataDir: string, walDir: string | null = null): MemberPaths {
+  const etcd = etcdPathsOf(dataDir, walDir);
+  const { member } = etcd;
+  const [quorate, retired] = [join(member, "quorate"), join(member, "etcd")];
+  return {
+    dataDir,
+    member,
+    quorate,
+    etcd,
+    retired: {
+      member: retired,
+      database: join(retired, "snap", "db"),
+      wal: isMovable(etcd) ? join(retired, "wal") : join(etcd.wal, RETIRED_SEGMENTS),
+    },
+    snap: join(member, "snap"),
+    layoutFile: join(quorate, LAYOUT_FILE),
+    walBlocker: join(etcd.wal, WAL_BLOCKER),
+  };
+}
+
+/** Whether the log is a plain directory in `member/`, rather than a link or another disk. */
+function isMovable({ member, wal }: EtcdPaths): boolean {
+  if (resolve(wal) !== resolve(member, "wal")) return false;
+  if (!existsSync(wal)) return true;
+  const stats = lstatSync(wal);
+  return stats.isDirectory() && stats.dev === statSync(member).dev;
+}
+
+export interface RetireOptions {
+  /**
+   * Called after etcd is blocked from starting. If it throws, the block is undone and nothing
+   * moves.
+   */
+  readonly verify?: () => void;
+  readonly files?: DurableFiles;
+}
+
+/**
+ * The point of no return: moves any etcd data aside, and writes the guard file. Call it with
+ * `paths.quorate` locked, once Quorate's initial state is durable and before the node's first
+ * write. It is idempotent, and the next start finishes it after a crash.
+ *
+ * A directory cannot be replaced by a file atomically, and etcd could start between the two steps,
+ * perhaps without its keys. Its WAL is therefore blocked first.
+ */
+export function retireEtcdData(paths: MemberPaths, options: RetireOptions = {}): void {
+  const { files = durableFiles, verify } = options;
+  if (isDirectory(paths.snap)) {
+    if (!isRetirementInProgress(paths)) blockEtcd(paths, files, verify);
+    retireDatabase(paths, files);
+  }
+  files.mkdir(paths.member);
+  if (!existsSync(paths.snap)) replaceAtomically(files, paths.snap, GUARD_TEXT);
+  retireLog(paths, files);
+  files.mkdir(paths.quorate);
+  if (!existsSync(paths.layoutFile)) {
+    replaceAtomically(files, paths.layoutFile, `${JSON.stringify({ version: LAYOUT_VERSION })}\n`);
+  }
+  files.remove(paths.walBlocker);
+  if (isMovable(paths.etcd) && listDirectory(paths.etcd.wal).length === 0)
+    files.remove(paths.etcd.wal);
+}
+
+/** Whether `retireEtcdData` has passed the point of no return, and has not finished. */
+export function isRetirementInProgress(paths: MemberPaths): boolean {
+  return existsSync(paths.walBlocker);
+}
+
+export function hasEtcdGuardFile({ snap }: MemberPaths): boolean {
+  return existsSync(snap) && !isDirectory(snap);
+}
+
+function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void): void {
+  // Remove any leftovers of an earlier conversion.
+  for (const path of [paths.retired.member, paths.retired.wal]) {
+    if (existsSync(path)) files.rename(path, unusedPath(path));
+  }
+  const check = () => {
+    checkEtcdIsStopped(paths);
+    verify?.();
+  };
+  // Check before blocking the WAL, so that a running etcd is not disturbed. Check again afterwards,
+  // in case etcd has just started.
+  check();
+  if (existsSync(dirname(paths.etcd.wal))) {
+    files.mkdir(paths.etcd.wal);
+    files.mkdir(paths.walBlocker);
+  }
+  try {
+    check();
+  } catch (error) {
+    files.remove(paths.walBlocker);
+    throw error;
+  }
+}
+
+function retireDatabase(paths: MemberPaths, files: DurableFiles): void {
+  files.mkdir(paths.retired.member);
+  try {
+    // After a crash, a failed start of etcd may have created `snap` again.
+    files.rename(paths.snap, unusedPath(dirname(paths.retired.database)));
+  } catch (error) {
+    // A mount point cannot be moved, so the retirement is undone and etcd stays usable.
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === "EBUSY" || code === "EXDEV") files.remove(paths.walBlocker);
+    throw error;
+  }
+}
+
+function retireLog(paths: MemberPaths, files: DurableFiles): void {
+  const names = listDirectory(paths.etcd.wal).filter((name) => /\.(wal|tmp|broken)$/.test(name));
+  for (const name of names.filter((each) => each !== WAL_BLOCKER)) {
+    if (!existsSync(paths.retired.wal)) {
+      files.mkdir(dirname(paths.retired.wal));
+      files.mkdir(paths.retired.wal);
+    }
+    files.rename(join(paths.etcd.wal, name), join(paths.retired.wal, name));
+  }
+}
+
+/** Throws StorageError if etcd holds the lock on its database. */
+export function checkEtcdIsStopped({ dataDir, etcd }: MemberPaths): void {
+  if (existsSync(etcd.database) && isLocked(etcd.database)) {
+    throw new StorageError(`etcd is still running on ${dataDir}: stop it first`);
+  }
+}
+
+/** Checks both /proc/locks and the `flock` program, because a system may lack either. */
+function isLocked(path: string): boolean {
+  const fd = openSync(path, "r");
+  try {
+    const { dev, ino } = fstatSync(fd, { bigint: true });
+    const device = [(dev >> 8n) & 0xfffn, (dev & 0xffn) | ((dev >> 12n) & 0xfff00n)];
+    const place = [...device.map((part) => part.toString(16).padStart(2, "0")), ino].join(":");
+    const locks = existsSync("/proc/locks") ? readFileSync("/proc/locks", "latin1") : "";
+    return locks.includes(` ${place} `) || isLockedByAnother(fd);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+export function isDirectory(path: string): boolean {
+  return existsSync(path) && statSync(path).isDirectory();
+}
+
+/** The sorted entries of a directory, or none if it does not exist. */
+export function listDirectory(path: string): string[] {
+  return isDirectory(path) ? readdirSync(path).toSorted() : [];
+}

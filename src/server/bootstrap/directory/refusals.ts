@@ -1,0 +1,55 @@
+/** The messages for data directories on which a node refuses to start. */
+import { printable } from "../../../lib/text.ts";
+import type { MemberPaths } from "./member-directory.ts";
+import { JOIN_FILE } from "./file-names.ts";
+import type { DirectoryContents, StartupRefusal } from "./startup-decision.ts";
+
+/** Limits the name of a foreign file in a message. */
+const PATH_CHARS_MAX = 200;
+
+export function refusalMessage(
+  refusal: StartupRefusal,
+  paths: MemberPaths,
+  { member: inMember = null, foreignFile }: Partial<DirectoryContents> = {},
+): string {
+  const { dataDir, member, quorate, snap, etcd } = paths;
+  const hasBoth = `${dataDir} has data of both etcd and Quorate`;
+  const ranAgain = `${dataDir} was used by etcd again after Quorate had converted it`;
+  const choose = (etcdFiles: string, quorateFiles: string) =>
+    `, and each may have writes that the other lacks. To keep Quorate's data, move ${etcdFiles} ` +
+    `away. To convert etcd's data, move ${quorateFiles} away. Do the same on all members`;
+  const chooseAtTop = choose(member, "the files beside that folder");
+  const messages: Record<StartupRefusal, string> = {
+    "newer-layout": `${member} was written by a newer version of Quorate`,
+    "two-nodes":
+      `${dataDir} has the files of one node, and ${quorate} has those of another: move either ` +
+      `${member} or the files beside it away`,
+    "etcd-beside-top": hasBoth + chooseAtTop,
+    "etcd-ran-again": ranAgain + chooseAtTop,
+    "etcd-beside-member": hasBoth + choose(snap, quorate),
+    "etcd-log-only":
+      `etcd's log is in ${etcd.wal}, but its database ${etcd.database} is missing: put the ` +
+      "database back, or remove the log too to start with an empty member",
+    "etcd-data-gone":
+      `the conversion in ${quorate} is unfinished, and etcd's data is gone: put it back, or ` +
+      `remove ${member} to start with an empty member`,
+    "no-identity":
+      `${inMember === null ? dataDir : quorate} has a log or a snapshot, but no identity.json, ` +
+      "so it is not a Quorate data directory: put that file back, or choose an empty --data-dir",
+    "was-joining":
+      `${dataDir} belongs to a node that was about to join a cluster: start it with --join ` +
+      `again (or --initial-cluster-state existing), or remove ${JOIN_FILE} from ` +
+      `${inMember === null ? "it" : quorate} to create a new cluster`,
+    "foreign-file":
+      `${foreignFileMessage(dataDir, foreignFile ?? "")}, but is not a Quorate data directory: ` +
+      "choose an empty --data-dir" +
+      (/(^|\/)member(\/|$)/.test(foreignFile ?? "")
+        ? ". To convert the data of etcd, start with quorate etcd"
+        : ""),
+  };
+  return messages[refusal];
+}
+
+export function foreignFileMessage(dataDir: string, file: string): string {
+  return `${dataDir} contains ${printable(file, PATH_CHARS_MAX)}`;
+}

@@ -1,0 +1,120 @@
+/**
+ * Implements `--initial-cluster-state existing`: a node whose peer URL was added to a cluster joins
+ * through the members' peer ports. cluster/join-handler.ts handles these requests.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { asCallError } from "../../service/cluster/leader-calls.ts";
+import { must } from "../../lib/assert.ts";
+import { printable } from "../../lib/text.ts";
+import { timeoutsFor } from "../../lib/timeouts.ts";
+import type { NodeIdentity } from "../../core/driver/identity.ts";
+import { memberOf } from "../../core/raft/membership.ts";
+import type { NodeId } from "../../core/raft/types.ts";
+import type { RequestLayer } from "../../net/request/scope.ts";
+import type { JoinReply } from "../../net/peer/call-schemas.ts";
+import type { HttpTransport } from "../../net/peer/http-transport.ts";
+import { PeerCallError } from "../../net/peer/peer-link.ts";
+import { createJoiningServer } from "../../net/peer/peer-server.ts";
+import type { Config } from "../config/config.ts";
+import { StartError } from "../process/lifetime.ts";
+import { listen, attachTlsOptions } from "./listen.ts";
+import type { Log } from "../process/log.ts";
+import type { Security } from "../tls/security.ts";
+import { createBootstrapTransport } from "./bootstrap-transport.ts";
+import { JoinErrorLog } from "./join-errors.ts";
+import { profileOf } from "./local-identity.ts";
+
+export interface PeerJoinOptions {
+  readonly config: Config;
+  readonly log: Log;
+  readonly security: Pick<Security, "connectorTo" | "peerPort">;
+  readonly requests: RequestLayer;
+  readonly signal: AbortSignal;
+  /** Frees the addresses of --peer-listen. */
+  readonly releasePeerPort: () => Promise<unknown>;
+}
+
+/** The time between two rounds of asking all members. */
+const RETRY_INTERVAL_MS = 500;
+const REASON_CHARS_MAX = 500;
+
+/**
+ * Asks the members in --initial-cluster, in turn, until one lets this node join. Rejects with
+ * StartError if the cluster has no member at this node's peer URL, and with AbortError when the
+ * signal fires. If it is interrupted, it can run again with the same incarnation.
+ */
+export async function joinViaPeerPort(
+  incarnation: string,
+  options: PeerJoinOptions,
+): Promise<NodeIdentity> {
+  const { config, log, security, signal } = options;
+  const others = new Map([...(config.initialCluster ?? [])].filter(([id]) => id !== config.name));
+  if (others.size === 0) {
+    throw new StartError(
+      "--initial-cluster-state is existing, but --initial-cluster lists no other member: list " +
+        "the members of the cluster, or use the state new to create one",
+    );
+  }
+  const transport = createBootstrapTransport(
+    { cluster: "unknown", id: config.name, incarnation },
+    options,
+  );
+  const server = createJoiningServer(incarnation, {
+    electionMs: config.electionMs,
+    requests: options.requests,
+  });
+  const errors = new JoinErrorLog(log);
+  const stop = () => void transport.close();
+  signal.addEventListener("abort", stop);
+  try {
+    await options.releasePeerPort();
+    await listen(
+      server.listener,
+      attachTlsOptions(config.peerListen, security.peerPort),
+      "--peer-listen",
+    );
+    transport.setPeers(others);
+    for (;;) {
+      for (const [id, url] of others) {
+        const reply = await requestJoin(transport, id, config);
+        signal.throwIfAborted();
+        if (reply.type === "joined") return identityFrom(reply, incarnation);
+        const why = printable(reply.why, REASON_CHARS_MAX);
+        if (reply.type === "refused") throw new StartError(`${url} refuses this node: ${why}`);
+        errors.add(url, why);
+      }
+      await sleep(RETRY_INTERVAL_MS, undefined, { signal });
+    }
+  } finally {
+    signal.removeEventListener("abort", stop);
+    await Promise.all([server.app.close(), transport.close()]);
+  }
+}
+
+async function requestJoin(
+  transport: HttpTransport,
+  id: NodeId,
+  config: Config,
+): Promise<JoinReply> {
+  const { silenceMs } = timeoutsFor(config.electionMs);
+  const reply = await transport.calls.join(id, profileOf(config), silenceMs).catch(asCallError);
+  if (!(reply instanceof PeerCallError)) return reply;
+  const why = reply.isUnknownPath
+    ? "that is not a Quorate peer port, or the node has an older version"
+    : reply.message;
+  return { type: "later", why };
+}
+
+/**
+ * Builds this node's identity from the reply. If the cluster knows the member by another
+ * incarnation, the node has lost its votes and log, and must recover.
+ */
+function identityFrom(
+  { cluster, id, configuration: bootstrap }: Extract<JoinReply, { type: "joined" }>,
+  incarnation: string,
+): NodeIdentity {
+  const member = must(memberOf(bootstrap, id), "the join reply lacks this member");
+  const since = member.incarnation === incarnation ? member.epoch : null;
+  const voters = bootstrap.voters.length;
+  return { cluster, id, incarnation, joined: false, since, voters, bootstrap };
+}

@@ -1,0 +1,204 @@
+/** Limits that are derived from the available memory and disk space, or fixed. */
+import type { Config } from "./config.ts";
+import {
+  availableBytes,
+  BASELINE_MEMORY_BYTES,
+  memoryAllowances,
+  QUOTA_BYTES_MIN,
+  DEFAULT_QUOTA_RATIO,
+} from "./memory.ts";
+import { machineMemoryBytes } from "../process/heap-limit.ts";
+import type { SnapshotLimits } from "../../core/driver/snapshots.ts";
+import type { RaftOptions } from "../../core/raft/options.ts";
+import type { Configuration } from "../../core/raft/types.ts";
+import type { DiskSpace } from "../../core/storage/disk.ts";
+
+const MIB = 1024 * 1024;
+const GIB = 1024 * MIB;
+
+/** The WAL starts a new segment at this size, so that old segments can be deleted. */
+export const SEGMENT_BYTES_MAX = 64 * MIB;
+const SEGMENT_BYTES_MIN = 16 * MIB;
+/** The approximate number of segments when the log has its maximum size. */
+const LOG_SEGMENTS = 256;
+/**
+ * The share of the disk that triggers a snapshot of the log, and caps history when space is low.
+ */
+const DISK_SHARE = 1 / 32;
+const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
+/** The maximum share of the disk for history, which is what the default quota leaves free. */
+const HISTORY_DISK_SHARE = 1 / 8;
+/** The drain timeout at shutdown. It is fixed, because Docker kills the process after 10 s. */
+export const DRAIN_TIMEOUT_MS = 5_000;
+
+/** Enough for a node with little data and many clients. */
+const RECOMMENDED_BYTES_MIN = 512e6;
+/** A configured quota above this share of the memory causes a warning. */
+const QUOTA_SHARE_MAX = 0.5;
+/**
+ * The default quota, as a share of the disk. Data is stored in two snapshots and the log. The rest
+ * is a margin, because free space is checked only once a second.
+ */
+const QUOTA_DISK_SHARE = 1 / 4;
+/** A snapshot is due when the log reaches this share of the memory. */
+const LOG_SHARE = 1 / 16;
+/** The share of the disk for the log while a snapshot is written. */
+const LOG_DISK_SHARE_MAX = 1 / 8;
+const UNLIMITED = Number.MAX_SAFE_INTEGER;
+/** The memory required per log entry: about twenty times the heap size of the smallest entry. */
+const ENTRY_SHARE_BYTES = 5_000;
+
+/** How much data this node can hold, as `src/core/kv/quota.ts` counts it. */
+export function quotaBytes(config: Pick<Config, "quotaBytes" | "diskQuotaBytes">): number {
+  const ofDisk = Math.floor((config.diskQuotaBytes ?? UNLIMITED) * QUOTA_DISK_SHARE);
+  return config.quotaBytes ?? Math.min(memoryAllowances().data, ofDisk);
+}
+
+/** A warning if the quota may need more memory than this node has. */
+export function largeQuotaWarning(config: Pick<Config, "quotaBytes">): string | null {
+  const bytes = config.quotaBytes;
+  const available = availableBytes();
+  const most = Math.max(
+    Math.floor((available - BASELINE_MEMORY_BYTES) * QUOTA_SHARE_MAX),
+    QUOTA_BYTES_MIN,
+  );
+  if (bytes === null || bytes <= most) return null;
+  const { memoryBytes } = requirementsFor(bytes);
+  return (
+    `--quota-bytes ${bytes} may be too much for this node's memory: it needs ` +
+    `${Math.ceil(memoryBytes / MIB)} MiB, and has ${Math.floor(available / MIB)}. Use ${most} ` +
+    `or less, or ${memoryRemedy(memoryBytes)}`
+  );
+}
+
+/** What a node needs for a given amount of data. */
+export interface Requirements {
+  readonly memoryBytes: number;
+  /** With this much memory, the data fits within the default quota. */
+  readonly recommendedMemoryBytes: number;
+  /** Free space for two snapshots, the log and the reserve: see storage/headroom.ts. */
+  readonly diskBytes: number;
+}
+
+/** `dataBytes` is the size of the data in memory, as `src/core/kv/quota.ts` counts it. */
+export function requirementsFor(dataBytes: number): Requirements {
+  return {
+    memoryBytes: BASELINE_MEMORY_BYTES + dataBytes / QUOTA_SHARE_MAX,
+    recommendedMemoryBytes: Math.max(
+      BASELINE_MEMORY_BYTES + dataBytes / DEFAULT_QUOTA_RATIO,
+      RECOMMENDED_BYTES_MIN,
+    ),
+    diskBytes: 2 * dataBytes + Math.max(GIB, dataBytes) + SEGMENT_BYTES_MAX,
+  };
+}
+
+/** Returns an error message with a remedy if the data does not fit in memory, or else null. */
+export function memoryShortage(dataBytes: number): string | null {
+  const available = availableBytes();
+  const { memoryBytes } = requirementsFor(dataBytes);
+  if (memoryBytes <= available || dataBytes <= QUOTA_BYTES_MIN) return null;
+  return (
+    `its ${Math.ceil(dataBytes / MIB)} MiB of data need ${Math.ceil(memoryBytes / MIB)} MiB of ` +
+    `memory, and this node has ${Math.floor(available / MIB)} MiB: ${memoryRemedy(memoryBytes)}`
+  );
+}
+
+function memoryRemedy(neededBytes: number): string {
+  return neededBytes <= machineMemoryBytes()
+    ? `raise the heap limit: NODE_OPTIONS=--max-old-space-size=${Math.ceil(neededBytes / MIB)}`
+    : "give the machine or container more memory";
+}
+
+/**
+ * Caps `snapshotBytes` to fit the memory and the disk, and sets the disk quota to the disk size.
+ */
+export function fitToResources(config: Config, { total }: DiskSpace): Config {
+  const most = Math.min(availableBytes() * LOG_SHARE, total * DISK_SHARE);
+  const snapshotBytes = Math.min(config.snapshotBytes, Math.floor(most));
+  return { ...config, snapshotBytes, diskQuotaBytes: total };
+}
+
+/** Derives the settings of the KV service. History is capped to leave disk space for the data. */
+export function serviceSettings(config: Config) {
+  const { diskQuotaBytes, historySeconds, keepsSmallHistory, valueBytes, clientRequests } = config;
+  const diskBytes = diskQuotaBytes ?? UNLIMITED;
+  const bytesMax = Math.floor(diskBytes * HISTORY_DISK_SHARE);
+  const scarceBytesMax = Math.min(SCARCE_HISTORY_BYTES_MAX, Math.floor(diskBytes * DISK_SHARE));
+  const ageMs = historySeconds * 1_000;
+  return {
+    retention: ageMs === 0 ? null : { ageMs, bytesMax, scarceBytesMax, keepsSmallHistory },
+    autoCompaction: config.autoCompaction,
+    isQuotaSet: config.quotaBytes !== null,
+    quotaCountsLikeEtcd: config.quotaCountsLikeEtcd,
+    valueBytesMax: valueBytes,
+    requestsPerSecond: clientRequests,
+    sessionMs: config.authTokenTtl * 1_000,
+    // Adds 10 %, because one client may use only 10/11 of the total: see lib/fair-shares.ts.
+    watches: { watchersMax: config.clientWatches + Math.ceil(config.clientWatches / 10) },
+  };
+}
+
+/** The log size at which writes are refused. A snapshot starts at half of it at the latest. */
+function logBytesMax(config: Config): number {
+  const ofDisk = (config.diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
+  const ofQuota = Math.max(GIB, quotaBytes(config));
+  return Math.floor(Math.min(memoryAllowances().log, ofDisk, ofQuota));
+}
+
+/** The WAL segment size. Large segments slow startup, and each segment holds a file descriptor. */
+export function segmentBytes(config: Config): number {
+  const bytes = Math.max(SEGMENT_BYTES_MIN, Math.floor(logBytesMax(config) / LOG_SEGMENTS));
+  return Math.min(bytes, SEGMENT_BYTES_MAX, config.snapshotBytes);
+}
+
+export function raftOptions(config: Config, bootstrap: Configuration): Omit<RaftOptions, "random"> {
+  return {
+    id: config.name,
+    bootstrap,
+    heartbeatMs: config.heartbeatMs,
+    electionMs: config.electionMs,
+    leaseMs: leaseMs(config),
+    // If a follower stalls, a ReadIndex round asks the other followers after this delay.
+    readHedgeMs: 5,
+    // On a fast network, a round ends sooner, and all waiting reads share the next one.
+    readOverlapMs: 2,
+    // Ticks are infrequent to let an idle node sleep. The extra millisecond keeps a tick from
+    // firing just before a heartbeat is due.
+    tickMs: config.heartbeatMs + 1,
+    // A larger batch may take longer to send than the heartbeat interval, and delay heartbeats.
+    appendEntriesMax: 1024,
+    appendBytesMax: MIB,
+    // Enough to keep a fast network busy. A larger window would only queue data in the follower's
+    // socket.
+    window: { messages: 64, bytes: 8 * MIB },
+    // A turn applies fewer entries if they are slow.
+    applyEntriesMax: 1024,
+    // Snapshots start much earlier, so the log reaches this size only if they cannot be written.
+    logBytesMax: logBytesMax(config),
+    // About a second of writes. Clients that would wait longer get an error instead.
+    unappliedEntriesMax: 20_000,
+    unappliedBytesMax: 64 * MIB,
+  };
+}
+
+/**
+ * The duration of the leader's read lease. The leader's clock may run slow by the drift bound while
+ * a follower's runs fast, so the lease is shorter than the election timeout by both errors.
+ */
+function leaseMs({ electionMs, leaseDrift }: Config): number {
+  if (leaseDrift === null) return 0;
+  return Math.floor((electionMs * (100 - leaseDrift)) / (100 + leaseDrift));
+}
+
+export function snapshotLimits(config: Config): SnapshotLimits {
+  const most = Math.floor(availableBytes() / ENTRY_SHARE_BYTES);
+  const entries = Math.min(config.snapshotEntries, most);
+  return {
+    entries,
+    logBytes: config.snapshotBytes,
+    isAdaptive: !config.hasSnapshotLimits,
+    // Keep recent entries, so that a briefly disconnected follower catches up without a snapshot.
+    trailingEntries: Math.floor(entries / 2),
+    liveLoadBytesMax: memoryAllowances().oldState,
+  };
+}

@@ -1,0 +1,163 @@
+/** Creates the data directory for one member of a new cluster from a backup. */
+import { relative } from "node:path";
+import { encodeCommand } from "../../core/kv/commands/command.ts";
+import { downgradedChunks } from "../../core/kv/snapshot/downgrade.ts";
+import { type Entry, type EntryFields, makeEntry } from "../../core/raft/entry.ts";
+import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../../core/raft/types.ts";
+import type { Disk } from "../../core/storage/disk.ts";
+import { StorageError } from "../../core/storage/storage-error.ts";
+import type { Config } from "../config/config.ts";
+import { initialMemberIdentity, saltWithClusterToken } from "../bootstrap/first-start.ts";
+import type {
+  BackupContent,
+  ReadBackupOptions,
+  RestorePoint,
+} from "../../backup/backup-content.ts";
+import { findLocation, readBackup } from "../../backup/backup-file.ts";
+import { replay } from "../../backup/replay.ts";
+import { StartError } from "../process/lifetime.ts";
+import { writeInitialState } from "../bootstrap/initial-state.ts";
+import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
+import { withLockedDisk } from "../bootstrap/offline-disk.ts";
+
+/** The state of a restored member. */
+export interface RestoreResult {
+  /** The file that was restored. For a folder or an S3 prefix, this is the newest backup. */
+  readonly file: string;
+  readonly cluster: string;
+  readonly revision: number;
+  readonly compactRevision: number;
+  readonly keys: number;
+  /** The log entry that the snapshot ends with. */
+  readonly index: number;
+  /** If the log archive was replayed, the time of the restored state in Unix milliseconds. */
+  readonly time?: number | null;
+}
+
+export interface RestoreOptions extends ReadBackupOptions {
+  /** Continue from the revision of the backup, with its history, instead of bumping it. */
+  readonly keepRevisions?: boolean;
+  /** The time or revision up to which the log archive is replayed. */
+  readonly to?: RestorePoint | undefined;
+}
+
+/** Lua prints numbers with 14 digits, so Lua clients cannot use revisions this large. */
+const LONG_REVISION = 1e14;
+/**
+ * The rate at which the revision after a restore grows with the clock. No cluster sustains this
+ * many writes, and revisions stay below LONG_REVISION until 2056.
+ */
+const REVISIONS_PER_MS = 100;
+const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
+
+/**
+ * Creates the data directory of the member `name`. Its first snapshot is the backup's state, at the
+ * same log position. All members restored from one file therefore share a log prefix, which never
+ * matches that of a node that started empty. Cluster time continues from the backup, so leases keep
+ * their remaining time.
+ *
+ * Throws StartError if the backup is damaged, and StorageError if the directory cannot be used.
+ */
+export async function restore(
+  from: string,
+  config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster" | "initialClusterToken">,
+  options: RestoreOptions = {},
+): Promise<RestoreResult> {
+  if (options.to !== undefined) {
+    const location = await findLocation(from);
+    if (location === null) {
+      throw new StartError(`--to needs the location of --backup-to, and ${from} is none`);
+    }
+    const replayed = await replay(location, options.to, options);
+    return { ...(await restoreFrom(replayed, config, options)), time: replayed.time };
+  }
+  const backup = await readBackup(from, options);
+  try {
+    return await restoreFrom(backup, config, options);
+  } finally {
+    backup.close?.();
+  }
+}
+
+async function restoreFrom(
+  { file, meta: backedUp, store }: BackupContent,
+  config: Parameters<typeof restore>[1],
+  { keepRevisions = false, onProgress }: RestoreOptions,
+): Promise<RestoreResult> {
+  const { name, peerUrl, initialCluster } = config;
+  const founders = initialCluster ?? new Map([[name, peerUrl]]);
+  const frozen = store.freeze();
+  // An etcd snapshot is streamed and always in format 3, so its format is not lowered. A bump drops
+  // the history, so revision times do not prevent lowering the format.
+  const dropped = keepRevisions ? {} : { times: null };
+  const lowered =
+    "view" in frozen ? downgradedChunks(frozen.view, { ...frozen.fields, ...dropped }) : null;
+  // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
+  const state = `${backedUp.index} ${store.revision} ${store.digest}`;
+  // Members that differ in `keepRevisions` get different cluster ids. Otherwise an election would
+  // decide whether the revision is bumped.
+  const salt = keepRevisions ? `${state} kept` : state;
+  // The restored node already has a log, so it skips the first-start check with its peers.
+  const identity = {
+    ...initialMemberIdentity(name, founders, saltWithClusterToken(config, salt)),
+    joined: true,
+  };
+  const meta = { ...backedUp, configuration: identity.bootstrap };
+  await withLockedDisk(config.dataDir, async (disk) => {
+    checkIsEmpty(disk, config.dataDir);
+    const log = keepRevisions
+      ? { hardState: { term: meta.term, vote: null }, entries: [] }
+      : firstLog(meta, { name, members: [...founders.keys()] }, store.revision);
+    await writeInitialState(disk, config.dataDir, {
+      identity,
+      position: meta,
+      chunks: lowered ?? frozen.chunks(),
+      log,
+      onProgress: (bytes) => onProgress?.("written", bytes),
+    });
+  });
+  const { revision, compactRevision, liveKeys: keys } = store;
+  return { file, cluster: identity.cluster, revision, compactRevision, keys, index: meta.index };
+}
+
+/**
+ * Gives each member its own bump entry in its own term, as if it had led that term and crashed
+ * before replicating the entry. The first elected leader commits its bump before anything else, so
+ * the members' clocks need not agree.
+ */
+function firstLog(
+  { index, term, time }: SnapshotMeta,
+  { name, members }: { readonly name: NodeId; readonly members: readonly NodeId[] },
+  revision: number,
+) {
+  const own = asTerm(term + 1 + members.toSorted().indexOf(name));
+  const hardState = { term: asTerm(term + members.length), vote: null };
+  const bump = revisionBumpEntry({ index: asIndex(index + 1), term: own, time }, revision);
+  return { hardState, entries: [bump] };
+}
+
+/**
+ * Creates an entry that raises the revision far above any that clients of the old cluster have
+ * seen: see docs/DESIGN-NOTES.md#revisions-after-a-restore. `from` is the restored revision.
+ */
+export function revisionBumpEntry(
+  position: Pick<EntryFields, "index" | "term" | "time">,
+  from: number,
+): Entry {
+  const now = Date.now();
+  // A revision this large came from an earlier bump in Unix microseconds, so keep using that scale.
+  const byClock =
+    from >= LONG_REVISION ? now * 1_000 : (now - REVISION_EPOCH_MS) * REVISIONS_PER_MS;
+  const revision = Math.max(0, byClock);
+  const data = encodeCommand({ type: "bump", revision });
+  return makeEntry({ ...position, kind: "command", data });
+}
+
+function checkIsEmpty(disk: Disk, dataDir: string): void {
+  const { quorate } = memberPathsOf(dataDir);
+  const [first] = isDirectory(quorate) ? [relative(dataDir, quorate)] : disk.list();
+  if (first === undefined) return;
+  throw new StorageError(
+    `${dataDir} is not empty (it contains ${first}): use a new --data-dir, or move it away`,
+  );
+}

@@ -1,0 +1,164 @@
+/**
+ * Reads a cluster's state from the data directories of its stopped members.
+ *
+ * A stopped member may not know that the end of its log is committed, so the whole log is applied.
+ * The result is the state that this member would commit if it won the next election. Among a quorum
+ * of voters, the most up-to-date log has every committed entry (Raft §5.4.1).
+ */
+import { KvStore } from "../../core/kv/store.ts";
+import { catchMalformed } from "../../lib/bytes.ts";
+import { ApplyError } from "../../core/driver/apply-error.ts";
+import { type NodeIdentity, QUARANTINE_FILE, readIdentity } from "../../core/driver/identity.ts";
+import { decodeConfiguration, memberOf } from "../../core/raft/membership.ts";
+import type { SavedState } from "../../core/raft/options.ts";
+import { tally } from "../../core/raft/quorum.ts";
+import type { Configuration, NodeId, Position } from "../../core/raft/types.ts";
+import type { Disk } from "../../core/storage/disk.ts";
+import { openStorage } from "../../core/storage/open.ts";
+import { segmentSequence } from "../../core/storage/segment.ts";
+import { verifySnapshot } from "../../core/storage/snapshot-files.ts";
+import { StorageError } from "../../core/storage/storage-error.ts";
+import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
+import { checkIsDirectory } from "../bootstrap/inspect.ts";
+import { nodeDirectoryOf } from "../bootstrap/directory/data-directory.ts";
+import { withLockedDisk } from "../bootstrap/offline-disk.ts";
+
+export interface StoppedMember {
+  readonly dataDir: string;
+  readonly identity: NodeIdentity;
+  /** The last entry of its log. */
+  readonly last: Position;
+  /** The newest configuration in its log. */
+  readonly configuration: Configuration;
+}
+
+export interface NewestState {
+  /** The member with the most up-to-date log. */
+  readonly member: StoppedMember;
+  /** The state of `member` after applying its whole log. */
+  readonly store: KvStore;
+  /**
+   * Voters whose directories were not read, and may have later writes. Empty if a quorum was read.
+   */
+  readonly unchecked: readonly string[];
+}
+
+/**
+ * Returns the state of the member with the most up-to-date log, without changing any data. Rejects
+ * with StorageError if a directory is in use or unusable, or if the directories belong to different
+ * clusters.
+ */
+export async function readNewestState(dataDirs: readonly string[]): Promise<NewestState> {
+  const members: StoppedMember[] = [];
+  for (const dataDir of dataDirs) members.push(await withMember(dataDir, ({ member }) => member));
+  const newest = members.reduce(newerOf);
+  return withMember(newest.dataDir, (opened) => {
+    const { member } = opened;
+    return { member, store: replay(opened), unchecked: uncheckedVoters(member, members) };
+  });
+}
+
+/** The name that the operator gave the member. A converted member's node id differs from it. */
+export function configuredMemberName(configuration: Configuration, id: NodeId): string {
+  return memberOf(configuration, id)?.profile?.name || id;
+}
+
+/** The current voters, as the value of `--initial-cluster`. */
+export function initialClusterOf(configuration: Configuration): string {
+  const voters = configuration.members.filter(({ id }) => configuration.voters.includes(id));
+  const pairs = voters.flatMap(({ id, peerUrl, profile }) => {
+    const urls = profile?.peerUrls.length ? profile.peerUrls : [peerUrl];
+    return urls.map((url) => `${configuredMemberName(configuration, id)}=${url}`);
+  });
+  return pairs.join(",");
+}
+
+function newerOf(a: StoppedMember, b: StoppedMember): StoppedMember {
+  if (a.identity.cluster !== b.identity.cluster) {
+    throw new StorageError(`${a.dataDir} and ${b.dataDir} belong to different clusters`);
+  }
+  return (b.last.term - a.last.term || b.last.index - a.last.index) > 0 ? b : a;
+}
+
+function uncheckedVoters({ configuration }: StoppedMember, members: readonly StoppedMember[]) {
+  const checked = members.filter(({ identity }) => hasCompleteLog(configuration, identity));
+  const votes = new Map(checked.map(({ identity }) => [identity.id, true]));
+  if (tally(configuration, votes) === "won") return [];
+  const voters = new Set([...configuration.voters, ...configuration.outgoing]);
+  return [...voters]
+    .filter((id) => !votes.has(id))
+    .map((id) => configuredMemberName(configuration, id));
+}
+
+/**
+ * Whether the node has every entry that it has acknowledged as this member. A recovering node, or a
+ * previous member with the same name, may lack committed entries.
+ */
+export function hasCompleteLog(configuration: Configuration, identity: NodeIdentity): boolean {
+  const { id, incarnation, since } = identity;
+  const listed = memberOf(configuration, id);
+  if (listed === undefined || since === null) return false;
+  return ["", incarnation].includes(listed.incarnation) || since > listed.epoch;
+}
+
+interface OpenMember {
+  readonly member: StoppedMember;
+  readonly disk: Disk;
+  readonly saved: SavedState;
+  readonly snapshotName: string | null;
+}
+
+/** Locks the directory during `read`. */
+function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Result) {
+  checkIsDirectory(dataDir);
+  return withLockedDisk(nodeDirectoryOf(dataDir), async (disk) => {
+    try {
+      return read(openMember(disk, dataDir));
+    } catch (cause) {
+      if (!(cause instanceof StorageError || cause instanceof ApplyError)) throw cause;
+      throw new StorageError(`cannot use ${dataDir}: ${cause.message}`, { cause });
+    }
+  });
+}
+
+function openMember(disk: Disk, dataDir: string): OpenMember {
+  const identity = readIdentity(disk);
+  const names = disk.list();
+  if (identity === null) throw new StorageError("it is not a data directory of Quorate");
+  if (!identity.joined) throw new StorageError("its member has not joined the cluster");
+  if (names.includes(QUARANTINE_FILE)) throw new StorageError("its member is quarantined");
+  if (!names.some((name) => segmentSequence(name) !== null)) {
+    throw new StorageError("its log is missing");
+  }
+  const { saved, snapshotName } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
+  const { index, term } = saved.entries.at(-1) ?? saved.base;
+  const change = saved.entries.findLast(({ kind }) => kind === "config");
+  const configuration =
+    change === undefined
+      ? (saved.snapshot?.configuration ?? identity.bootstrap)
+      : decodeConfiguration(change.data);
+  const member = { dataDir, identity, last: { index, term }, configuration };
+  return { member, disk, saved, snapshotName };
+}
+
+function replay({ disk, saved, snapshotName }: OpenMember): KvStore {
+  const store = new KvStore();
+  if (snapshotName !== null) {
+    const restorer = store.restorer();
+    const problem = catchMalformed(() => {
+      verifySnapshot(disk, snapshotName, { onChunk: (chunk) => restorer.feed(chunk) });
+      restorer.commit();
+    });
+    if (problem !== null) throw new StorageError(`${snapshotName}: ${problem.message}`);
+  }
+  const covered = saved.snapshot?.index ?? 0;
+  for (const entry of saved.entries) {
+    if (entry.kind !== "command" || entry.index <= covered) continue;
+    try {
+      store.apply(entry.data, entry.time);
+    } catch (error) {
+      throw new ApplyError(entry, store.typeOf(entry.data), error);
+    }
+  }
+  return store;
+}

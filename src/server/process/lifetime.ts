@@ -1,0 +1,105 @@
+/** Runs the server until a signal or a fatal error, then logs the reason and sets the exit code. */
+import { exitCodeOf, SHUTDOWN_SIGNALS } from "./signals.ts";
+import { NewerFormatError } from "../../lib/bytes.ts";
+import { ApplyError } from "../../core/driver/apply-error.ts";
+import { StorageError } from "../../core/storage/storage-error.ts";
+import type { Log } from "./log.ts";
+
+/** The node cannot start with these settings. The message is one line that says what to do. */
+export class StartError extends Error {
+  override readonly name = "StartError";
+}
+
+export interface RunningServer {
+  /** Resolves if the server is to stop without a signal. */
+  readonly finished?: Promise<void>;
+  /** Waits for running requests, within a bounded time. */
+  stop(): Promise<void>;
+}
+
+/** Longer than a graceful shutdown, but less than the 10 s after which Docker sends SIGKILL. */
+const STOP_TIMEOUT_MS = 9_000;
+
+/**
+ * Calls `begin` to start the server, waits for one of `signals`, stops the server and exits with 0.
+ * A second signal exits immediately. An uncaught exception is logged, and exits with 1.
+ *
+ * If a signal arrives during startup, the AbortSignal fires, and `begin` rejects with AbortError.
+ */
+export async function runUntilSignal(
+  log: Log,
+  begin: (signal: AbortSignal) => Promise<RunningServer>,
+  signals: readonly NodeJS.Signals[] = SHUTDOWN_SIGNALS,
+): Promise<never> {
+  process.on("exit", exitDespiteHungThreads);
+  process.on("uncaughtException", (error) => failStop(log, error));
+  // Without a listener, SIGUSR1 makes Node.js open its debugger port.
+  process.on("SIGUSR1", () => log.info("SIGUSR1 is ignored"));
+  const abort = new AbortController();
+  const stopping = new Promise<void>((resolve) => {
+    for (const name of signals) {
+      process.on(name, () => {
+        if (abort.signal.aborted) process.exit(exitCodeOf(name));
+        log.info(`${name}: shutting down gracefully`);
+        setTimeout(
+          () => failStop(log, new StartError(STOP_TIMEOUT_MESSAGE)),
+          STOP_TIMEOUT_MS,
+        ).unref();
+        abort.abort();
+        resolve();
+      });
+    }
+  });
+  try {
+    const running = await begin(abort.signal);
+    await Promise.race([stopping, running.finished ?? stopping]);
+    await running.stop();
+  } catch (error) {
+    if (!isAbort(error)) failStop(log, error);
+  }
+  log.info("stopped");
+  process.exit(0);
+}
+
+const STOP_TIMEOUT_MESSAGE =
+  `shutdown did not finish within ${STOP_TIMEOUT_MS / 1_000} s: ` + "check that the disk responds";
+
+/**
+ * Node.js joins its worker threads on exit, but a thread can hang in a write to a failed disk or in
+ * a DNS lookup. If such work is pending, `execve` a shell that exits immediately with `code`.
+ */
+function exitDespiteHungThreads(code: number): void {
+  const isWorking = process
+    .getActiveResourcesInfo()
+    .some((name) => name === "FSReqCallback" || name === "GetAddrInfoReqWrap");
+  if (!isWorking) return;
+  try {
+    process.execve?.("/bin/sh", ["sh", "-c", `exit ${code}`], {});
+  } finally {
+    process.kill(process.pid, "SIGKILL");
+  }
+}
+
+/** Logs the error and ends the process, as nothing may be acknowledged after it. */
+export function failStop(log: Log, error: unknown): never {
+  if (error instanceof StartError || error instanceof StorageError) log.fatal(error.message);
+  else if (error instanceof Error && error.cause instanceof NewerFormatError)
+    log.fatal(error.message);
+  else if (error instanceof ApplyError)
+    log.fatal({ err: error.cause, ...error.entry }, applyErrorMessage(error));
+  else
+    log.fatal({ err: error }, "this node stopped because of a bug: it is safe to start it again");
+  process.exit(1);
+}
+
+function applyErrorMessage({ message, entry }: ApplyError): string {
+  return (
+    `${message}. The entry is committed, so this node may fail on it at every start. If other ` +
+    "members keep running, replace this one. If all fail on this entry, stop them, copy the data " +
+    `directory of one, and run on it: quorate recover --before-entry ${entry.index}`
+  );
+}
+
+function isAbort(error: unknown): boolean {
+  return error instanceof Error && error.name === "AbortError";
+}

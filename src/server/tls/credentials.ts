@@ -1,0 +1,195 @@
+/** Reads and validates certificates, keys and revocation lists. */
+import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
+import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import {
+  cannotSignAsClient,
+  isMistakenForSelfSigned,
+  NO_SIGNATURE_USAGE_MESSAGE,
+  SAME_SUBJECT_MESSAGE,
+} from "../../lib/node-openssl-quirks.ts";
+import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
+import { InputError, readFileBytes } from "../../lib/node-text.ts";
+import { StartError } from "../process/lifetime.ts";
+import { pemBlock, trustAnchor } from "./trust.ts";
+
+/** The files of one listener. */
+export interface TlsFiles {
+  readonly cert: string;
+  readonly key: string;
+  /** The CA file for verifying the remote side. Null means system CAs, or no verification. */
+  readonly ca: string | null;
+  readonly crl: string | null;
+  /** A separate certificate for outgoing connections. */
+  readonly outgoing?: { readonly cert: string; readonly key: string };
+  /** Whether other nodes also verify `cert` as a client certificate. */
+  readonly isMutual?: boolean;
+}
+
+/** The TLS versions and cipher suites that are allowed. */
+export type TlsPolicy = Pick<SecureContextOptions, "minVersion" | "maxVersion" | "ciphers">;
+
+/** The validated contents of the files. */
+export interface TlsCredentials {
+  readonly certificate: X509Certificate;
+  /** The trusted CA that expires last, or null if there is no CA file. */
+  readonly authority: X509Certificate | null;
+  readonly authorities: readonly X509Certificate[];
+  readonly options: SecureContextOptions;
+  /** The context for outgoing connections. */
+  readonly context: SecureContext;
+  /** The revocation list as PEM, or null if there is none. */
+  readonly crl: string | null;
+  /** Why other nodes will refuse these certificates, although etcd accepts them. */
+  readonly problems: readonly string[];
+}
+
+/** Throws StartError, in one line, if the files cannot be used. */
+export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCredentials {
+  const { certificate, ...own } = readPair(files);
+  const ca = files.ca === null ? null : read(files.ca);
+  const authorities = ca === null ? null : certificatesIn(files.ca, ca);
+  const crl = files.crl === null ? null : readList(files.crl);
+  const anchorOf = (pem: string) => trustAnchor(new X509Certificate(pem)).trimEnd();
+  const options: SecureContextOptions = {
+    ...own,
+    minVersion: "TLSv1.2",
+    ...policy,
+    ...(ca !== null && { ca: ca.replace(CERTIFICATES, anchorOf) }),
+  };
+  const open = (file: string, { cert, key }: typeof own) => {
+    return contextOf(file, { ...options, cert, key });
+  };
+  let context = open(files.cert, own);
+  const { outgoing, isMutual = false } = files;
+  const isClient = isMutual && outgoing === undefined;
+  const problems = problemsOf(files.cert, certificate, { authorities, isClient });
+  if (outgoing !== undefined) {
+    const pair = readPair(outgoing);
+    context = open(outgoing.cert, pair);
+    problems.push(...problemsOf(outgoing.cert, pair.certificate, { authorities, isClient: true }));
+  }
+  const authority = authorities && lastToExpire(authorities);
+  return {
+    certificate,
+    authority,
+    authorities: authorities ?? [],
+    options,
+    context,
+    crl,
+    problems,
+  };
+}
+
+function contextOf(file: string, options: SecureContextOptions): SecureContext {
+  try {
+    return createSecureContext(options);
+  } catch (cause) {
+    const { code = "", message } = cause as NodeJS.ErrnoException;
+    const problem = code.endsWith("_KEY_TOO_SMALL")
+      ? "has a key that is too short for OpenSSL: use RSA with 2048 bits or more, or P-256"
+      : `is not a valid PEM file: ${message}`;
+    throw new StartError(`${file} ${problem}`, { cause });
+  }
+}
+
+interface Use {
+  readonly authorities: Certificates | null;
+  readonly isClient: boolean;
+}
+
+function problemsOf(file: string, certificate: X509Certificate, use: Use): string[] {
+  const problems = [
+    isMistakenForSelfSigned(certificate, use.authorities ?? []) && SAME_SUBJECT_MESSAGE,
+    use.isClient && cannotSignAsClient(certificate) && NO_SIGNATURE_USAGE_MESSAGE,
+  ];
+  const lines = problems.filter((problem) => problem !== false);
+  return lines.map(
+    (problem) => `other nodes will refuse the certificate ${file}, which ${problem}`,
+  );
+}
+
+function readPair(files: Pick<TlsFiles, "cert" | "key">) {
+  const cert = read(files.cert);
+  const key = read(files.key, "key");
+  const [certificate] = certificatesIn(files.cert, cert);
+  const secret: KeyObject = parseOrThrow(files.key, "private key", () => createPrivateKey(key));
+  if (!certificate.checkPrivateKey(secret)) {
+    throw new StartError(`the key ${files.key} does not belong to the certificate ${files.cert}`);
+  }
+  return { cert, key, certificate };
+}
+
+/** Returns PEM. The file may also be DER, which is the only form that etcd 3.6 reads. */
+function readList(file: string): string {
+  const bytes = asStartError(() => readFileBytes(file));
+  const isDer = bytes[0] === 0x30 && !bytes.includes("-----BEGIN ");
+  const crl = isDer ? pemBlock("X509 CRL", bytes) : read(file, "revocation list");
+  parseOrThrow(file, "revocation list", () => createSecureContext({ crl }));
+  return crl;
+}
+
+const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+
+/** Node.js 26 crashes when it connects to a server whose certificates have such a key. */
+const UNSUPPORTED_CURVE = /^(brainpool|secp\d+k)/;
+
+type Certificates = readonly [X509Certificate, ...X509Certificate[]];
+
+/** Parses a certificate chain, or a bundle of CAs such as the old and new one during a rotation. */
+function certificatesIn(file: string | null, pem: string): Certificates {
+  const [first = pem, ...more] = pem.match(CERTIFICATES) ?? [];
+  return [parseCertificate(file, first), ...more.map((text) => parseCertificate(file, text))];
+}
+
+function parseCertificate(file: string | null, pem: string): X509Certificate {
+  const certificate = parseOrThrow(file, "certificate", () => new X509Certificate(pem));
+  const { namedCurve = "" } = certificate.publicKey.asymmetricKeyDetails ?? {};
+  if (!UNSUPPORTED_CURVE.test(namedCurve)) return certificate;
+  throw new StartError(`${file} has a key on ${namedCurve}, which does not work: use P-256`);
+}
+
+/** Returns a warning if the certificate is not yet valid, has expired or expires soon. */
+export function validityWarning(
+  { validFrom, validTo }: X509Certificate,
+  file: string,
+  now: number,
+): string | null {
+  if (now < Date.parse(validFrom)) {
+    return `the certificate ${file} is not valid before ${validFrom}: check the clock`;
+  }
+  const days = Math.floor((Date.parse(validTo) - now) / DAY_MS);
+  if (days < 0) return `the certificate ${file} expired on ${validTo}: renew it`;
+  // Short-lived certificates are assumed to be renewed automatically.
+  const isLong = Date.parse(validTo) - Date.parse(validFrom) > 2 * EXPIRY_WARNING_DAYS * DAY_MS;
+  return isLong && days < EXPIRY_WARNING_DAYS
+    ? `the certificate ${file} expires in ${days} days: renew it`
+    : null;
+}
+
+const DAY_MS = 86_400_000;
+const EXPIRY_WARNING_DAYS = 30;
+
+function lastToExpire(certificates: Certificates): X509Certificate {
+  return certificates.reduce((a, b) => (Date.parse(b.validTo) > Date.parse(a.validTo) ? b : a));
+}
+
+function read(file: string, kind: PemKind = "certificate"): string {
+  return asStartError(() => readPemFile(file, kind));
+}
+
+function asStartError<T>(readFile: () => T): T {
+  try {
+    return readFile();
+  } catch (cause) {
+    throw cause instanceof InputError ? new StartError(cause.message, { cause }) : cause;
+  }
+}
+
+/** Throws StartError if `parse` throws. */
+export function parseOrThrow<T>(file: string | null, what: string, parse: () => T): T {
+  try {
+    return parse();
+  } catch (cause) {
+    throw new StartError(`${file} is not a ${what}: ${(cause as Error).message}`, { cause });
+  }
+}

@@ -1,0 +1,203 @@
+/** Forwards client requests to the leader, in batches. */
+import { assert, must } from "../../lib/assert.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Guard } from "../../lib/guard.ts";
+import { TransientSet } from "../../lib/transient-map.ts";
+import type { ReadProof } from "../../core/driver/read-batches.ts";
+import type { ProposalRefusal } from "../../core/raft/message.ts";
+import type { Index, NodeId, Position } from "../../core/raft/types.ts";
+import type { PeerCalls } from "../../net/peer/peer-calls.ts";
+import { PeerCallError } from "../../net/peer/peer-link.ts";
+import { FORWARD_COUNT_MAX } from "../../net/peer/protocol.ts";
+import type { LeaderWatch } from "./leader-watch.ts";
+
+export interface LeaderCallsDeps {
+  readonly calls: Pick<PeerCalls, "forward" | "readIndex">;
+  readonly leaders: LeaderWatch;
+  readonly clock: Clock;
+  readonly guard: Guard;
+  /** A healthy leader responds well within this timeout. */
+  readonly callTimeoutMs: number;
+}
+
+/** How requests of one kind are batched into calls. */
+interface BatchPolicy<Request, Reply> {
+  /** The limit on concurrent calls to one leader. Further requests wait for the next call. */
+  readonly callsMax: number;
+  /**
+   * This many concurrent calls start at once. Each further call starts at least `OVERLAP_MS` after
+   * the previous one.
+   */
+  readonly immediateCalls: number;
+  /** A call that has reached this size takes no more requests. */
+  readonly sizeMax: number;
+  sizeOf(request: Request): number;
+  /** Resolves to one reply per request, in order. */
+  call(leader: NodeId, requests: readonly Request[]): Promise<readonly Reply[]>;
+  /** The reply to use when there is no remote leader. */
+  readonly notLeader: Reply;
+}
+
+/**
+ * On a fast network, a call ends within this time, and the waiting requests share the next one. On
+ * a slow network, calls overlap, so that a request does not wait for an earlier round trip.
+ */
+const OVERLAP_MS = 2;
+
+interface QueuedRequest<Request, Reply> {
+  readonly request: Request;
+  readonly done: (reply: Reply) => void;
+}
+
+/** A request is forwarded at most one hop: the receiver replies even if it is not the leader. */
+export class LeaderCalls<Request, Reply> {
+  readonly #deps: LeaderCallsDeps;
+  readonly #policy: BatchPolicy<Request, Reply>;
+  readonly #waiting = new TransientSet<QueuedRequest<Request, Reply>>();
+  readonly #calls = new Map<NodeId, number>();
+  #isDeferred = false;
+  #lastCallAt = 0;
+  #hasTimer = false;
+
+  constructor(deps: LeaderCallsDeps, kind: BatchPolicy<Request, Reply>) {
+    this.#deps = deps;
+    this.#policy = kind;
+    deps.leaders.listen(() => this.#send());
+  }
+
+  /**
+   * Queues a request for the leader, and calls `done` once. Returns a function that withdraws the
+   * request. That function returns true if the request was not sent yet; `done` is then never
+   * called.
+   */
+  submit(request: Request, done: (reply: Reply) => void): () => boolean {
+    const waiting = { request, done };
+    this.#waiting.add(waiting);
+    this.#defer();
+    return () => this.#waiting.delete(waiting);
+  }
+
+  /** Requests from the same event loop iteration share a call. */
+  #defer(): void {
+    if (this.#isDeferred) return;
+    this.#isDeferred = true;
+    this.#deps.clock.defer(() => {
+      this.#isDeferred = false;
+      this.#send();
+    });
+  }
+
+  #send(): void {
+    const { leader, self } = this.#deps.leaders;
+    if (leader === null || leader === self) {
+      const all = [...this.#waiting];
+      this.#waiting.clear();
+      for (const { done } of all) done(this.#policy.notLeader);
+      return;
+    }
+    while (this.#waiting.size > 0 && this.#callsTo(leader) < this.#policy.callsMax) {
+      const now = this.#deps.clock.now();
+      const waitMs = this.#lastCallAt + OVERLAP_MS - now;
+      const isImmediate = this.#callsTo(leader) < this.#policy.immediateCalls;
+      if (!isImmediate && waitMs > 0) return this.#sendAfter(waitMs);
+      this.#lastCallAt = now;
+      this.#call(leader, this.#takeBatch()).catch(
+        this.#deps.guard.reporter("a call to the leader"),
+      );
+    }
+  }
+
+  #sendAfter(ms: number): void {
+    if (this.#hasTimer) return;
+    this.#hasTimer = true;
+    this.#deps.clock.after(ms, () => {
+      this.#hasTimer = false;
+      this.#send();
+    });
+  }
+
+  #takeBatch(): readonly QueuedRequest<Request, Reply>[] {
+    const taken: QueuedRequest<Request, Reply>[] = [];
+    let size = 0;
+    for (const waiting of this.#waiting) {
+      if (taken.length === FORWARD_COUNT_MAX || size >= this.#policy.sizeMax) break;
+      taken.push(waiting);
+      size += this.#policy.sizeOf(waiting.request);
+      this.#waiting.delete(waiting);
+    }
+    return taken;
+  }
+
+  async #call(leader: NodeId, taken: readonly QueuedRequest<Request, Reply>[]): Promise<void> {
+    this.#calls.set(leader, this.#callsTo(leader) + 1);
+    const requests = taken.map(({ request }) => request);
+    try {
+      const replies = await this.#policy.call(leader, requests);
+      taken.forEach(({ done }, at) => done(must(replies[at], "a request has no reply")));
+    } finally {
+      // After an exception, requests without a reply fail at their deadlines.
+      this.#calls.set(leader, this.#callsTo(leader) - 1);
+      this.#send();
+    }
+  }
+
+  #callsTo(leader: NodeId): number {
+    return this.#calls.get(leader) ?? 0;
+  }
+}
+
+/**
+ * The log position of a forwarded command, or the reason why it was rejected. After a PeerCallError
+ * with `sent`, the leader may or may not have appended the command.
+ */
+export type ForwardResult = Position | ProposalRefusal | PeerCallError;
+
+/** Forwards commands. Two calls run at once under load, so that the leader always has work. */
+export function forwardCalls(deps: LeaderCallsDeps): LeaderCalls<Uint8Array, ForwardResult> {
+  return new LeaderCalls<Uint8Array, ForwardResult>(deps, {
+    callsMax: 8,
+    immediateCalls: 2,
+    sizeMax: 4 * 1024 * 1024,
+    sizeOf: (command) => command.length,
+    notLeader: "not_leader",
+    async call(leader, commands) {
+      const call = deps.calls.forward(leader, commands, deps.callTimeoutMs);
+      const reply = await call.catch(asCallError);
+      if (reply instanceof PeerCallError) return commands.map(() => reply);
+      return reply.type === "refused" ? commands.map(() => reply.reason) : reply.positions;
+    },
+  });
+}
+
+export interface ReadIndex {
+  /** The read index, or null if the leader could not confirm its leadership. */
+  readonly index: Index | null;
+  readonly proof: ReadProof;
+}
+
+/** Fetches read indexes. Each request names the weakest proof of leadership that it accepts. */
+export function readIndexCalls(deps: LeaderCallsDeps): LeaderCalls<ReadProof, ReadIndex> {
+  return new LeaderCalls<ReadProof, ReadIndex>(deps, {
+    callsMax: 16,
+    immediateCalls: 1,
+    sizeMax: Number.POSITIVE_INFINITY,
+    sizeOf: () => 0,
+    notLeader: { index: null, proof: "quorum" },
+    async call(leader, wanted) {
+      // If any read in the batch needs a quorum, the whole batch uses one.
+      const mayLease = wanted.every((proof) => proof === "lease");
+      const call = deps.calls.readIndex(leader, mayLease, deps.callTimeoutMs);
+      const reply = await call.catch(asCallError);
+      const isConfirmed = !(reply instanceof PeerCallError) && reply.type === "confirmed";
+      const index = isConfirmed ? reply.index : null;
+      const proof = isConfirmed && reply.byLease ? "lease" : "quorum";
+      return wanted.map(() => ({ index, proof }));
+    },
+  });
+}
+
+/** Calls fail with a PeerCallError only. Any other error is a bug. */
+export function asCallError(error: unknown): PeerCallError {
+  assert(error instanceof PeerCallError, () => `a call failed unexpectedly: ${String(error)}`);
+  return error;
+}

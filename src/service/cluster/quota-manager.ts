@@ -1,0 +1,160 @@
+/**
+ * Sets the cluster's quota to the smallest capacity of its members, and its format to the newest
+ * that all members can read. The leader collects both values and writes them to the log, so that
+ * all nodes reject the same writes.
+ */
+import { encodeCommand, type PlainCommand, type Quota } from "../../core/kv/commands/command.ts";
+import { type ClusterIds, FORMAT, FORMAT_3, FORMAT_4 } from "../../core/kv/format.ts";
+import { mayIncludeFirstRelease, NO_QUOTA } from "../../core/kv/quota.ts";
+import type { KvStore } from "../../core/kv/store.ts";
+import type { RaftNode } from "../../core/driver/node.ts";
+import { membersOf } from "../../core/raft/membership.ts";
+import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Timeouts } from "../../lib/timeouts.ts";
+import type { NodeId, Term } from "../../core/raft/types.ts";
+import { timeCommand } from "./wall-clock.ts";
+
+export interface QuotaManagerDeps {
+  readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
+  readonly store: Pick<KvStore, "quota" | "format" | "usedBytes" | "commands">;
+  readonly clock: Clock;
+  /** Whether only clients may compact the history. The leader's setting applies. */
+  readonly keepsHistory: boolean;
+  /** Whether the operator has set a quota. The leader's setting applies. */
+  readonly isQuotaSet: boolean;
+  /** Whether that quota was set through etcd's flag. The leader's setting applies. */
+  readonly countsLikeEtcd?: boolean;
+  /** The newest format that a member reported it can read; null if it has never responded. */
+  readonly formatOf: (id: NodeId) => number | null;
+  /** The ids to store with the first command, if this node leads a new cluster. */
+  readonly clusterIds?: ClusterIds;
+  /** Returns the wall-clock time in Unix milliseconds. */
+  readonly wallClock?: () => number;
+  readonly timeouts: Pick<Timeouts, "absenceMs">;
+}
+
+export interface MemberCapacity {
+  readonly id: NodeId;
+  /** Null if the member did not respond. */
+  readonly capacity: Quota | null;
+}
+
+/**
+ * The first quota is at least this multiple of the existing data's size, so that the usage starts
+ * below the warning threshold.
+ */
+const FIRST_QUOTA_FACTOR = 1.5;
+
+export class QuotaManager {
+  readonly #deps: QuotaManagerDeps;
+  readonly #capacities = new Map<NodeId, { readonly capacity: Quota; readonly at: Millis }>();
+  #term: Term | null = null;
+  #termStartedAt = 0 as Millis;
+
+  constructor(deps: QuotaManagerDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Called by the first leader of a new or restored cluster. Raises the format immediately, because
+   * clients may need it. Members are assumed to run this version unless known to be older.
+   */
+  begin(): void {
+    const { store, formatOf, clusterIds } = this.#deps;
+    // Keep the id of a restored cluster, which clients may have seen already.
+    this.#raiseFormat((id) => formatOf(id) ?? FORMAT, store.commands > 0 ? undefined : clusterIds);
+  }
+
+  /** Called by the leader in each round, with the responses of all members. */
+  update(term: Term, responses: readonly MemberCapacity[]): void {
+    this.#updateQuota(term, responses);
+    // Require a response from every member in this round. An unreachable member may return with an
+    // older version, and a new member has not been asked yet.
+    const hasResponded = (id: NodeId) =>
+      responses.some((each) => each.id === id && each.capacity !== null);
+    this.#raiseFormat((id) => (hasResponded(id) ? (this.#deps.formatOf(id) ?? 1) : 1));
+  }
+
+  #updateQuota(term: Term, responses: readonly MemberCapacity[]): void {
+    const { store, clock } = this.#deps;
+    const now = clock.now();
+    if (term !== this.#term) {
+      this.#capacities.clear();
+      this.#term = term;
+      this.#termStartedAt = now;
+    }
+    const capacities: Quota[] = [];
+    for (const { id, capacity } of responses) {
+      if (capacity !== null) this.#capacities.set(id, { capacity, at: now });
+      const known = this.#capacities.get(id);
+      if (known !== undefined && now - known.at < this.#deps.timeouts.absenceMs)
+        capacities.push(known.capacity);
+    }
+    // A new leader raises the quota only when it knows the capacity of every member.
+    const isComplete =
+      capacities.length === responses.length ||
+      now - this.#termStartedAt >= this.#deps.timeouts.absenceMs;
+    // The list can be empty, because a corrupt node reports no capacity, not even its own.
+    if (capacities.length === 0) return;
+    // Version 0.1 would exit on a quota command.
+    if (mayIncludeFirstRelease(store)) return;
+    const { quota } = store;
+    const wanted = this.#coverExistingData(
+      smallestCapacity(isComplete ? capacities : [...capacities, quota]),
+    );
+    // Members that support only format 1 cannot decode this flag.
+    const keepsHistory = this.#deps.keepsHistory && store.format > 1;
+    const countsLikeEtcd = this.#deps.countsLikeEtcd === true && store.format >= FORMAT_4;
+    const isSame = wanted.bytes === quota.bytes && wanted.isDiskLow === quota.isDiskLow;
+    const hasSameFlags =
+      keepsHistory === (quota.keepsHistory ?? false) &&
+      countsLikeEtcd === (quota.countsLikeEtcd ?? false) &&
+      wanted.isInherited === quota.isInherited;
+    if (isSame && hasSameFlags) return;
+    const flags = {
+      ...(keepsHistory && { keepsHistory }),
+      ...(countsLikeEtcd && { countsLikeEtcd }),
+    };
+    this.#submit({ type: "quota", ...wanted, ...flags });
+  }
+
+  /**
+   * A cluster that had no quota may hold more data than the default quota allows. Its first quota
+   * is set above its size, and stays until the data fits, capacity grows, or the operator sets one.
+   */
+  #coverExistingData(capacity: Quota): Quota {
+    const { store, isQuotaSet } = this.#deps;
+    const { quota, usedBytes, format } = store;
+    const mayInherit = quota.isInherited ?? quota.bytes === NO_QUOTA.bytes;
+    if (!mayInherit || isQuotaSet || format < FORMAT_3) return capacity;
+    const needed = Math.ceil(usedBytes * FIRST_QUOTA_FACTOR);
+    const bytes = quota.isInherited ? quota.bytes : needed;
+    const fits = needed <= capacity.bytes || bytes < capacity.bytes;
+    return fits ? capacity : { ...capacity, bytes, isInherited: true };
+  }
+
+  #raiseFormat(formatOf: (id: NodeId) => number, clusterIds?: ClusterIds): void {
+    const { node, store, wallClock } = this.#deps;
+    if (store.format >= FORMAT) return;
+    const formats = membersOf(node.currentMembers().configuration).map(formatOf);
+    const format = Math.min(FORMAT, ...formats);
+    const hasIds = clusterIds !== undefined && format >= FORMAT_3;
+    if (format <= store.format) return;
+    const command = encodeCommand({ type: "format", format, ...(hasIds && { clusterIds }) });
+    // Logs the wall clock together with the format, so that the current revision gets a time too.
+    const time = wallClock !== undefined && format >= FORMAT_4 ? [timeCommand(wallClock())] : [];
+    node.submit([command, ...time], () => {});
+  }
+
+  /** Proposes a command without waiting for it. If it is lost, the next round proposes it again. */
+  #submit(command: PlainCommand): void {
+    this.#deps.node.submit([encodeCommand(command)], () => {});
+  }
+}
+
+function smallestCapacity(capacities: readonly Quota[]): Quota {
+  return {
+    bytes: Math.min(...capacities.map(({ bytes }) => bytes)),
+    isDiskLow: capacities.some(({ isDiskLow }) => isDiskLow),
+  };
+}
