@@ -99,25 +99,25 @@ test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model che
 
 # The seeds depend on the commit, so each commit explores other runs.
 sim: $(stamp) ## Simulate clusters with injected faults: make sim SECONDS=600 JOBS=2
-	@node_modules/.bin/node test/sim/main.ts --seconds $(or $(SECONDS),60) --jobs $(or $(JOBS),1) \
+	@node_modules/.bin/node test/verify/sim/main.ts --seconds $(or $(SECONDS),60) --jobs $(or $(JOBS),1) \
 		--base "$(shell git rev-parse --short HEAD 2>/dev/null)-"
 
 fuzz: $(stamp) ## Fuzz all decoders: make fuzz SECONDS=60
-	@node_modules/.bin/node test/fuzz/main.ts --seconds $(or $(SECONDS),60) --seed $(or $(SEED),1) $(if $(ONLY),--target "$(ONLY)")
+	@node_modules/.bin/node test/verify/fuzz/main.ts --seconds $(or $(SECONDS),60) --seed $(or $(SEED),1) $(if $(ONLY),--target "$(ONLY)")
 
 model: $(stamp) ## Model-check small clusters: make model SECONDS=300
-	@node_modules/.bin/node test/model/main.ts --seconds $(or $(SECONDS),300)
+	@node_modules/.bin/node test/verify/model/main.ts --seconds $(or $(SECONDS),300)
 
 mutants: $(stamp) ## Run mutation tests: make mutants ONLY=E1 JOBS=2
-	@node_modules/.bin/node test/mutants/main.ts --only "$(ONLY)" --jobs $(or $(JOBS),1) \
+	@node_modules/.bin/node test/verify/mutants/main.ts --only "$(ONLY)" --jobs $(or $(JOBS),1) \
 		$(if $(LAYER),--layer $(LAYER)) $(if $(RECORD),--record) $(if $(SECONDS),--seconds $(SECONDS))
 
 chaos: $(stamp) ## Inject faults into a cluster of real processes: make chaos SECONDS=600 NODES=5
-	@node_modules/.bin/node test/chaos/main.ts --seconds $(or $(SECONDS),60) \
+	@node_modules/.bin/node test/verify/chaos/main.ts --seconds $(or $(SECONDS),60) \
 		--nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED)) $(if $(FILL),--fill)
 
 power: $(stamp) ## Simulate power failures on real file systems: make power CYCLES=500
-	@node_modules/.bin/node test/chaos/power-main.ts --cycles $(or $(CYCLES),500) \
+	@node_modules/.bin/node test/verify/chaos/power-main.ts --cycles $(or $(CYCLES),500) \
 		$(if $(SEED),--seed $(SEED))
 
 ##@ Benchmarks

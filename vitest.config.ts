@@ -10,7 +10,7 @@ const ROOT = import.meta.dirname;
 const ALL = "test/**/*.test.ts";
 const E2E = "test/**/*.e2e.test.ts";
 const FULL = "test/**/*.full.test.ts";
-const CHAOS = "test/chaos/*.full.test.ts";
+const CHAOS = "test/verify/chaos/*.full.test.ts";
 const report = process.env["TEST_REPORT"];
 
 const common = {

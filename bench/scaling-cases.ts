@@ -10,9 +10,9 @@ import { assert } from "../src/lib/assert.ts";
 import { Waiters } from "../src/core/driver/waiters.ts";
 import { asIndex, asTerm } from "../src/core/raft/types.ts";
 import { LockQueues } from "../src/service/locks/queues.ts";
-import { apply, runQuery, key, run, pageQuery } from "../test/kv/fixtures.ts";
+import { apply, runQuery, key, run, pageQuery } from "../test/core/kv/fixtures.ts";
 import { watchLimits } from "../src/core/watch/limits.ts";
-import { FakeWatchClient, WatchFixture } from "../test/watch/fixtures.ts";
+import { FakeWatchClient, WatchFixture } from "../test/core/watch/fixtures.ts";
 
 export interface ScalingCase {
   readonly name: string;

@@ -4,15 +4,15 @@
  */
 import { LONG_TASK_MS, cpuTimeMs } from "../src/server/process/event-loop-monitor.ts";
 import { rulesOfFormat } from "../src/core/kv/rules.ts";
-import { longHistory } from "../test/checker/long-history.ts";
-import { checkWitness } from "../test/checker/witness.ts";
-import { peerTargets } from "../test/fuzz/peer-targets.ts";
-import { fuzzAll } from "../test/fuzz/runner.ts";
-import { storageTargets } from "../test/fuzz/storage-targets.ts";
+import { longHistory } from "../test/verify/checker/long-history.ts";
+import { checkWitness } from "../test/verify/checker/witness.ts";
+import { peerTargets } from "../test/verify/fuzz/peer-targets.ts";
+import { fuzzAll } from "../test/verify/fuzz/runner.ts";
+import { storageTargets } from "../test/verify/fuzz/storage-targets.ts";
 import { call, put } from "../test/support/client.ts";
 import { Cluster, type ClusterOptions } from "../test/support/cluster.ts";
-import { apply } from "../test/kv/fixtures.ts";
-import * as large from "../test/kv/large-stores.ts";
+import { apply } from "../test/core/kv/fixtures.ts";
+import * as large from "../test/core/kv/large-stores.ts";
 import { collect } from "../test/support/memory-in-use.ts";
 
 /** Scales the size of the data sets. */

@@ -144,7 +144,7 @@ test("tests wait with `eventually`, whose timeout suits a busy machine", () => {
 
 test("documents name only files that exist", () => {
   // `make mutants` generates this report, and Git ignores it.
-  const report = "test/mutants/MUTANTS.md";
+  const report = "test/verify/mutants/MUTANTS.md";
   const documents = ["README.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
   const missing = documents.flatMap((document) => {
     const named = textOf(document).matchAll(/`((?:src|test|bench|dev|docs)\/[\w./-]*)`/g);

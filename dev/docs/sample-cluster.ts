@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import { call } from "../../test/support/client.ts";
-import { POD } from "../../test/ui/pod.ts";
+import { POD } from "../../test/http/console/pod.ts";
 
 export const POD_KEY = "/registry/pods/shop/web-7d9f";
 const NAMESPACES = ["shop", "shop", "shop", "ci", "ci", "kube-system", "monitoring", "default"];

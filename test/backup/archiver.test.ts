@@ -8,7 +8,7 @@ import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
 import { startBackups } from "../../src/backup/schedule.ts";
 import { Jobs } from "../../src/lib/node-jobs.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { Lab, type LabOptions, putOf, within } from "../service/lab.ts";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";

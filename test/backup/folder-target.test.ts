@@ -5,7 +5,7 @@ import { Readable } from "node:stream";
 import { expect, test } from "vitest";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { backupName } from "../../src/backup/target.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 
 test("concurrent backups with the same name do not corrupt each other", async () => {
   const folder = temporaryFolder();

@@ -16,9 +16,9 @@ import { KvStore } from "../../src/core/kv/store.ts";
 import { makeEntry } from "../../src/core/raft/entry.ts";
 import { configurationOf, encodeConfiguration } from "../../src/core/raft/membership.ts";
 import { snapshotBytes } from "../../src/core/storage/snapshot-format.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { inProcess } from "../cli/in-process.ts";
-import { put } from "../kv/fixtures.ts";
+import { put } from "../core/kv/fixtures.ts";
 
 const NOON = Date.UTC(2026, 4, 4, 12);
 const at = (second: number) => ({ at: new Date(NOON + 1_000 * second) });

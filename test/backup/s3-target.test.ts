@@ -12,7 +12,7 @@ import { openS3 } from "../../src/backup/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
 import { StartError } from "../../src/server/process/lifetime.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { until } from "../support/until.ts";
 
 const MIB = 1024 * 1024;

@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { contentOf } from "../service/backup-helpers.ts";
 import { keyFor } from "../service/lab.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { inProcess } from "./in-process.ts";
 import { PROGRAM, printed, quorate } from "./run.ts";
 import { UNREACHABLE_URL, CliFixture } from "./fixture.ts";

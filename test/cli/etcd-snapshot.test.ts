@@ -9,8 +9,8 @@ import { byteString } from "../../src/lib/bytes.ts";
 import { QUARANTINE_FILE, readIdentity, writeIdentity } from "../../src/core/driver/identity.ts";
 import { makeEntry } from "../../src/core/raft/entry.ts";
 import { openStorage } from "../../src/core/storage/open.ts";
-import { backupIn, filesIn, MEMBERS, temporaryFolder } from "../bootstrap/data-dirs.ts";
-import { historyIn, storeFrom } from "../etcd-data/fixtures.ts";
+import { backupIn, filesIn, MEMBERS, temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { historyIn, storeFrom } from "../etcd/files/fixtures.ts";
 import { putOf } from "../service/lab.ts";
 import { inProcess } from "./in-process.ts";
 

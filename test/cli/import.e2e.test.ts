@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, request as httpRequest } from "node:http";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { deadUrls } from "../client/fixtures.ts";
-import { bytes, type Clients, clientsOf, keysAt } from "../etcd-data/members.ts";
+import { bytes, type Clients, clientsOf, keysAt } from "../etcd/files/members.ts";
 import { call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";

@@ -8,10 +8,10 @@ import { Output } from "../../src/cli/output.ts";
 import { boltRecord, writeBolt } from "../../src/etcd/files/bolt-writer.ts";
 import { keyRecordOf } from "../../src/etcd/files/records.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
-import { fixtureOf, storeFrom, VERSIONS } from "../etcd-data/fixtures.ts";
-import { commandOf } from "../kv/commands.ts";
-import { apply } from "../kv/fixtures.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { fixtureOf, storeFrom, VERSIONS } from "../etcd/files/fixtures.ts";
+import { commandOf } from "../core/kv/commands.ts";
+import { apply } from "../core/kv/fixtures.ts";
 import { inProcess } from "./in-process.ts";
 
 function inspect(bytes, given = {}) {

@@ -14,7 +14,7 @@ test("selects changed tests, and the tests of changed source folders", () => {
     "test/http/keys.test.ts",
   ];
   const places = testPathsFor([...changed, "test/http/site.ts", "src/main.ts"]);
-  expect(places).toEqual(["test/conventions.test.ts", "test/kv/", "test/http/keys.test.ts"]);
+  expect(places).toEqual(["test/conventions.test.ts", "test/core/kv/", "test/http/keys.test.ts"]);
   expect(places.filter((place) => !existsSync(join(ROOT, place)))).toEqual([]);
 });
 

@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { Prng } from "../support/prng.ts";
-import { waitForConvergence } from "../chaos/convergence.ts";
-import { runCheckers } from "../chaos/checkers.ts";
-import { Load } from "../chaos/load.ts";
-import { CpuShare } from "../chaos/cpu-share.ts";
-import { Workloads } from "../chaos/workloads.ts";
+import { waitForConvergence } from "../verify/chaos/convergence.ts";
+import { runCheckers } from "../verify/chaos/checkers.ts";
+import { Load } from "../verify/chaos/load.ts";
+import { CpuShare } from "../verify/chaos/cpu-share.ts";
+import { Workloads } from "../verify/chaos/workloads.ts";
 import { until } from "../support/until.ts";
 import type { DockerCluster, DockerNode } from "./docker-cluster.ts";
 

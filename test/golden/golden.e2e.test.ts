@@ -22,7 +22,7 @@ import { callWithRetry } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 import { contentsOf, type Expected, readExpected, REPEATED } from "./contents.ts";
 import { clientUrl, GoldenNodes, KEPT } from "./nodes.ts";
-import { configWith } from "../config/configuration.ts";
+import { configWith } from "../server/config/configuration.ts";
 
 const DIRECTORY_BYTES_MAX = 200_000;
 const versions = readdirSync(import.meta.dirname).filter((name) => /^v\d+\.\d+$/.test(name));

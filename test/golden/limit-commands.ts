@@ -6,7 +6,7 @@ import { type Command, encodeCommand } from "../../src/core/kv/commands/command.
 import { EXISTS } from "../../src/core/kv/commands/compare.ts";
 import type { Operation, Txn } from "../../src/core/kv/commands/operation.ts";
 import type { KvStore } from "../../src/core/kv/store.ts";
-import { key, put } from "../kv/fixtures.ts";
+import { key, put } from "../core/kv/fixtures.ts";
 
 /** Yields commands, and numbers that set the cluster time. */
 type Log = () => Generator<Command | number>;

@@ -9,7 +9,7 @@ import { SEGMENT_BYTES_MAX } from "../../src/server/config/sizing.ts";
 import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
 import { ContentHash } from "../../src/service/node-content-hash.ts";
 import { openStorage } from "../../src/core/storage/open.ts";
-import { chunksOf, restored, run } from "../kv/fixtures.ts";
+import { chunksOf, restored, run } from "../core/kv/fixtures.ts";
 import { fileOf, recordedBy, RELEASES } from "./releases.ts";
 
 async function commandsOf(commit: string) {

@@ -40,8 +40,8 @@ import { decodeMessages, encodeMessages } from "../../src/net/peer/codec.ts";
 import { checkAddress, identityHeaders } from "../../src/net/peer/identity.ts";
 import { serve } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";
-import { appendOf, n1, n2 } from "../transport/arbitrary.ts";
-import { configWith } from "../config/configuration.ts";
+import { appendOf, n1, n2 } from "../net/peer/arbitrary.ts";
+import { configWith } from "../server/config/configuration.ts";
 
 const UPGRADE = /^[\x20-\x7e]+ is from a newer version of Quorate: upgrade this node$/;
 const NEWER_COMMAND = Uint8Array.of(1, 99);

@@ -12,8 +12,8 @@ import {
 } from "../../src/core/kv/commands/command.ts";
 import { EXISTS } from "../../src/core/kv/commands/compare.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
-import { commandOf, someLeases, someName, someValueChoice } from "../kv/commands.ts";
-import { chunksOf, key, sums } from "../kv/fixtures.ts";
+import { commandOf, someLeases, someName, someValueChoice } from "../core/kv/commands.ts";
+import { chunksOf, key, sums } from "../core/kv/fixtures.ts";
 import { unpackOldVersion } from "./old-version.ts";
 
 const old = unpackOldVersion();

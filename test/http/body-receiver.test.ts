@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { PassThrough } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { bodyReceiver } from "../../src/http/body-receiver.ts";
-import { openRequest, testLayer } from "../request/layer.ts";
+import { openRequest, testLayer } from "../net/request/layer.ts";
 import { memoryInUse } from "../support/memory-in-use.ts";
 
 const LIMIT = 1024 * 1024;

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vite
 import { QuorateClient } from "../../src/client/index.ts";
 import { eventually } from "../support/until.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
-import { SseReader } from "../watch/validate.ts";
+import { SseReader } from "../core/watch/validate.ts";
 import { errorIn, failureIn, type RawConnection, type Reply, Site } from "./site.ts";
 
 let site: Site;

@@ -1,6 +1,6 @@
 /** The lock routes. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { openRequest, testLayer } from "../request/layer.ts";
+import { openRequest, testLayer } from "../net/request/layer.ts";
 import { type Lab, type LabNode, within } from "../service/lab.ts";
 import { connectionsOf, failureIn, type RequestOptions, Site } from "./site.ts";
 import { eventually } from "../support/until.ts";

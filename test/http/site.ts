@@ -19,7 +19,7 @@ import { Lab, type LabNode, type LabOptions } from "../service/lab.ts";
 import { createOverviews } from "../service/overviews.ts";
 import { closed, eventually } from "../support/until.ts";
 import { Histogram } from "../../src/lib/histogram.ts";
-import { testLayer } from "../request/layer.ts";
+import { testLayer } from "../net/request/layer.ts";
 
 export interface RequestOptions {
   readonly method?: "GET" | "HEAD" | "PUT" | "POST" | "DELETE" | "PATCH" | "OPTIONS";

@@ -2,10 +2,10 @@
 import { once } from "node:events";
 import { type IncomingMessage, request as httpRequest } from "node:http";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { compact } from "../kv/fixtures.ts";
+import { compact } from "../core/kv/fixtures.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
-import { type Message, SseReader } from "../watch/validate.ts";
+import { type Message, SseReader } from "../core/watch/validate.ts";
 import { failureIn, Site } from "./site.ts";
 import { eventually } from "../support/until.ts";
 

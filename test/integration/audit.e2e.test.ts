@@ -3,7 +3,7 @@ import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
 import { Watch } from "../../src/etcd/proto/etcd_pb.ts";
-import { RpcClient } from "../etcd/rpc-client.ts";
+import { RpcClient } from "../etcd/api/rpc-client.ts";
 import { basic, call, put } from "../support/client.ts";
 import { Cluster, type Settings, temporaryDirectory } from "../support/cluster.ts";
 import { until } from "../support/until.ts";

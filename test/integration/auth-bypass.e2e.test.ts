@@ -4,7 +4,7 @@ import { text as readAll } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { AuthRoleListRequestSchema, Auth, KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { create } from "@bufbuild/protobuf";
-import { RpcClient } from "../etcd/rpc-client.ts";
+import { RpcClient } from "../etcd/api/rpc-client.ts";
 import { call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 

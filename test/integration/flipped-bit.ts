@@ -5,7 +5,7 @@
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
-import { corruptStore } from "../kv/corrupt-store.ts";
+import { corruptStore } from "../core/kv/corrupt-store.ts";
 
 /** The key whose value is corrupted. Only hashing the stored data detects this. */
 export const VALUE = "flipped-value";

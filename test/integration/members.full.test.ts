@@ -3,7 +3,7 @@ import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Cluster as ClusterApi } from "../../src/etcd/proto/etcd_pb.ts";
-import { RpcClient } from "../etcd/rpc-client.ts";
+import { RpcClient } from "../etcd/api/rpc-client.ts";
 import { call, get, keyUrl, put } from "../support/client.ts";
 import { Cluster, type ClusterOptions, ELECTION_MS, type Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";

@@ -5,7 +5,7 @@ import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
-import { RpcClient } from "../etcd/rpc-client.ts";
+import { RpcClient } from "../etcd/api/rpc-client.ts";
 import { call, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";

@@ -9,7 +9,7 @@ import { Backend } from "../../src/etcd/api/backend.ts";
 import { addGateway, GATEWAY_PATHS, type GatewayOptions } from "../../src/etcd/api/gateway.ts";
 import { must } from "../../src/lib/assert.ts";
 import { Gate } from "../../src/service/gate.ts";
-import { RpcClient } from "../etcd/rpc-client.ts";
+import { RpcClient } from "../etcd/api/rpc-client.ts";
 import { basic } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
 import {

@@ -7,7 +7,7 @@ import { asIndex } from "../../src/core/raft/types.ts";
 import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
 import { openStorage } from "../../src/core/storage/open.ts";
 import { quorate } from "../cli/run.ts";
-import { put } from "../kv/fixtures.ts";
+import { put } from "../core/kv/fixtures.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
 

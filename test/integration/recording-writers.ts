@@ -1,5 +1,5 @@
 /** Writers that send transactions, and record every change with its revision. */
-import type { Change, EventKeyValue } from "../watch/validate.ts";
+import type { Change, EventKeyValue } from "../core/watch/validate.ts";
 import { callWithRetry } from "../support/retry.ts";
 import { type Write, Writers } from "../support/writers.ts";
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { restore } from "../../src/server/offline/restore.ts";
-import { contentsOf } from "../bootstrap/data-dirs.ts";
+import { contentsOf } from "../server/bootstrap/data-dirs.ts";
 import { collectBackup } from "../service/backup-helpers.ts";
 import { Lab, linearizable, within } from "../service/lab.ts";
 import { call } from "../support/client.ts";

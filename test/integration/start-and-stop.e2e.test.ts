@@ -5,7 +5,7 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
-import { RpcClient } from "../etcd/rpc-client.ts";
+import { RpcClient } from "../etcd/api/rpc-client.ts";
 import { call, keyUrl, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { closed, until } from "../support/until.ts";

@@ -6,7 +6,7 @@ import { connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { inProcess } from "../cli/in-process.ts";
 import { quorate } from "../cli/run.ts";
-import { checkGrpcHealth } from "../etcd/health.ts";
+import { checkGrpcHealth } from "../etcd/api/health.ts";
 import { Certificates } from "../support/certificates.ts";
 import { serve, type Settings, temporaryDirectory } from "../support/cluster.ts";
 import type { NodeProcess } from "../support/node-process.ts";

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NodeId } from "../../src/core/raft/types.ts";
 import { identityHeaders } from "../../src/net/peer/identity.ts";
 import { PEER_CALLS } from "../../src/net/peer/peer-calls.ts";
-import { checkGrpcHealth } from "../etcd/health.ts";
+import { checkGrpcHealth } from "../etcd/api/health.ts";
 import { Certificates } from "../support/certificates.ts";
 import { call, type Reply } from "../support/client.ts";
 import { serve, temporaryDirectory } from "../support/cluster.ts";

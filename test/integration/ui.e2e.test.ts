@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { dateTime, localInput } from "../../src/http/console/format.js";
-import { POD } from "../ui/pod.ts";
+import { POD } from "../http/console/pod.ts";
 import { browserPath, launchBrowser } from "../support/browser.ts";
 import { basic, call, get, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";

@@ -1,6 +1,6 @@
 /** Watches across node failures, snapshot installation and compaction. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { validateStream } from "../watch/validate.ts";
+import { validateStream } from "../core/watch/validate.ts";
 import { call, type Reply } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { RecordingWriters } from "./recording-writers.ts";

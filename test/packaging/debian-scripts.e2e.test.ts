@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
 import { canMount, SmallDisk } from "../support/small-disk.ts";
-import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const WANTS = "etc/systemd/system/multi-user.target.wants";

@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import about from "../../package.json" with { type: "json" };
 import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
-import { configWith } from "../config/configuration.ts";
+import { configWith } from "../server/config/configuration.ts";
 
 const CHART = join(import.meta.dirname, "../../deploy/helm/quorate");
 const EVERYTHING = {

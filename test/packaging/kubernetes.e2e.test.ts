@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import openapi from "../../docs/openapi.json" with { type: "json" };
 import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
-import { configWith } from "../config/configuration.ts";
+import { configWith } from "../server/config/configuration.ts";
 import { ROOT } from "../dev/make-run.ts";
 
 const text = readFileSync(join(ROOT, "deploy/kubernetes/quorate.yaml"), "utf8");

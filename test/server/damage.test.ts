@@ -14,7 +14,7 @@ import type { KvResult } from "../../src/core/kv/store.ts";
 import { configurationOf } from "../../src/core/raft/membership.ts";
 import type { RaftStatus } from "../../src/core/raft/status.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
-import { openRig } from "../storage/fixtures.ts";
+import { openRig } from "../core/storage/fixtures.ts";
 
 const logged: string[] = [];
 const record = (line: string) => logged.push(line);

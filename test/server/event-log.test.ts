@@ -4,7 +4,7 @@ import type { CurrentConfiguration } from "../../src/core/driver/node.ts";
 import { configurationOf } from "../../src/core/raft/membership.ts";
 import type { Index, NodeId } from "../../src/core/raft/types.ts";
 import { EventLog } from "../../src/server/monitoring/event-log.ts";
-import { n1, n2, n3 } from "../transport/arbitrary.ts";
+import { n1, n2, n3 } from "../net/peer/arbitrary.ts";
 
 let eventLog: EventLog;
 

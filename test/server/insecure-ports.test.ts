@@ -8,7 +8,7 @@ import { KvStore } from "../../src/core/kv/store.ts";
 import { withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
 import { INSECURE_FILE } from "../../src/server/bootstrap/directory/file-names.ts";
 import { checkInsecurePorts } from "../../src/server/insecure-ports.ts";
-import { configWith } from "../config/configuration.ts";
+import { configWith } from "./config/configuration.ts";
 
 const NO_TLS = "--client-listen 10.0.0.1 has no TLS";
 

@@ -5,7 +5,7 @@ import { KvStore } from "../../src/core/kv/store.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import type { CompactionPolicy } from "../../src/service/auto-compaction.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
-import { ManualClock } from "../watch/fixtures.ts";
+import { ManualClock } from "../core/watch/fixtures.ts";
 import { putOf } from "./lab.ts";
 
 const MINUTE = 60;

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { BACKUPS_MAX } from "../../src/service/backups.ts";
 import type { ServiceError } from "../../src/net/request/errors.ts";
-import { chunksOf, sums } from "../kv/fixtures.ts";
+import { chunksOf, sums } from "../core/kv/fixtures.ts";
 import { collectBackup, contentOf, watchViews } from "./backup-helpers.ts";
 import { failure, keyFor, Lab, linearizable, putOf, stale, within } from "./lab.ts";
 

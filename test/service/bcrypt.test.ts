@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { extractBcryptHash } from "../../src/core/kv/auth/password-hash.ts";
 import { importUsers } from "../../src/service/auth/import-users.ts";
 import { hashPassword } from "../../src/service/auth/node-secrets.ts";
-import { startEtcdSite } from "../etcd/etcd-site.ts";
+import { startEtcdSite } from "../etcd/api/etcd-site.ts";
 import { within } from "./lab.ts";
 
 test("a password from an earlier release gets a bcrypt hash at the next sign-in", async () => {

@@ -4,7 +4,7 @@ import { TXN_LENGTH_MAX } from "../../src/core/kv/commands/operation.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
-import { ManualClock } from "../watch/fixtures.ts";
+import { ManualClock } from "../core/watch/fixtures.ts";
 import { keyFor, Lab, within } from "./lab.ts";
 import { eventually } from "../support/until.ts";
 

@@ -7,7 +7,7 @@ import type { Command } from "../../src/core/kv/commands/command.ts";
 import type { Page, IncrementalRead } from "../../src/core/kv/mvcc/range.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { ContentHash } from "../../src/service/node-content-hash.ts";
-import { apply, chunksOf, compact, del, put, restored } from "../kv/fixtures.ts";
+import { apply, chunksOf, compact, del, put, restored } from "../core/kv/fixtures.ts";
 
 /** Runs all slices, and calls `between` after each but the last. */
 function run<Result>(slices: IncrementalRead<Result>, between = () => {}): Result {

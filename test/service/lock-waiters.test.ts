@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from "vitest";
 import { mayIncludeFirstRelease } from "../../src/core/kv/quota.ts";
 import type { LockRequest } from "../../src/service/locks/layout.ts";
-import { openRequest, testLayer } from "../request/layer.ts";
+import { openRequest, testLayer } from "../net/request/layer.ts";
 import { eventually } from "../support/until.ts";
 import { failure, keyFor, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";
 

@@ -1,7 +1,7 @@
 /** A watch client that resumes on another node when its stream breaks. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { request } from "undici";
-import { type Message, lastEventId, SseReader } from "../watch/validate.ts";
+import { type Message, lastEventId, SseReader } from "../core/watch/validate.ts";
 
 interface Node {
   readonly url: string;

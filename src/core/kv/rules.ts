@@ -1,7 +1,7 @@
 /**
  * The limits and sizes that affect the result of a command. They are part of the log format,
  * because changing one would make the same log replay to a different state. So the values of a
- * released format never change, which test/kv/rules.test.ts checks. `apply` never reads node
+ * released format never change, which test/core/kv/rules.test.ts checks. `apply` never reads node
  * settings: the quota and history retention arrive as commands.
  *
  * To change a rule, move it from `FIXED_RULES` to `Rules`. Set the new value in the newest format

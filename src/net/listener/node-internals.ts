@@ -1,5 +1,5 @@
 /**
- * All uses of undocumented behaviour of Node.js. `test/net/listener.test.ts` and
+ * All uses of undocumented behaviour of Node.js. `test/net/listener/listener.test.ts` and
  * `test/http/input-memory.test.ts` check them.
  */
 import type { Server, ServerResponse } from "node:http";

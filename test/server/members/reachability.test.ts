@@ -7,7 +7,7 @@ import {
   loopbackListenerWarning,
 } from "../../../src/server/members/reachability.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { configWith } from "../../config/configuration.ts";
+import { configWith } from "../config/configuration.ts";
 
 function member(name: string, lastContactMs: number | null) {
   const rest = { matched: 0, lag: 0, keepsUp: false, inDoubt: false };

@@ -1,0 +1,77 @@
+/**
+ * The gateway parses JSON as etcd 3.7 does, and also accepts the unambiguous input that 0.2.0
+ * accepted.
+ */
+import { expect, test } from "vitest";
+import { parseRequest } from "../../../src/etcd/api/json-requests.ts";
+import { KV } from "../../../src/etcd/proto/etcd_pb.ts";
+
+const read = (method, text: string) =>
+  parseRequest(method.input, Buffer.from(text), { messageBytesMax: 2 ** 21, fieldsMax: 50_000 });
+const put = (value: string) => read(KV.method.put, JSON.stringify({ value }));
+const range = (limit: string) => read(KV.method.range, `{"limit":${limit}}`);
+
+test.each([
+  ["", ""],
+  ["YQ==", "61"],
+  ["YQ", "61"],
+  ["+/8=", "fbff"],
+  ["-_8", "fbff"],
+  ["YWJj\nYWJj", "616263616263"],
+  ["YQ==\n", "61"],
+  ["YWI=\r\n", "6162"],
+  [" YQ== ", "61"],
+  ["YWJj\t", "616263"],
+  ["YWJj \n  YWJj", "616263616263"],
+  [`${"YWJj".repeat(19)} YQ==`, `${"616263".repeat(19)}61`],
+  ["YQ=", "61"],
+  ["YQ===", "61"],
+  ["YQ==YWI=YWJj", "616162616263"],
+  ["+/-_", "fbffbf"],
+])("the base64 text %j is read", (text, hex) => {
+  expect(Buffer.from(put(text).value).toString("hex")).toBe(hex);
+});
+
+test.each(["hello world", "this that", "hello", "name=test", "key=test", "a=", "====", " ", "é"])(
+  "the text %j is refused as base64",
+  (text) => expect(() => put(text)).toThrow("the value of value is not base64"),
+);
+
+test("base64 is checked at any depth, under either name of a field", () => {
+  const text = '{"success":[{"requestTxn":{"failure":[{"request_range":{"rangeEnd":"a b"}}]}}]}';
+  expect(() => read(KV.method.txn, text)).toThrow("range_end is not base64");
+});
+
+test.each([
+  ['"1.0"', 1n],
+  ['"01"', 1n],
+  ['"+1"', 1n],
+  ['" 1\\n"', 1n],
+  ['"0x1f"', 31n],
+  ['"-15e1"', -150n],
+  ['"10e-1"', 1n],
+  ['"0e999999999"', 0n],
+  ["9223372036854775807.0", 2n ** 63n - 1n],
+])("the integer %s is read", (text, number) => expect(range(text).limit).toBe(number));
+
+test.each(['""', '"1.5"', '"1 2"', '"1f"', '"1e19"', '"1e999999999"'])(
+  "%s is refused as an integer",
+  (text) => expect(() => range(text)).toThrow(/limit/),
+);
+
+test("null leaves a field of a oneof unset", () => {
+  const operation = { request_range: null, request_put: {}, requestDeleteRange: null };
+  const compare = { version: null, value: "YQ==", lease: null };
+  const txn = read(KV.method.txn, JSON.stringify({ compare: [compare], success: [operation] }));
+  expect([txn.compare[0].targetUnion.case, txn.success[0].request.case]).toEqual([
+    "value",
+    "requestPut",
+  ]);
+});
+
+test("text after the object is ignored, but not before it", () => {
+  for (const rest of ["'", "{", "}"]) {
+    expect(read(KV.method.range, `{"limit":1}${rest}`).limit).toBe(1n);
+    expect(() => read(KV.method.range, `${rest}{"limit":1}`)).toThrow("not a JSON object");
+  }
+});

@@ -1,0 +1,112 @@
+/** The accept sequence, and the undocumented behaviour of Node.js that it relies on. */
+import { once } from "node:events";
+import { connect, type Socket } from "node:net";
+import { text } from "node:stream/consumers";
+import { setImmediate } from "node:timers/promises";
+import { connect as connectTls } from "node:tls";
+import Fastify from "fastify";
+import { afterEach, expect, test } from "vitest";
+import { FrameType } from "../../../src/net/http2/protocol.ts";
+import { nodeClock } from "../../../src/lib/node-clock.ts";
+import { tlsConnectionOf } from "../../../src/lib/node-tls.ts";
+import { Scheduler } from "../../../src/lib/scheduler.ts";
+import { clientLimit } from "../../../src/net/listener/connection-limits.ts";
+import { Listener } from "../../../src/net/listener/listener.ts";
+import { nextResponseOf, stopParser } from "../../../src/net/listener/node-internals.ts";
+import { eventually } from "../../support/until.ts";
+import { selfSignedTls } from "./tls-options.ts";
+
+const host = "127.0.0.1";
+const GET = "GET / HTTP/1.0\r\n\r\n";
+const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const { tls, ca } = await selfSignedTls();
+const closers: (() => unknown)[] = [];
+
+afterEach(async () => {
+  for (const close of closers.splice(0)) await close();
+});
+
+function start({ max = 100, headersTimeout = 60_000 } = {}) {
+  const app = Fastify({ http: { headersTimeout, connectionsCheckingInterval: 10 } });
+  app.get("/", ({ raw }) => tlsConnectionOf(raw.socket)?.refusal?.code ?? "served");
+  const http2 = {
+    grpcOf: () => () => {},
+    whenStarted: (run) => run(),
+    onRefused() {},
+    report() {},
+  };
+  const limit = clientLimit(max, (why) => why);
+  const scheduler = new Scheduler(nodeClock);
+  const listener = new Listener({ app, http2, scheduler, limit, firstByteTimeoutMs: 60_000 });
+  closers.push(() => listener.destroyConnections());
+  closers.push(() => app.close());
+  return { app, listener };
+}
+
+function exchange(socket: Socket, request: string): Promise<string> {
+  socket.write(request);
+  return text(socket);
+}
+
+async function expectSettings(socket: Socket): Promise<void> {
+  const [frame] = await once(socket, "data");
+  socket.destroy();
+  expect(frame[3]).toBe(FrameType.settings);
+}
+
+test("one server listens on plain and TLS addresses, each with HTTP/1.1 and HTTP/2", async () => {
+  const { listener } = start();
+  const plain = await listener.listen({ host, port: 0 });
+  const port = await listener.listen({ host, port: 0 }, tls);
+  const mixed = await listener.listen({ host, port: 0 }, { ...tls, allowPlain: true });
+  for (const open of [
+    () => connect(plain, host),
+    () => connect(mixed, host),
+    () => connectTls({ host, port, ca }),
+    () => connectTls({ host, port: mixed, ca }),
+  ]) {
+    expect(await exchange(open(), GET)).toMatch(/served$/);
+    const socket = open();
+    socket.write(PREFACE);
+    await expectSettings(socket);
+  }
+  expect(await exchange(connect(port, host), GET)).toMatch(/TLS_REQUIRED$/);
+});
+
+test("the HTTP/2 preface may arrive byte by byte", async () => {
+  const socket = connect({ host, port: await start().listener.listen({ host, port: 0 }) });
+  await once(socket.setNoDelay(), "connect");
+  for (const byte of PREFACE) await setImmediate(socket.write(byte));
+  await expectSettings(socket);
+});
+
+test("all addresses share the connection limit, which counts unfinished handshakes", async () => {
+  const { listener } = start({ max: 1 });
+  const plain = await listener.listen({ host, port: 0 });
+  const silent = connect(await listener.listen({ host, port: 0 }, tls), host).resume();
+  await eventually(() => expect(listener.connectionCount).toBe(1));
+  expect(await exchange(connect(plain, host), GET)).toMatch(/^this node has reached its/);
+  await Promise.all([listener.close(), once(silent, "close")]);
+  await expect(once(connect(plain, host), "connect")).rejects.toThrow("ECONNREFUSED");
+});
+
+test("the HTTP server's timeouts fire although it does not own the listening socket", async () => {
+  const port = await start({ headersTimeout: 20 }).listener.listen({ host, port: 0 });
+  expect(await exchange(connect(port, host), "GET / HTTP/1.1\r\n")).toMatch(/^HTTP\/1.1 408/);
+});
+
+test("nextResponseOf finds the current response, and stopParser ends parsing", async () => {
+  const { app, listener } = start();
+  const isNext: boolean[] = [];
+  app.server.prependListener("request", ({ socket }, response) => {
+    isNext.push(nextResponseOf(socket) === response);
+    if (isNext.length < 2) return;
+    stopParser(socket);
+    socket.destroy();
+  });
+  const socket = connect(await listener.listen({ host, port: 0 }), host).on("error", () => {});
+  socket.resume().write("GET / HTTP/1.1\r\nhost: x\r\n\r\n".repeat(5));
+  await new Promise((resolve) => socket.once("close", resolve));
+  expect(isNext).toHaveLength(2);
+  expect(isNext[0]).toBe(true);
+});

@@ -1,0 +1,50 @@
+/** How sliced work shares the event loop. */
+import { expect, test } from "vitest";
+import { Scheduler } from "../../../src/lib/scheduler.ts";
+
+/** A simulated event loop, in which only the work items advance the clock. */
+function loop() {
+  const deferred = [];
+  const done = [];
+  let ms = 0;
+  const scheduler = new Scheduler({ now: () => ms, defer: (run) => deferred.push(run) });
+  const work = (name: string, takesMs: number) => () => {
+    ms += takesMs;
+    done.push(name);
+  };
+  const iterate = () => {
+    for (const run of deferred.splice(0)) run();
+    return done.splice(0).join();
+  };
+  return { scheduler, work, iterate, isIdle: () => deferred.length === 0 };
+}
+
+test("task queues share the time budget of an event-loop iteration, round-robin", () => {
+  const { scheduler, work, iterate, isIdle } = loop();
+  for (const name of ["a1", "a2", "a3", "a4"]) scheduler.defer("a", work(name, 1));
+  scheduler.defer("b", work("b1", 1));
+  expect([iterate(), iterate(), iterate()]).toEqual(["a1,b1", "a2,a3", "a4"]);
+  expect(isIdle()).toBe(true);
+});
+
+test("Raft work runs before other tasks, and does not use up their time budget", () => {
+  const { scheduler, work, iterate } = loop();
+  for (const name of ["a1", "a2"]) scheduler.defer("a", work(name, 0.5));
+  scheduler.deferUrgent(work("raft", 10));
+  expect(iterate()).toBe("raft,a1,a2");
+});
+
+test("an iteration runs a bounded number of tasks, even if no time passes", () => {
+  const { scheduler, work, iterate } = loop();
+  for (let at = 0; at < 100; at++) scheduler.defer("a", work("a", 0));
+  expect([iterate(), iterate()].map((done) => done.split(",").length)).toEqual([64, 36]);
+});
+
+test("the time budget for inline work resets in the next iteration", () => {
+  const { scheduler, work, iterate } = loop();
+  expect(scheduler.hasTime()).toBe(true);
+  work("inline", 25)();
+  expect(scheduler.hasTime()).toBe(false);
+  iterate();
+  expect(scheduler.hasTime()).toBe(true);
+});

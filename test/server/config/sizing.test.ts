@@ -1,0 +1,39 @@
+/** The limits that a node derives from its memory and disk size. */
+import { expect, test } from "vitest";
+import { KvStore } from "../../../src/core/kv/store.ts";
+import {
+  largeQuotaWarning,
+  quotaBytes,
+  serviceSettings,
+} from "../../../src/server/config/sizing.ts";
+import { apply, put } from "../../core/kv/fixtures.ts";
+
+test("a quota too large for the memory causes a warning that suggests a smaller one", () => {
+  const usual = quotaBytes({ quotaBytes: null, diskQuotaBytes: null });
+  expect(largeQuotaWarning({ quotaBytes: null })).toBe(null);
+  expect(largeQuotaWarning({ quotaBytes: usual })).toBe(null);
+  const line = largeQuotaWarning({ quotaBytes: 4 * usual });
+  expect(line).toContain(`--quota-bytes ${4 * usual} may be too much`);
+  const most = Number(/Use (\d+) or less/.exec(line ?? "")?.[1]);
+  expect(Math.round(most / usual)).toBe(2);
+  expect(largeQuotaWarning({ quotaBytes: most })).toBe(null);
+});
+
+test("the default quota is a quarter of a small disk, and an explicit quota overrides it", () => {
+  const diskQuotaBytes = 60_000_000;
+  expect(quotaBytes({ quotaBytes: null, diskQuotaBytes })).toBe(15_000_000);
+  expect(quotaBytes({ quotaBytes: 20_000_000, diskQuotaBytes })).toBe(20_000_000);
+});
+
+test("recent history is kept while under the quota, unless a disk is nearly full", () => {
+  const { retention } = serviceSettings({ diskQuotaBytes: 100e9, historySeconds: 300 });
+  expect(retention.bytesMax).toBeGreaterThanOrEqual(100e9 / 8);
+  const store = new KvStore();
+  apply(store, put("a", "1"), put("a", "2"), put("a", "3"));
+  const due = () => store.compactionDue(store.clusterTime, { ...retention, scarceBytesMax: 1 });
+  expect(due()).toBe(4);
+  apply(store, { type: "quota", bytes: 1e9, isDiskLow: false });
+  expect(due()).toBe(null);
+  apply(store, { type: "quota", bytes: 1e9, isDiskLow: true });
+  expect(due()).toBe(4);
+});

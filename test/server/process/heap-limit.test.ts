@@ -1,0 +1,52 @@
+/** When a process re-executes itself to get a larger heap. */
+import { expect, test } from "vitest";
+import { reexecEnvironment, type LaunchContext } from "../../../src/server/process/heap-limit.ts";
+
+const GIB = 1024 ** 3;
+const usual: LaunchContext = {
+  names: ["node", "/usr/bin/quorate"],
+  args: ["serve"],
+  execArgv: [],
+  env: { HOME: "/root" },
+  heapLimitBytes: 4 * GIB,
+  machineBytes: 24 * GIB,
+};
+
+test("`serve` re-executes itself once, to raise the heap limit to the machine's memory", () => {
+  const env = reexecEnvironment(usual);
+  expect(env).toMatchObject({
+    HOME: "/root",
+    NODE_OPTIONS: "--max-semi-space-size=16 --max-old-space-size=24576",
+  });
+  expect(reexecEnvironment({ ...usual, env })).toBeNull();
+});
+
+test("the heap limit is also raised for `restore`, and when invoked as `etcd`", () => {
+  expect(reexecEnvironment({ ...usual, names: ["node", "/bin/etcd"], args: [] })).not.toBeNull();
+  expect(reexecEnvironment({ ...usual, args: ["restore", "file"] })).not.toBeNull();
+});
+
+test("existing Node.js options and allocator variables are preserved", () => {
+  const env = { NODE_OPTIONS: "--use-openssl-ca", MALLOC_TRIM_THRESHOLD_: "1" };
+  expect(reexecEnvironment({ ...usual, env })).toMatchObject({
+    NODE_OPTIONS: "--max-semi-space-size=16 --use-openssl-ca --max-old-space-size=24576",
+    MALLOC_TRIM_THRESHOLD_: "1",
+  });
+});
+
+test.each<[string, Partial<LaunchContext>]>([
+  ["it runs a client command", { args: ["get", "serve"] }],
+  ["its heap is large enough", { machineBytes: 2 * GIB }],
+  ["a Node.js flag limits its heap", { execArgv: ["--max-old-space-size=128"] }],
+  ["NODE_OPTIONS limits its heap", { env: { NODE_OPTIONS: "--max_old_space_size=128" } }],
+  ["a percentage flag limits its heap", { execArgv: ["--max-old-space-size-percentage=50"] }],
+  ["a debugger is enabled", { execArgv: ["--inspect-brk"] }],
+  ["it reads an inherited file descriptor", { args: ["serve", "--config", "/dev/fd/3"] }],
+])("the process does not re-execute itself if %s", (_why, launch) => {
+  expect(reexecEnvironment({ ...usual, ...launch })).toBeNull();
+});
+
+test("on a machine with little memory, V8's default young generation size is kept", () => {
+  const small = { ...usual, heapLimitBytes: 2 ** 27, machineBytes: 2 ** 28 };
+  expect(reexecEnvironment(small)?.["NODE_OPTIONS"]).toBe("--max-old-space-size=256");
+});

@@ -1,0 +1,64 @@
+/** An idle node collects the garbage of a compaction or a burst, once. */
+import { constants, PerformanceObserver } from "node:perf_hooks";
+import { expect, test } from "vitest";
+import { IDLE_CHECKS, IdleCollector } from "../../../src/server/process/idle-collector.ts";
+import { startCollection } from "../../../src/server/process/v8-flags.ts";
+import { eventually } from "../../support/until.ts";
+
+const MIB = 1024 * 1024;
+
+function nodeWith(dataBytes: number) {
+  const node = { activeMs: 0, allocatedBytes: 0, dataBytes, collections: 0 };
+  const collector = new IdleCollector({
+    activeMs: () => node.activeMs,
+    allocatedBytes: () => node.allocatedBytes,
+    dataBytes: () => node.dataBytes,
+    collect: () => (node.collections += 1),
+  });
+  /** Returns the number of collections so far. */
+  const run = (checks: number, { activeMs = 0, allocated = 0 } = {}) => {
+    for (let check = 0; check < checks; check++) {
+      node.activeMs += activeMs;
+      node.allocatedBytes += allocated;
+      collector.step();
+    }
+    return node.collections;
+  };
+  run(1);
+  return { node, run };
+}
+
+test("a compaction triggers one garbage collection once the node is idle", () => {
+  const { node, run } = nodeWith(200 * MIB);
+  node.dataBytes = 100 * MIB;
+  expect(run(100, { activeMs: 900 })).toBe(0);
+  expect(run(IDLE_CHECKS - 1)).toBe(0);
+  expect(run(1)).toBe(1);
+  expect(run(100)).toBe(1);
+});
+
+test("a burst of requests is followed by one garbage collection", () => {
+  const { run } = nodeWith(200 * MIB);
+  expect(run(10, { activeMs: 900, allocated: 10 * MIB })).toBe(0);
+  expect(run(100)).toBe(1);
+});
+
+test("light load and a small delete from a large store trigger no garbage collection", () => {
+  const { node, run } = nodeWith(4_000 * MIB);
+  node.dataBytes -= 50 * MIB;
+  expect(run(1_000, { activeMs: 20, allocated: 2 * MIB })).toBe(0);
+});
+
+test("a requested garbage collection completes even if nothing more is allocated", async () => {
+  const kinds: number[] = [];
+  const observer = new PerformanceObserver((list) => {
+    kinds.push(...list.getEntries().map(({ detail }) => detail.kind));
+  });
+  observer.observe({ entryTypes: ["gc"] });
+  try {
+    startCollection();
+    await eventually(() => expect(kinds).toContain(constants.NODE_PERFORMANCE_GC_MAJOR));
+  } finally {
+    observer.disconnect();
+  }
+});

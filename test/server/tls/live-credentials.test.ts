@@ -1,0 +1,35 @@
+/** Warnings about certificates that expire soon. */
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { CertsFolder } from "../../../src/server/tls/certs/folder.ts";
+import { LiveCredentials } from "../../../src/server/tls/live-credentials.ts";
+import { temporaryDirectory } from "../../support/cluster.ts";
+
+const DAY_MS = 86_400_000;
+
+test("an expiring CA causes a warning, unless the bundle also has a newer one", async () => {
+  const path = temporaryDirectory();
+  onTestFinished(() => rmSync(path, { recursive: true }));
+  const [ca, cert, key] = ["ca.crt", "n1.crt", "n1.key"].map((name) => join(path, name)) as [
+    string,
+    string,
+    string,
+  ];
+  await new CertsFolder(path, 365, Date.now() - 3_640 * DAY_MS).makeAuthority();
+  const folder = new CertsFolder(path, 365);
+  await folder.certify({ name: "n1", hosts: ["127.0.0.1"] });
+  const warnings = async () => {
+    const logged: string[] = [];
+    const log = { info: () => {}, error: () => {}, warn: (line: string) => void logged.push(line) };
+    await LiveCredentials.open({ cert, key, ca, crl: null }, log);
+    return logged;
+  };
+  expect(await warnings()).toEqual([
+    expect.stringMatching(/^the certificate .*ca\.crt expires in \d+ days: renew it$/),
+  ]);
+  const old = readFileSync(ca, "utf8");
+  await folder.renewAuthority();
+  writeFileSync(ca, `${old}${readFileSync(ca, "utf8")}`);
+  expect(await warnings()).toEqual([]);
+});

@@ -1,0 +1,43 @@
+/** How many calls to the leader run at once, and which requests share one. */
+import { expect, test } from "vitest";
+import { forwardCalls, readIndexCalls } from "../../../src/service/cluster/leader-calls.ts";
+import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
+import { Guard } from "../../../src/lib/guard.ts";
+import { EventQueue } from "../../verify/sim/events.ts";
+
+/** A follower on a simulated clock, whose leader responds only when the test says so. */
+function follower(create) {
+  const events = new EventQueue();
+  const clock = {
+    now: () => events.now,
+    after: (ms, run) => events.after(ms, run),
+    defer: (run) => events.after(0, run),
+  };
+  const fail = (error) => expect.fail(String(error));
+  const guard = new Guard({ failStop: fail, report: fail });
+  const leaders = new LeaderWatch("n1");
+  leaders.update({ term: 1, role: "follower", leader: "n2" });
+  const sent = [];
+  const call = () => new Promise((respond) => sent.push({ at: events.now, respond }));
+  const calls = create({ calls: { forward: call, readIndex: call }, leaders, clock, guard });
+  const replies = [];
+  const submitAt = (times, request) => {
+    for (const ms of times) events.after(ms, () => calls.submit(request, (it) => replies.push(it)));
+    while (events.step());
+  };
+  return { sent, replies, submitAt };
+}
+
+test("a ReadIndex request neither waits for an earlier call nor reuses its result", async () => {
+  const { sent, replies, submitAt } = follower(readIndexCalls);
+  submitAt([0, 0.5, 1, 10], "quorum");
+  expect(sent.map(({ at }) => at)).toEqual([0, 2, 10]);
+  for (const [index, { respond }] of sent.entries()) respond({ type: "confirmed", index });
+  await expect.poll(() => replies.map(({ index }) => index)).toEqual([0, 1, 1, 2]);
+});
+
+test("a follower forwards two calls at once, and up to eight after a delay", () => {
+  const { sent, submitAt } = follower(forwardCalls);
+  submitAt([0, 1, 2, 10, 20, 30, 40, 50, 60, 70], new Uint8Array(1));
+  expect(sent.map(({ at }) => at)).toEqual([0, 1, 3, 10, 20, 30, 40, 50]);
+});

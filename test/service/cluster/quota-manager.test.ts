@@ -1,0 +1,217 @@
+/** The leader sets the quota to what the members can hold. */
+import { describe, expect, test } from "vitest";
+import { encodeCommand, type Quota } from "../../../src/core/kv/commands/command.ts";
+import { FORMAT } from "../../../src/core/kv/format.ts";
+import { NO_QUOTA } from "../../../src/core/kv/quota.ts";
+import { KvStore } from "../../../src/core/kv/store.ts";
+import { configurationOf } from "../../../src/core/raft/membership.ts";
+import type { Millis } from "../../../src/lib/clock.ts";
+import { asIndex, type NodeId, type Term } from "../../../src/core/raft/types.ts";
+import { QuotaManager, type QuotaManagerDeps } from "../../../src/service/cluster/quota-manager.ts";
+import { chunksOf, del, put, restore } from "../../core/kv/fixtures.ts";
+
+const SILENCE_MS = 60_000;
+const term = 3 as Term;
+const capacity = (bytes: number, isDiskLow = false): Quota => ({ bytes, isDiskLow });
+
+/** A leader's QuotaManager. The test supplies the capacities of n1, n2 and n3. */
+class Fixture {
+  now = 0;
+  readonly store = new KvStore();
+  /** The formats of n1, n2 and n3; null if a member has not responded. */
+  formats: readonly (number | null)[] = [1, 1, 1];
+  readonly members = ["n1", "n2", "n3"] as NodeId[];
+  readonly deps: QuotaManagerDeps = {
+    keepsHistory: false,
+    isQuotaSet: false,
+    formatOf: (id) => this.formats[this.members.indexOf(id)] ?? null,
+    node: {
+      currentMembers: () => ({
+        configuration: configurationOf({ voters: this.members }),
+        index: asIndex(1),
+        isCommitted: true,
+      }),
+      submit: (commands) => {
+        for (const command of commands) this.store.apply(command, 1);
+      },
+    },
+    store: this.store,
+    timeouts: { absenceMs: SILENCE_MS },
+    clock: { now: () => this.now as Millis, after: () => () => {}, defer: () => {} },
+  };
+  keeper = new QuotaManager(this.deps);
+
+  constructor(format = FORMAT) {
+    if (format > 1) this.store.apply(encodeCommand({ type: "format", format }), 1);
+  }
+
+  report(capacities: readonly (Quota | null)[], at: Term = term): Quota {
+    this.keeper.update(
+      at,
+      capacities.map((each, i) => ({ id: `n${i + 1}` as NodeId, capacity: each })),
+    );
+    return this.store.quota;
+  }
+}
+
+test("the quota tracks the smallest capacity of all members", () => {
+  const fixture = new Fixture();
+  expect(fixture.report([NO_QUOTA, NO_QUOTA, NO_QUOTA])).toBe(NO_QUOTA);
+  expect(fixture.report([capacity(9), capacity(5), capacity(7)])).toEqual(capacity(5));
+  expect(fixture.report([capacity(9), capacity(5, true), capacity(7)])).toEqual(capacity(5, true));
+  const { commands } = fixture.store;
+  expect(fixture.report([capacity(9), capacity(5, true), capacity(7)])).toEqual(capacity(5, true));
+  expect(fixture.store.commands).toBe(commands);
+  expect(fixture.report([capacity(9), capacity(8), capacity(7)])).toEqual(capacity(7));
+});
+
+test("an unresponsive member's last reported capacity stays in effect for one minute", () => {
+  const fixture = new Fixture();
+  fixture.report([capacity(9), capacity(5, true), capacity(7)]);
+  fixture.now = SILENCE_MS - 1;
+  expect(fixture.report([capacity(9), null, capacity(7)])).toEqual(capacity(5, true));
+  fixture.now = SILENCE_MS;
+  expect(fixture.report([capacity(9), null, capacity(7)])).toEqual(capacity(7));
+});
+
+test("the quota is unchanged if no member responds", () => {
+  const fixture = new Fixture();
+  fixture.report([capacity(9), capacity(5), capacity(7)]);
+  fixture.now = 2 * SILENCE_MS;
+  expect(fixture.report([null, null, null])).toEqual(capacity(5));
+});
+
+test("a new leader does not raise the quota until all members have responded", () => {
+  const fixture = new Fixture();
+  fixture.store.apply(encodeCommand({ type: "quota", ...capacity(5) }), 1);
+  fixture.now = 2 * SILENCE_MS;
+  expect(fixture.report([capacity(9), null, capacity(7)])).toEqual(capacity(5));
+  expect(fixture.report([capacity(9), capacity(8), capacity(7)])).toEqual(capacity(7));
+  // The next leader does not know the capacities that this one collected.
+  expect(fixture.report([capacity(9), null, capacity(9)], 4 as Term)).toEqual(capacity(7));
+  expect(fixture.report([capacity(9), null, capacity(6)], 4 as Term)).toEqual(capacity(6));
+});
+
+test("a new cluster starts at the newest command format unless a member is older", () => {
+  const [same, mixed] = [new Fixture(1), new Fixture(1)];
+  same.formats = [FORMAT, null, null];
+  mixed.formats = [FORMAT, null, 1];
+  for (const { keeper } of [same, mixed]) keeper.begin();
+  expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
+});
+
+test("a new cluster stores its cluster ids only if all members support the format", () => {
+  const clusterIds = { founding: "f0", drawn: "d0" };
+  const [created, mixed, upgraded] = [new Fixture(1), new Fixture(1), new Fixture(2)];
+  for (const fixture of [created, mixed, upgraded]) {
+    fixture.formats = [FORMAT, FORMAT, fixture === mixed ? 2 : FORMAT];
+    fixture.keeper = new QuotaManager({ ...fixture.deps, clusterIds });
+    if (fixture !== upgraded) fixture.keeper.begin();
+    fixture.formats = [FORMAT, FORMAT, FORMAT];
+    fixture.report([NO_QUOTA, NO_QUOTA, NO_QUOTA]);
+    expect(fixture.store.format).toBe(FORMAT);
+  }
+  const copies = [created, mixed, upgraded].map(({ store }) =>
+    restore(new KvStore(), chunksOf(store)),
+  );
+  expect(copies.map((copy) => copy.clusterIds)).toEqual([clusterIds, null, null]);
+});
+
+test("the command format is raised once all members have responded and support it", () => {
+  const here = capacity(9);
+  const fixture = new Fixture(1);
+  const report = (formats: Fixture["formats"], capacities: readonly (Quota | null)[]) => {
+    fixture.formats = formats;
+    fixture.report(capacities);
+    return fixture.store.format;
+  };
+  expect(report([2, 2, 1], [here, here, here])).toBe(1);
+  expect(report([2, 2, null], [here, here, here])).toBe(1);
+  // A silent member may come back as an older version.
+  expect(report([2, 2, 2], [here, here, null])).toBe(1);
+  fixture.members.push("n4" as NodeId);
+  expect(report([2, 2, 2], [here, here, here])).toBe(1);
+  fixture.members.pop();
+  expect(report([2, 2, 2], [here, here, here])).toBe(2);
+  fixture.report([here, here, here]);
+  const { commands } = fixture.store;
+  expect(report([2, 2, 1], [here, here, here])).toBe(2);
+  expect(fixture.store.commands).toBe(commands);
+  expect(report([3, 3, 2], [here, here, here])).toBe(2);
+  expect(report([3, 3, 3], [here, here, here])).toBe(3);
+});
+
+test("keepsHistory follows the leader's setting once all members support format 2", () => {
+  const fixture = new Fixture(1);
+  fixture.store.apply(encodeCommand({ type: "quota", ...capacity(9) }), 1);
+  const all = [capacity(9), capacity(9), capacity(9)];
+  fixture.keeper = new QuotaManager({ ...fixture.deps, keepsHistory: true });
+  expect(fixture.report(all)).toEqual(capacity(9));
+  fixture.formats = [2, 2, 2];
+  fixture.report(all);
+  expect(fixture.report(all)).toEqual({ ...capacity(9), keepsHistory: true });
+  fixture.keeper = new QuotaManager(fixture.deps);
+  expect(fixture.report(all)).toEqual(capacity(9));
+});
+
+test("no quota command is proposed while any member might run version 0.1", () => {
+  const fixture = new Fixture(1);
+  fixture.formats = [FORMAT, FORMAT, 1];
+  fixture.report([capacity(9), capacity(9), null]);
+  fixture.now = 2 * SILENCE_MS;
+  fixture.report([capacity(9), capacity(9), null]);
+  expect(fixture.store.commands).toBe(0);
+});
+
+describe("an upgraded cluster whose data exceeds the default quota", () => {
+  const all = (bytes: number) => [capacity(bytes), capacity(bytes), capacity(bytes)];
+  const INHERITED = { ...capacity(15_000), isInherited: true };
+
+  /** A cluster that already holds 10,000 bytes. */
+  function upgraded(): Fixture {
+    const fixture = new Fixture(1);
+    fixture.store.apply(encodeCommand(put("k", "x".repeat(10_000 - 129))), 1);
+    fixture.formats = [FORMAT, FORMAT, FORMAT];
+    fixture.report(all(5_000));
+    expect(fixture.report(all(5_000))).toEqual(INHERITED);
+    return fixture;
+  }
+
+  test("accepts writes, and keeps its higher quota across a snapshot and a leader change", () => {
+    const fixture = upgraded();
+    expect(fixture.store.apply(encodeCommand(put("more", "x".repeat(4_000))), 1).ok).toBe(true);
+    restore(fixture.store, chunksOf(fixture.store));
+    fixture.keeper = new QuotaManager(fixture.deps);
+    const { commands } = fixture.store;
+    expect(fixture.report([capacity(5_000), null, null], 4 as Term)).toEqual(INHERITED);
+    expect(fixture.report(all(5_000), 4 as Term)).toEqual(INHERITED);
+    expect(fixture.store.commands).toBe(commands);
+  });
+
+  test("switches permanently to the default quota once its data fits", () => {
+    const fixture = upgraded();
+    fixture.store.apply(encodeCommand(del("k")), 1);
+    expect(fixture.report(all(5_000))).toEqual(capacity(5_000));
+    fixture.store.apply(encodeCommand(put("k", "x".repeat(4_800))), 1);
+    expect(fixture.report(all(5_000))).toEqual(capacity(5_000));
+  });
+
+  test("adopts a larger member capacity, or a quota that the operator sets", () => {
+    expect(upgraded().report(all(16_000))).toEqual(capacity(16_000));
+    const fixture = upgraded();
+    fixture.keeper = new QuotaManager({ ...fixture.deps, isQuotaSet: true });
+    expect(fixture.report(all(5_000))).toEqual(capacity(5_000));
+  });
+});
+
+test("a quota set by etcd's flag uses etcd's accounting once all members support format 4", () => {
+  const fixture = new Fixture(3);
+  const capacities = [capacity(9), capacity(9), capacity(9)];
+  fixture.keeper = new QuotaManager({ ...fixture.deps, isQuotaSet: true, countsLikeEtcd: true });
+  expect(fixture.report(capacities)).toEqual(capacity(9));
+  fixture.formats = [FORMAT, FORMAT, FORMAT];
+  fixture.report(capacities);
+  expect(fixture.report(capacities)).toEqual({ ...capacity(9), countsLikeEtcd: true });
+  fixture.keeper = new QuotaManager(fixture.deps);
+  expect(fixture.report(capacities)).toEqual(capacity(9));
+});

@@ -1,0 +1,52 @@
+/** All planted bugs. */
+import { clients } from "./catalogue/clients.ts";
+import { overload } from "./catalogue/overload.ts";
+import { divergence } from "./catalogue/divergence.ts";
+import { recoveringNodes } from "./catalogue/recovering.ts";
+import { elections } from "./catalogue/elections.ts";
+import { etcd } from "./catalogue/etcd.ts";
+import { leadership } from "./catalogue/leadership.ts";
+import { members } from "./catalogue/members.ts";
+import { ranges } from "./catalogue/ranges.ts";
+import { replication } from "./catalogue/replication.ts";
+import { requests } from "./catalogue/requests.ts";
+import { restarts } from "./catalogue/restarts.ts";
+import { restores } from "./catalogue/restores.ts";
+import { capacity } from "./catalogue/capacity.ts";
+import { sessions } from "./catalogue/sessions.ts";
+import { snapshots } from "./catalogue/snapshots.ts";
+import { storage } from "./catalogue/storage.ts";
+import { streams } from "./catalogue/streams.ts";
+import { eventLoop } from "./catalogue/event-loop.ts";
+import { unauthenticatedPeers } from "./catalogue/unauthenticated-peers.ts";
+import { userRights } from "./catalogue/users.ts";
+import { watch } from "./catalogue/watch.ts";
+import { webPages } from "./catalogue/web-pages.ts";
+import type { Mutation } from "./mutation.ts";
+
+/** Roughly in the order of test/verify/mutants/HAZARDS.md. */
+export const catalogue: readonly Mutation[] = [
+  ...elections,
+  ...replication,
+  ...members,
+  ...leadership,
+  ...unauthenticatedPeers,
+  ...storage,
+  ...snapshots,
+  ...recoveringNodes,
+  ...restarts,
+  ...clients,
+  ...sessions,
+  ...userRights,
+  ...watch,
+  ...ranges,
+  ...restores,
+  ...capacity,
+  ...divergence,
+  ...webPages,
+  ...eventLoop,
+  ...overload,
+  ...requests,
+  ...streams,
+  ...etcd,
+];

@@ -1,0 +1,69 @@
+/** Injects latency, hangs and failures into the operations of a simulated disk. */
+import type { Prng } from "../../support/prng.ts";
+import type { CompleteOperation, Schedule } from "./disk.ts";
+import type { EventQueue } from "./events.ts";
+import type { SimOptions } from "./options.ts";
+import type { RareStateCounter } from "./rare-state-counter.ts";
+
+/** The process that uses the disk. */
+interface DiskUser {
+  /** Changes whenever the process starts or stops. */
+  readonly generation: number;
+  readonly leads: boolean;
+  /** Runs `action` unless the process of that generation has exited. */
+  run(generation: number, action: () => void): void;
+  /** Called when a disk operation fails. */
+  failDisk(complete: CompleteOperation): void;
+}
+
+export interface DiskFaultsDeps {
+  readonly user: DiskUser;
+  readonly random: Prng;
+  readonly options: SimOptions;
+  readonly events: EventQueue;
+  readonly sometimes?: RareStateCounter | undefined;
+}
+
+export class DiskFaults {
+  hangs = false;
+  /** The kind of operation that fails next. "write" includes fsync. */
+  failing: "write" | "read" | null = null;
+  private readonly held: (() => void)[] = [];
+  private readonly deps: DiskFaultsDeps;
+
+  constructor(deps: DiskFaultsDeps) {
+    this.deps = deps;
+  }
+
+  readonly schedule: Schedule = ({ kind }, complete) => {
+    const { user, random, options, events, sometimes } = this.deps;
+    const { generation, leads: wasLeader } = user;
+    const slow = random.chance(options.slowDiskPercent);
+    const ms = random.between(0, slow ? options.diskMaxMs * 20 : options.diskMaxMs);
+    events.after(ms, () => {
+      if (generation !== user.generation) return;
+      if (this.failing === (kind === "read" ? "read" : "write")) return user.failDisk(complete);
+      const finish = () =>
+        user.run(generation, () => {
+          if (kind === "append" && wasLeader && !user.leads) {
+            sometimes?.saw("a disk write completed after the leader had stepped down");
+          }
+          complete();
+        });
+      if (this.hangs) this.held.push(finish);
+      else finish();
+    });
+  };
+
+  /** Ends a hang and completes the blocked operations. */
+  release(): void {
+    this.hangs = false;
+    for (const complete of this.held.splice(0)) complete();
+  }
+
+  /** Drops the blocked operations after the process has exited. */
+  reset(): void {
+    this.held.length = 0;
+    this.hangs = false;
+  }
+}

@@ -1,0 +1,84 @@
+/** A simulated machine's clock, which can drift, and supports process pauses and suspend. */
+import type { Millis, Runtime } from "../../../src/lib/clock.ts";
+import type { Prng } from "../../support/prng.ts";
+import type { EventQueue } from "./events.ts";
+
+export class SimClock {
+  /** Milliseconds on this clock per simulated millisecond. */
+  rate = 1;
+  /** When the last pause ended. */
+  wokeAt = Number.NEGATIVE_INFINITY;
+  private readonly events: EventQueue;
+  private readonly random: Prng;
+  private pausedUntil = 0;
+  /** The total time in suspend, which the monotonic clock does not count. */
+  private sleptMs = 0;
+  /** The start of the current suspend, or null. */
+  private asleepFrom: number | null = null;
+  /** Callbacks that are deferred until the pause ends. */
+  private held: (() => void)[] = [];
+
+  constructor(events: EventQueue, random: Prng) {
+    this.events = events;
+    this.random = random;
+  }
+
+  get isPaused(): boolean {
+    return this.events.now < this.pausedUntil;
+  }
+
+  /** Pauses the process. Deferred callbacks all run when the pause ends. */
+  pause(ms: number, isAsleep: boolean): void {
+    const { events, held } = this;
+    if (isAsleep) this.asleepFrom = events.now;
+    this.pausedUntil = events.now + ms;
+    events.after(ms, () => {
+      if (held !== this.held) return; // The process has exited during the pause.
+      this.wake();
+      this.wokeAt = events.now;
+      this.held = [];
+      for (const run of held) run();
+    });
+  }
+
+  hold(run: () => void): void {
+    this.held.push(run);
+  }
+
+  /** Drops deferred callbacks and ends the pause when the process exits. */
+  reset(): void {
+    this.held = [];
+    this.pausedUntil = 0;
+    this.wake();
+  }
+
+  /** Creates the runtime for one process. `run` must do nothing after that process exits. */
+  runtime(isAlive: () => boolean, run: (action: () => void) => void): Runtime {
+    const { events } = this;
+    return {
+      now: () => (((this.asleepFrom ?? events.now) - this.sleptMs) * this.rate) as Millis,
+      nowWithSuspend: () => events.now * this.rate,
+      defer: (turn) => events.after(0, () => run(turn)),
+      after: (ms, action) => {
+        events.after(ms / this.rate, () => run(action));
+        return () => {};
+      },
+      labelWork: () => {},
+      every: (ms, action) => {
+        const again = () => {
+          if (!isAlive()) return;
+          events.after(ms / this.rate, again);
+          // Timers that were due several times during a pause fire once.
+          if (!this.isPaused) run(action);
+        };
+        events.after(this.random.below(ms), again);
+        return () => {};
+      },
+    };
+  }
+
+  private wake(): void {
+    if (this.asleepFrom !== null) this.sleptMs += this.events.now - this.asleepFrom;
+    this.asleepFrom = null;
+  }
+}

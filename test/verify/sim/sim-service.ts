@@ -1,0 +1,259 @@
+/**
+ * Runs the production service on simulated nodes, for client requests and peer calls.
+ *
+ * The service uses promises, whose callbacks run outside the event queue. To keep runs
+ * deterministic, any code that may settle a promise sets `hasSettled`, and the simulator then runs
+ * all pending callbacks before the next event.
+ */
+import { assert, must } from "../../../src/lib/assert.ts";
+import type { Quota } from "../../../src/core/kv/commands/command.ts";
+import { FORMAT } from "../../../src/core/kv/format.ts";
+import type { RaftStatus } from "../../../src/core/raft/status.ts";
+import type { Clock, Millis } from "../../../src/lib/clock.ts";
+import type { NodeId } from "../../../src/core/raft/types.ts";
+import {
+  acceptForward,
+  acceptMembershipRequest,
+  acceptRead,
+  type LeaderNode,
+} from "../../../src/service/cluster/leader-rpc.ts";
+import { DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
+import type { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
+import { KvService, type KvServiceDeps, type ServedNode } from "../../../src/service/kv-service.ts";
+import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
+import type { PeerCalls } from "../../../src/net/peer/peer-calls.ts";
+import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
+import type { EventQueue } from "./events.ts";
+import type { SimNetwork } from "./network.ts";
+import type { SimProcess, SimNode } from "./sim-node.ts";
+
+export interface SimServicesDeps {
+  readonly events: EventQueue;
+  readonly network: SimNetwork;
+  readonly electionMs: number;
+  /** The current storage quota of each node. */
+  readonly capacity: () => Quota;
+}
+
+interface Served {
+  readonly generation: number;
+  readonly service: KvService;
+  readonly leaders: LeaderWatch;
+}
+
+/** Small enough to trigger compaction in a run of a few seconds. */
+const RETENTION = { ageMs: 2_000, bytesMax: 2_000 };
+
+/** The services of all running nodes. */
+export class SimServices {
+  /** Set when a promise may have settled since the simulator last cleared this flag. */
+  hasSettled = false;
+  /** Reports of divergence. No simulated state diverges, so each is a false positive. */
+  private readonly divergenceReports: string[] = [];
+  private readonly deps: SimServicesDeps;
+  private readonly served = new Map<NodeId, Served>();
+  private readonly nodes = new Map<NodeId, SimNode>();
+
+  constructor(deps: SimServicesDeps) {
+    this.deps = deps;
+  }
+
+  /** Starts the service of a newly started process. */
+  start(node: SimNode, life: SimProcess): void {
+    this.nodes.set(node.id, node);
+    const { generation } = node;
+    const clock = this.clockOf(node);
+    const leaders = new LeaderWatch(node.id);
+    const watched = this.watched(life);
+    const calls = this.callsOf(node, generation);
+    const { store } = life;
+    const service = new KvService({
+      node: watched,
+      store,
+      calls,
+      leaders,
+      clock,
+      limits: {
+        writes: { writesMax: 100, bytesMax: 1_000_000 },
+        electionMs: this.deps.electionMs,
+        callTimeoutMs: 4 * this.deps.electionMs,
+        retention: RETENTION,
+        valueBytesMax: 1_000_000,
+        requestsPerSecond: null,
+      },
+      clientUrlOf: () => null,
+      peerUrlOf: () => null,
+      scrubStatus: () => life.scrub.counters(),
+      capacity: this.deps.capacity,
+      formatOf: () => FORMAT,
+      audit: null,
+      signedTokens: null,
+    });
+    this.served.set(node.id, { generation, service, leaders });
+    service.start();
+    const { consistencyCheck } = service;
+    consistencyCheck.onCorruption((where) => this.divergenceReports.push(`${node.id} ${where}`));
+    new DivergenceCheck({
+      node: watched,
+      store,
+      calls,
+      leaders,
+      clock,
+      consistencyCheck,
+      quota: service.quota,
+      timeouts: service.timeouts,
+      onStalemate: (answers) => this.divergenceReports.push(JSON.stringify(answers)),
+    }).start();
+  }
+
+  /** Throws if any node has reported divergence. */
+  check(): void {
+    const [first] = this.divergenceReports;
+    assert(first === undefined, () => `a correct state was reported as corrupt: ${first}`);
+  }
+
+  changed(node: SimNode, now: RaftStatus): void {
+    this.hasSettled = true;
+    this.of(node)?.leaders.update(now);
+  }
+
+  /** Returns null if the process is down. */
+  serviceOf(node: SimNode): KvService | null {
+    return this.of(node)?.service ?? null;
+  }
+
+  private of({ id, generation, life }: SimNode): Served | null {
+    const served = this.served.get(id);
+    return life !== null && served?.generation === generation ? served : null;
+  }
+
+  private settles<Args extends readonly unknown[]>(run: (...args: Args) => void) {
+    return (...args: Args): void => {
+      this.hasSettled = true;
+      run(...args);
+    };
+  }
+
+  private watched({ node }: SimProcess): ServedNode {
+    return {
+      status: () => node.status(),
+      clusterTime: () => node.clusterTime(),
+      submit: (data, taken) => node.submit(data, this.settles(taken)),
+      whenApplied: (position, done) =>
+        node.whenApplied(
+          position,
+          this.settles((outcome) => done(outcome)),
+        ),
+      readIndex: (done, proof) => node.readIndex(this.settles(done), proof),
+      whenReached: (index, done) => node.whenReached(index, this.settles(done)),
+      change: (changes, taken) => node.change(changes, this.settles(taken)),
+      transfer: (target, begun) => node.transfer(target, this.settles(begun)),
+      currentMembers: () => node.currentMembers(),
+      entryStatus: (position) => node.entryStatus(position),
+      awaitCommit: (peer, index) => node.awaitCommit(peer, index),
+      freeze: () => node.freeze(),
+      saveSnapshot: (done) => node.saveSnapshot(this.settles(done)),
+    };
+  }
+
+  /** The clock of the current process. Its timers are dropped when the process exits. */
+  clockOf(node: SimNode): Clock {
+    const { events } = this.deps;
+    const { generation } = node;
+    return {
+      now: () => (events.now * node.clock.rate) as Millis,
+      after: (ms, run) => {
+        let isWanted = true;
+        const due = () =>
+          node.run(
+            generation,
+            this.settles(() => isWanted && run()),
+          );
+        events.after(ms / node.clock.rate, () => isWanted && due());
+        return () => {
+          isWanted = false;
+        };
+      },
+      defer: (run) => events.after(0, () => node.run(generation, this.settles(run))),
+    };
+  }
+
+  private callsOf(
+    node: SimNode,
+    generation: number,
+  ): KvServiceDeps["calls"] & Pick<PeerCalls, "digest"> {
+    const call = <Reply>(
+      peer: NodeId,
+      timeoutMs: number,
+      ask: (asked: LeaderNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>,
+    ) => this.call({ node, generation, peer, timeoutMs, ask });
+    return {
+      forward: (peer, proposals, timeoutMs) =>
+        call(peer, timeoutMs, (asked) => acceptForward(asked, { from: node.id, proposals })),
+      readIndex: (peer, mayLease, timeoutMs) =>
+        call(peer, timeoutMs, (asked) => acceptRead(asked, mayLease ? "lease" : "quorum")),
+      members: (peer, request, timeoutMs) =>
+        call(peer, timeoutMs, (asked) =>
+          acceptMembershipRequest(asked, { from: node.id, request }),
+        ),
+      catchUp: () => Promise.reject(new Error("simulated clients never change permissions")),
+      digest: (peer, request, timeoutMs) =>
+        call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(request)),
+    };
+  }
+
+  /** A peer call is never duplicated, but its request or response may be lost. */
+  private call<Reply>({ node, generation, peer, timeoutMs, ask }: Call<Reply>): Promise<Reply> {
+    const { network, events } = this.deps;
+    return new Promise((resolve, reject) => {
+      const fail = (text: string, sent: boolean) => () =>
+        node.run(
+          generation,
+          this.settles(() => reject(new PeerCallError(peer, text, { sent }))),
+        );
+      if (!network.isConnected(peer)) return events.after(1, fail("no connection", false));
+      events.after(timeoutMs, fail("the request timed out", true));
+      const answer = (reply: Reply) =>
+        network.deliver(
+          peer,
+          node.id,
+          () =>
+            node.run(
+              generation,
+              this.settles(() => resolve(reply)),
+            ),
+          { once: true },
+        );
+      network.deliver(
+        node.id,
+        peer,
+        () => {
+          const other = this.nodes.get(peer);
+          const asked = other?.life;
+          if (other === undefined || !asked) return;
+          const { consistencyCheck } = must(
+            this.serviceOf(other),
+            "the running node has no service",
+          );
+          const watched = {
+            ...this.watched(asked),
+            awaitCommit: asked.node.awaitCommit.bind(asked.node),
+          };
+          other.run(
+            other.generation,
+            this.settles(() => void ask(watched, consistencyCheck).then(answer)),
+          );
+        },
+        { once: true },
+      );
+    });
+  }
+}
+
+interface Call<Reply> {
+  readonly node: SimNode;
+  readonly generation: number;
+  readonly peer: NodeId;
+  readonly timeoutMs: number;
+  readonly ask: (asked: LeaderNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>;
+}

@@ -1,0 +1,68 @@
+/** Runs the simulator on fixed seeds and on regression scenarios. */
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { sized } from "../../support/sized.ts";
+import { type Scenario, scenarioOf } from "./cluster.ts";
+import { EventQueue } from "./events.ts";
+import { minimize } from "./minimize.ts";
+import { runScenario, traceHash } from "./run.ts";
+
+const SEEDS = sized(
+  [2, 4],
+  Array.from({ length: 19 }, (_, at) => 2 + at),
+);
+
+test.each(SEEDS)("seed %i: no acknowledged write is lost, no read is stale", async (seed) => {
+  const run = await runScenario(scenarioOf(String(seed)), { trace: false });
+  if (run.kind === "failure") throw new Error([run.error, ...run.lines].join("\n"));
+  expect(run.result.answered).toBeGreaterThan(0);
+});
+
+test("a seed always produces the same trace, and different seeds differ", async () => {
+  const hashes = new Set();
+  for (const seed of sized(["1"], ["1", "2", "17", "a seed can be any text"])) {
+    const hash = await traceHash(scenarioOf(seed));
+    expect(await traceHash(scenarioOf(seed))).toBe(hash);
+    expect(hashes).not.toContain(hash);
+    hashes.add(hash);
+  }
+});
+
+/** Minimized regression scenarios, each named after its bug. */
+const FOLDER = join(import.meta.dirname, "regressions");
+const REGRESSIONS = globSync(sized("*.json", "**/*.json"), { cwd: FOLDER });
+
+test.each(REGRESSIONS)("regression scenario %s passes", async (name) => {
+  const scenario = JSON.parse(readFileSync(join(FOLDER, name), "utf8")) as Scenario;
+  const run = await runScenario(scenario, { trace: false });
+  expect(run.kind === "failure" ? run.error : "").toBe("");
+});
+
+test("an overdue timer does not move simulated time backward", () => {
+  const events = new EventQueue();
+  const times = [];
+  events.after(10, () => events.after(-3, () => times.push(events.now)));
+  while (events.step());
+  expect(times).toEqual([10]);
+});
+
+test("minimizing a failed run keeps only the faults that cause the failure", async () => {
+  const start = scenarioOf("1");
+  const [first, last] = [start.schedule[3], start.schedule.at(-2)];
+  const has = ({ schedule }: Scenario) =>
+    schedule.some(({ when }) => when === first?.when) &&
+    schedule.some(({ when }) => when === last?.when);
+  let told = 0;
+  const simple = await minimize(start, {
+    failureOf: (scenario) => Promise.resolve(has(scenario) ? "it fails" : null),
+    runsMax: 1_000,
+    onSimpler: () => {
+      told += 1;
+    },
+  });
+  expect(start.schedule.length).toBeGreaterThan(10);
+  expect(simple.schedule).toEqual([first, last]);
+  expect(simple.options).toMatchObject({ clients: 1, keys: 1, lossPercent: 0, clockRates: [1] });
+  expect(told).toBeGreaterThan(3);
+});
