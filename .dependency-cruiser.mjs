@@ -2,109 +2,186 @@
 // the imports that vanish with the types.
 import about from "./package.json" with { type: "json" };
 
-const core = ["lib", "raft", "kv", "storage", "node"];
+/** The groups of `src`, from top to bottom. Each imports only groups below it. */
+const groups = [
+  "cli",
+  "server",
+  "backup",
+  "http",
+  "etcd",
+  "service",
+  "net",
+  "core",
+  "client",
+  "lib",
+];
 
-/** Folder → the other folders it may import. Raft and kv never meet: Raft replicates bytes. */
+const core = ["lib", "core/raft", "core/kv", "core/storage", "core/driver"];
+
+/**
+ * Folder → the other folders it may import. A folder includes its subfolders, except those that
+ * have a line of their own. Raft and kv never meet: Raft replicates bytes.
+ */
 const allowed = {
   lib: [],
-  raft: ["lib"],
-  kv: ["lib"],
-  storage: ["lib", "raft"],
-  transport: ["lib", "net", "raft", "request"],
-  node: ["lib", "raft", "storage", "kv"],
-  watch: ["lib", "kv"],
-  request: ["lib", "kv"],
-  http2: ["lib"],
-  net: ["lib", "client", "http2"],
-  cluster: ["lib", "kv", "raft", "node", "transport", "request"],
-  service: ["lib", "kv", "raft", "node", "transport", "watch", "request", "cluster"],
-  http: ["lib", "kv", "watch", "request", "net", "cluster", "service"],
-  grpc: ["lib", "http2", "request", "net"],
-  etcd: ["lib", "kv", "raft", "watch", "request", "net", "cluster", "service", "grpc", "etcd-data"],
-  "etcd-data": ["lib", "kv"],
-  process: ["lib", "node", "storage"],
-  config: [
+  "core/raft": ["lib"],
+  "core/kv": ["lib"],
+  "core/storage": ["lib", "core/raft"],
+  "net/peer": ["lib", "net/listener", "core/raft", "net/request"],
+  "core/driver": ["lib", "core/raft", "core/storage", "core/kv"],
+  "core/watch": ["lib", "core/kv"],
+  "net/request": ["lib", "core/kv"],
+  "net/http2": ["lib"],
+  "net/listener": ["lib", "client", "net/http2"],
+  "service/cluster": ["lib", "core/kv", "core/raft", "core/driver", "net/peer", "net/request"],
+  service: [
     "lib",
-    "kv",
-    "raft",
-    "storage",
-    "node",
-    "cluster",
+    "core/kv",
+    "core/raft",
+    "core/driver",
+    "net/peer",
+    "core/watch",
+    "net/request",
+    "service/cluster",
+  ],
+  http: [
+    "lib",
+    "core/kv",
+    "core/watch",
+    "net/request",
+    "net/listener",
+    "service/cluster",
+    "service",
+  ],
+  "net/grpc": ["lib", "net/http2", "net/request", "net/listener"],
+  etcd: [
+    "lib",
+    "core/kv",
+    "core/raft",
+    "core/watch",
+    "net/request",
+    "net/listener",
+    "service/cluster",
+    "service",
+    "net/grpc",
+    "etcd/files",
+  ],
+  "etcd/files": ["lib", "core/kv"],
+  "server/process": ["lib", "core/driver", "core/storage"],
+  "server/config": [
+    "lib",
+    "core/kv",
+    "core/raft",
+    "core/storage",
+    "core/driver",
+    "service/cluster",
     "service",
     "client",
     "etcd",
-    "process",
+    "server/process",
   ],
-  tls: ["lib", "raft", "net", "client", "process", "config"],
-  metrics: ["lib", "net", "service", "http", "grpc", "etcd", "process"],
-  backup: [...core, "request", "service", "etcd-data", "process", "config"],
-  bootstrap: [
+  "server/tls": ["lib", "core/raft", "net/listener", "client", "server/process", "server/config"],
+  "server/metrics": [
+    "lib",
+    "net/listener",
+    "service",
+    "http",
+    "net/grpc",
+    "etcd",
+    "server/process",
+  ],
+  backup: [...core, "net/request", "service", "etcd/files"],
+  "server/bootstrap": [
     ...core,
-    "net",
-    "transport",
-    "request",
-    "cluster",
+    "net/listener",
+    "net/peer",
+    "net/request",
+    "service/cluster",
     "client",
     "etcd",
-    "etcd-data",
-    "process",
-    "config",
-    "tls",
+    "etcd/files",
+    "server/process",
+    "server/config",
+    "server/tls",
     "backup",
+  ],
+  "server/offline": [
+    ...core,
+    "service/cluster",
+    "etcd/files",
+    "server/config",
+    "backup",
+    "server/bootstrap",
   ],
   // The wiring of a running node. It may import everything except the command line.
   server: [
     ...core,
-    "net",
-    "transport",
-    "request",
-    "cluster",
+    "net/listener",
+    "net/peer",
+    "net/request",
+    "service/cluster",
     "service",
     "http",
-    "grpc",
+    "net/grpc",
     "etcd",
-    "process",
-    "config",
-    "tls",
-    "metrics",
+    "server/process",
+    "server/config",
+    "server/tls",
+    "server/metrics",
     "backup",
-    "bootstrap",
+    "server/bootstrap",
+    "server/offline",
   ],
   cli: [
     ...core,
     "client",
-    "cluster",
+    "service/cluster",
     "etcd",
-    "etcd-data",
-    "process",
-    "config",
-    "tls",
+    "etcd/files",
+    "server/process",
+    "server/config",
+    "server/tls",
     "backup",
-    "bootstrap",
+    "server/bootstrap",
+    "server/offline",
     "server",
   ],
   // It is what other programs import, and must stand alone.
   client: [],
-  ui: [],
+  "http/console": [],
 };
+
+/** Matches the files of a folder of `allowed`. */
+function filesOf(folder) {
+  const nested = Object.keys(allowed).filter((other) => other.startsWith(`${folder}/`));
+  return `^src/${nested.map((other) => `(?!${other}/)`).join("")}${folder}/`;
+}
 
 const arrows = Object.entries(allowed).map(([from, to]) => ({
   name: `${from}-imports-only-${to.join("-") || "itself"}`,
   severity: "error",
-  from: { path: `^src/${from}/` },
-  to: { path: "^src/", pathNot: `^src/(${[from, ...to].join("|")})/` },
+  from: { path: filesOf(from) },
+  to: { path: "^src/", pathNot: [from, ...to].map(filesOf) },
+}));
+
+const order = groups.map((group, position) => ({
+  name: `${group}-imports-only-lower-groups`,
+  severity: "error",
+  from: { path: `^src/${group}/` },
+  to: { path: "^src/", pathNot: `^src/(${groups.slice(position).join("|")})/` },
 }));
 
 /** The only files that may import Node's own modules or packages. */
 const shells = [
   "^src/(main|bin)\\.ts$",
-  "^src/(backup|bootstrap|cli|config|metrics|process|server|tls)/",
-  "^src/(client|etcd|etcd-data|grpc|http|net|transport)/",
+  "^src/(cli|server|backup|etcd|client)/",
+  "^src/http/(?!console/)",
+  "^src/net/(grpc|listener|peer)/",
   "/node-[^/]+\\.ts$",
 ];
 /** Pure packages, each let into one place of the core. */
 const purePackages = [
-  { home: "^src/kv/", name: "sorted-btree" },
+  { home: "^src/core/kv/", name: "sorted-btree" },
   { home: "^src/lib/crc32c\\.ts$", name: "crc-32" },
 ];
 const pureNames = purePackages.map(({ name }) => name).join("|");
@@ -112,28 +189,29 @@ const anyPackage = "(^|/)node_modules/";
 
 export default {
   forbidden: [
+    ...order,
     ...arrows,
     {
       name: "every-folder-has-arrows",
       comment: "A new folder under src needs a line in `allowed`.",
       severity: "error",
-      from: { path: "^src/[^/]+/", pathNot: `^src/(${Object.keys(allowed).join("|")})/` },
+      from: { path: "^src/[^/]+/", pathNot: Object.keys(allowed).map(filesOf) },
       to: {},
     },
     {
       name: "only-request-reserves-memory",
       comment: "Other folders use the scope of their request, which releases what it holds.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/request/" },
-      to: { path: "^src/request/memory\\.ts$" },
+      from: { path: "^src/", pathNot: "^src/net/request/" },
+      to: { path: "^src/net/request/memory\\.ts$" },
     },
     {
       name: "no-protocol-stops-the-process",
       comment:
         "Only the replicated core and the disk may. test/conventions.test.ts bans process.exit.",
       severity: "error",
-      from: { path: "^src/(etcd|grpc|http|http2|net|request|transport)/" },
-      to: { path: "^src/(process/|lib/guard\\.ts$)|^(node:)?process$" },
+      from: { path: "^src/(etcd|http|net)/" },
+      to: { path: "^src/(server/process/|lib/guard\\.ts$)|^(node:)?process$" },
     },
     {
       name: "no-cycles",
@@ -174,9 +252,9 @@ export default {
       to: { path: `${anyPackage}${name}/` },
     })),
     {
-      name: "msgpackr-only-in-transport",
+      name: "msgpackr-only-between-peers",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/transport/" },
+      from: { path: "^src/", pathNot: "^src/net/peer/" },
       to: { path: `${anyPackage}msgpackr/` },
     },
     {

@@ -17,8 +17,10 @@ const TYPES = "node_modules/.cache/quick.tsbuildinfo";
 export function testPathsFor(changed: readonly string[]): readonly string[] {
   const places = changed.flatMap((path) => {
     if (path.startsWith("test/")) return path.endsWith(".test.ts") ? [path] : [];
-    const [, folder] = /^src\/(\w+)\//.exec(path) ?? [];
-    return folder === undefined ? [] : [`test/${folder}/`];
+    const [, group, nested = ""] = /^src\/(\w+\/)(\w+\/)?/.exec(path) ?? [];
+    if (group === undefined) return [];
+    const mirror = `test/${group}${nested}`;
+    return [existsSync(join(ROOT, mirror)) ? mirror : `test/${group}`];
   });
   return ["test/conventions.test.ts", ...new Set(places)];
 }

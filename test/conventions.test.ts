@@ -27,7 +27,8 @@ const inKv = sources.filter((source) => source.path.startsWith("src/core/kv/"));
 const inTests = sources.filter((source) => source.path.startsWith("test/"));
 const pure = inSrc.filter(
   ({ path }) =>
-    /^src\/(lib|raft|kv|node|storage|http2)\//.test(path) && !/\/node-[^/]+\.ts$/.test(path),
+    /^src\/(lib|core\/(raft|kv|driver|storage)|net\/http2)\//.test(path) &&
+    !/\/node-[^/]+\.ts$/.test(path),
 );
 
 const bannedInSrc: readonly Ban[] = [
@@ -93,8 +94,10 @@ function lineCount(text: string): number {
 }
 
 describe("every file", () => {
-  test("has at most 100 columns", () => {
-    expect(matches(sources, "text", { word: /^.{101,}$/u, why: "too long" })).toEqual([]);
+  test("has at most 100 columns, except an import that the formatter cannot wrap", () => {
+    expect(
+      matches(sources, "text", { word: /^(?!import \{ \w+ \} from ).{101,}$/u, why: "too long" }),
+    ).toEqual([]);
   });
 
   test("has at most 500 lines, or 600 outside src", () => {
@@ -132,7 +135,7 @@ test("the core is synchronous and deterministic", () => {
 
 test("protocol code never exits the process", () => {
   const protocols = inSrc.filter(({ path }) =>
-    /^src\/(etcd|grpc|http2?|net|request|transport)\//.test(path),
+    /^src\/(etcd\/(?!files\/)|http\/(?!console\/)|net\/)/.test(path),
   );
   const ban = { word: /\bprocess\.(exit|abort|kill)\b|\bfailStop\b/, why: "fail the request" };
   expect(violations(protocols, [ban])).toEqual([]);
@@ -142,14 +145,22 @@ test("tests wait with `eventually`, whose timeout suits a busy machine", () => {
   expect(violations(inTests, bannedInTests)).toEqual([]);
 });
 
-test("documents name only files that exist", () => {
+test("documents and comments name only files that exist", () => {
   // `make mutants` generates this report, and Git ignores it.
   const report = "test/verify/mutants/MUTANTS.md";
-  const documents = ["README.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
-  const missing = documents.flatMap((document) => {
-    const named = textOf(document).matchAll(/`((?:src|test|bench|dev|docs)\/[\w./-]*)`/g);
-    const paths = [...named].map(([, path = ""]) => path).filter((path) => path !== report);
-    return paths.filter((path) => !existsSync(join(root, path))).map((p) => `${document}: ${p}`);
+  const pages = ["docs", "test"].flatMap((folder) => filesIn(folder, /\.md$/));
+  const documents = ["README.md", "CONTRIBUTING.md", ...pages].map((path) => ({
+    path,
+    text: textOf(path),
+  }));
+  const comments = sources.map(({ path, text }) => ({
+    path,
+    text: text.match(/^\s*(\/\/|\/?\*).*$/gm)?.join("\n") ?? "",
+  }));
+  const missing = [...documents, ...comments].flatMap(({ path, text }) => {
+    const named = text.match(/(?<![\w./-])(src|test|bench|dev|docs)\/[\w./-]*\w(?![\w/-]*[*<])/g);
+    const absent = named?.filter((name) => name !== report && !existsSync(join(root, name)));
+    return (absent ?? []).map((name) => `${path}: ${name}`);
   });
   expect(missing).toEqual([]);
 });

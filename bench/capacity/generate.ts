@@ -4,7 +4,7 @@ import { IdempotencyTable } from "../../src/core/kv/idempotency.ts";
 import type { Key } from "../../src/core/kv/mvcc/key.ts";
 import { Keyspace } from "../../src/core/kv/mvcc/keyspace.ts";
 import { Leases } from "../../src/core/kv/leases.ts";
-import { NO_QUOTA } from "../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../src/core/kv/state.ts";
 import { encodeSnapshot } from "../../src/core/kv/snapshot/writer.ts";
 import { byteStringToBytes } from "../../src/lib/bytes.ts";
 import { readIdentity } from "../../src/core/driver/identity.ts";

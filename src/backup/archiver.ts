@@ -10,7 +10,7 @@ import { nodeClock } from "../lib/node-clock.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { Jobs } from "../lib/node-jobs.ts";
-import type { Log } from "../server/process/log.ts";
+import type { Log } from "../lib/log.ts";
 import { asIndex } from "../core/raft/types.ts";
 import {
   archiveFolder,

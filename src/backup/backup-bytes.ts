@@ -4,7 +4,7 @@ import { KvStore } from "../core/kv/store.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { SnapshotMeta } from "../core/raft/types.ts";
 import { SnapshotScanner } from "../core/storage/snapshot-format.ts";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 
 /** Files that are easily mistaken for a backup, by their first bytes in hexadecimal. */
 const MISTAKEN_FORMATS: readonly (readonly [start: RegExp, advice: string])[] = [
@@ -12,7 +12,7 @@ const MISTAKEN_FORMATS: readonly (readonly [start: RegExp, advice: string])[] = 
   [/^7b22/, "JSON: it may be an error response, an export, or base64 from etcd's JSON gateway"],
 ];
 
-/** Rejects with MalformedError for a damaged backup, and StartError for another kind of file. */
+/** Rejects with MalformedError for a damaged backup, and OperatorError for another kind of file. */
 export async function decodeBackup(
   pieces: AsyncIterable<Buffer>,
   file: string,
@@ -41,7 +41,7 @@ export async function decodeBackup(
 function refuseOtherFiles(first: Buffer, file: string): void {
   const start = first.toString("hex", 0, 32);
   const [, advice] = MISTAKEN_FORMATS.find(([pattern]) => pattern.test(start)) ?? [];
-  if (advice !== undefined) throw new StartError(`${file} is ${advice}`);
+  if (advice !== undefined) throw new OperatorError(`${file} is ${advice}`);
 }
 
 const BLOCK_BYTES = 512;

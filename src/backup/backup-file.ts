@@ -15,7 +15,7 @@ import {
   parseBackupName,
   type StoredBackup,
 } from "./target.ts";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import { decodeBackup } from "./backup-bytes.ts";
 import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import { Identities } from "./decryption.ts";
@@ -26,7 +26,7 @@ const CLOCK_SKEW_MS = 60_000;
 
 /**
  * Reads a file, or the newest backup in a folder or in S3, and checks it. It may be a snapshot of
- * etcd. Rejects with StartError if it cannot be read, or is damaged.
+ * etcd. Rejects with OperatorError if it cannot be read, or is damaged.
  */
 export async function readBackup(
   from: string,
@@ -53,7 +53,7 @@ export function readSource(
   });
 }
 
-/** Converts the errors of reading `file` to StartError. */
+/** Converts the errors of reading `file` to OperatorError. */
 export async function explained<Result>(
   file: string,
   read: () => Promise<Result>,
@@ -61,14 +61,14 @@ export async function explained<Result>(
   try {
     return await read();
   } catch (cause) {
-    if (cause instanceof StartError) throw cause;
+    if (cause instanceof OperatorError) throw cause;
     if (cause instanceof UnsupportedError || cause instanceof NewerFormatError) {
-      throw new StartError(`cannot restore ${file}: ${cause.message}`, { cause });
+      throw new OperatorError(`cannot restore ${file}: ${cause.message}`, { cause });
     }
     if (!(cause instanceof MalformedError)) {
-      throw new StartError(`cannot read ${file}: ${describeFsError(cause)}`, { cause });
+      throw new OperatorError(`cannot read ${file}: ${describeFsError(cause)}`, { cause });
     }
-    throw new StartError(
+    throw new OperatorError(
       `${file} is damaged or incomplete (${cause.message}): nothing was restored; ` +
         "take another backup",
       { cause },
@@ -91,7 +91,7 @@ export interface Location {
 
 /**
  * Opens a location, or the one that contains the scheduled backup `from`, whose name then chooses
- * the cluster. Returns null for any other file. Rejects with StartError.
+ * the cluster. Returns null for any other file. Rejects with OperatorError.
  */
 export function findLocation(from: string, cluster?: string): Promise<Location | null> {
   return explained(from, async () => {
@@ -103,14 +103,15 @@ export function findLocation(from: string, cluster?: string): Promise<Location |
     }
     if (from === "-" || !(isS3(from) || statSync(from).isDirectory())) return null;
     const found = await listLocation(from, cluster);
-    if (found === null && !isS3(from)) throw new StartError(`there is no backup in ${from}`);
+    if (found === null && !isS3(from)) throw new OperatorError(`there is no backup in ${from}`);
     return found;
   });
 }
 
 async function open(from: string, cluster: string | undefined): Promise<Source> {
   if (from === "-" && !existsSync(from)) {
-    if (process.stdin.isTTY) throw new StartError("standard input is a terminal: specify a file");
+    if (process.stdin.isTTY)
+      throw new OperatorError("standard input is a terminal: specify a file");
     return { file: "standard input", bytes: process.stdin };
   }
   const isTarget = isS3(from) || statSync(from).isDirectory();
@@ -139,14 +140,14 @@ async function listLocation(
   if (oldest === undefined) return null;
   const newest = others.at(-1) ?? oldest;
   if (!isNamed && newest.at > Date.now() + CLOCK_SKEW_MS) {
-    throw new StartError(
+    throw new OperatorError(
       `${newest.name} in ${from} is from the future, so a clock was wrong, and it may not be the ` +
         "newest: specify the backup to restore",
     );
   }
   if (chosen === undefined && clusters.size > 1) {
     const names = [...clusters.values()].map((each) => each.at(-1)?.name);
-    throw new StartError(
+    throw new OperatorError(
       `${from} has backups of ${clusters.size} clusters: name one file. ` +
         `The newest of each cluster: ${names.join(", ")}`,
     );
@@ -163,7 +164,7 @@ function splitObject(url: string): readonly [folder: string, name: string] {
 
 /** Opens `from` as a single S3 object. Used when no backups are listed under that prefix. */
 async function openObject(from: string): Promise<Source> {
-  const none = new StartError(`there is no backup in ${from}`);
+  const none = new OperatorError(`there is no backup in ${from}`);
   const [folder, name] = splitObject(from);
   if (name === "") throw none;
   const target = await openTarget(folder);

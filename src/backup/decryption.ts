@@ -4,7 +4,7 @@ import type { Decrypter } from "age-encryption";
 import { Meta } from "../etcd/files/bolt-format.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { bufferOf, decodeText, readFileBytes } from "../lib/node-text.ts";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 
 const AGE_HEADER = "age-encryption.org/";
 const AGE_ARMOR = "-----BEGIN AGE ENCRYPTED FILE-----";
@@ -26,7 +26,7 @@ export class Identities {
     this.#path = path;
   }
 
-  /** Decrypts the stream if it is encrypted. Rejects with StartError if no key fits. */
+  /** Decrypts the stream if it is encrypted. Rejects with OperatorError if no key fits. */
   async open(bytes: Readable, file: string): Promise<Plaintext> {
     const raw = await peek(bytes[Symbol.asyncIterator]());
     if (!raw.start.toString("latin1").startsWith(AGE_HEADER)) return { ...raw, isEncrypted: false };
@@ -41,7 +41,7 @@ export class Identities {
   async *#decrypt(pieces: AsyncIterable<Buffer>, file: string): AsyncGenerator<Buffer> {
     const path = this.#path;
     if (path === undefined) {
-      throw new StartError(`${file} is encrypted: give its secret key with --identity FILE`);
+      throw new OperatorError(`${file} is encrypted: give its secret key with --identity FILE`);
     }
     const decrypter = await (this.#decrypter ??= readIdentities(path));
     let readError: Error | undefined;
@@ -59,7 +59,7 @@ export class Identities {
     } catch (cause) {
       if (readError !== undefined) throw readError;
       if ((cause as Error).message.startsWith("no identity matched")) {
-        throw new StartError(`${file} is not encrypted to any key in ${path}`, { cause });
+        throw new OperatorError(`${file} is not encrypted to any key in ${path}`, { cause });
       }
       throw new MalformedError("it cannot be decrypted");
     }
@@ -73,12 +73,12 @@ async function readIdentities(path: string): Promise<Decrypter> {
   const keys = [...lines.map((line) => line.trim()).entries()].filter(([, line]) => {
     return line !== "" && !line.startsWith("#");
   });
-  if (keys.length === 0) throw new StartError(`${path} contains no secret key`);
+  if (keys.length === 0) throw new OperatorError(`${path} contains no secret key`);
   for (const [at, key] of keys) {
     try {
       decrypter.addIdentity(key);
     } catch {
-      throw new StartError(
+      throw new OperatorError(
         `line ${at + 1} of ${path} is not a secret key such as AGE-SECRET-KEY-1…`,
       );
     }
@@ -88,16 +88,16 @@ async function readIdentities(path: string): Promise<Decrypter> {
 
 function readIdentityFile(path: string): string {
   if (/AGE-SECRET-KEY-\S{50}/i.test(path)) {
-    throw new StartError("--identity needs a file that contains the secret key, not the key");
+    throw new OperatorError("--identity needs a file that contains the secret key, not the key");
   }
   try {
     const bytes = readFileBytes(path);
     if (![AGE_HEADER, AGE_ARMOR].some((start) => bytes.indexOf(start) === 0))
       return decodeText(bytes, path);
   } catch (cause) {
-    throw new StartError((cause as Error).message, { cause });
+    throw new OperatorError((cause as Error).message, { cause });
   }
-  throw new StartError(`${path} is itself encrypted: use --identity <(age --decrypt ${path})`);
+  throw new OperatorError(`${path} is itself encrypted: use --identity <(age --decrypt ${path})`);
 }
 
 /** Returns the first bytes of a stream, and an iterator over the whole stream. */

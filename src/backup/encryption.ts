@@ -1,10 +1,10 @@
 /** Encrypts backups and archives in the age format (https://age-encryption.org/v1). */
 import { Readable } from "node:stream";
 import { Encrypter } from "age-encryption";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import type { BackupTarget } from "./target.ts";
 
-/** Returns a target that encrypts all that is written to it. Rejects with StartError. */
+/** Returns a target that encrypts all that is written to it. Rejects with OperatorError. */
 export async function encryptedTarget(
   target: BackupTarget,
   recipients: readonly string[],
@@ -15,7 +15,7 @@ export async function encryptedTarget(
     await encrypter.encrypt("");
   } catch {
     // The library's message repeats the value, which may be a secret key.
-    throw new StartError(
+    throw new OperatorError(
       "--backup-recipient needs public keys of age, which start with age1: " +
         "`age-keygen -y FILE` prints them",
     );

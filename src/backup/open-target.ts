@@ -1,21 +1,25 @@
 /** Opens the backup target given by `--backup-to`. */
-import type { Config } from "../server/config/config.ts";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import type { BackupTarget } from "./target.ts";
 
-/** Opens the target of a node, or returns null if it has none. Rejects with StartError. */
-export async function openBackupTarget(config: Config): Promise<BackupTarget | null> {
-  const { backupTo, backupRecipient: recipients } = config;
+/** Opens the target of a node, or returns null if it has none. Rejects with OperatorError. */
+export async function openBackupTarget(settings: {
+  readonly backupTo: string | null;
+  readonly backupRecipient: readonly string[];
+}): Promise<BackupTarget | null> {
+  const { backupTo, backupRecipient: recipients } = settings;
   if (backupTo === null) {
     if (recipients.length === 0) return null;
-    throw new StartError("--backup-recipient needs --backup-to: it encrypts only what goes there");
+    throw new OperatorError(
+      "--backup-recipient needs --backup-to: it encrypts only what goes there",
+    );
   }
   const target = await openTarget(backupTo);
   if (recipients.length === 0) return target;
   return (await import("./encryption.ts")).encryptedTarget(target, recipients);
 }
 
-/** Opens a folder, or a target such as `s3://bucket/prefix`. Rejects with StartError. */
+/** Opens a folder, or a target such as `s3://bucket/prefix`. Rejects with OperatorError. */
 export async function openTarget(text: string): Promise<BackupTarget> {
   // Imported lazily, because most nodes and commands need at most one kind of target.
   if (isS3(text)) return (await import("./s3-target.ts")).openS3(text);

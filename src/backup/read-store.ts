@@ -1,7 +1,7 @@
 /** Loads a past state from any kind of backup into memory, for commands that read it offline. */
 import { KvStore } from "../core/kv/store.ts";
 import { formatTime } from "../lib/node-time.ts";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import type { BackupContent, ReadBackupOptions, RestorePoint } from "./backup-content.ts";
 import { findLocation, readBackup } from "./backup-file.ts";
 import { replay } from "./replay.ts";
@@ -20,7 +20,7 @@ export interface PastState {
 /**
  * `from` is a backup, an etcd snapshot or a `--backup-to` location. In a location, the archive is
  * replayed up to `to`; without `to`, the newest full backup is read. In a single file, `to` must be
- * within its history. Rejects with StartError.
+ * within its history. Rejects with OperatorError.
  */
 export async function readStore(
   from: string,
@@ -60,5 +60,5 @@ function revisionIn(store: KvStore, to: RestorePoint, file: string): number {
   const { oldest } = store.times;
   const times = oldest === null ? "no times" : `times from ${formatTime(oldest)}`;
   const first = Math.max(store.compactRevision, 1);
-  throw new StartError(`${file} has only revisions ${first} to ${store.revision}, and ${times}`);
+  throw new OperatorError(`${file} has only revisions ${first} to ${store.revision}, and ${times}`);
 }

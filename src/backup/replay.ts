@@ -4,7 +4,7 @@ import { KvStore } from "../core/kv/store.ts";
 import { AssertionError, must } from "../lib/assert.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { formatTime } from "../lib/node-time.ts";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import {
   archiveFolder,
   comparePoints,
@@ -28,14 +28,14 @@ export interface Replayed extends BackupContent {
   readonly time: number | null;
 }
 
-/** Rebuilds the state at `to`. Rejects with a StartError that says what can be restored instead. */
+/** Rebuilds the state at `to`. Rejects with an OperatorError that says what can be restored. */
 export async function replay(
   location: Location,
   to: RestorePoint,
   options: ReadBackupOptions,
 ): Promise<Replayed> {
   if (to !== "latest" && "at" in to && to.at.getTime() > Date.now()) {
-    throw new StartError(`${formatTime(to.at.getTime())} is in the future: use --to latest`);
+    throw new OperatorError(`${formatTime(to.at.getTime())} is in the future: use --to latest`);
   }
   const { target, backups } = location;
   const folder = archiveFolder(clusterIdOfBackup(backups[0]));
@@ -78,10 +78,10 @@ class Replay {
     const { text } = this.#archive.target;
     const end = await this.#applyParts(state);
     if ((store.times.oldest ?? Number.POSITIVE_INFINITY) > this.#time) {
-      throw new StartError(`the cluster in ${text} did not record times yet: use a revision`);
+      throw new OperatorError(`the cluster in ${text} did not record times yet: use a revision`);
     }
     if (store.revision > this.#revision) {
-      throw new StartError(`there was no revision ${this.#revision}: use ${store.revision}`);
+      throw new OperatorError(`there was no revision ${this.#revision}: use ${store.revision}`);
     }
     if (end !== "reached") this.#endEarly(state, end.problem);
     const file = `${text}/${state.backup.name}`;
@@ -101,7 +101,7 @@ class Replay {
       const isLater = revisions.length > 0 && Math.min(...revisions) > this.#revision;
       return at <= this.#time && !isLater;
     };
-    let damage: StartError | null = null;
+    let damage: OperatorError | null = null;
     let oldest = "";
     // The oldest backup is tried even if it is newer than the requested time, because an idle
     // cluster had the same state earlier.
@@ -110,7 +110,7 @@ class Replay {
       try {
         const bytes = await explained(file, () => target.read(backup.name));
         const { store, meta } = await readSource({ file, bytes }, this.#options, this.#identities);
-        if (!(store instanceof KvStore)) throw new StartError(`${file} is a snapshot of etcd`);
+        if (!(store instanceof KvStore)) throw new OperatorError(`${file} is a snapshot of etcd`);
         const time = timeOf(store);
         const fits = store.revision <= this.#revision && (time ?? backup.at) <= this.#time;
         if (fits) return { backup, store, meta };
@@ -124,7 +124,7 @@ class Replay {
     }
     throw (
       damage ??
-      new StartError(`${target.text} does not reach back that far: it begins with ${oldest}`)
+      new OperatorError(`${target.text} does not reach back that far: it begins with ${oldest}`)
     );
   }
 
@@ -179,10 +179,10 @@ class Replay {
       }
     } catch (cause) {
       if (!(cause instanceof AssertionError)) throw cause;
-      throw new StartError(`cannot replay ${file}: ${cause.message}. ${advice}`, { cause });
+      throw new OperatorError(`cannot replay ${file}: ${cause.message}. ${advice}`, { cause });
     }
     if (store.digest === part.digest) return false;
-    throw new StartError(`${file} does not lead to the state that it records. ${advice}`);
+    throw new OperatorError(`${file} does not lead to the state that it records. ${advice}`);
   }
 
   /**
@@ -219,7 +219,7 @@ class Replay {
   }
 
   /**
-   * Handles an archive that ends before the requested state. Throws StartError, unless the last
+   * Handles an archive that ends before the requested state. Throws OperatorError, unless the last
    * rebuilt state satisfies the request.
    */
   #endEarly(state: State, problem: string | null): void {
@@ -227,10 +227,11 @@ class Replay {
     const time = lastTimeOf(state);
     const last = describe(store.revision, time);
     const isWithin = time !== null && this.#time < time + 1_000;
-    if (problem !== null && !isWithin) throw new StartError(`${problem}. ${lastRestorable(state)}`);
+    if (problem !== null && !isWithin)
+      throw new OperatorError(`${problem}. ${lastRestorable(state)}`);
     if (problem !== null) return this.#options.onWarning?.(`${problem}: stopped at ${last}`);
     const ends = `${this.#archive.target.text} ends with ${last}`;
-    if (Number.isFinite(this.#revision)) throw new StartError(`${ends}: use --to latest`);
+    if (Number.isFinite(this.#revision)) throw new OperatorError(`${ends}: use --to latest`);
     if (Number.isFinite(this.#time)) this.#options.onWarning?.(`${ends}: any later write is lost`);
   }
 
@@ -260,13 +261,13 @@ class Replay {
 }
 
 /** Whether reading a backup failed because of its contents. */
-export function isDamage(error: unknown): error is StartError {
-  const cause = error instanceof StartError ? error.cause : null;
+export function isDamage(error: unknown): error is OperatorError {
+  const cause = error instanceof OperatorError ? error.cause : null;
   return cause instanceof MalformedError && !(cause instanceof NewerFormatError);
 }
 
 function problemOf(file: string, error: unknown): string {
-  if (error instanceof StartError) return error.message;
+  if (error instanceof OperatorError) return error.message;
   const isDamaged = error instanceof MalformedError && !(error instanceof NewerFormatError);
   return isDamaged
     ? `${file} is damaged (${error.message})`

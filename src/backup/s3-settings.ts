@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 
 export interface S3Settings {
   readonly bucket: string;
@@ -17,11 +17,11 @@ export interface S3Settings {
 
 const ATTEMPTS_DEFAULT = 5;
 
-/** Throws StartError. */
+/** Throws OperatorError. */
 export function s3SettingsOf(text: string): S3Settings {
   const { env } = process;
   const url = URL.parse(text);
-  if (url === null || url.hostname === "") throw new StartError(`${text} names no bucket`);
+  if (url === null || url.hostname === "") throw new OperatorError(`${text} names no bucket`);
   const given =
     url.searchParams.get("endpoint") || env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"];
   const settings = {
@@ -34,7 +34,7 @@ export function s3SettingsOf(text: string): S3Settings {
   // Disables the SDK's fallback to the EC2 metadata service, which would hide missing credentials.
   env["AWS_EC2_METADATA_DISABLED"] ||= "true";
   if (!hasCredentials()) {
-    throw new StartError(
+    throw new OperatorError(
       `${text} needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a credentials file, or ` +
         "AWS_EC2_METADATA_DISABLED=false for the role of an EC2 instance",
     );
@@ -47,14 +47,14 @@ function prefixOf({ pathname, href }: URL): string {
     const prefix = decodeURIComponent(pathname).replace(/^\/|\/$/g, "");
     return prefix === "" ? "" : `${prefix}/`;
   } catch (cause) {
-    throw new StartError(`${href} is not a valid URL: write % as %25`, { cause });
+    throw new OperatorError(`${href} is not a valid URL: write % as %25`, { cause });
   }
 }
 
 function endpointOf(given: string, place: string): string {
   const url = URL.parse(given.includes("://") ? given : `https://${given}`);
   if (url === null || !/^https?:$/.test(url.protocol)) {
-    throw new StartError(`the endpoint "${given}" of ${place} is not an HTTP or HTTPS URL`);
+    throw new OperatorError(`the endpoint "${given}" of ${place} is not an HTTP or HTTPS URL`);
   }
   return url.origin + url.pathname;
 }

@@ -22,7 +22,7 @@ const REGION_DEFAULT = "us-east-1";
 
 type File = Pick<StoredBackup, "name" | "bytes">;
 
-/** Opens `s3://bucket/prefix?endpoint=url`. Throws StartError. */
+/** Opens `s3://bucket/prefix?endpoint=url`. Throws OperatorError. */
 export function openS3(text: string, idleTimeoutMs = IDLE_TIMEOUT_MS): BackupTarget {
   return new S3Target(s3SettingsOf(text), idleTimeoutMs);
 }

@@ -10,10 +10,7 @@ import type { Jobs } from "../lib/node-jobs.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { Backup, Backups } from "../service/backups.ts";
 import { internalCall } from "../net/request/call.ts";
-import type { Config } from "../server/config/config.ts";
-import { durationMs } from "../server/config/values.ts";
-import { memoryAllowances } from "../server/config/memory.ts";
-import type { Log } from "../server/process/log.ts";
+import type { Log } from "../lib/log.ts";
 import { obsoleteFiles } from "./archive-pruning.ts";
 import { Archiver, type ArchiveSource } from "./archiver.ts";
 import { type BackupTarget, backupName, backupsOf, reasonOf, type StoredBackup } from "./target.ts";
@@ -34,12 +31,23 @@ export interface BackupSource extends ArchiveSource {
   readonly backups: Pick<Backups, "begin" | "last" | "archive">;
 }
 
+export interface BackupSettings {
+  /** The interval between full backups. */
+  readonly backupMs: number;
+  /** The interval between parts of the log archive, or 0 for no archive. */
+  readonly partMs: number;
+  /** How many full backups to keep. */
+  readonly keep: number;
+  /** The memory for entries that are not archived yet. */
+  readonly queueBytesMax: number;
+  /** Tests use a smaller limit. */
+  readonly replayBytes?: number;
+}
+
 interface Options {
-  readonly config: Config;
+  readonly settings: BackupSettings;
   readonly log: Log;
   readonly jobs: Jobs;
-  /** Tests use smaller limits. */
-  readonly archiveLimits?: { readonly queueBytesMax?: number; readonly replayBytes?: number };
 }
 
 export function startBackups(source: BackupSource, target: BackupTarget, options: Options): void {
@@ -76,9 +84,8 @@ class BackupSchedule {
     this.#source = source;
     this.#options = options;
     this.#target = target;
-    this.#everyMs = durationMs(options.config.backupEvery);
-    const everyMs = durationMs(options.config.backupLogEvery);
-    const limits = { queueBytesMax: memoryAllowances().backup, ...options.archiveLimits };
+    this.#everyMs = options.settings.backupMs;
+    const { partMs: everyMs, ...limits } = options.settings;
     this.#archiver =
       everyMs > 0 ? new Archiver(source, target, { ...options, ...limits, everyMs }) : null;
   }
@@ -135,9 +142,9 @@ class BackupSchedule {
     const reason = this.#extraReason;
     // Names have whole seconds, and a backup must not replace the previous one.
     if (!isRegular && (reason === null || sinceMs < 1_000)) return;
-    const { config, log } = this.#options;
+    const { settings, log } = this.#options;
     if (!isRegular) log.info(`making a full backup, because ${reason}`);
-    const doubledMs = Math.max(2 * this.#extra.delayMs, durationMs(config.backupLogEvery));
+    const doubledMs = Math.max(2 * this.#extra.delayMs, settings.partMs);
     const delayMs = reason === null ? 0 : Math.min(doubledMs, RETRY_MS);
     this.#extra = { delayMs, notBefore: nodeClock.now() + delayMs };
     await this.#make(cluster, rank, archiver);
@@ -148,7 +155,7 @@ class BackupSchedule {
   }
 
   async #prune(cluster: string, stored: readonly StoredBackup[]): Promise<void> {
-    const { backupKeep } = this.#options.config;
+    const { keep: backupKeep } = this.#options.settings;
     // Extra backups must not shorten the period that can be restored.
     const periodMs = this.#archiver === null ? 0 : backupKeep * this.#everyMs;
     const isOld = ({ at }: StoredBackup) => at <= (stored.at(-1)?.at ?? 0) - periodMs;
@@ -216,7 +223,7 @@ class BackupSchedule {
       const isReplaced = (this.#source.rank() ?? rank) > rank;
       const why = isReplaced
         ? "another node has taken over the backup"
-        : slowTargetReason(backup, takenAt);
+        : slowTargetReason(backup, takenAt, this.#options.settings.queueBytesMax);
       if (why !== null) controller.abort(new Error(why));
     }, CHECK_MS);
     try {
@@ -235,9 +242,9 @@ class BackupSchedule {
 }
 
 /** Returns the reason to abort a backup whose target is too slow, or null if it keeps up. */
-function slowTargetReason(backup: Backup, takenAt: number): string | null {
+function slowTargetReason(backup: Backup, takenAt: number, bytesMax: number): string | null {
   if (performance.now() - takenAt > STALL_MS) return "the destination has stopped accepting data";
   // A running backup keeps overwritten values in memory.
-  const isLarge = backup.replacedBytes() > memoryAllowances().backup;
+  const isLarge = backup.replacedBytes() > bytesMax;
   return isLarge ? "the upload is too slow for the current write rate" : null;
 }

@@ -6,7 +6,7 @@ import { runToCompletion } from "../core/kv/mvcc/range.ts";
 import { byteStringToBytes } from "../lib/bytes.ts";
 import { valueToJson } from "./output.ts";
 
-/** Rejects with StartError if the file cannot be read, or is damaged. */
+/** Rejects with OperatorError if the file cannot be read, or is damaged. */
 export async function usageOfFile(
   file: string,
   identityFile: string | undefined,

@@ -3,7 +3,7 @@ import { CommandError, EXIT } from "./exit.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { exitOnOutputError } from "./session.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
-import { StartError } from "../server/process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 
 /** Runs `work`, and converts startup and storage errors to CommandError. */
 export async function runOffline(
@@ -14,7 +14,7 @@ export async function runOffline(
   try {
     await work(new Output(process.stdout, flags.output));
   } catch (error) {
-    if (!(error instanceof StartError || error instanceof StorageError)) throw error;
+    if (!(error instanceof OperatorError || error instanceof StorageError)) throw error;
     throw new CommandError(error.message, EXIT.failed);
   }
 }

@@ -4,6 +4,7 @@ import { isatty } from "node:tty";
 import { type Command, Option } from "commander";
 import about from "../../package.json" with { type: "json" };
 import { variableWarnings } from "./variables.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import { readTextFile } from "../lib/node-text.ts";
 import { ignoredVariableWarnings } from "../server/config/etcd/sources.ts";
 import { addSettings, type Config, formatAsFlags, resolveConfig } from "../server/config/config.ts";
@@ -54,19 +55,14 @@ export async function start(
   // Ignores SIGHUP during startup, when there are no certificates to reload yet.
   if (hasTls || isService) process.on("SIGHUP", () => {});
   // Imported here, as the client commands start faster without it.
-  const [
-    { setV8Flags },
-    { openLog, openLogOutput },
-    { runUntilSignal, StartError },
-    ports,
-    { serve },
-  ] = await Promise.all([
-    import("../server/process/v8-flags.ts"),
-    import("../server/process/log.ts"),
-    import("../server/process/lifetime.ts"),
-    import("../server/insecure-ports.ts"),
-    import("../server/serve.ts"),
-  ]);
+  const [{ setV8Flags }, { openLog, openLogOutput }, { runUntilSignal }, ports, { serve }] =
+    await Promise.all([
+      import("../server/process/v8-flags.ts"),
+      import("../server/process/log.ts"),
+      import("../server/process/lifetime.ts"),
+      import("../server/insecure-ports.ts"),
+      import("../server/serve.ts"),
+    ]);
   const confirmOpenPorts = ports.checkInsecurePorts(config);
   // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
   flushCompileCache();
@@ -82,7 +78,7 @@ export async function start(
   for (const warning of warnings) log.warn(warning);
   const begin = (signal: AbortSignal) => {
     return serve({ config, log, signal, confirmOpenPorts }).catch((error: unknown) => {
-      if (error instanceof StartError) error.message = reword(error.message);
+      if (error instanceof OperatorError) error.message = reword(error.message);
       throw error;
     });
   };

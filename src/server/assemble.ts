@@ -1,7 +1,7 @@
 /** The startup stage that loads the data, and connects the components of a node. */
 import { randomBytes } from "node:crypto";
 import { EventEmitter } from "node:events";
-import { newClusterIds } from "./bootstrap/first-start.ts";
+import { newClusterIds } from "./bootstrap/cluster-ids.ts";
 import { newIncarnation, ownPeerUrl } from "./bootstrap/local-identity.ts";
 import { wallClockLogger } from "../service/cluster/wall-clock.ts";
 import { LeaderWatch } from "../service/cluster/leader-watch.ts";

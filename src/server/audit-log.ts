@@ -8,7 +8,7 @@ import { RateLimit } from "../lib/rate-limit.ts";
 import type { AuditAction, AuditLog, AuditRecord } from "../service/audit.ts";
 import { nameFromByteString } from "../service/auth/names.ts";
 import { ServiceError } from "../net/request/errors.ts";
-import { StartError } from "./process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import type { Log } from "./process/log.ts";
 import { LogSink } from "./process/log-sink.ts";
 import { throttled } from "./process/throttle.ts";
@@ -39,7 +39,7 @@ const UNAUTHENTICATED_RESULTS: readonly AuditRecord["result"][] = [
 /** The per-address rate limit for those results, so that such clients cannot fill the disk. */
 const LIMIT = { perSecond: 1, burst: 100 } as const;
 
-/** Throws StartError if the file cannot be written. */
+/** Throws OperatorError if the file cannot be written. */
 export function openAuditLog({ node, path, isStrict, log }: AuditOptions): AuditLog {
   const fd = openFile(path);
   const sink = new LogSink(fd, (lines) => {
@@ -90,9 +90,12 @@ function openFile(path: string): number {
     return openSync(path, "a", FILE_MODE);
   } catch (cause) {
     const why = (cause as Error).message;
-    throw new StartError(`the audit log cannot be written (${why}): choose another --audit-log`, {
-      cause,
-    });
+    throw new OperatorError(
+      `the audit log cannot be written (${why}): choose another --audit-log`,
+      {
+        cause,
+      },
+    );
   }
 }
 
@@ -114,7 +117,7 @@ function reopenAfterRotation(path: string, { fd, sink, log }: OpenLogFile): void
         ({ ino } = fstatSync(next));
         sink.moveTo(next);
       } catch (error) {
-        if (!(error instanceof StartError)) throw error;
+        if (!(error instanceof OperatorError)) throw error;
         logError(`${error.message}; logging continues to the old file`);
       }
     }

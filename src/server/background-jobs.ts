@@ -6,7 +6,7 @@ import { announceReady } from "./process/ready.ts";
 import { allocatedBytes, startCollection } from "./process/v8-flags.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../core/storage/scrub.ts";
-import { backupSourceOf } from "./backup-source.ts";
+import { backupSettingsOf, backupSourceOf } from "./backup-source.ts";
 import type { Context } from "./context.ts";
 import { startMemberDiscovery } from "./members/moved-members.ts";
 import { publishPeerUrl } from "./members/own-membership.ts";
@@ -58,7 +58,10 @@ function startMaintenanceJobs(parts: NodeComponents, context: Context): void {
     collect: startCollection,
   });
   jobs.every("the idle collection", IDLE_CHECK_INTERVAL_MS, () => collector.step());
-  if (backupTarget !== null) startBackups(backupSourceOf(parts), backupTarget, context);
+  if (backupTarget !== null) {
+    const settings = backupSettingsOf(config);
+    startBackups(backupSourceOf(parts), backupTarget, { settings, log, jobs });
+  }
   if (config.statusSeconds > 0) {
     jobs.every("the status line", 1_000 * config.statusSeconds, () => {
       log.info(statusMessage(opened.node.status(), service.storeStatus()));

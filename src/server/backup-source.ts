@@ -1,6 +1,9 @@
 /** Connects the backup schedule to a node. */
-import { type BackupSource, backupPriorityOf } from "../backup/schedule.ts";
+import { type BackupSettings, type BackupSource, backupPriorityOf } from "../backup/schedule.ts";
 import type { NodeId } from "../core/raft/types.ts";
+import type { Config } from "./config/config.ts";
+import { memoryAllowances } from "./config/memory.ts";
+import { durationMs } from "./config/values.ts";
 import type { NodeComponents } from "./components.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 
@@ -19,5 +22,14 @@ export function backupSourceOf(parts: NodeComponents): BackupSource {
       return backupPriorityOf(self.id, leaders.leader, voters.filter(isRunning));
     },
     clusterId: () => publicClusterId(parts),
+  };
+}
+
+export function backupSettingsOf(config: Config): BackupSettings {
+  return {
+    backupMs: durationMs(config.backupEvery),
+    partMs: durationMs(config.backupLogEvery),
+    keep: config.backupKeep,
+    queueBytesMax: memoryAllowances().backup,
   };
 }

@@ -91,7 +91,7 @@ export class ClientListener {
     this.#drain = enableDraining(this.#http.app);
   }
 
-  /** Throws StartError if an address cannot be used. */
+  /** Throws OperatorError if an address cannot be used. */
   async listen({ clientListen, metricsListen }: Config, tls: TlsOptions | null): Promise<void> {
     await listen(this.#http.listener, attachTlsOptions(clientListen, tls), "--client-listen");
     if (metricsListen.length === 0) return;

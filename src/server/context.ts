@@ -40,7 +40,7 @@ export interface Context extends StartOptions {
   readonly jobs: Jobs;
 }
 
-/** Loads certificates and keys, and warns about doubtful settings. Rejects with StartError. */
+/** Loads certificates and keys, and warns about doubtful settings. Rejects with OperatorError. */
 export async function createContext(options: StartOptions): Promise<Context> {
   const { config, log } = options;
   const security = await openSecurity(config, log);

@@ -7,13 +7,13 @@ import { join } from "node:path";
 import { memberPathsOf } from "./bootstrap/directory/member-directory.ts";
 import { INSECURE_FILE } from "./bootstrap/directory/file-names.ts";
 import { decodeType } from "../core/kv/commands/command.ts";
-import { mayIncludeFirstRelease } from "../core/kv/quota.ts";
+import { mayIncludeFirstRelease } from "../core/kv/state.ts";
 import { unappliedCommands } from "../core/driver/restart.ts";
 import { replaceFile, RESERVE_FILE } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
 import { type Config, ConfigError } from "./config/config.ts";
 import { asAddress, isLoopback } from "./config/values.ts";
-import { StartError } from "./process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import type { Log } from "./process/log.ts";
 import { flagOf } from "./config/settings.ts";
 
@@ -27,7 +27,7 @@ const LATER_COMMANDS: ReadonlySet<string> = new Set(["quota", "format", "bump"])
 /**
  * Call this before any port opens. Throws ConfigError if the node needs `--insecure`. A directory
  * without a reserve file may be from 0.1.0, but that can be confirmed only after its data is
- * loaded. The returned function performs that check, and rejects with StartError.
+ * loaded. The returned function performs that check, and rejects with OperatorError.
  */
 export function checkInsecurePorts(
   config: Config,
@@ -40,7 +40,7 @@ export function checkInsecurePorts(
   if (!isMarked && (!has("identity.json") || has(RESERVE_FILE))) throw new ConfigError(problem);
   return async (parts, log) => {
     if (!isMarked) {
-      if (!isFromFirstRelease(parts)) throw new StartError(problem);
+      if (!isFromFirstRelease(parts)) throw new OperatorError(problem);
       const file = { name: INSECURE_FILE, bytes: Buffer.from(MARKER_TEXT) };
       await new Promise<void>((resolve) => replaceFile(parts.disk, file, resolve));
     }

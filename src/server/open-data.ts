@@ -1,7 +1,8 @@
 /** The startup stages that lock the data directory and establish the identity of the node. */
 import type { DataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { convertEtcdData } from "./bootstrap/swap/conversion.ts";
-import { loadOrCreateIdentity, checkFirstStart } from "./bootstrap/first-start.ts";
+import { checkFirstStart } from "./bootstrap/first-start.ts";
+import { loadOrCreateIdentity } from "./bootstrap/load-identity.ts";
 import { forceNewCluster } from "./offline/force-new-cluster.ts";
 import { LocalIdentity } from "./bootstrap/local-identity.ts";
 import { joinViaPeerPort, type PeerJoinOptions } from "./bootstrap/peer-join.ts";

@@ -61,7 +61,10 @@ export function startDivergenceCheck(parts: NodeComponents, log: Log): () => voi
     calls: transport.calls,
     clock: nodeClock,
     consistencyCheck: service.consistencyCheck,
-    quota: service.quota,
+    onRound: (term, responses) => {
+      service.quota.update(term, responses);
+      service.formatUpgrade.update(responses);
+    },
     timeouts: service.timeouts,
     onStalemate: throttled((responses: readonly MemberDigests[]) => {
       log.error(stalemateMessage(responses));

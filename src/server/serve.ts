@@ -51,8 +51,8 @@ interface Ports extends ClientPort {
 
 /**
  * Starts a node. Raft starts last, when it is certain that the node may take part in the cluster.
- * Rejects with StorageError or StartError if it cannot start, and with AbortError when the signal
- * fires.
+ * Rejects with StorageError or OperatorError if it cannot start, and with AbortError when the
+ * signal fires.
  */
 export async function serve(options: ServeOptions): Promise<RunningServer> {
   const context = await createContext(options);

@@ -7,14 +7,14 @@ import { parseDuration, parseList } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { nameToByteString, nameFromByteString } from "../service/auth/names.ts";
 import { ServiceError } from "../net/request/errors.ts";
-import { StartError } from "./process/lifetime.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 
 /** etcd has the same defaults. */
 const DEFAULTS = { "sign-method": "", "pub-key": "", "priv-key": "", ttl: "5m" };
 
 /**
- * `setting` is `jwt,name=value,…`, or `simple`, which returns null. Rejects with StartError if the
- * keys cannot be used.
+ * `setting` is `jwt,name=value,…`, or `simple`, which returns null. Rejects with OperatorError if
+ * the keys cannot be used.
  */
 export async function openSignedTokens(setting: string): Promise<SignedTokens | null> {
   const [kind, ...options] = parseList(setting, (item) => item) ?? [];
@@ -22,7 +22,7 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
   const { "sign-method": alg, ttl, ...files } = parseOptions(options);
   const ttlMs = parseDuration(ttl) ?? 0;
   if (alg === "" || ttlMs === 0 || (files["pub-key"] === "" && files["priv-key"] === "")) {
-    throw new StartError(
+    throw new OperatorError(
       "--auth-token jwt needs a sign-method such as RS256, priv-key=file or pub-key=file, and " +
         "a ttl such as 5m",
     );
@@ -58,7 +58,7 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
 function parseOptions(items: readonly string[]): typeof DEFAULTS {
   const pairs = items.map((item) => {
     const [, name, value] = /^([^=]+)=(.*)$/.exec(item) ?? [];
-    if (name === undefined) throw new StartError(`--auth-token has ${item}: use name=value`);
+    if (name === undefined) throw new OperatorError(`--auth-token has ${item}: use name=value`);
     return [name, value] as const;
   });
   return { ...DEFAULTS, ...Object.fromEntries(pairs.filter(([, value]) => value !== "")) };
@@ -70,7 +70,7 @@ function loadKeys(files: Record<"pub-key" | "priv-key", string>, alg: string): O
     // The secret is the file's exact bytes, so that tokens stay valid between etcd and Quorate.
     const secret = loadKey(privateFile, (path) => createSecretKey(readFileBytes(path)));
     if (secret.symmetricKeySize === 0)
-      throw new StartError(`--auth-token: ${privateFile} is empty`);
+      throw new OperatorError(`--auth-token: ${privateFile} is empty`);
     return { publicKey: secret, privateKey: secret };
   }
   const pem = (path: string) => readPemFile(path, "key");
@@ -86,7 +86,7 @@ function loadKey(path: string, read: (path: string) => KeyObject): KeyObject {
     return read(path);
   } catch (cause) {
     const why = (cause as Error).message;
-    throw new StartError(`--auth-token names ${path}, which has no such key: ${why}`, { cause });
+    throw new OperatorError(`--auth-token names ${path}, which has no such key: ${why}`, { cause });
   }
 }
 
@@ -112,7 +112,9 @@ async function checkKeys({ alg, publicKey, privateKey }: Keys): Promise<void> {
     const isForged = cause instanceof errors.JWSSignatureVerificationFailed;
     if (isForged && privateKey === null) return;
     const why = isForged ? "they are not a matching pair" : (cause as Error).message;
-    throw new StartError(`--auth-token has keys that cannot be used for ${alg}: ${why}`, { cause });
+    throw new OperatorError(`--auth-token has keys that cannot be used for ${alg}: ${why}`, {
+      cause,
+    });
   }
 }
 

@@ -32,6 +32,7 @@ import type { ServiceLimits } from "./limits.ts";
 import { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "./cluster/members.ts";
+import { FormatUpgrade } from "./cluster/format-upgrade.ts";
 import { QuotaManager } from "./cluster/quota-manager.ts";
 import { Reads, type WithExpiry } from "./reads.ts";
 import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
@@ -124,6 +125,7 @@ export class KvService {
   readonly watches: WatchHub;
   readonly consistencyCheck: ConsistencyCheck;
   readonly quota: QuotaManager;
+  readonly formatUpgrade: FormatUpgrade;
   readonly permissions: Permissions;
   readonly authenticator: Authenticator;
   /** Null if there is no rate limit. */
@@ -202,6 +204,7 @@ export class KvService {
       isQuotaSet: limits.isQuotaSet ?? false,
       countsLikeEtcd: limits.quotaCountsLikeEtcd ?? false,
     });
+    this.formatUpgrade = new FormatUpgrade(deps);
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
   }
@@ -213,7 +216,7 @@ export class KvService {
     const lead = () => {
       // The log of a new cluster has only the entry that begins its first term.
       const isNew = node.status().lastIndex <= foundedAt + 1;
-      if (isNew && leaders.leader === leaders.self) this.quota.begin();
+      if (isNew && leaders.leader === leaders.self) this.formatUpgrade.begin();
     };
     lead();
     const stopListening = leaders.listen(lead);

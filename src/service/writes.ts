@@ -12,7 +12,7 @@ import {
 } from "../core/kv/commands/command.ts";
 import { formatOf } from "../core/kv/format.ts";
 import { withLegacyTtlEncoding } from "../core/kv/commands/legacy-ttl.ts";
-import { mayIncludeFirstRelease } from "../core/kv/quota.ts";
+import { mayIncludeFirstRelease } from "../core/kv/state.ts";
 import { unmetRequirement } from "../core/kv/auth/authorize.ts";
 import type { KvResult, KvStore } from "../core/kv/store.ts";
 import { validateCommand } from "../core/kv/commands/validate.ts";

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { parseListing } from "../../src/backup/archive-format.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
+import { backupSettingsOf } from "../../src/server/backup-source.ts";
 import { startBackups } from "../../src/backup/schedule.ts";
 import { Jobs } from "../../src/lib/node-jobs.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
@@ -64,10 +65,9 @@ async function start(
     const note = (line: string) => lines.push(line);
     const all = { backupEvery: "1d", backupLogEvery: "20ms", backupKeep: 100, ...config };
     startBackups(source, target, {
-      config: all,
+      settings: { ...backupSettingsOf(all), ...archiveLimits },
       log: { info: note, warn: note },
       jobs,
-      archiveLimits,
     });
   }
   const lags = () => lab.nodes.map(({ service }) => service.backups.archive.lagMs);

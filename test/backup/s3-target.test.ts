@@ -10,7 +10,7 @@ import { buffer } from "node:stream/consumers";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { openS3 } from "../../src/backup/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
-import { StartError } from "../../src/server/process/lifetime.ts";
+import { OperatorError } from "../../src/lib/operator-error.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { until } from "../support/until.ts";
@@ -132,8 +132,8 @@ test("an endpoint without a scheme is HTTPS, and other schemes are refused", asy
   const { url } = await serve((_, response) => response.end());
   const target = openS3(`s3://bucket?endpoint=${new URL(url).host}`);
   await expect(target.list()).rejects.toThrow(/SSL|EPROTO/);
-  expect(() => openS3("s3://bucket?endpoint=ftp://127.0.0.1")).toThrow(StartError);
-  expect(() => openS3(`s3://bucket/100%?endpoint=${url}`)).toThrow(StartError);
+  expect(() => openS3("s3://bucket?endpoint=ftp://127.0.0.1")).toThrow(OperatorError);
+  expect(() => openS3(`s3://bucket/100%?endpoint=${url}`)).toThrow(OperatorError);
 });
 
 test("credentials are required, and a renewed session token is used", async () => {

@@ -1,6 +1,6 @@
 /** The backup schedule, with failing targets and clock changes. */
 import { testJobs } from "../support/jobs.ts";
-import { backupSourceOf } from "../../src/server/backup-source.ts";
+import { backupSettingsOf, backupSourceOf } from "../../src/server/backup-source.ts";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { NodeComponents } from "../../src/server/components.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
@@ -24,7 +24,11 @@ test("a failed backup is retried even if the wall clock is set back", async () =
     service: {},
     opened: { raft: {} },
   } as unknown as NodeComponents;
-  startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
+  startBackups(backupSourceOf(parts), target, {
+    settings: backupSettingsOf(config),
+    log,
+    jobs: testJobs(),
+  });
   await vi.advanceTimersByTimeAsync(61_000);
   expect(list).toHaveBeenCalledTimes(1);
   expect(log.warn).toHaveBeenCalledWith("backup to there failed: it is full; retrying in 300 s");
@@ -53,7 +57,11 @@ test("pruning continues past an old backup that cannot be removed", async () => 
   const warn = vi.fn();
   const log = { warn, info() {} } as unknown as Log;
   const config = { backupEvery: "10m", backupLogEvery: "0s", backupKeep: 1 } as Config;
-  startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
+  startBackups(backupSourceOf(parts), target, {
+    settings: backupSettingsOf(config),
+    log,
+    jobs: testJobs(),
+  });
   await vi.advanceTimersByTimeAsync(61_000);
   expect(remove.mock.calls).toEqual([[locked], [old]]);
   expect(warn.mock.calls).toEqual([[`cannot remove the old backup there/${locked}: it is locked`]]);
@@ -75,7 +83,11 @@ test("a new cluster makes no backup until its cluster id is set", async () => {
   } as unknown as NodeComponents;
   const log = { warn: vi.fn(), info() {} } as unknown as Log;
   const config = { backupEvery: "10m", backupLogEvery: "0s", backupKeep: 1 } as Config;
-  startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
+  startBackups(backupSourceOf(parts), target, {
+    settings: backupSettingsOf(config),
+    log,
+    jobs: testJobs(),
+  });
   await vi.advanceTimersByTimeAsync(61_000);
   Object.assign(store, { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } });
   await vi.advanceTimersByTimeAsync(60_000);

@@ -61,7 +61,7 @@ try {
     const flags = ["--quota-bytes", `${QUOTA_BYTES}`];
     directory = await serve(flags, () => quotaLimits(node, QUOTA_BYTES));
   }
-  const { KvStore: Store } = (await import(resolve(checkout, "src", "kv", "store.ts"))) as {
+  const { KvStore: Store } = (await import(resolve(checkout, "src/core/kv/store.ts"))) as {
     readonly KvStore: typeof KvStore;
   };
   const generated = Object.entries(logsOf(release.format)).map(

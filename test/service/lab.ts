@@ -8,7 +8,7 @@ import { Prng } from "../support/prng.ts";
 import { type Key, keyFromBytes } from "../../src/core/kv/mvcc/key.ts";
 import { FORMAT } from "../../src/core/kv/format.ts";
 import type { Quota } from "../../src/core/kv/commands/command.ts";
-import { NO_QUOTA } from "../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../src/core/kv/state.ts";
 import { KvStore, type KvResult } from "../../src/core/kv/store.ts";
 import type { RaftNode } from "../../src/core/driver/node.ts";
 import type { Millis, Runtime } from "../../src/lib/clock.ts";

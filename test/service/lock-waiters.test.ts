@@ -1,6 +1,6 @@
 /** The queue keys of lock waiters: their leases, their positions, and which one holds the lock. */
 import { afterEach, expect, test } from "vitest";
-import { mayIncludeFirstRelease } from "../../src/core/kv/quota.ts";
+import { mayIncludeFirstRelease } from "../../src/core/kv/state.ts";
 import type { LockRequest } from "../../src/service/locks/layout.ts";
 import { openRequest, testLayer } from "../net/request/layer.ts";
 import { eventually } from "../support/until.ts";

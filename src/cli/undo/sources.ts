@@ -7,7 +7,7 @@ import { type Key, prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type Page, runToCompletion } from "../../core/kv/mvcc/range.ts";
 import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import { byteString } from "../../lib/bytes.ts";
-import { StartError } from "../../server/process/lifetime.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt } from "../history.ts";
 import type { Session } from "../session.ts";
@@ -52,7 +52,7 @@ export async function openSource(
     const label = `${labelOf(revision, store.times.timeOf(revision))} from ${file}`;
     return { revision, label, keys: (prefix) => keysOf(past, prefix, send) };
   } catch (error) {
-    throw error instanceof StartError ? new CommandError(error.message, EXIT.failed) : error;
+    throw error instanceof OperatorError ? new CommandError(error.message, EXIT.failed) : error;
   }
 }
 

@@ -6,54 +6,16 @@
  * History and cached responses may each use half of the remaining space, but at least 1/8 and 1/4
  * of the quota, respectively. With `keepsHistory`, history counts like current data.
  */
-import { hasAlarm, type RaisedAlarm } from "./alarms.ts";
+import { hasAlarm } from "./alarms.ts";
 import { bytesAddedByAuthChange } from "./auth/change.ts";
-import type { Users } from "./auth/users.ts";
-import type { KeysAndLeases } from "./commands/changes.ts";
-import type { Command, Put, Quota } from "./commands/command.ts";
-import type { ClusterIds } from "./format.ts";
+import type { Command, Put } from "./commands/command.ts";
 import { bytesAddedByImport } from "./commands/import.ts";
 import type { Keyspace } from "./mvcc/keyspace.ts";
-import type { RevisionTimes } from "./mvcc/revision-times.ts";
 import { NO_LEASE, type Operation } from "./commands/operation.ts";
-import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
-import type { PrefixQuotas } from "./prefix-quotas.ts";
-import { FIXED_RULES, type Rules, rulesOfFormat } from "./rules.ts";
+import { TABLE_BYTES_MAX } from "./idempotency.ts";
+import { FIXED_RULES, rulesOfFormat } from "./rules.ts";
 import { VERSION_BYTES } from "./mvcc/version.ts";
-
-/** The replicated state that commands change. */
-export interface ReplicatedState extends KeysAndLeases {
-  readonly responses: IdempotencyTable;
-  readonly users: Users;
-  readonly times: RevisionTimes;
-  quota: Quota;
-  /** The command format that all members support. */
-  format: number;
-  clusterIds: ClusterIds | null;
-  alarms: readonly RaisedAlarm[];
-  prefixQuotas: PrefixQuotas;
-}
-
-/** The initial quota, until a leader sets one. */
-export const NO_QUOTA: Quota = { bytes: Number.MAX_SAFE_INTEGER, isDiskLow: false };
-
-/** Whether a member may still run the first release, which supports neither formats nor quotas. */
-export function mayIncludeFirstRelease({
-  format,
-  quota,
-}: Pick<ReplicatedState, "format" | "quota">): boolean {
-  return format === 1 && quota === NO_QUOTA;
-}
-
-/**
- * Selects the rules for the next command. The second release applies format 2's rules even before
- * it raises the format. A state with a quota or a bump was written by at least that release,
- * because the first release supports neither.
- */
-export function rulesOf(state: ReplicatedState): Rules {
-  const isFirst = mayIncludeFirstRelease(state) && state.keyspace.bumpRevision === 0;
-  return rulesOfFormat(isFirst ? 1 : Math.max(2, state.format));
-}
+import { type ReplicatedState, rulesOf } from "./state.ts";
 
 /** The usage that counts against the quota: memory, or etcd's file size with `countsLikeEtcd`. */
 export function usedBytes({ keyspace, leases, users, quota, format }: ReplicatedState): number {

@@ -27,15 +27,8 @@ import {
   type IncrementalRead,
   unchangedUntil,
 } from "./mvcc/range.ts";
-import {
-  hasAmpleSpace,
-  hasRoom,
-  NO_QUOTA,
-  rulesOf,
-  type ReplicatedState,
-  trimHistory,
-  usedBytes,
-} from "./quota.ts";
+import { hasAmpleSpace, hasRoom, trimHistory, usedBytes } from "./quota.ts";
+import { NO_QUOTA, rulesOf, type ReplicatedState } from "./state.ts";
 import { IdempotencyTable } from "./idempotency.ts";
 import { type KvResult, resultBytes } from "./commands/result.ts";
 import { encodeSnapshot, type FrozenStore } from "./snapshot/writer.ts";

@@ -26,7 +26,7 @@ export interface DiskSpace {
   readonly total: number;
 }
 
-/** A file that is removed when the disk is full, to free its space: src/core/storage/headroom.ts. */
+/** A file that is removed when the disk is full, to free its space: see headroom.ts. */
 export const RESERVE_FILE = "reserve";
 
 export interface ReadableDisk {

@@ -5,7 +5,7 @@ import { FORMAT_3, FORMAT_4 } from "../../core/kv/format.ts";
 import { IdempotencyTable } from "../../core/kv/idempotency.ts";
 import { VALUE_BYTES_MAX } from "../../core/kv/mvcc/key.ts";
 import { type Lease, Leases } from "../../core/kv/leases.ts";
-import { NO_QUOTA } from "../../core/kv/quota.ts";
+import { NO_QUOTA } from "../../core/kv/state.ts";
 import { encodeSnapshot, type FrozenFields, type KeysView } from "../../core/kv/snapshot/writer.ts";
 import {
   isLive,

@@ -13,7 +13,7 @@ import {
   type Txn,
   flattenTxns,
 } from "../../core/kv/commands/operation.ts";
-import type { ReplicatedState } from "../../core/kv/quota.ts";
+import type { ReplicatedState } from "../../core/kv/state.ts";
 import type { LoggedRequest } from "./requests.ts";
 
 export interface AdmissionContext {

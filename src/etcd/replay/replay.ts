@@ -18,7 +18,7 @@ import { runTxn } from "../../core/kv/commands/txn.ts";
 import { IdempotencyTable } from "../../core/kv/idempotency.ts";
 import { NO_PREFIX_QUOTAS } from "../../core/kv/prefix-quotas.ts";
 import { type Query, queryForRange } from "../../core/kv/mvcc/query.ts";
-import { rulesOf, type ReplicatedState } from "../../core/kv/quota.ts";
+import { rulesOf, type ReplicatedState } from "../../core/kv/state.ts";
 import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { SnapshotReader } from "../../core/kv/snapshot/reader.ts";
 import { encodeSnapshot, type StateFields } from "../../core/kv/snapshot/writer.ts";

@@ -1,6 +1,6 @@
 /** The status of this node. These routes work at any time, and are never forwarded. */
 import type { Alarm } from "../../core/kv/alarms.ts";
-import { NO_QUOTA } from "../../core/kv/quota.ts";
+import { NO_QUOTA } from "../../core/kv/state.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Overview } from "../../service/cluster/overview.ts";

@@ -13,7 +13,7 @@ import { asIndex, type Configuration, isNodeId, type NodeId } from "../../core/r
 import { type Disk, replaceFile } from "../../core/storage/disk.ts";
 import { newIncarnation } from "./local-identity.ts";
 import { JoinErrorLog } from "./join-errors.ts";
-import { StartError } from "../process/lifetime.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
 import type { Log } from "../process/log.ts";
 import { JOIN_FILE } from "./directory/file-names.ts";
 
@@ -85,7 +85,7 @@ export function shouldJoin({
 /**
  * Asks the nodes in --join in turn until one adds this node as a learner, which is promoted once it
  * has caught up. An existing member that lost its data directory keeps its membership and recovers.
- * Rejects with StartError if the cluster refuses or all listed nodes were removed, and with
+ * Rejects with OperatorError if the cluster refuses or all listed nodes were removed, and with
  * AbortError when the signal fires. It is safe to run again after an interruption.
  */
 export async function joinCluster(
@@ -144,9 +144,9 @@ export async function fetchCluster(
   return clusterSchema.safeParse(jsonOf(response.text)).data ?? null;
 }
 
-function allRemovedError(urls: readonly string[]): StartError {
+function allRemovedError(urls: readonly string[]): OperatorError {
   const whom = urls.length === 1 ? `${urls[0]} was` : `${urls.join(", ")} were all`;
-  return new StartError(`${whom} removed from the cluster: pass a current member to --join`);
+  return new OperatorError(`${whom} removed from the cluster: pass a current member to --join`);
 }
 
 /** Reads or creates a joining node's incarnation, which is durable before any member sees it. */
@@ -209,7 +209,7 @@ function settled(type: "taken" | "known", clusterInfo: ClusterResponse): Attempt
 }
 
 function refused(url: string, why: string): never {
-  throw new StartError(`${url} does not let this node join: ${why}`);
+  throw new OperatorError(`${url} does not let this node join: ${why}`);
 }
 
 /** Sends `fields` by POST, or else a GET. Rejects with AbortError when the signal fires. */
@@ -250,7 +250,7 @@ async function request(
 function parseClusterResponse(url: string, text: string): ClusterResponse {
   const parsed = clusterSchema.safeParse(jsonOf(text));
   if (parsed.success) return parsed.data;
-  throw new StartError(`${url} is not a member of a Quorate cluster: its response is invalid`);
+  throw new OperatorError(`${url} is not a member of a Quorate cluster: its response is invalid`);
 }
 
 function jsonOf(text: string): unknown {
@@ -275,7 +275,7 @@ function identityFrom(
     return { ...sharedIdentityFields(clusterInfo), id, incarnation, since: null };
   const own = clusterInfo.members.find((member) => member.name === id);
   if (own?.incarnation !== incarnation) {
-    throw new StartError(
+    throw new OperatorError(
       `the cluster has ${id} with another data directory: choose another --name`,
     );
   }

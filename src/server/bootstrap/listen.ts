@@ -14,7 +14,7 @@ import {
   type ListenTarget,
   type SocketFile,
 } from "../config/values.ts";
-import { StartError } from "../process/lifetime.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
 
 /** An address of a listener. */
 export interface ListenAddress {
@@ -41,7 +41,7 @@ export function attachTlsOptions(
   });
 }
 
-/** Listens on all addresses. Throws StartError, which names `flag`, if one cannot be used. */
+/** Listens on all addresses. Throws OperatorError, which names `flag`, if one cannot be used. */
 export async function listen(
   listener: Listener,
   addresses: readonly ListenAddress[],
@@ -67,7 +67,7 @@ async function prepareSocket({ path }: SocketFile): Promise<void> {
 
 /**
  * Binds the addresses without serving them, to ensure that they are available before the node does
- * anything irreversible. Returns an idempotent function that releases them. Throws StartError as
+ * anything irreversible. Returns an idempotent function that releases them. Throws OperatorError as
  * `listen` does.
  */
 export async function reserveAddresses(addresses: readonly Address[], flag: string) {
@@ -93,14 +93,14 @@ function bindingOf({ host, port }: Address): Address {
 function refused(
   address: Address | SocketFile,
   { flag, cause }: { readonly flag: string; readonly cause: unknown },
-): StartError {
+): OperatorError {
   const { code, message } = cause as NodeJS.ErrnoException;
   const place = "path" in address ? address.path : `port ${address.port} of ${address.host}`;
   const what =
     code === "EADDRINUSE"
       ? `${place} is in use: stop the process that listens there, or choose another ${flag}`
       : `cannot listen on ${formatAddress(address)} (${message}): choose another ${flag}`;
-  return new StartError(what, { cause });
+  return new OperatorError(what, { cause });
 }
 
 /**

@@ -16,7 +16,7 @@ import type { HttpTransport } from "../../net/peer/http-transport.ts";
 import { PeerCallError } from "../../net/peer/peer-link.ts";
 import { createJoiningServer } from "../../net/peer/peer-server.ts";
 import type { Config } from "../config/config.ts";
-import { StartError } from "../process/lifetime.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
 import { listen, attachTlsOptions } from "./listen.ts";
 import type { Log } from "../process/log.ts";
 import type { Security } from "../tls/security.ts";
@@ -40,7 +40,7 @@ const REASON_CHARS_MAX = 500;
 
 /**
  * Asks the members in --initial-cluster, in turn, until one lets this node join. Rejects with
- * StartError if the cluster has no member at this node's peer URL, and with AbortError when the
+ * OperatorError if the cluster has no member at this node's peer URL, and with AbortError when the
  * signal fires. If it is interrupted, it can run again with the same incarnation.
  */
 export async function joinViaPeerPort(
@@ -50,7 +50,7 @@ export async function joinViaPeerPort(
   const { config, log, security, signal } = options;
   const others = new Map([...(config.initialCluster ?? [])].filter(([id]) => id !== config.name));
   if (others.size === 0) {
-    throw new StartError(
+    throw new OperatorError(
       "--initial-cluster-state is existing, but --initial-cluster lists no other member: list " +
         "the members of the cluster, or use the state new to create one",
     );
@@ -80,7 +80,7 @@ export async function joinViaPeerPort(
         signal.throwIfAborted();
         if (reply.type === "joined") return identityFrom(reply, incarnation);
         const why = printable(reply.why, REASON_CHARS_MAX);
-        if (reply.type === "refused") throw new StartError(`${url} refuses this node: ${why}`);
+        if (reply.type === "refused") throw new OperatorError(`${url} refuses this node: ${why}`);
         errors.add(url, why);
       }
       await sleep(RETRY_INTERVAL_MS, undefined, { signal });

@@ -4,7 +4,7 @@
  * at the same addresses has the same founding id. The first leader therefore generates a random id
  * for clients, and writes it to the log.
  */
-import { newClusterIds } from "../bootstrap/first-start.ts";
+import { newClusterIds } from "../bootstrap/cluster-ids.ts";
 import type { NodeComponents } from "../components.ts";
 
 /**

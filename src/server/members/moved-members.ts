@@ -9,11 +9,8 @@ import { PeerCallError } from "../../net/peer/peer-link.ts";
 import type { NodeReport } from "../../net/peer/report-codec.ts";
 import type { NodeComponents } from "../components.ts";
 import type { Log } from "../process/log.ts";
-import {
-  matchesInitialMembers,
-  wrongClusterError,
-  saltWithClusterToken,
-} from "../bootstrap/first-start.ts";
+import { matchesInitialMembers, wrongClusterError } from "../bootstrap/load-identity.ts";
+import { saltWithClusterToken } from "../bootstrap/cluster-ids.ts";
 import { fetchCluster, internalClusterIdOf, shouldJoin } from "../bootstrap/join.ts";
 
 /** The interval between discovery attempts. */

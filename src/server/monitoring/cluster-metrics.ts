@@ -1,5 +1,5 @@
 /** The metrics of an open node: consensus, data, disk, peers and watches. */
-import { NO_QUOTA } from "../../core/kv/quota.ts";
+import { NO_QUOTA } from "../../core/kv/state.ts";
 import { counter, gauge, histogram, type MetricTable, type Sample } from "../metrics/registry.ts";
 import type { FollowerStatus } from "../../core/raft/status.ts";
 import type { PeerStats } from "../../net/peer/http-transport.ts";

@@ -1,6 +1,6 @@
 /** etcd's `--force-new-cluster`, which recovery procedures use after the loss of a majority. */
 import type { Config } from "../config/config.ts";
-import type { Log } from "../process/log.ts";
+import type { Log } from "../../lib/log.ts";
 import { recover } from "./recover.ts";
 
 /** Makes this node the only member. Rejects with StorageError as `quorate recover` does. */

@@ -25,11 +25,8 @@ import { StorageError } from "../../core/storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { nodeDirectoryOf } from "../bootstrap/directory/data-directory.ts";
-import {
-  identityMatchesSettings,
-  newClusterId,
-  type IdentitySettings,
-} from "../bootstrap/first-start.ts";
+import { identityMatchesSettings, type IdentitySettings } from "../bootstrap/load-identity.ts";
+import { newClusterId } from "../bootstrap/cluster-ids.ts";
 import { newIncarnation } from "../bootstrap/local-identity.ts";
 import { inspectSnapshot } from "../bootstrap/inspect.ts";
 import { waitUntilDurable, withLockedDisk } from "../bootstrap/offline-disk.ts";

@@ -7,7 +7,8 @@ import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../../core/raft
 import type { Disk } from "../../core/storage/disk.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
-import { initialMemberIdentity, saltWithClusterToken } from "../bootstrap/first-start.ts";
+import { initialMemberIdentity } from "../bootstrap/load-identity.ts";
+import { saltWithClusterToken } from "../bootstrap/cluster-ids.ts";
 import type {
   BackupContent,
   ReadBackupOptions,
@@ -15,7 +16,7 @@ import type {
 } from "../../backup/backup-content.ts";
 import { findLocation, readBackup } from "../../backup/backup-file.ts";
 import { replay } from "../../backup/replay.ts";
-import { StartError } from "../process/lifetime.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
 import { writeInitialState } from "../bootstrap/initial-state.ts";
 import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
 import { withLockedDisk } from "../bootstrap/offline-disk.ts";
@@ -56,7 +57,7 @@ const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
  * matches that of a node that started empty. Cluster time continues from the backup, so leases keep
  * their remaining time.
  *
- * Throws StartError if the backup is damaged, and StorageError if the directory cannot be used.
+ * Throws OperatorError if the backup is damaged, and StorageError if the directory cannot be used.
  */
 export async function restore(
   from: string,
@@ -66,7 +67,7 @@ export async function restore(
   if (options.to !== undefined) {
     const location = await findLocation(from);
     if (location === null) {
-      throw new StartError(`--to needs the location of --backup-to, and ${from} is none`);
+      throw new OperatorError(`--to needs the location of --backup-to, and ${from} is none`);
     }
     const replayed = await replay(location, options.to, options);
     return { ...(await restoreFrom(replayed, config, options)), time: replayed.time };

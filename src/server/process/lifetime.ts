@@ -1,14 +1,10 @@
 /** Runs the server until a signal or a fatal error, then logs the reason and sets the exit code. */
 import { exitCodeOf, SHUTDOWN_SIGNALS } from "./signals.ts";
 import { NewerFormatError } from "../../lib/bytes.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
 import { ApplyError } from "../../core/driver/apply-error.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 import type { Log } from "./log.ts";
-
-/** The node cannot start with these settings. The message is one line that says what to do. */
-export class StartError extends Error {
-  override readonly name = "StartError";
-}
 
 export interface RunningServer {
   /** Resolves if the server is to stop without a signal. */
@@ -42,7 +38,7 @@ export async function runUntilSignal(
         if (abort.signal.aborted) process.exit(exitCodeOf(name));
         log.info(`${name}: shutting down gracefully`);
         setTimeout(
-          () => failStop(log, new StartError(STOP_TIMEOUT_MESSAGE)),
+          () => failStop(log, new OperatorError(STOP_TIMEOUT_MESSAGE)),
           STOP_TIMEOUT_MS,
         ).unref();
         abort.abort();
@@ -82,7 +78,7 @@ function exitDespiteHungThreads(code: number): void {
 
 /** Logs the error and ends the process, as nothing may be acknowledged after it. */
 export function failStop(log: Log, error: unknown): never {
-  if (error instanceof StartError || error instanceof StorageError) log.fatal(error.message);
+  if (error instanceof OperatorError || error instanceof StorageError) log.fatal(error.message);
   else if (error instanceof Error && error.cause instanceof NewerFormatError)
     log.fatal(error.message);
   else if (error instanceof ApplyError)

@@ -9,7 +9,7 @@ import {
 } from "../../lib/node-openssl-quirks.ts";
 import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
 import { InputError, readFileBytes } from "../../lib/node-text.ts";
-import { StartError } from "../process/lifetime.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
 import { pemBlock, trustAnchor } from "./trust.ts";
 
 /** The files of one listener. */
@@ -43,7 +43,7 @@ export interface TlsCredentials {
   readonly problems: readonly string[];
 }
 
-/** Throws StartError, in one line, if the files cannot be used. */
+/** Throws OperatorError, in one line, if the files cannot be used. */
 export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCredentials {
   const { certificate, ...own } = readPair(files);
   const ca = files.ca === null ? null : read(files.ca);
@@ -88,7 +88,7 @@ function contextOf(file: string, options: SecureContextOptions): SecureContext {
     const problem = code.endsWith("_KEY_TOO_SMALL")
       ? "has a key that is too short for OpenSSL: use RSA with 2048 bits or more, or P-256"
       : `is not a valid PEM file: ${message}`;
-    throw new StartError(`${file} ${problem}`, { cause });
+    throw new OperatorError(`${file} ${problem}`, { cause });
   }
 }
 
@@ -114,14 +114,16 @@ function readPair(files: Pick<TlsFiles, "cert" | "key">) {
   const [certificate] = certificatesIn(files.cert, cert);
   const secret: KeyObject = parseOrThrow(files.key, "private key", () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(secret)) {
-    throw new StartError(`the key ${files.key} does not belong to the certificate ${files.cert}`);
+    throw new OperatorError(
+      `the key ${files.key} does not belong to the certificate ${files.cert}`,
+    );
   }
   return { cert, key, certificate };
 }
 
 /** Returns PEM. The file may also be DER, which is the only form that etcd 3.6 reads. */
 function readList(file: string): string {
-  const bytes = asStartError(() => readFileBytes(file));
+  const bytes = asOperatorError(() => readFileBytes(file));
   const isDer = bytes[0] === 0x30 && !bytes.includes("-----BEGIN ");
   const crl = isDer ? pemBlock("X509 CRL", bytes) : read(file, "revocation list");
   parseOrThrow(file, "revocation list", () => createSecureContext({ crl }));
@@ -145,7 +147,7 @@ function parseCertificate(file: string | null, pem: string): X509Certificate {
   const certificate = parseOrThrow(file, "certificate", () => new X509Certificate(pem));
   const { namedCurve = "" } = certificate.publicKey.asymmetricKeyDetails ?? {};
   if (!UNSUPPORTED_CURVE.test(namedCurve)) return certificate;
-  throw new StartError(`${file} has a key on ${namedCurve}, which does not work: use P-256`);
+  throw new OperatorError(`${file} has a key on ${namedCurve}, which does not work: use P-256`);
 }
 
 /** Returns a warning if the certificate is not yet valid, has expired or expires soon. */
@@ -174,22 +176,22 @@ function lastToExpire(certificates: Certificates): X509Certificate {
 }
 
 function read(file: string, kind: PemKind = "certificate"): string {
-  return asStartError(() => readPemFile(file, kind));
+  return asOperatorError(() => readPemFile(file, kind));
 }
 
-function asStartError<T>(readFile: () => T): T {
+function asOperatorError<T>(readFile: () => T): T {
   try {
     return readFile();
   } catch (cause) {
-    throw cause instanceof InputError ? new StartError(cause.message, { cause }) : cause;
+    throw cause instanceof InputError ? new OperatorError(cause.message, { cause }) : cause;
   }
 }
 
-/** Throws StartError if `parse` throws. */
+/** Throws OperatorError if `parse` throws. */
 export function parseOrThrow<T>(file: string | null, what: string, parse: () => T): T {
   try {
     return parse();
   } catch (cause) {
-    throw new StartError(`${file} is not a ${what}: ${(cause as Error).message}`, { cause });
+    throw new OperatorError(`${file} is not a ${what}: ${(cause as Error).message}`, { cause });
   }
 }

@@ -1,7 +1,7 @@
 /** TLS credentials that are reloaded on SIGHUP, and shortly after their files change. */
 import { stat } from "node:fs/promises";
 import type { RevocationCheck } from "./certs/revoked.ts";
-import { StartError } from "../process/lifetime.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
 import type { Log } from "../process/log.ts";
 import {
   validityWarning,
@@ -55,7 +55,7 @@ export class LiveCredentials {
     setInterval(() => this.#checkDates(), EXPIRY_CHECK_MS).unref();
   }
 
-  /** Rejects with StartError if the files cannot be used. */
+  /** Rejects with OperatorError if the files cannot be used. */
   static async open(
     files: TlsFiles,
     log: TlsLog,
@@ -89,7 +89,7 @@ export class LiveCredentials {
     try {
       this.#current = await load(this.#files, this.#policy);
     } catch (error) {
-      if (!(error instanceof StartError)) throw error;
+      if (!(error instanceof OperatorError)) throw error;
       this.#log.error(`${error.message}; the old files stay in use`);
       return;
     }

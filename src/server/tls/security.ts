@@ -28,7 +28,7 @@ export interface Security {
 /** Only a backstop for a TCP and TLS handshake, as each request has its own timeout. */
 const CONNECT_MS = 10_000;
 
-/** Rejects with StartError if a certificate, key or revocation list is invalid. */
+/** Rejects with OperatorError if a certificate, key or revocation list is invalid. */
 export async function openSecurity(config: Config, log: Log): Promise<Security> {
   const has = portsWithTls(config);
   const open = (files: TlsFiles) => LiveCredentials.open(files, log, policyOf(config));

@@ -24,7 +24,7 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import { asCallError } from "./leader-calls.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
-import type { QuotaManager } from "./quota-manager.ts";
+import type { MemberCapacity } from "./quota-manager.ts";
 
 export interface DivergenceDeps {
   readonly node: Pick<RaftNode<unknown>, "status">;
@@ -33,8 +33,8 @@ export interface DivergenceDeps {
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
   readonly consistencyCheck: ConsistencyCheck;
-  /** Receives each member's capacity. */
-  readonly quota: Pick<QuotaManager, "update">;
+  /** Called in each round, with each member's capacity. */
+  onRound(term: Term, responses: readonly MemberCapacity[]): void;
   /** Called in each round in which the digests differ and none has a majority. */
   onStalemate(responses: readonly MemberDigests[]): void;
   readonly timeouts: Pick<Timeouts, "peerMs">;
@@ -127,14 +127,14 @@ export class DivergenceCheck {
   }
 
   async #compare(comparison: Comparison): Promise<void> {
-    const { consistencyCheck, node, store, quota } = this.#deps;
+    const { consistencyCheck, node, store } = this.#deps;
     const { configuration } = node.status();
     // Learners do not count toward the majority, but their state is checked too.
     const others = membersOf(configuration).filter((id) => id !== this.#deps.leaders.self);
     const { term, majority, revision } = comparison;
     const { self } = this.#deps.leaders;
     if (others.length === 0)
-      return quota.update(term, [{ id: self, capacity: consistencyCheck.capacity }]);
+      return this.#deps.onRound(term, [{ id: self, capacity: consistencyCheck.capacity }]);
     comparison.round += 1;
     const { round } = comparison;
     const hasPage = isIdle(comparison, store) || round % ROUNDS_PER_PAGE === 0;
@@ -154,7 +154,7 @@ export class DivergenceCheck {
       ...others.map((id) => requestDigests(this.#deps, id, request)),
     ]);
     const responses = [{ ...own, id: self }, ...theirs];
-    quota.update(term, responses);
+    this.#deps.onRound(term, responses);
     const chain = majorityDigest(configuration, responses, "chain");
     const page = majorityDigest(configuration, responses, "page");
     comparison.majority = { round, chain, page };

@@ -1,22 +1,19 @@
 /**
- * Sets the cluster's quota to the smallest capacity of its members, and its format to the newest
- * that all members can read. The leader collects both values and writes them to the log, so that
- * all nodes reject the same writes.
+ * Sets the cluster's quota to the smallest capacity of its members. The leader collects the
+ * capacities and writes the quota to the log, so that all nodes reject the same writes.
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../../core/kv/commands/command.ts";
-import { type ClusterIds, FORMAT, FORMAT_3, FORMAT_4 } from "../../core/kv/format.ts";
-import { mayIncludeFirstRelease, NO_QUOTA } from "../../core/kv/quota.ts";
+import { FORMAT_3, FORMAT_4 } from "../../core/kv/format.ts";
+import { mayIncludeFirstRelease, NO_QUOTA } from "../../core/kv/state.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
-import { membersOf } from "../../core/raft/membership.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
 import type { NodeId, Term } from "../../core/raft/types.ts";
-import { timeCommand } from "./wall-clock.ts";
 
 export interface QuotaManagerDeps {
-  readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
-  readonly store: Pick<KvStore, "quota" | "format" | "usedBytes" | "commands">;
+  readonly node: Pick<RaftNode<unknown>, "submit">;
+  readonly store: Pick<KvStore, "quota" | "format" | "usedBytes">;
   readonly clock: Clock;
   /** Whether only clients may compact the history. The leader's setting applies. */
   readonly keepsHistory: boolean;
@@ -24,12 +21,6 @@ export interface QuotaManagerDeps {
   readonly isQuotaSet: boolean;
   /** Whether that quota was set through etcd's flag. The leader's setting applies. */
   readonly countsLikeEtcd?: boolean;
-  /** The newest format that a member reported it can read; null if it has never responded. */
-  readonly formatOf: (id: NodeId) => number | null;
-  /** The ids to store with the first command, if this node leads a new cluster. */
-  readonly clusterIds?: ClusterIds;
-  /** Returns the wall-clock time in Unix milliseconds. */
-  readonly wallClock?: () => number;
   readonly timeouts: Pick<Timeouts, "absenceMs">;
 }
 
@@ -55,27 +46,8 @@ export class QuotaManager {
     this.#deps = deps;
   }
 
-  /**
-   * Called by the first leader of a new or restored cluster. Raises the format immediately, because
-   * clients may need it. Members are assumed to run this version unless known to be older.
-   */
-  begin(): void {
-    const { store, formatOf, clusterIds } = this.#deps;
-    // Keep the id of a restored cluster, which clients may have seen already.
-    this.#raiseFormat((id) => formatOf(id) ?? FORMAT, store.commands > 0 ? undefined : clusterIds);
-  }
-
   /** Called by the leader in each round, with the responses of all members. */
   update(term: Term, responses: readonly MemberCapacity[]): void {
-    this.#updateQuota(term, responses);
-    // Require a response from every member in this round. An unreachable member may return with an
-    // older version, and a new member has not been asked yet.
-    const hasResponded = (id: NodeId) =>
-      responses.some((each) => each.id === id && each.capacity !== null);
-    this.#raiseFormat((id) => (hasResponded(id) ? (this.#deps.formatOf(id) ?? 1) : 1));
-  }
-
-  #updateQuota(term: Term, responses: readonly MemberCapacity[]): void {
     const { store, clock } = this.#deps;
     const now = clock.now();
     if (term !== this.#term) {
@@ -131,19 +103,6 @@ export class QuotaManager {
     const bytes = quota.isInherited ? quota.bytes : needed;
     const fits = needed <= capacity.bytes || bytes < capacity.bytes;
     return fits ? capacity : { ...capacity, bytes, isInherited: true };
-  }
-
-  #raiseFormat(formatOf: (id: NodeId) => number, clusterIds?: ClusterIds): void {
-    const { node, store, wallClock } = this.#deps;
-    if (store.format >= FORMAT) return;
-    const formats = membersOf(node.currentMembers().configuration).map(formatOf);
-    const format = Math.min(FORMAT, ...formats);
-    const hasIds = clusterIds !== undefined && format >= FORMAT_3;
-    if (format <= store.format) return;
-    const command = encodeCommand({ type: "format", format, ...(hasIds && { clusterIds }) });
-    // Logs the wall clock together with the format, so that the current revision gets a time too.
-    const time = wallClock !== undefined && format >= FORMAT_4 ? [timeCommand(wallClock())] : [];
-    node.submit([command, ...time], () => {});
   }
 
   /** Proposes a command without waiting for it. If it is lost, the next round proposes it again. */

@@ -14,7 +14,7 @@ import { TXN_LENGTH_MAX } from "../../../src/core/kv/commands/operation.ts";
 import { RESPONSE_BYTES_MAX, withoutValues } from "../../../src/core/kv/idempotency.ts";
 import { FORMAT } from "../../../src/core/kv/format.ts";
 import { NO_PREFIX_QUOTAS } from "../../../src/core/kv/prefix-quotas.ts";
-import { NO_QUOTA } from "../../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { rulesOfFormat } from "../../../src/core/kv/rules.ts";
 import {
   TABLE_BYTES_MAX,

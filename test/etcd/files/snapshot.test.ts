@@ -256,7 +256,7 @@ describe("quorate restore", () => {
     async ([problem, content]) => {
       const { done, dataDir } = restoring(content);
       await expect(done).rejects.toMatchObject({
-        name: "StartError",
+        name: "OperatorError",
         message: expect.stringContaining(problem),
       });
       expect(existsSync(dataDir)).toBe(false);

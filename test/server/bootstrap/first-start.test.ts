@@ -3,12 +3,12 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { checkFirstStart } from "../../../src/server/bootstrap/first-start.ts";
 import {
-  clusterIdOf,
   loadOrCreateIdentity,
   identityMatchesSettings,
-  checkFirstStart,
-} from "../../../src/server/bootstrap/first-start.ts";
+} from "../../../src/server/bootstrap/load-identity.ts";
+import { clusterIdOf } from "../../../src/server/bootstrap/cluster-ids.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
 import type { Log } from "../../../src/server/process/log.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { joinCluster } from "../../../src/server/bootstrap/join.ts";
-import { StartError } from "../../../src/server/process/lifetime.ts";
+import { OperatorError } from "../../../src/lib/operator-error.ts";
 import type { Log } from "../../../src/server/process/log.ts";
 import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/node-disk.ts";
 import { Site } from "../../http/site.ts";
@@ -72,7 +72,7 @@ test("a removed node in --join is skipped, and the next one is used", async () =
 test("joining fails if all nodes in --join were removed", async () => {
   const urls = [await removed(), await removed()];
   await expect(joinBy(...urls)).rejects.toThrow(
-    new StartError(
+    new OperatorError(
       `${urls.join(", ")} were all removed from the cluster: pass a current member to --join`,
     ),
   );
@@ -81,6 +81,6 @@ test("joining fails if all nodes in --join were removed", async () => {
 test("joining fails if the only node in --join was removed", async () => {
   const url = await removed();
   await expect(joinBy(url)).rejects.toThrow(
-    new StartError(`${url} was removed from the cluster: pass a current member to --join`),
+    new OperatorError(`${url} was removed from the cluster: pass a current member to --join`),
   );
 });

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
 import { backupName } from "../../../src/backup/target.ts";
-import { StartError } from "../../../src/server/process/lifetime.ts";
+import { OperatorError } from "../../../src/lib/operator-error.ts";
 import { readBackup } from "../../../src/backup/backup-file.ts";
-import { clusterIdOf } from "../../../src/server/bootstrap/first-start.ts";
+import { clusterIdOf } from "../../../src/server/bootstrap/cluster-ids.ts";
 import { revisionBumpEntry, restore } from "../../../src/server/offline/restore.ts";
 import { decodeCommand } from "../../../src/core/kv/commands/command.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
@@ -181,7 +181,7 @@ test.for([
           () => null,
           (reason: unknown) => reason,
         );
-        expect(error).toBeInstanceOf(StartError);
+        expect(error).toBeInstanceOf(OperatorError);
         expect((error as Error).message).toMatch(/^\S+ is damaged or incomplete \(.+\): nothing/);
       }
     }
@@ -219,7 +219,7 @@ test("a missing backup file causes a clear error", async () => {
 
 test("a directory without a backup causes a clear error", async () => {
   const refused = restore(folder, configOf("n1"));
-  await expect(refused).rejects.toThrow(StartError);
+  await expect(refused).rejects.toThrow(OperatorError);
   await expect(refused).rejects.toThrow(/^there is no backup in \S+$/);
 });
 
@@ -232,7 +232,7 @@ test("a directory with backups of several clusters is refused as ambiguous", asy
   ];
   for (const name of [one, other]) copyFileSync(backup.file, join(place, name));
   const refused = restore(place, configOf("n1"));
-  await expect(refused).rejects.toThrow(StartError);
+  await expect(refused).rejects.toThrow(OperatorError);
   await expect(refused).rejects.toThrow(`2 clusters: name one file. The newest of each`);
   const file = join(place, one);
   expect(await restore(file, configOf("n1"))).toMatchObject({ file, keys: 4 });

@@ -7,7 +7,7 @@ import type { RaftStatus } from "../../../src/core/raft/status.ts";
 import type { Clock, Millis } from "../../../src/lib/clock.ts";
 import type { NodeId, Term } from "../../../src/core/raft/types.ts";
 import { type MemberDigests, DivergenceCheck } from "../../../src/service/cluster/divergence.ts";
-import { NO_QUOTA } from "../../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { ConsistencyCheck } from "../../../src/service/cluster/consistency-check.ts";
 import { LeaderWatch } from "../../../src/service/cluster/leader-watch.ts";
 import { PeerCallError } from "../../../src/net/peer/peer-link.ts";
@@ -109,7 +109,7 @@ class Members {
       leaders: this.leaders,
       clock,
       consistencyCheck: leader.consistencyCheck,
-      quota: { update: () => {} },
+      onRound: () => {},
       timeouts: timeoutsFor(500),
       onStalemate: (answers) => this.stalemates.push(answers),
     }).start();

@@ -1,7 +1,7 @@
 /** The cluster overview, which every node can serve. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { encodeCommand, type Quota } from "../../../src/core/kv/commands/command.ts";
-import { NO_QUOTA } from "../../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import type { Overview, OverviewCollector } from "../../../src/service/cluster/overview.ts";
 import { PeerCallError } from "../../../src/net/peer/peer-link.ts";

@@ -1,13 +1,14 @@
-/** The leader sets the quota to what the members can hold. */
+/** The leader sets the quota and the format to what all members support. */
 import { describe, expect, test } from "vitest";
 import { encodeCommand, type Quota } from "../../../src/core/kv/commands/command.ts";
 import { FORMAT } from "../../../src/core/kv/format.ts";
-import { NO_QUOTA } from "../../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { KvStore } from "../../../src/core/kv/store.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
 import { asIndex, type NodeId, type Term } from "../../../src/core/raft/types.ts";
-import { QuotaManager, type QuotaManagerDeps } from "../../../src/service/cluster/quota-manager.ts";
+import { FormatUpgrade } from "../../../src/service/cluster/format-upgrade.ts";
+import { QuotaManager } from "../../../src/service/cluster/quota-manager.ts";
 import { chunksOf, del, put, restore } from "../../core/kv/fixtures.ts";
 
 const SILENCE_MS = 60_000;
@@ -21,17 +22,17 @@ class Fixture {
   /** The formats of n1, n2 and n3; null if a member has not responded. */
   formats: readonly (number | null)[] = [1, 1, 1];
   readonly members = ["n1", "n2", "n3"] as NodeId[];
-  readonly deps: QuotaManagerDeps = {
+  readonly deps = {
     keepsHistory: false,
     isQuotaSet: false,
-    formatOf: (id) => this.formats[this.members.indexOf(id)] ?? null,
+    formatOf: (id: NodeId) => this.formats[this.members.indexOf(id)] ?? null,
     node: {
       currentMembers: () => ({
         configuration: configurationOf({ voters: this.members }),
         index: asIndex(1),
         isCommitted: true,
       }),
-      submit: (commands) => {
+      submit: (commands: readonly Uint8Array[]) => {
         for (const command of commands) this.store.apply(command, 1);
       },
     },
@@ -40,16 +41,16 @@ class Fixture {
     clock: { now: () => this.now as Millis, after: () => () => {}, defer: () => {} },
   };
   keeper = new QuotaManager(this.deps);
+  upgrade = new FormatUpgrade(this.deps);
 
   constructor(format = FORMAT) {
     if (format > 1) this.store.apply(encodeCommand({ type: "format", format }), 1);
   }
 
   report(capacities: readonly (Quota | null)[], at: Term = term): Quota {
-    this.keeper.update(
-      at,
-      capacities.map((each, i) => ({ id: `n${i + 1}` as NodeId, capacity: each })),
-    );
+    const responses = capacities.map((each, i) => ({ id: `n${i + 1}` as NodeId, capacity: each }));
+    this.keeper.update(at, responses);
+    this.upgrade.update(responses);
     return this.store.quota;
   }
 }
@@ -96,7 +97,7 @@ test("a new cluster starts at the newest command format unless a member is older
   const [same, mixed] = [new Fixture(1), new Fixture(1)];
   same.formats = [FORMAT, null, null];
   mixed.formats = [FORMAT, null, 1];
-  for (const { keeper } of [same, mixed]) keeper.begin();
+  for (const { keeper } of [same, mixed]) upgrade.begin();
   expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
 });
 
@@ -105,8 +106,8 @@ test("a new cluster stores its cluster ids only if all members support the forma
   const [created, mixed, upgraded] = [new Fixture(1), new Fixture(1), new Fixture(2)];
   for (const fixture of [created, mixed, upgraded]) {
     fixture.formats = [FORMAT, FORMAT, fixture === mixed ? 2 : FORMAT];
-    fixture.keeper = new QuotaManager({ ...fixture.deps, clusterIds });
-    if (fixture !== upgraded) fixture.keeper.begin();
+    fixture.upgrade = new FormatUpgrade({ ...fixture.deps, clusterIds });
+    if (fixture !== upgraded) fixture.upgrade.begin();
     fixture.formats = [FORMAT, FORMAT, FORMAT];
     fixture.report([NO_QUOTA, NO_QUOTA, NO_QUOTA]);
     expect(fixture.store.format).toBe(FORMAT);

@@ -1,7 +1,7 @@
 /**
- * Starts a chaos run: `make chaos SECONDS=600`, or `node test/verify/chaos/main.ts --seconds 120 --nodes 5
- * --seed 7 --nemesis "kill one"`. With `--fill`, it instead runs a cluster that is always at its
- * quota.
+ * Starts a chaos run: `make chaos SECONDS=600`, or `node test/verify/chaos/main.ts --seconds 120
+ * --nodes 5 --seed 7 --nemesis "kill one"`. With `--fill`, it instead runs a cluster that is always
+ * at its quota.
  *
  * Prints a table to a terminal, or JSON to a pipe. Progress and a summary go to stderr. Exits with
  * 1 if any check fails.

@@ -1,7 +1,7 @@
 /**
- * Starts a power cut run: `make power CYCLES=500`, or `node test/verify/chaos/power-main.ts --cycles 100
- * --seed 7 --mode "one node"`. Exits with 1 if any check fails, and with 2 if the machine cannot
- * simulate power cuts.
+ * Starts a power cut run: `make power CYCLES=500`, or `node test/verify/chaos/power-main.ts
+ * --cycles 100 --seed 7 --mode "one node"`. Exits with 1 if any check fails, and with 2 if the
+ * machine cannot simulate power cuts.
  */
 import { parseArgs } from "node:util";
 import { runPowerCuts, type PowerReport, powerMissing, type PowerTally } from "./power-loop.ts";

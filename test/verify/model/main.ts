@@ -1,7 +1,7 @@
 /**
  * Runs the model checker: `make model SECONDS=600` explores all scenarios, and `node
- * test/verify/model/main.ts --scenario NAME` explores one. On a violation, prints its trace and exits with
- * 1.
+ * test/verify/model/main.ts --scenario NAME` explores one. On a violation, prints its trace and
+ * exits with 1.
  */
 import { parseArgs } from "node:util";
 import { Explorer } from "./explorer.ts";

@@ -4,8 +4,8 @@
  * The record file names the test that found each bug, and that test runs first. If it was renamed
  * or no longer fails, the test layers run from cheapest to most expensive until one finds the bug.
  * A bug that the simulator found must be found by the simulator again. `--record` runs every layer
- * that covers the code. Each run updates the record and writes test/verify/mutants/MUTANTS.md. Exits with
- * 1 if a bug is not found.
+ * that covers the code. Each run updates the record and writes test/verify/mutants/MUTANTS.md.
+ * Exits with 1 if a bug is not found.
  */
 import { join } from "node:path";
 import { parseArgs } from "node:util";

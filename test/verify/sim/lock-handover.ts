@@ -6,7 +6,7 @@
  * - no node reports a holder that has never acquired the lock.
  */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
-import { NO_QUOTA } from "../../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { assert, must } from "../../../src/lib/assert.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import { type Call, callWithTimeout } from "../../../src/net/request/call.ts";

@@ -1,6 +1,6 @@
 /** The storage quota of a simulated cluster, which is temporarily too small in some runs. */
 import type { Quota } from "../../../src/core/kv/commands/command.ts";
-import { NO_QUOTA } from "../../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import type { SwarmOptions } from "./options.ts";
 
 /** A few keys and cached responses fill this quota. */

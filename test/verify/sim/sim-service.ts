@@ -100,7 +100,10 @@ export class SimServices {
       leaders,
       clock,
       consistencyCheck,
-      quota: service.quota,
+      onRound: (term, responses) => {
+        service.quota.update(term, responses);
+        service.formatUpgrade.update(responses);
+      },
       timeouts: service.timeouts,
       onStalemate: (answers) => this.divergenceReports.push(JSON.stringify(answers)),
     }).start();

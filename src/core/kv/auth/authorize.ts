@@ -3,7 +3,7 @@ import { unreachable } from "../../../lib/assert.ts";
 import type { IdempotentCommand, PlainCommand } from "../commands/command.ts";
 import { type Key, keyAfter } from "../mvcc/key.ts";
 import { type Operation, type Txn, flattenTxns } from "../commands/operation.ts";
-import type { ReplicatedState } from "../quota.ts";
+import type { ReplicatedState } from "../state.ts";
 import type { LeaseId } from "../mvcc/version.ts";
 import type { KeyRange } from "../mvcc/query.ts";
 import type { AuthChange } from "./change.ts";

@@ -15,13 +15,8 @@ import { scopedIdempotencyKey } from "../idempotency.ts";
 import { applyImport, netWritesOfImport } from "./import.ts";
 import { withLegacyTtlEncoding } from "./legacy-ttl.ts";
 import { NO_LEASE, type Txn } from "./operation.ts";
-import {
-  hasRoom,
-  responseCacheLimit,
-  rulesOf,
-  sessionLimit,
-  type ReplicatedState,
-} from "../quota.ts";
+import { hasRoom, responseCacheLimit, sessionLimit } from "../quota.ts";
+import { rulesOf, type ReplicatedState } from "../state.ts";
 import type { SuccessResult, KvRefusal, KvResult } from "./result.ts";
 import { FIXED_RULES } from "../rules.ts";
 import { isReadOnly, runTxn } from "./txn.ts";

@@ -1,5 +1,5 @@
 /** Finds the revision to compact at, by the age or the size of the history. */
-import type { ReplicatedState } from "../quota.ts";
+import type { ReplicatedState } from "../state.ts";
 import type { Keyspace } from "./keyspace.ts";
 
 export interface Retention {

@@ -3,7 +3,7 @@ import { ByteReader, byteStringToBytes } from "../../../lib/bytes.ts";
 import { hasAlarm } from "../alarms.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
 import { FORMAT_3, FORMAT_4 } from "../format.ts";
-import { NO_QUOTA } from "../quota.ts";
+import { NO_QUOTA } from "../state.ts";
 import { decodeResult } from "../commands/result.ts";
 import { FIXED_RULES } from "../rules.ts";
 import { encodeSnapshot, type FrozenFields, type KeysView, revisionBefore } from "./writer.ts";

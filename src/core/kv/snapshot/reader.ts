@@ -24,7 +24,7 @@ import { LeasedKeys, Leases } from "../leases.ts";
 import { decodeKey as readKey } from "../mvcc/query.ts";
 import { type PrefixQuota, prefixQuotaCodec, PrefixQuotas } from "../prefix-quotas.ts";
 import { IdempotencyTable, unscopedIdempotencyKey, RESPONSE_BYTES_MAX } from "../idempotency.ts";
-import { NO_QUOTA, type ReplicatedState } from "../quota.ts";
+import { NO_QUOTA, type ReplicatedState } from "../state.ts";
 import { decodeResult, leaseCodec } from "../commands/result.ts";
 import {
   AFTER_GAP,

@@ -52,7 +52,7 @@ import { encodeClock, encodeMark, type FrozenTimes } from "../mvcc/revision-time
 import type { ViewStep, KeyspaceView } from "../mvcc/keyspace.ts";
 import type { LeaseTree } from "../leases.ts";
 import { type PrefixQuota, prefixQuotaCodec } from "../prefix-quotas.ts";
-import { NO_QUOTA } from "../quota.ts";
+import { NO_QUOTA } from "../state.ts";
 import type { CachedResponse, ResponseTree } from "../idempotency.ts";
 import { leaseCodec } from "../commands/result.ts";
 import {

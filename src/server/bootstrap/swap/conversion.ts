@@ -24,8 +24,8 @@ export interface ConversionOptions extends SwapOptions {
 }
 
 /**
- * Waits for the other members without a time limit. Rejects with StorageError or StartError if the
- * node must not start, or with the signal's reason if aborted.
+ * Waits for the other members without a time limit. Rejects with StorageError or OperatorError if
+ * the node must not start, or with the signal's reason if aborted.
  */
 export async function convertEtcdData(options: ConversionOptions): Promise<void> {
   const paths = memberPathsOf(options.config.dataDir, options.config.walDir);

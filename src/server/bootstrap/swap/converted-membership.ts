@@ -13,7 +13,7 @@ import type { NodeIdentity } from "../../../core/driver/identity.ts";
 import { configurationOf, MEMBERS_MAX, sortedById } from "../../../core/raft/membership.ts";
 import { truncatedProfile } from "../../../core/raft/profile.ts";
 import { asIndex, type Configuration, type Member } from "../../../core/raft/types.ts";
-import { StartError } from "../../process/lifetime.ts";
+import { OperatorError } from "../../../lib/operator-error.ts";
 import { newIncarnation } from "../local-identity.ts";
 
 export interface ConvertedMembership extends Pick<EtcdCluster, "memberId" | "members"> {
@@ -22,7 +22,7 @@ export interface ConvertedMembership extends Pick<EtcdCluster, "memberId" | "mem
 
 const URL_CHARS_MAX = 200;
 
-/** The identity of a converted member. Throws StartError if etcd's membership is unusable. */
+/** The identity of a converted member. Throws OperatorError if etcd's membership is unusable. */
 export function convertedMemberIdentity({
   cluster,
   memberId,
@@ -31,17 +31,17 @@ export function convertedMemberIdentity({
   const bootstrap = configurationFromEtcd(members);
   const own = bootstrap.members.find(({ profile }) => profile?.memberId === hexId(memberId));
   if (own === undefined || bootstrap.voters.length === 0) {
-    throw new StartError(`${hexId(memberId)} is not a member of a working etcd cluster`);
+    throw new OperatorError(`${hexId(memberId)} is not a member of a working etcd cluster`);
   }
   const voters = bootstrap.voters.length;
   const incarnation = newIncarnation();
   return { cluster, id: own.id, incarnation, joined: true, since: 0, voters, bootstrap };
 }
 
-/** Throws StartError if there are too many members, or one has no HTTP peer URL. */
+/** Throws OperatorError if there are too many members, or one has no HTTP peer URL. */
 export function configurationFromEtcd(members: readonly EtcdMember[]): Configuration {
   if (members.length > MEMBERS_MAX) {
-    throw new StartError(`etcd has ${members.length} members: Quorate can have ${MEMBERS_MAX}`);
+    throw new OperatorError(`etcd has ${members.length} members: Quorate can have ${MEMBERS_MAX}`);
   }
   const wanted = members.map((of) => ({ of, member: founderOf(of) }));
   const all = wanted.map(({ of, member }) => {
@@ -59,7 +59,7 @@ function founderOf({ id, name, clientUrls, ...member }: EtcdMember): Member {
   const [peerUrl] = peerUrls;
   if (peerUrl === undefined) {
     const given = printable(member.peerUrls.join(), URL_CHARS_MAX);
-    throw new StartError(
+    throw new OperatorError(
       `etcd's member ${hexId(id)} has no http or https peer URL (${given}): change it with ` +
         '"etcdctl member update" first',
     );

@@ -37,7 +37,7 @@ export interface EtcdSource {
 
 const PROGRESS_MS = 2_000;
 
-/** Validates all data. Rejects with StartError, or with an error for `explainEtcdError`. */
+/** Validates all data. Rejects with OperatorError, or with an error for `explainEtcdError`. */
 export async function openEtcdSource(
   paths: EtcdPaths,
   options: SourceOptions,

@@ -87,7 +87,7 @@ export class Swap {
     this.#peers = new SwapPeers({ disk: data.disk, report, earlier, handlers }, options);
   }
 
-  /** Rejects with StorageError or StartError, or with the signal's reason if aborted. */
+  /** Rejects with StorageError or OperatorError, or with the signal's reason if aborted. */
   async run(): Promise<void> {
     const { members, memberId } = this.#status.report;
     const isAlone = members.length === 1 && members[0]?.id === memberId;

@@ -5,7 +5,7 @@ import { AssertionError, must } from "../../../../src/lib/assert.ts";
 import { Digest } from "../../../../src/core/kv/digest.ts";
 import { Keyspace } from "../../../../src/core/kv/mvcc/keyspace.ts";
 import { Leases } from "../../../../src/core/kv/leases.ts";
-import { NO_QUOTA } from "../../../../src/core/kv/quota.ts";
+import { NO_QUOTA } from "../../../../src/core/kv/state.ts";
 import { IdempotencyTable } from "../../../../src/core/kv/idempotency.ts";
 import { encodeSnapshot } from "../../../../src/core/kv/snapshot/writer.ts";
 import { SnapshotReader } from "../../../../src/core/kv/snapshot/reader.ts";

@@ -301,7 +301,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A single founder that lost its data founds a cluster with the same id again.",
     edits: [
       {
-        file: "src/server/bootstrap/first-start.ts",
+        file: "src/server/bootstrap/cluster-ids.ts",
         from: "  if (founders.size === 1) return newClusterId();\n",
         to: "",
       },
