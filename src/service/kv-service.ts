@@ -153,7 +153,7 @@ export class KvService {
     this.traffic = new Traffic(given.clock);
     const deps = { ...given, timeouts, traffic: this.traffic };
     const { node, store, leaders, clock, limits, capacity, audit } = deps;
-    const { callTimeoutMs, requestsPerSecond } = limits;
+    const { callTimeoutMs, requestsPerSecond, sessionMs } = limits;
     const { guard } = store;
     this.#deps = deps;
     this.audit = audit;
@@ -183,7 +183,6 @@ export class KvService {
     });
     this.#renewals = new Renewals({ writer, clock });
     this.#writer = writer;
-    const { sessionMs } = limits;
     const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.history = new History({ ...deps, reads: this.reads });

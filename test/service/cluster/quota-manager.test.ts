@@ -97,7 +97,7 @@ test("a new cluster starts at the newest command format unless a member is older
   const [same, mixed] = [new Fixture(1), new Fixture(1)];
   same.formats = [FORMAT, null, null];
   mixed.formats = [FORMAT, null, 1];
-  for (const { keeper } of [same, mixed]) upgrade.begin();
+  for (const { upgrade } of [same, mixed]) upgrade.begin();
   expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
 });
 
