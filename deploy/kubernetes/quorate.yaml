@@ -1,4 +1,4 @@
-# A three-node Quorate cluster for any namespace. See docs/OPERATIONS.md.
+# A three-node Quorate cluster for any namespace. See docs/KUBERNETES.md.
 # Clients in the cluster reach them at http://quorate:4001, or http://quorate.<namespace>.svc:4001.
 apiVersion: v1
 kind: Service

@@ -69,6 +69,6 @@ test.skipIf(toolMissing !== null)("the examples print the documented output", as
   }
 
   await lead("n1", running);
-  const members = sectionOf(textOf("docs/OPERATIONS.md"), "Add and remove nodes");
+  const members = sectionOf(textOf("docs/MEMBERS.md"), "Add and remove nodes");
   expect(await follow(members, running, AND_REVISIONS)).not.toEqual([]);
 });

@@ -21,7 +21,7 @@ export const BUCKET = "kept";
 /** On AWS, s3:PutObject covers these calls. Bucket policies of SeaweedFS name them separately. */
 const MULTIPART = ["s3:CreateMultipartUpload", "s3:UploadPart", "s3:CompleteMultipartUpload"];
 
-/** The permissions that docs/OPERATIONS.md requires. */
+/** The permissions that docs/BACKUPS.md requires. */
 const POLICY = {
   Version: "2012-10-17",
   Statement: [
