@@ -13,7 +13,7 @@ import type { LeaseId } from "./mvcc/version.ts";
  * The newest command format that this version supports. Increment it with the first change to
  * commands after a release.
  */
-export const FORMAT = 4;
+export const FORMAT = 5;
 
 /**
  * Command format 3 adds alarms, imports, large transactions, bcrypt hashes, inherited quotas,
@@ -23,6 +23,9 @@ export const FORMAT_3 = 3;
 
 /** Command format 4, introduced in version 0.3.0. docs/STORAGE.md lists what it adds. */
 export const FORMAT_4 = 4;
+
+/** Command format 5, introduced in version 0.4.0. docs/STORAGE.md lists what it adds. */
+export const FORMAT_5 = 5;
 
 /** Encodes a command, and tracks the oldest format that supports all of its parts. */
 export class CommandWriter extends ByteWriter {

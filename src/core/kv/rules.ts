@@ -62,7 +62,9 @@ const FORMAT_3: Rules = {
 
 const FORMAT_4: Rules = { ...FORMAT_3 };
 
-const RULES = [FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4];
+const FORMAT_5: Rules = { ...FORMAT_4 };
+
+const RULES = [FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5];
 
 export function rulesOfFormat(format: number): Rules {
   return must(RULES[format - 1], "the command format has no rules");

@@ -1,4 +1,5 @@
 /** All planted bugs. */
+import { archive } from "./catalogue/archive.ts";
 import { clients } from "./catalogue/clients.ts";
 import { overload } from "./catalogue/overload.ts";
 import { divergence } from "./catalogue/divergence.ts";
@@ -20,6 +21,7 @@ import { streams } from "./catalogue/streams.ts";
 import { eventLoop } from "./catalogue/event-loop.ts";
 import { unauthenticatedPeers } from "./catalogue/unauthenticated-peers.ts";
 import { userRights } from "./catalogue/users.ts";
+import { undo } from "./catalogue/undo.ts";
 import { watch } from "./catalogue/watch.ts";
 import { webPages } from "./catalogue/web-pages.ts";
 import type { Mutation } from "./mutation.ts";
@@ -49,4 +51,6 @@ export const catalogue: readonly Mutation[] = [
   ...requests,
   ...streams,
   ...etcd,
+  ...archive,
+  ...undo,
 ];

@@ -2,7 +2,7 @@
 import { ByteReader, byteStringToBytes } from "../../../lib/bytes.ts";
 import { hasAlarm } from "../alarms.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
-import { FORMAT_3, FORMAT_4 } from "../format.ts";
+import { FORMAT_3, FORMAT_4, FORMAT_5 } from "../format.ts";
 import { NO_QUOTA } from "../state.ts";
 import { decodeResult } from "../commands/result.ts";
 import { FIXED_RULES } from "../rules.ts";
@@ -35,7 +35,8 @@ export function downgradedChunks(
  * the state, add a check for it here.
  */
 function oldestFormatOf(view: KeysView, fields: FrozenFields): number {
-  if (fields.format > FORMAT_4 || fields.quota.countsLikeEtcd) return fields.format;
+  if (fields.format > FORMAT_5) return fields.format;
+  if (fields.quota.countsLikeEtcd) return FORMAT_4;
   if (hasAlarm(fields.alarms, "import") || fields.times !== null) return FORMAT_4;
   if (fields.prefixQuotas.length > 0) return FORMAT_4;
   return needsFormat3(fields) || hasImportedHistory(view) ? FORMAT_3 : DOWNGRADE_FORMAT;
