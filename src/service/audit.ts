@@ -104,7 +104,8 @@ function actionsOfChange(change: AuthChange): readonly AuditAction[] {
       ];
     }
     case "grantPermission":
-      return [actionOfPermission(action, change.role, change.permission)];
+    case "etcdGrant":
+      return [actionOfPermission("grantPermission", change.role, change.permission)];
     case "revokePermission":
       return [{ action, about: change.role, range: change.range }];
     case "addToken":

@@ -132,7 +132,8 @@ function roleHandlers(backend: Backend, change: Change) {
     async roleGrantPermission({ name, perm }, { call }) {
       if (perm === undefined) throw etcdError("permissionNotGiven");
       const permission = permissionOf(perm);
-      return change({ type: "grantPermission", role: nameToByteString(name), permission }, call);
+      await backend.service.users.grantLikeEtcd(name, permission, call);
+      return { header: backend.header() };
     },
 
     roleRevokePermission({ role, key, rangeEnd }, { call }) {

@@ -142,7 +142,7 @@ async function decodeAuthChange(field: number, body: DecodedMessage): Promise<Au
       return { type: "deleteRole", role: name };
     case 1203: {
       const permission = permissionOf(fromBinary(PermissionSchema, body.bytes(2)));
-      return { type: "grantPermission", role: name, permission };
+      return { type: "etcdGrant", role: name, permission };
     }
     case 1204:
       return {

@@ -1,7 +1,8 @@
 /** Manages users, roles and tokens. Only root may do so, but users manage their own tokens. */
 import type { AuthChange } from "../../core/kv/auth/change.ts";
 import type { Token } from "../../core/kv/auth/tokens.ts";
-import type { AccessRequirement, Role, User } from "../../core/kv/auth/users.ts";
+import type { AccessRequirement, Permission, Role, User } from "../../core/kv/auth/users.ts";
+import { FORMAT_5 } from "../../core/kv/format.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import { type Call, userOf } from "../../net/request/call.ts";
 import { ServiceError } from "../../net/request/errors.ts";
@@ -63,6 +64,15 @@ export class UserAdmin {
     if (!result.ok) throw refusalError(result);
     // New tokens need no propagation, because a node that sees an unknown token catches up first.
     if (change.type !== "addToken") await propagation.complete(call.deadline);
+  }
+
+  /** Grants by etcd's rule. Until all members support that, the grant replaces an equal range. */
+  async grantLikeEtcd(role: string, permission: Permission, call: Call): Promise<void> {
+    const { readBarrier, store } = this.#deps;
+    // This node may not have applied the entry that raised the format yet.
+    if (store.format < FORMAT_5) await readBarrier.waitForReadIndex(call.deadline);
+    const type = store.format < FORMAT_5 ? "grantPermission" : "etcdGrant";
+    await this.change({ type, role: nameToByteString(role), permission }, call);
   }
 
   /** Enables authentication. `password`, if given, becomes root's password. */

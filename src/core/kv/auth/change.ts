@@ -32,7 +32,8 @@ type UserChange =
 type RoleChange = { readonly role: string } & (
   | { readonly type: "addRole" | "deleteRole" }
   | ({ readonly type: "putRole" } & Omit<Role, "name">)
-  | { readonly type: "grantPermission"; readonly permission: Permission }
+  /** `etcdGrant` follows etcd's rule for a repeated range: see `replacedByEtcdGrant`. */
+  | { readonly type: "grantPermission" | "etcdGrant"; readonly permission: Permission }
   | { readonly type: "revokePermission"; readonly range: KeyRange }
 );
 
@@ -102,6 +103,10 @@ export function bytesAddedByAuthChange({ users, roles }: Users, change: AuthChan
   if (type === "grantPermission") {
     const isKnown = role?.permissions.some((each) => isSameRange(each, change.permission));
     return isKnown ? 0 : bytesOfPermission(change.permission);
+  }
+  if (type === "etcdGrant") {
+    const replaces = role !== undefined && replacedByEtcdGrant(role, change.permission) >= 0;
+    return replaces ? 0 : bytesOfPermission(change.permission);
   }
   if (type !== "addRole" && type !== "putRole") return 0;
   const { permissions } = type === "putRole" ? change : NO_RIGHTS;
@@ -249,6 +254,13 @@ function changeRole(users: Users, change: RoleChange): Outcome {
       const others = permissionsExcept(role, change.permission);
       return putRole(users, { ...role, permissions: [...others, change.permission] });
     }
+    case "etcdGrant": {
+      const { permission } = change;
+      const at = replacedByEtcdGrant(role, permission);
+      const permissions =
+        at < 0 ? [...role.permissions, permission] : role.permissions.with(at, permission);
+      return putRole(users, { ...role, permissions });
+    }
     case "revokePermission": {
       const permissions = permissionsExcept(role, change.range);
       if (permissions.length === role.permissions.length) return "PERMISSION_NOT_GRANTED";
@@ -268,6 +280,15 @@ function putRole(users: Users, { name, permissions, isOperator }: Role): Outcome
 /** The role's permissions, except the one for exactly this range. */
 function permissionsExcept({ permissions }: Role, range: KeyRange): readonly Permission[] {
   return permissions.filter((each) => !isSameRange(each, range));
+}
+
+/**
+ * The index of the permission that etcd replaces by a grant, or -1. etcd compares only the role's
+ * first permission with that start key. If its end differs, etcd keeps the old and the new ones.
+ */
+function replacedByEtcdGrant({ permissions }: Role, range: KeyRange): number {
+  const at = permissions.findIndex(({ key }) => key === range.key);
+  return at >= 0 && permissions[at]?.end === range.end ? at : -1;
 }
 
 function isSameRange(a: KeyRange, b: KeyRange): boolean {

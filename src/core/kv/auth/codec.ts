@@ -44,6 +44,7 @@ export const changeCodec: Bytes<AuthChange> = variants({
   putUser: fields({ user: text, passwordHash, newRoles: maybe(list(text)) }),
   putRole: fields({ role: text, ...rights }),
   addBcrypt: fields({ user: text, passwordHash: text, bcrypt: text }),
+  etcdGrant: fields({ role: text, permission }),
 });
 
 export const recordCodec: Bytes<UsersRecord> = variants({

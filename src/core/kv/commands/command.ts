@@ -61,6 +61,7 @@ import {
   FORMAT,
   FORMAT_3,
   FORMAT_4,
+  FORMAT_5,
   formatOf,
 } from "../format.ts";
 import { importCodec, validateImport } from "./import.ts";
@@ -231,6 +232,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
 function encodeAuth(out: CommandWriter, change: AuthChange): void {
   const isFromEtcd = "passwordHash" in change && isOnlyBcrypt(change.passwordHash);
   out.requireFormat(isFromEtcd || change.type === "addBcrypt" ? FORMAT_3 : 2);
+  if (change.type === "etcdGrant") out.requireFormat(FORMAT_5);
   changeCodec.encode(out, change);
 }
 

@@ -226,7 +226,7 @@ function checkAuthChange(change: AuthChange): Problem {
   if (problem !== null) return problem;
   const { type } = change;
   if (type === "addToken") return checkNumber(change.ttlMs, TTL);
-  if (type === "grantPermission") return checkPermission(change.permission);
+  if (type === "grantPermission" || type === "etcdGrant") return checkPermission(change.permission);
   if (type === "putUser") return checkGrants(change.newRoles ?? []);
   if (type === "putRole") {
     return first(change.permissions, checkPermission) ?? checkGrants(change.permissions);
