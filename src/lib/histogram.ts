@@ -54,6 +54,12 @@ export class Histogram {
     return Math.min(this.#maxMs, boundOf(bucket) * this.#unitMs);
   }
 
+  /** The number of durations over `ms`, which is rounded up to a bucket bound. */
+  countOver(ms: number): number {
+    const first = bucketOf(ms / this.#unitMs) + 1;
+    return this.#counts.subarray(first).reduce((sum, count) => sum + count, 0);
+  }
+
   /** Returns `count` cumulative buckets for Prometheus. Each bound is twice the previous one. */
   cumulative(count: number): readonly Bucket[] {
     let sum = 0;

@@ -86,6 +86,28 @@ test("gRPC calls and HTTP requests are counted by status", async () => {
   });
 });
 
+test("a node exports the counters that Datadog's integration for etcd reads", async () => {
+  const leader = await cluster.leader();
+  const scrape = async () => (await fetch(`${leader.url}/metrics`)).text();
+  const count = (text: string, name: string) =>
+    Number(new RegExp(`^etcd_${name}_total (\\d+)$`, "m").exec(text)?.[1]);
+  const before = await scrape();
+  const client = new RpcClient(leader.url);
+  onTestFinished(() => client.close());
+  const key = Buffer.from("counted");
+  await client.call(KV.method.put, { key });
+  await client.call(KV.method.range, { key });
+  await client.call(KV.method.deleteRange, { key });
+  await eventually(async () => {
+    const after = await scrape();
+    for (const name of ["mvcc_put", "mvcc_range", "mvcc_delete", "mvcc_txn"])
+      expect(count(after, name), name).toBeGreaterThan(count(before, name));
+    for (const name of ["slow_apply", "heartbeat_send_failures", "slow_read_indexes"])
+      expect(count(after, `server_${name}`), name).toBeGreaterThanOrEqual(0);
+    expect(after.match(/^etcd_network_active_peers\{.*\} 1$/gm)).toHaveLength(2);
+  });
+});
+
 test("the cluster overview shows the write rate, and the new leader after a failover", async () => {
   // Rates cover only the last seconds, so a stall could hide a single write.
   await until("the overview shows writes", async () => {

@@ -33,6 +33,7 @@ import { IdempotencyTable } from "./idempotency.ts";
 import { type KvResult, resultBytes } from "./commands/result.ts";
 import { encodeSnapshot, type FrozenStore } from "./snapshot/writer.ts";
 import { SnapshotReader } from "./snapshot/reader.ts";
+import { OperationCounts } from "./operation-counts.ts";
 import type { Txn } from "./commands/operation.ts";
 import { type KeyRange, type PageQuery, type Query, spanOf } from "./mvcc/query.ts";
 import { readUsage, type UsageQuery, type UsageReport } from "./mvcc/usage.ts";
@@ -60,6 +61,7 @@ const PURGE_PER_COMMAND = 32;
 export class KvStore {
   /** Handles exceptions from listeners, and from changes made outside `RaftNode.turn`. */
   readonly guard: Guard;
+  readonly operations = new OperationCounts();
   private hash = new StateHash({ commands: 0, hash: new Digest() });
   private state: ReplicatedState;
   private time = 0;
@@ -364,7 +366,9 @@ export class KvStore {
       users.tokens.dropExpired(time, FIXED_RULES.tokensDroppedMax);
     trimHistory(this.state);
     if (this.alarms.length > 0) this.state.alarms = activeAlarms(this.alarms, this, time);
-    const result = applyCommand(this.state, decode(bytes), time);
+    const command = decode(bytes);
+    const result = applyCommand(this.state, command, time);
+    this.operations.add(command, result);
     this.timeline.note(time, this.revision);
     if (this.revision !== revision) this.state.times.note(revision + 1, time);
     if (this.compactRevision !== compactRevision) {

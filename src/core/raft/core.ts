@@ -100,6 +100,7 @@ export class Core {
   round: number;
   /** The number of the newest snapshot transfer. */
   transfers = 0;
+  missedHeartbeats = 0;
 
   /** The outputs that the next `drain` will return. */
   outbox: Message[] = [];

@@ -92,6 +92,7 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   if (silence >= core.options.electionMs) return core.becomeFollower(core.term);
   onTransferTick(core, leader);
   onMembersTick(core, leader);
+  if (core.now > leader.heartbeatAt + core.options.heartbeatMs) core.missedHeartbeats += 1;
   if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
 }
 

@@ -54,6 +54,8 @@ export interface RaftStatus {
   readonly recoveredIndex: Index | null;
   /** Whether a disk write has been pending for so long that the node neither leads nor votes. */
   readonly diskHangs: boolean;
+  /** How often this node, as leader, sent heartbeats over one interval late. */
+  readonly missedHeartbeats: number;
 }
 
 /** The state of one member, as the leader knows it. */
@@ -97,6 +99,7 @@ export function statusOf(core: Core, now: Millis, contactAt: number | null): Raf
     isRolledBack: core.isRolledBack,
     recoveredIndex: core.recoveredIndex,
     diskHangs: core.diskHangsAt(now),
+    missedHeartbeats: core.missedHeartbeats,
   };
 }
 

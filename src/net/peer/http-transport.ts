@@ -80,6 +80,7 @@ export function transportLimits({
 
 export interface PeerStats extends MessageStats {
   readonly roundTrips: Histogram;
+  readonly isConnected: boolean;
 }
 
 interface Peer {
@@ -168,7 +169,8 @@ export class HttpTransport {
   stats(): ReadonlyMap<NodeId, PeerStats> {
     return new Map(
       [...this.#peers].map(([id, { messages, link }]) => {
-        return [id, { ...messages.stats(), roundTrips: link.roundTrips }];
+        const isConnected = link.openStream !== null;
+        return [id, { ...messages.stats(), roundTrips: link.roundTrips, isConnected }];
       }),
     );
   }

@@ -5,6 +5,9 @@ import type { FollowerStatus } from "../../core/raft/status.ts";
 import type { PeerStats } from "../../net/peer/http-transport.ts";
 import type { NodeComponents } from "../components.ts";
 
+/** As in etcd. */
+const SLOW_READ_MS = 500;
+
 export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups: boolean }> = {
   etcd_server_has_leader: gauge("Whether a leader is known.", ({ leaders }) =>
     Number(leaders.leader !== null),
@@ -18,6 +21,10 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
   etcd_server_leader_changes_seen_total: counter(
     "The number of leader changes seen.",
     ({ leaders }) => leaders.changesSeen,
+  ),
+  etcd_server_heartbeat_send_failures_total: counter(
+    "The number of times that this node, as leader, missed a heartbeat.",
+    ({ service }) => service.raftStatus().missedHeartbeats,
   ),
   etcd_server_proposals_committed_total: counter(
     "The number of committed log entries.",
@@ -50,6 +57,26 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
   quorate_read_wait_seconds: histogram(
     "The time that reads wait for this node to be up to date.",
     ({ service }) => service.load.reads,
+  ),
+  etcd_server_slow_read_indexes_total: counter(
+    "The number of reads that waited over 0.5 seconds for this node to be up to date.",
+    ({ service }) => service.load.reads.countOver(SLOW_READ_MS),
+  ),
+  etcd_mvcc_range_total: counter(
+    "The number of reads that this node has served, or applied in transactions.",
+    ({ service, store }) => service.load.reads.count + store.operations.get,
+  ),
+  etcd_mvcc_put_total: counter(
+    "The number of puts that this node has applied.",
+    ({ store: { operations } }) => operations.put + operations.increment,
+  ),
+  etcd_mvcc_delete_total: counter(
+    "The number of deletes that this node has applied.",
+    ({ store }) => store.operations.delete,
+  ),
+  etcd_mvcc_txn_total: counter(
+    "The number of transactions that this node has applied.",
+    ({ store }) => store.operations.txn,
   ),
   etcd_mvcc_db_total_size_in_bytes: gauge(
     "The used part of the quota.",
@@ -114,6 +141,16 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
   quorate_disk_damages_total: counter(
     "The number of times that a damaged file was found.",
     ({ service }) => service.scrubStatus().damages,
+  ),
+  etcd_network_active_peers: gauge(
+    "Whether a peer is connected. The leader reports all peers, and a follower only the leader.",
+    ({ transport, self, leaders: { leader } }) =>
+      [...transport.stats()]
+        .filter(([id]) => leader === self.id || leader === id)
+        .map(([Remote, { isConnected }]) => ({
+          labels: { Local: self.id, Remote },
+          value: Number(isConnected),
+        })),
   ),
   etcd_network_peer_sent_bytes_total: counter(
     "The bytes of Raft messages sent to a peer.",

@@ -20,6 +20,8 @@ import type { Security } from "../tls/security.ts";
 
 /** The first histogram bucket, as in etcd's fsync metric. */
 const FSYNC_FIRST_MS = 1;
+/** As in etcd. */
+const SLOW_APPLY_MS = 100;
 
 const SERVER_METRICS: MetricTable<Monitoring> = {
   quorate_build_info: gauge("The version of Quorate.", () => [
@@ -38,6 +40,10 @@ const SERVER_METRICS: MetricTable<Monitoring> = {
   etcd_disk_backend_commit_duration_seconds: histogram(
     "Applying a batch of committed entries to the store, which is in memory.",
     ({ applies }) => applies,
+  ),
+  etcd_server_slow_apply_total: counter(
+    "The number of batches of entries that took over 0.1 seconds to apply.",
+    ({ applies }) => applies.countOver(SLOW_APPLY_MS),
   ),
   quorate_event_loop_delay_seconds: histogram(
     "The delay of the event loop.",
