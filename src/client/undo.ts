@@ -7,6 +7,9 @@
 /** Sends a request, and resolves to its JSON. Errors have `code` and `status`. */
 export type Send = (method: "GET" | "POST", path: string, body?: object) => Promise<unknown>;
 
+/** One key, or all keys with a prefix. */
+export type Target = { readonly key: string } | { readonly prefix: string };
+
 /** The id of a lease, `ended`, or `own`: the one that the key has now, such as that of its TTL. */
 export type KeyLease = { readonly id: number | string } | "own" | "ended" | null;
 
@@ -54,12 +57,36 @@ const BATCH_KEYS_MAX = 128;
 const BATCH_BYTES_MAX = 1024 * 1024;
 const TOO_LARGE = 413;
 
-/** Yields the keys with a prefix at a revision, in order. */
+/** Drops the targets that another one covers, so that no key is compared twice. */
+export function distinctTargets(targets: readonly Target[]): readonly Target[] {
+  const covers = (outer: Target, inner: Target) =>
+    "prefix" in outer
+      ? nameOf(inner).startsWith(outer.prefix)
+      : "key" in inner && inner.key === outer.key;
+  return targets.reduce<Target[]>((kept, next) => {
+    if (kept.some((each) => covers(each, next))) return kept;
+    return [...kept.filter((each) => !covers(next, each)), next];
+  }, []);
+}
+
+export function nameOf(target: Target): string {
+  return "key" in target ? target.key : target.prefix;
+}
+
+/** Yields the keys of a target at a revision, in order. */
 export async function* keysAt(
   send: Send,
-  { prefix, revision }: { readonly prefix: string; readonly revision: number },
+  { revision, ...target }: Target & { readonly revision: number },
 ): AsyncGenerator<KeyState, void, void> {
-  const range = `key_encoding=base64&prefix=${encodeURIComponent(btoa(prefix))}`;
+  if ("key" in target) {
+    const body = { keys: [{ key: btoa(target.key), encoding: "base64" }] };
+    const found = await send("POST", `/v1/batch/get?revision=${revision}`, body);
+    for (const item of (found as { items: (ItemJson | null)[] }).items) {
+      if (item !== null) yield stateOf(item);
+    }
+    return;
+  }
+  const range = `key_encoding=base64&prefix=${encodeURIComponent(btoa(target.prefix))}`;
   const first = `/v1/kv?${range}&revision=${revision}&limit=${PAGE_KEYS}`;
   for (let path: string | null = first; path !== null; ) {
     const page = (await send("GET", path)) as { items: ItemJson[]; cursor: string | null };
@@ -168,8 +195,7 @@ function operationOf({ key, action, value, lease }: Step) {
   return { put: { ...named, value: btoa(value), encoding: "base64", ...expiry } };
 }
 
-/** Converts a key from a response of the API. */
-export function stateOf(item: ItemJson): KeyState {
+function stateOf(item: ItemJson): KeyState {
   const hidden = item.lease_ended ? "ended" : item.ttl_ms === undefined ? null : "own";
   return {
     key: bytesOf(item.key, item.key_encoding),

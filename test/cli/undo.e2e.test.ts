@@ -1,4 +1,5 @@
 /** `quorate undo` and `--at`, against real nodes. */
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,7 +8,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
-import { CliFixture } from "./fixture.ts";
+import { CliFixture, UNREACHABLE_URL } from "./fixture.ts";
 
 const MIB = 1024 * 1024;
 const folder = mkdtempSync(join(tmpdir(), "undo-"));
@@ -76,7 +77,29 @@ test("undo reverts a prefix to a point in time, and is itself reversible", async
   expect(await contents("a/")).toEqual(wrong);
 });
 
+test("undo takes several prefixes and keys, and its printed command reverts only those", async () => {
+  const odd = "-m/it's\n\\";
+  const keys = ["m/pods/shop/a", "m/ns/shop", "m/ns/shop2", "m/svc/shop/a", odd];
+  for (const key of keys) await client.put(key, "good");
+  const good = await revision();
+  for (const key of keys) await client.put(key, "wrong");
+  const values = async () => (await client.getMany(keys)).map(({ value }) => value);
+  const named = ["m/pods/shop/", "m/pods/shop/a", "--prefix", "m/svc/shop/", `--prefix=${odd}`];
+  const flags = ["--exact", "m/ns/shop", "--to", good, "--yes", "-e", cli.endpoints];
+  const [{ updated, revert }] = linesOf(await undo(...named, ...flags));
+  expect(updated).toBe(4);
+  expect(await values()).toEqual(["good", "good", "wrong", "good", "good"]);
+
+  await client.put("m/ns/shop2", "newer");
+  const words = execFileSync("bash", ["-c", `printf '%s\\0' ${revert}`], { encoding: "utf8" });
+  const args = [...words.split("\0").slice(1, -1), "--yes"];
+  const env = { QUORATE_ENDPOINTS: UNREACHABLE_URL };
+  expect(await cli.call(args, { env })).toMatchObject({ code: 0 });
+  expect(await values()).toEqual(["wrong", "wrong", "newer", "wrong", "wrong"]);
+});
+
 test.each([
+  [["undo", "--to", "2", "--yes"], 2, "specify a prefix"],
   [["get", "a", "--at", "2999-01-01T00:00:00Z"], 3, "is in the future"],
   [["list", "--at", "2020-01-01T00:00:00Z"], 3, "before the history, which reaches back to 20"],
   [["list", "--at", "1m", "--revision", "2"], 2, "cannot be used with"],

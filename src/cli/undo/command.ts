@@ -1,11 +1,18 @@
-/** `quorate undo`: makes a prefix as it was at a time or revision, or as it is in a backup. */
+/** `quorate undo`: makes keys as they were at a time or revision, or as they are in a backup. */
 import type { Command } from "commander";
+import { readName } from "../argument-parsers.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { identityOption } from "../global-options.ts";
 import { isStandardInput } from "../input.ts";
 import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
 import { readPoint } from "../times.ts";
+import { undoCommand } from "./command-line.ts";
 import type { UndoFlags } from "./run.ts";
+
+interface Flags extends CommonOptions, UndoFlags {
+  readonly prefix?: readonly string[];
+  readonly exact?: readonly string[];
+}
 
 const NOTES = `
 A time is RFC 3339, a local time of today (14:05), or a duration before now (10m).
@@ -15,6 +22,7 @@ TTL has ended. An undo is not atomic: if it is interrupted, run it again.
 Examples:
   quorate undo app/ --to 14:05
   quorate undo app/ --to 10m --dry-run
+  quorate undo pods/shop/ services/shop/ --exact namespaces/shop --to 10m
   quorate undo app/ --from monday.backup --yes
   quorate undo app/ --from s3://backups/quorate --to 2026-05-04T14:05:00Z
 
@@ -25,7 +33,11 @@ export function addUndoCommand(program: Command): void {
   const command = program
     .command("undo")
     .description("Make the keys with a prefix as they were earlier.")
-    .argument("<prefix>", 'the keys to restore; "" for all')
+    .argument("[prefix...]", 'the keys to restore; "" for all')
+    .option("--prefix <text>", "the same as the argument", append)
+    .option("--exact <key>", "restore this one key; repeat it for more", (key, keys?: string[]) =>
+      append(readName(key), keys),
+    )
     .option("--to <time|revision>", "the earlier state", readPoint)
     .option("--from <backup>", "read it from a backup, an etcd snapshot or a --backup-to location")
     .addOption(identityOption())
@@ -33,8 +45,13 @@ export function addUndoCommand(program: Command): void {
     .option("--yes", "skip the confirmation");
   withCommonOptions(command)
     .addHelpText("after", NOTES)
-    .action(async (prefix: string, flags: CommonOptions & UndoFlags) => {
-      const { to, from, dryRun = false, yes = false } = flags;
+    .action(async (prefixes: readonly string[], flags: Flags) => {
+      const { to, from, dryRun = false, yes = false, prefix = [], exact: keys = [] } = flags;
+      const selection = { prefixes: [...prefixes, ...prefix], keys };
+      if (selection.prefixes.length + keys.length === 0) {
+        throw new CommandError('specify a prefix, "" for all keys, or --exact <key>', EXIT.usage);
+      }
+      const commandFor = (revision: number) => undoCommand(command, selection, revision);
       if (to === undefined && from === undefined) {
         throw new CommandError("specify the earlier state with --to, --from or both", EXIT.usage);
       }
@@ -46,7 +63,11 @@ export function addUndoCommand(program: Command): void {
       // Imported here, as the other commands start faster without it.
       const { undo } = await import("./run.ts");
       await withSession({ ...flags, hasDataOnStdin }, dryRun ? "read" : "write", (session) =>
-        undo(session, prefix, flags),
+        undo(session, { ...selection, commandFor }, flags),
       );
     });
+}
+
+function append(value: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, value];
 }

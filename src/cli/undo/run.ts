@@ -3,11 +3,15 @@ import { Buffer } from "node:buffer";
 import { QuorateError } from "../../client/error.ts";
 import {
   applySteps,
+  distinctTargets,
+  type KeyState,
   keysAt,
+  nameOf,
   type Send,
   type Step,
   type StepResult,
   stepsBetween,
+  type Target,
 } from "../../client/undo.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history.ts";
@@ -16,6 +20,7 @@ import { displayValue, Output, oneLine, valueToJson } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
 import { pluralize } from "../units.ts";
+import type { Selection } from "./command-line.ts";
 import { saveSteps } from "./saved-steps.ts";
 import { openSource, type Source, type SourceFlags } from "./sources.ts";
 
@@ -24,13 +29,19 @@ export interface UndoFlags extends SourceFlags {
   readonly yes?: boolean;
 }
 
+export interface UndoSelection extends Selection {
+  /** Returns the command that returns the same keys to a revision. */
+  readonly commandFor: (revision: number) => string;
+}
+
 /** The number of keys for each action. */
 type Counts = Record<Step["action"], number>;
 
 interface Undo {
   readonly session: Session;
   readonly send: Send;
-  readonly prefix: string;
+  readonly selection: UndoSelection;
+  readonly targets: readonly Target[];
   readonly source: Source;
   /** The revision that was compared with the source. An undo to it reverts this one. */
   readonly before: number;
@@ -47,14 +58,20 @@ const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
 };
 
 /** Returns the exit code. Rejects with CommandError, Interrupted or QuorateError. */
-export async function undo(session: Session, prefix: string, flags: UndoFlags): Promise<number> {
+export async function undo(
+  session: Session,
+  selection: UndoSelection,
+  flags: UndoFlags,
+): Promise<number> {
   const { caller, output } = session;
-  const send: Send = (method, path, json) =>
-    caller.call({ kind: method === "GET" ? "read" : "write", method, path, ...(json && { json }) });
+  const send: Send = (method, path, json) => {
+    const kind = path === "/v1/txn" ? "write" : "read";
+    return caller.call({ kind, method, path, ...(json && { json }) });
+  };
   const source = await openSource(session, send, flags);
   const { revision: before } = await historyAt(caller);
   const again = flags.to === undefined ? "" : ` with --to ${source.revision}`;
-  const job = { session, send, prefix, source, before, again };
+  const job = { session, send, selection, targets: targetsOf(selection), source, before, again };
   if (flags.dryRun === true) {
     const counts = await preview(stepsOf(job), output, Number.POSITIVE_INFINITY);
     output.print(planText(job, counts), { ...summaryOf(job, counts), dry_run: true });
@@ -69,9 +86,27 @@ export async function undo(session: Session, prefix: string, flags: UndoFlags): 
   }
 }
 
-function stepsOf({ send, prefix, source, before }: Undo): AsyncIterable<Step> {
-  const bytes = Buffer.from(prefix).toString("latin1");
-  return stepsBetween(source.keys(bytes), keysAt(send, { prefix: bytes, revision: before }));
+function targetsOf({ prefixes, keys }: Selection): readonly Target[] {
+  const bytesOf = (text: string) => Buffer.from(text).toString("latin1");
+  return distinctTargets([
+    ...prefixes.map((prefix) => ({ prefix: bytesOf(prefix) })),
+    ...keys.map((key) => ({ key: bytesOf(key) })),
+  ]);
+}
+
+async function* stepsOf({ send, targets, source, before }: Undo): AsyncIterable<Step> {
+  for (const target of targets) {
+    const earlier = source.keys(nameOf(target));
+    yield* stepsBetween(
+      "key" in target ? only(target.key, earlier) : earlier,
+      keysAt(send, { ...target, revision: before }),
+    );
+  }
+}
+
+async function* only(key: string, keys: AsyncIterator<KeyState, void>) {
+  const { value: first } = await keys.next();
+  if (first?.key === key) yield first;
 }
 
 type Steps = AsyncIterable<Step> | Iterable<Step>;
@@ -128,7 +163,8 @@ async function write(job: Undo, steps: Steps, signal: AbortSignal): Promise<numb
     throw new CommandError(error.message, EXIT.partly);
   }
   progress.end();
-  output.print(resultText(job, counts), summaryOf(job, counts));
+  const revert = writesOf(counts) === 0 ? null : revertCommand(job);
+  output.print(resultText(job, counts), { ...summaryOf(job, counts), revert });
   return isPartial ? EXIT.partly : EXIT.done;
 }
 
@@ -156,14 +192,15 @@ function resultText(job: Undo, counts: Counts): string {
   return writesOf(counts) === 0 ? text : `${text}\nTo revert it: ${revertCommand(job)}`;
 }
 
-function revertCommand({ prefix, before }: Undo): string {
-  const quoted = /^[\w/.:-]+$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
-  return `quorate undo ${quoted} --to ${before}`;
+function revertCommand({ selection, before }: Undo): string {
+  return selection.commandFor(before);
 }
 
-function summaryOf({ prefix, source, before }: Undo, counts: Counts) {
+function summaryOf({ selection: { prefixes, keys }, source, before }: Undo, counts: Counts) {
   const { create: created, update: updated, delete: deleted, skip: skipped } = counts;
   const revisions = { to_revision: source.revision, previous_revision: before };
+  const isOnePrefix = prefixes.length === 1 && keys.length === 0;
+  const prefix = isOnePrefix ? prefixes[0] : null;
   return { prefix, ...revisions, created, updated, deleted, skipped };
 }
 

@@ -1,6 +1,6 @@
 /** Plans and writes an undo with the logic of `quorate undo`, which is served as undo.js. */
 import { request } from "./api.js";
-import { applySteps, keysAt, stateOf, stepsBetween } from "./undo.js";
+import { applySteps, keysAt, stepsBetween } from "./undo.js";
 import { readHistory } from "./revision-times.js";
 import { refresh, state } from "./store.js";
 
@@ -11,14 +11,11 @@ import { refresh, state } from "./store.js";
 const KEPT_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Yields the keys of `{ key }` or `{ prefix }` at a revision, from the node's own state. */
-async function* keysOf({ key, prefix }, revision, signal) {
+function keysOf({ key, prefix }, revision, signal) {
   const send = (method, path, body) => {
     return request(`${path}&consistency=stale`, { method, body, signal });
   };
-  if (key === undefined) return yield* keysAt(send, { prefix, revision });
-  const keys = [{ key: btoa(key), encoding: "base64" }];
-  const { items } = await send("POST", `/v1/batch/get?revision=${revision}`, { keys });
-  if (items[0] !== null) yield stateOf(items[0]);
+  return keysAt(send, key === undefined ? { prefix, revision } : { key, revision });
 }
 
 function stepsOf({ target, revision, present }, signal) {
