@@ -3,6 +3,7 @@
 export const PARAMETERS: Readonly<Record<string, string>> = {
   all: "delete all keys",
   at: "read at the last revision in or before this second; not with revision",
+  before: "select the last revision before this time, to the millisecond",
   consistency:
     "linearizable (default): sees every write acknowledged before the read; lease: the same " +
     "while clock drift stays within the leader's configured bound, and linearizable if none is " +

@@ -33,18 +33,33 @@ export interface Label extends Point {
   readonly revision: number;
 }
 
-/** Both lists are in the order of `comparePoints`. */
+/** An empty file whose name records how the complete backup of time `at` was stored. */
+export interface Seal {
+  readonly name: string;
+  readonly at: number;
+  readonly bytes: number;
+  /** Identifies the recipients that it is encrypted to. See `BackupTarget.recipients`. */
+  readonly recipients: string;
+}
+
+/** Parts and labels are in the order of `comparePoints`. */
 export interface Listing {
   readonly parts: readonly Part[];
   readonly labels: readonly Label[];
+  readonly seals: readonly Seal[];
 }
 
 const PART = /^(\d{6,})-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)\.log$/;
 const LABEL = /^backup-(\d+)-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)-(\d+)\.label$/;
+const SEAL = /^backup-(\d+)-(\d+)-([0-9a-z]+)\.seal$/;
+/** Parts sort before this name, and labels and seals after it. */
+export const AFTER_PARTS = "backup";
 const MAGIC = Buffer.from("QARC");
 const VERSION = 1;
-const HEADER_BYTES = MAGIC.length + 1 + 8;
+export const HEADER_BYTES = MAGIC.length + 1 + 8;
 const PIECE_BYTES = 256 * 1024;
+/** Parsing this many names takes about a millisecond. */
+export const NAMES_PER_SLICE = 128;
 
 export function archiveFolder(cluster: string): string {
   return `quorate-${cluster}.archive`;
@@ -59,14 +74,14 @@ export function fingerprintOf({ term, time }: EntryId, bumpRevision: number): st
   return (hash >>> 0).toString(16).padStart(8, "0");
 }
 
-type Place = Pick<Point, "generation" | "index">;
+export type Place = Pick<Point, "generation" | "index">;
 
 export function comparePoints(one: Place, other: Place): number {
   return one.generation - other.generation || one.index - other.index;
 }
 
 /** The start of a part's name. Later parts and all labels sort after it. */
-export function sortKeyOf({ generation, index }: Point): string {
+export function sortKeyOf({ generation, index }: Place): string {
   return `${String(generation).padStart(6, "0")}-${String(index).padStart(16, "0")}`;
 }
 
@@ -79,19 +94,47 @@ export function labelName(label: Omit<Label, "name">): string {
   return `backup-${sortKeyOf(label)}-${offset}-${fingerprint}-${revision}-${at / 1_000}.label`;
 }
 
-/** Parses the file names of an archive into parts and labels, and ignores any other names. */
-export function parseListing(names: readonly string[]): Listing {
-  const [parts, labels]: [Part[], Label[]] = [[], []];
-  for (const name of names) {
-    const [, generation, index, offset, fingerprint, number, seconds] =
+export function sealName({ at, bytes, recipients }: Omit<Seal, "name">): string {
+  return `backup-${at / 1_000}-${bytes}-${recipients}.seal`;
+}
+
+/**
+ * Parses the file names of an archive, and ignores any other names. A node passes `pause`, to let
+ * other work run between slices.
+ */
+export async function parseListing(
+  names: readonly string[],
+  pause?: () => Promise<void>,
+): Promise<Listing> {
+  const [parts, labels, seals]: [Part[], Label[], Seal[]] = [[], [], []];
+  for (const [at, name] of names.entries()) {
+    if (at % NAMES_PER_SLICE === NAMES_PER_SLICE - 1) await pause?.();
+    const [, second, bytes, recipients] = SEAL.exec(name) ?? [];
+    if (recipients !== undefined)
+      seals.push({ name, at: 1_000 * Number(second), bytes: Number(bytes), recipients });
+    const [, run, last, size, fingerprint, number, seconds] =
       PART.exec(name) ?? LABEL.exec(name) ?? [];
     if (fingerprint === undefined) continue;
-    const place = { generation: Number(generation), index: Number(index), offset: Number(offset) };
-    const point = { ...place, fingerprint, name };
-    if (seconds === undefined) parts.push({ ...point, first: Number(number) });
-    else labels.push({ ...point, revision: Number(number), at: 1_000 * Number(seconds) });
+    const [generation, index, offset] = [Number(run), Number(last), Number(size)];
+    if (seconds === undefined) {
+      insert(parts, { generation, index, offset, fingerprint, name, first: Number(number) });
+    } else {
+      const backup = { revision: Number(number), at: 1_000 * Number(seconds) };
+      insert(labels, { generation, index, offset, fingerprint, name, ...backup });
+    }
   }
-  return { parts: parts.sort(comparePoints), labels: labels.sort(comparePoints) };
+  return { parts, labels, seals };
+}
+
+/** Keeps the list sorted, because one sort of all parts would take much longer than a slice. */
+function insert<Item extends Place>(sorted: Item[], item: Item): void {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (comparePoints(sorted[middle] ?? item, item) > 0) high = middle;
+    else low = middle + 1;
+  }
+  sorted.splice(low, 0, item);
 }
 
 /** Encodes the entries of a part. `digest` is the store's digest after the last entry. */

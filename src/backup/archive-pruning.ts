@@ -13,7 +13,7 @@ export async function obsoleteFiles(
 ): Promise<readonly string[]> {
   if (kept.length === 0) return [];
   const folder = archiveFolder(cluster);
-  const { parts, labels } = parseListing(await target.names(folder, ""));
+  const { parts, labels } = await parseListing(await target.names(folder, ""));
   const oldest = Math.min(...kept.map(({ at }) => at));
   // A backup made by an earlier release has no label, so start at the closest earlier label.
   const from = Math.max(...labels.map(({ at }) => at).filter((at) => at <= oldest));

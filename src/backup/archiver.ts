@@ -229,7 +229,7 @@ export class Archiver {
    */
   async #findEnd(cluster: string, known: Point | null): Promise<[Point | null, Label[]] | null> {
     const after = known === null ? "" : sortKeyOf(known);
-    const listing = parseListing(await this.#target.names(archiveFolder(cluster), after));
+    const listing = await parseListing(await this.#target.names(archiveFolder(cluster), after));
     const last = listing.parts.at(-1);
     if (known !== null && last === undefined) return null;
     const generation = Math.max(last?.generation ?? 0, listing.labels.at(-1)?.generation ?? 0);

@@ -22,7 +22,7 @@ export interface BackupContent {
   readonly close?: () => void;
 }
 
-/** The past state to restore. A time includes all changes within that second. */
+/** The past state to restore. A time selects the last state before it. */
 export type RestorePoint = { readonly revision: number } | { readonly at: Date } | "latest";
 
 export interface ReadBackupOptions {

@@ -9,13 +9,10 @@ import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { describeFsError } from "../core/storage/node-files.ts";
 import { SLICE_BYTES } from "../core/storage/snapshot-files.ts";
 import { isS3, openTarget } from "./open-target.ts";
-import {
-  type BackupTarget,
-  clusterIdOfBackup,
-  parseBackupName,
-  type StoredBackup,
-} from "./target.ts";
+import { type BackupTarget, clusterIdOfBackup, parseBackupName } from "./target.ts";
 import { OperatorError } from "../lib/operator-error.ts";
+import { archiveFolder, comparePoints, type Listing, parseListing } from "./archive-format.ts";
+import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
 import { decodeBackup } from "./backup-bytes.ts";
 import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import { Identities } from "./decryption.ts";
@@ -32,7 +29,7 @@ export async function readBackup(
   from: string,
   options: ReadBackupOptions = {},
 ): Promise<BackupContent> {
-  const source = await explained(from, () => open(from, options.cluster));
+  const source = await explained(from, () => open(from, options));
   return readSource(source, options, new Identities(options.identityFile));
 }
 
@@ -83,10 +80,15 @@ interface Source {
   readonly isFile?: boolean;
 }
 
-/** A `--backup-to` target, and the backups of one cluster in it, the oldest first. */
+/** The files of one cluster in a `--backup-to` target. */
 export interface Location {
   readonly target: BackupTarget;
-  readonly backups: readonly [StoredBackup, ...StoredBackup[]];
+  readonly cluster: string;
+  /** In the order of the log. */
+  readonly backups: readonly PlacedBackup[];
+  readonly listing: Listing;
+  /** The backup by which the user has chosen the cluster. */
+  readonly named?: PlacedBackup;
 }
 
 /**
@@ -99,16 +101,17 @@ export function findLocation(from: string, cluster?: string): Promise<Location |
     const backup = parseBackupName(name, 0);
     if (backup !== null) {
       const found = await listLocation(folder, clusterIdOfBackup(backup), true);
-      return found?.backups.some((each) => each.name === name) === true ? found : null;
+      const named = found?.backups.find((each) => each.name === name);
+      return found === null || named === undefined ? null : { ...found, named };
     }
     if (from === "-" || !(isS3(from) || statSync(from).isDirectory())) return null;
     const found = await listLocation(from, cluster);
-    if (found === null && !isS3(from)) throw new OperatorError(`there is no backup in ${from}`);
+    if (found === null && !isS3(from)) throw noBackupError(from);
     return found;
   });
 }
 
-async function open(from: string, cluster: string | undefined): Promise<Source> {
+async function open(from: string, options: ReadBackupOptions): Promise<Source> {
   if (from === "-" && !existsSync(from)) {
     if (process.stdin.isTTY)
       throw new OperatorError("standard input is a terminal: specify a file");
@@ -119,11 +122,15 @@ async function open(from: string, cluster: string | undefined): Promise<Source> 
     const bytes = createReadStream(from, { highWaterMark: SLICE_BYTES });
     return { file: from, bytes, isFile: statSync(from).isFile() };
   }
-  const location = await listLocation(from, cluster);
-  if (location === null) return openObject(from);
-  const { target, backups } = location;
-  const { name } = backups.at(-1) ?? backups[0];
-  return { file: `${target.text}/${name}`, bytes: await target.read(name) };
+  const location = await listLocation(from, options.cluster);
+  const newest = location?.backups.at(-1);
+  if (location === null || newest === undefined) return openObject(from);
+  const { target, listing } = location;
+  if (listing.parts.some((part) => comparePoints(part, newest) > 0)) {
+    const advice = "add --to latest, or --to with a time or revision, to replay them";
+    options.onWarning?.(`the log archive has later writes than ${newest.name}: ${advice}`);
+  }
+  return { file: `${target.text}/${newest.name}`, bytes: await target.read(newest.name) };
 }
 
 /** Returns null if there is no backup. */
@@ -132,27 +139,45 @@ async function listLocation(
   cluster: string | undefined,
   isNamed = false,
 ): Promise<Location | null> {
-  const target = await openTarget(from);
-  const all = (await target.list()).toSorted((one, other) => one.at - other.at);
-  const clusters = Map.groupBy(all, clusterIdOfBackup);
-  const chosen = clusters.get(cluster ?? "");
-  const [oldest, ...others] = chosen ?? all;
-  if (oldest === undefined) return null;
-  const newest = others.at(-1) ?? oldest;
-  if (!isNamed && newest.at > Date.now() + CLOCK_SKEW_MS) {
+  const all = await listClusters(await openTarget(from), cluster);
+  const [location] = all;
+  if (location === undefined) return null;
+  if (all.length > 1) {
+    const names = all.map(({ backups }) => backups.at(-1)?.name);
+    throw new OperatorError(
+      `${from} has backups of ${all.length} clusters: name one file. ` +
+        `The newest of each cluster: ${names.join(", ")}`,
+    );
+  }
+  // Without a label, only its date tells where a backup belongs.
+  const newest = location.backups.at(-1);
+  if (!isNamed && newest?.label === null && newest.at > Date.now() + CLOCK_SKEW_MS) {
     throw new OperatorError(
       `${newest.name} in ${from} is from the future, so a clock was wrong, and it may not be the ` +
         "newest: specify the backup to restore",
     );
   }
-  if (chosen === undefined && clusters.size > 1) {
-    const names = [...clusters.values()].map((each) => each.at(-1)?.name);
-    throw new OperatorError(
-      `${from} has backups of ${clusters.size} clusters: name one file. ` +
-        `The newest of each cluster: ${names.join(", ")}`,
-    );
+  return location;
+}
+
+/** Lists the files of each cluster in a target, or only those of `preferred` if it has any. */
+export async function listClusters(
+  target: BackupTarget,
+  preferred?: string,
+): Promise<readonly Location[]> {
+  const clusters = Map.groupBy(await target.list(), clusterIdOfBackup);
+  const locations: Location[] = [];
+  for (const [cluster, backups] of clusters) {
+    if (cluster !== preferred && clusters.has(preferred ?? "")) continue;
+    const listing = await parseListing(await target.names(archiveFolder(cluster), ""));
+    locations.push({ target, cluster, backups: inLogOrder(backups, listing.labels), listing });
   }
-  return { target, backups: [oldest, ...others] };
+  return locations;
+}
+
+export function noBackupError(from: string): OperatorError {
+  const advice = isS3(from) ? "" : ": if this folder is not shared, look on the other nodes";
+  return new OperatorError(`there is no backup in ${from}${advice}`);
 }
 
 /** Splits an S3 URL into that of its folder and a name, which is empty if there is none. */
@@ -164,7 +189,7 @@ function splitObject(url: string): readonly [folder: string, name: string] {
 
 /** Opens `from` as a single S3 object. Used when no backups are listed under that prefix. */
 async function openObject(from: string): Promise<Source> {
-  const none = new OperatorError(`there is no backup in ${from}`);
+  const none = noBackupError(from);
   const [folder, name] = splitObject(from);
   if (name === "") throw none;
   const target = await openTarget(folder);

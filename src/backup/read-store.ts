@@ -2,9 +2,10 @@
 import { KvStore } from "../core/kv/store.ts";
 import { formatTime } from "../lib/node-time.ts";
 import { OperatorError } from "../lib/operator-error.ts";
+import { ambiguityMessage } from "../service/history.ts";
 import type { BackupContent, ReadBackupOptions, RestorePoint } from "./backup-content.ts";
 import { findLocation, readBackup } from "./backup-file.ts";
-import { replay } from "./replay.ts";
+import { describeState, reachOf, replay } from "./replay.ts";
 
 export interface PastState {
   /** The file that was read, or the full backup from which the log was replayed. */
@@ -15,12 +16,14 @@ export interface PastState {
    * a single backup file.
    */
   readonly revision: number;
+  /** When that revision was written, in Unix milliseconds; null if that is unknown. */
+  readonly time: number | null;
 }
 
 /**
  * `from` is a backup, an etcd snapshot or a `--backup-to` location. In a location, the archive is
  * replayed up to `to`; without `to`, the newest full backup is read. In a single file, `to` must be
- * within its history. Rejects with OperatorError.
+ * within its history. A time after the last recorded entry is refused. Rejects with OperatorError.
  */
 export async function readStore(
   from: string,
@@ -29,13 +32,15 @@ export async function readStore(
 ): Promise<PastState> {
   const location = to === undefined ? null : await findLocation(from, options.cluster);
   if (to !== undefined && location !== null) {
-    const { file, store } = await replay(location, to, options);
-    return { file, store, revision: store.revision };
+    const { file, store, time, earlyEnd } = await replay(location, to, options);
+    if (earlyEnd !== null) throw pastEndError(earlyEnd, store.revision);
+    return { file, store, revision: store.revision, time };
   }
   const content = await readBackup(from, options);
   try {
     const store = storeOf(content);
-    return { file: content.file, store, revision: revisionIn(store, to ?? "latest", content.file) };
+    const revision = revisionIn(store, to ?? "latest", content.file);
+    return { file: content.file, store, revision, time: store.times.timeOf(revision) };
   } finally {
     content.close?.();
   }
@@ -54,11 +59,27 @@ function storeOf({ store: state }: BackupContent): KvStore {
 
 function revisionIn(store: KvStore, to: RestorePoint, file: string): number {
   if (to === "latest") return store.revision;
-  const revision =
-    "at" in to ? store.times.revisionAt(to.at.getTime(), store.revision) : to.revision;
+  const revision = "at" in to ? revisionBefore(store, to.at.getTime(), file) : to.revision;
   if (revision !== null && store.problemAt(revision) === null) return revision;
   const { oldest } = store.times;
   const times = oldest === null ? "no times" : `times from ${formatTime(oldest)}`;
   const first = Math.max(store.compactRevision, 1);
   throw new OperatorError(`${file} has only revisions ${first} to ${store.revision}, and ${times}`);
+}
+
+/** Returns null if the time is before the file's history. */
+function revisionBefore(store: KvStore, time: number, file: string): number | null {
+  const found = store.times.before(time, store.revision);
+  if (found === null) return null;
+  if (found.first !== found.last) throw new OperatorError(ambiguityMessage(time, found));
+  if (store.times.clocks.rangeOf(time).to <= reachOf(store) + 1) return found.last;
+  const last = describeState(store.revision, store.times.timeOf(store.revision));
+  throw pastEndError(`${file} ends with ${last}`, store.revision);
+}
+
+function pastEndError(end: string, revision: number): OperatorError {
+  return new OperatorError(
+    `${end}, and may lack later writes before that time: use --to ${revision} for that state, ` +
+      "or a newer backup, which may be on another node",
+  );
 }

@@ -63,7 +63,7 @@ async function exportKeys(
   { prefix, at }: { readonly prefix: string; readonly at: Date | undefined },
   signal: AbortSignal,
 ): Promise<void> {
-  const revision = at === undefined ? 0 : (await historyAt(caller, { at })).revision;
+  const revision = at === undefined ? 0 : (await historyAt(caller, { at }, "at")).revision;
   // Uses the etcd gateway, because only its range responses include each key's lease.
   const pages = pagesOf(createGatewayClient(access), { prefix, revision }, signal);
   const progress = new Progress(new Output(process.stderr));

@@ -9,9 +9,16 @@ interface HistoryJson {
   readonly time: string | null;
 }
 
-/** Resolves to the revision at `point`, or to the current one. Rejects with QuorateError. */
-export function historyAt(caller: Caller, point?: PointInTime): Promise<HistoryJson> {
-  const query = point !== undefined && "at" in point ? { at: point.at.toISOString() } : point;
+/**
+ * Resolves to the revision at `point`, or to the current one. A time selects the last revision
+ * before it, or with "at" the last in its second. Rejects with QuorateError.
+ */
+export function historyAt(
+  caller: Caller,
+  point?: PointInTime,
+  timeAs: "before" | "at" = "before",
+): Promise<HistoryJson> {
+  const query = point !== undefined && "at" in point ? { [timeAs]: point.at.toISOString() } : point;
   return caller.call({
     kind: "read",
     method: "GET",

@@ -1,7 +1,7 @@
 /** `quorate inspect` for a backup: reads all of it, and prints a summary. */
 import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { readStore } from "../backup/read-store.ts";
-import { isDamage, timeOf } from "../backup/replay.ts";
+import { isDamage } from "../backup/replay.ts";
 import { reasonOf } from "../backup/target.ts";
 import { formatTime } from "../lib/node-time.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -24,12 +24,13 @@ export async function inspectBackup(
   identityFile: string | undefined,
   output: Output,
 ): Promise<void> {
-  const { store } = await readStore(path, undefined, { identityFile }).catch((error: unknown) => {
-    if (!isDamage(error)) throw error;
-    throw new CommandError(`${path} is damaged or incomplete: ${reasonOf(error.cause)}`, EXIT.no);
-  });
+  const { store, time } = await readStore(path, undefined, { identityFile }).catch(
+    (error: unknown) => {
+      if (!isDamage(error)) throw error;
+      throw new CommandError(`${path} is damaged or incomplete: ${reasonOf(error.cause)}`, EXIT.no);
+    },
+  );
   const { revision, compactRevision, liveKeys: keys } = store;
-  const time = timeOf(store);
   const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
   output.print(
     oneLine(`${path} is intact: revision ${revision}, ${pluralize(keys, "key")}${when}.`),

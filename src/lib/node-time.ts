@@ -1,25 +1,30 @@
 /** Reads and writes wall-clock times, which are Unix milliseconds. */
 
 const RFC_3339 =
-  /^(\d{4}-\d\d-\d\d)[Tt ](\d\d:\d\d):([0-5]\d|60)(?:\.\d{1,9})?(?:[Zz]|([-+ ])(\d\d:\d\d))$/;
+  /^(\d{4}-\d\d-\d\d)[Tt ](\d\d:\d\d):([0-5]\d|60)(\.\d{1,9})?(?:[Zz]|([-+ ])(\d\d:\d\d))$/;
 
 /**
- * Parses an RFC 3339 time to the second, or returns null. A space may replace the `+` of an offset,
- * because a query string turns one into the other.
+ * Parses an RFC 3339 time to the millisecond, or returns null. A space may replace the `+` of an
+ * offset, because a query string turns one into the other.
  */
 export function parseTime(text: string): number | null {
-  const [, date, minute, second, sign, offset] = RFC_3339.exec(text) ?? [];
+  const [, date, minute, second, fraction = "", sign, offset] = RFC_3339.exec(text) ?? [];
   if (date === undefined) return null;
   const local = `${date}T${minute}:${second === "60" ? "59" : second}`;
   // Date.parse takes February 30 for a day in March.
   const asUtc = Date.parse(`${local}Z`);
   if (Number.isNaN(asUtc) || formatTime(asUtc) !== `${local}Z`) return null;
-  if (offset === undefined) return asUtc;
-  const time = Date.parse(`${local}${sign === "-" ? "-" : "+"}${offset}`);
+  const zone = offset === undefined ? "Z" : `${sign === "-" ? "-" : "+"}${offset}`;
+  const time = Date.parse(`${local}${fraction}${zone}`);
   return Number.isNaN(time) ? null : time;
 }
 
 /** RFC 3339 in UTC, to the second. */
 export function formatTime(time: number): string {
   return new Date(time).toISOString().replace(/\.\d+Z$/, "Z");
+}
+
+/** RFC 3339 in UTC, with milliseconds unless they are zero. */
+export function formatExactTime(time: number): string {
+  return new Date(time).toISOString().replace(".000Z", "Z");
 }

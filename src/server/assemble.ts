@@ -85,7 +85,7 @@ export async function openNode(
     runtime: runtimeOf(context),
     transport,
     machine: store,
-    beforeProposal: wallClockLogger(store, Date.now),
+    beforeProposal: wallClockLogger(store, (now) => Date.now() - (nodeClock.now() - now)),
     onConfiguration: (now) => raftEvents.emit("configuration", now),
     onChange: (now, before) => raftEvents.emit("status", now, before),
     ...observersOf(context),

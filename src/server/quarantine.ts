@@ -61,10 +61,7 @@ export function startDivergenceCheck(parts: NodeComponents, log: Log): () => voi
     calls: transport.calls,
     clock: nodeClock,
     consistencyCheck: service.consistencyCheck,
-    onRound: (term, responses) => {
-      service.quota.update(term, responses);
-      service.formatUpgrade.update(responses);
-    },
+    onRound: (term, responses) => service.onRound(term, responses),
     timeouts: service.timeouts,
     onStalemate: throttled((responses: readonly MemberDigests[]) => {
       log.error(stalemateMessage(responses));

@@ -1,6 +1,7 @@
 /** Converts between revisions and wall-clock times, which are Unix milliseconds. */
+import type { Candidates } from "../core/kv/mvcc/revision-times.ts";
 import type { KvStore } from "../core/kv/store.ts";
-import { formatTime } from "../lib/node-time.ts";
+import { formatExactTime, formatTime } from "../lib/node-time.ts";
 import type { ReadCall } from "../net/request/call.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import { checkRevisionReadable, revisionErrorDetails } from "../net/request/revisions.ts";
@@ -36,26 +37,43 @@ export class History {
   }
 
   /** The last revision in or before the second of `time`. */
-  async revisionAt(time: number, call: ReadCall): Promise<number> {
+  revisionAt(time: number, call: ReadCall): Promise<number> {
+    const second = 1_000 * Math.floor(time / 1_000);
+    return this.#resolve({ time: second, before: second + 1_000 }, call);
+  }
+
+  /** The last revision that was written before `time`. */
+  revisionBefore(time: number, call: ReadCall): Promise<number> {
+    return this.#resolve({ time, before: time }, call);
+  }
+
+  async #resolve(
+    { time, before }: { readonly time: number; readonly before: number },
+    call: ReadCall,
+  ): Promise<number> {
     const { store, reads, wallClock } = this.#deps;
     await reads.waitAndAuthorize(call);
     const { times, revision: current } = store;
+    const [asked, details] = [formatExactTime(time), revisionErrorDetails(store)];
     // The leader's clock may be ahead of this node's.
     const now = Math.max(wallClock?.() ?? time, times.timeOf(current) ?? 0);
     if (time > now) {
-      const text = `${formatTime(time)} is in the future: it is ${formatTime(now)} on this node`;
-      throw new ServiceError("REVISION_IN_FUTURE", text, { details: revisionErrorDetails(store) });
+      const text = `${asked} is in the future: it is ${formatTime(now)} on this node`;
+      throw new ServiceError("REVISION_IN_FUTURE", text, { details });
     }
     if (times.oldest === null) {
       const text = "revisions get times once all members are upgraded: use a revision";
       throw new ServiceError("NOT_READY", text);
     }
-    const revision = times.revisionAt(time, current);
-    if (revision !== null) return revision;
+    const found = times.before(before, current);
+    if (found !== null && found.first !== found.last)
+      throw new ServiceError("INVALID_PARAM", ambiguityMessage(time, found), { details });
+    if (found !== null && store.problemAt(found.last) === null) return found.last;
     const since = formatTime(times.oldest);
-    const text = `${formatTime(time)} is before the history, which reaches back to ${since}`;
-    const details = { ...revisionErrorDetails(store), history_since: since };
-    throw new ServiceError("REVISION_COMPACTED", text, { details });
+    const text = `${asked} is before the history, which reaches back to ${since}`;
+    throw new ServiceError("REVISION_COMPACTED", text, {
+      details: { ...details, history_since: since },
+    });
   }
 
   /**
@@ -82,4 +100,13 @@ export class History {
     };
     return { ...reading, storeRevision: store.revision, found };
   }
+}
+
+/** The refusal of a time that does not select one revision. */
+export function ambiguityMessage(time: number, { first, last }: Candidates): string {
+  const choices = first === null ? `up to ${last}` : `from ${first} to ${last}`;
+  return (
+    `${formatExactTime(time)} is ambiguous, because a leader's clock was wrong: ` +
+    `choose a revision ${choices}`
+  );
 }

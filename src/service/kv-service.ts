@@ -9,7 +9,7 @@ import type { KvResult, KvStore } from "../core/kv/store.ts";
 import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
 import type { RaftStatus } from "../core/raft/status.ts";
-import type { ClusterTime, NodeId } from "../core/raft/types.ts";
+import type { ClusterTime, NodeId, Term } from "../core/raft/types.ts";
 import type { PeerCalls } from "../net/peer/peer-calls.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../core/watch/hub.ts";
 import { Authenticator, type SignedTokens } from "./auth/credentials.ts";
@@ -33,7 +33,8 @@ import { ClientRequestStats } from "./cluster/client-request-stats.ts";
 import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "./cluster/members.ts";
 import { FormatUpgrade } from "./cluster/format-upgrade.ts";
-import { QuotaManager } from "./cluster/quota-manager.ts";
+import { type MemberCapacity, QuotaManager } from "./cluster/quota-manager.ts";
+import { logClockStep } from "./cluster/wall-clock.ts";
 import { Reads, type WithExpiry } from "./reads.ts";
 import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
 import type { StoreTotals } from "./cluster/self-report.ts";
@@ -124,8 +125,6 @@ export class KvService {
   readonly backups: Backups;
   readonly watches: WatchHub;
   readonly consistencyCheck: ConsistencyCheck;
-  readonly quota: QuotaManager;
-  readonly formatUpgrade: FormatUpgrade;
   readonly permissions: Permissions;
   readonly authenticator: Authenticator;
   /** Null if there is no rate limit. */
@@ -142,6 +141,8 @@ export class KvService {
   readonly #deps: KvServiceDeps;
   readonly #readBarrier: ReadBarrier;
   readonly #writer: Writer;
+  readonly #quota: QuotaManager;
+  readonly #formatUpgrade: FormatUpgrade;
   readonly #renewals: Renewals;
   #isCaughtUp = false;
   readonly #caughtUpCallbacks: (() => void)[] = [];
@@ -197,13 +198,13 @@ export class KvService {
     this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
     const term = () => node.status().term;
     this.consistencyCheck = new ConsistencyCheck({ store, scheduler, term, capacity, timeouts });
-    this.quota = new QuotaManager({
+    this.#quota = new QuotaManager({
       ...deps,
       keepsHistory: limits.retention === null,
       isQuotaSet: limits.isQuotaSet ?? false,
       countsLikeEtcd: limits.quotaCountsLikeEtcd ?? false,
     });
-    this.formatUpgrade = new FormatUpgrade(deps);
+    this.#formatUpgrade = new FormatUpgrade(deps);
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
   }
@@ -215,7 +216,7 @@ export class KvService {
     const lead = () => {
       // The log of a new cluster has only the entry that begins its first term.
       const isNew = node.status().lastIndex <= foundedAt + 1;
-      if (isNew && leaders.leader === leaders.self) this.formatUpgrade.begin();
+      if (isNew && leaders.leader === leaders.self) this.#formatUpgrade.begin();
     };
     lead();
     const stopListening = leaders.listen(lead);
@@ -230,6 +231,13 @@ export class KvService {
       stopExpiry();
       stopLeaderLoss();
     };
+  }
+
+  /** Called on the leader, with the members' responses to each round of the divergence check. */
+  onRound(term: Term, responses: readonly MemberCapacity[]): void {
+    this.#quota.update(term, responses);
+    this.#formatUpgrade.update(responses);
+    logClockStep(this.#deps);
   }
 
   /** Must be called when this node is removed from the cluster. Ends pending requests. */

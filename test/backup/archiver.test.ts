@@ -234,10 +234,10 @@ test("a large log archive triggers an extra full backup, and older backups are k
 test("old archive files are pruned with their backups, and the rest stays restorable", async () => {
   const cluster = await start(["n1"], { config: { backupEvery: "1s", backupKeep: 2 } });
   await cluster.writeArchived();
-  const [oldest] = cluster.listing().parts;
+  const [oldest] = (await cluster.listing()).parts;
   await until("the first archive file is pruned", async () => {
     await cluster.writeArchived();
-    return cluster.listing().parts[0]?.name !== oldest.name;
+    return (await cluster.listing()).parts[0]?.name !== oldest.name;
   });
   const last = await cluster.writeArchived();
   await cluster.stop();
@@ -254,7 +254,7 @@ test("a cluster with the same id but a different log starts a new archive genera
   await earlier.stop();
   const later = await start(["n1"], { folder: earlier.folder });
   const last = await later.writeArchived(3, "other");
-  expect(later.listing().labels.map(({ generation }) => generation)).toEqual([1, 2]);
+  expect((await later.listing()).labels.map(({ generation }) => generation)).toEqual([1, 2]);
   expect((await readStore(later.folder, "latest")).revision).toBe(last);
   await later.expectRestorable(last);
 });

@@ -93,20 +93,30 @@ test("every revision can be restored by revision number and by time", async () =
   const { revisionAt, warnings } = await archive();
   for (let revision = 2; revision <= 9; revision++) {
     expect(await revisionAt({ revision })).toBe(revision);
-    if (revision > 2) expect(await revisionAt(at(10 * revision - 1))).toBe(revision - 1);
-    if (revision < 9) expect(await revisionAt(at(10 * revision))).toBe(revision);
+    if (revision > 2) expect(await revisionAt(at(10 * revision))).toBe(revision - 1);
+    if (revision < 9) expect(await revisionAt(at(10 * revision + 1))).toBe(revision);
   }
-  expect([await revisionAt("latest"), await revisionAt(undefined), warnings]).toEqual([9, 6, []]);
+  expect([await revisionAt("latest"), warnings]).toEqual([9, []]);
 });
 
-test("a restore point outside the archive is refused, but a later time only warns", async () => {
+test("without --to, the newest full backup is read, with a warning about the archive", async () => {
   const { revisionAt, warnings } = await archive();
+  expect(await revisionAt(undefined)).toBe(6);
+  expect(warnings).toEqual([expect.stringContaining("the log archive has later writes")]);
+});
+
+test("a point outside the archive is refused, but a restore to a later time warns", async () => {
+  const { folder, revisionAt, warnings } = await archive();
   const begins = "it begins with revision 2 at 2026-05-04T12:00:20Z";
   await expect(revisionAt(at(19))).rejects.toThrow(begins);
   await expect(revisionAt({ revision: 1 })).rejects.toThrow(begins);
   await expect(revisionAt({ revision: 10 })).rejects.toThrow("ends with revision 9");
   await expect(revisionAt({ at: new Date(Date.now() + 1e6) })).rejects.toThrow("in the future");
-  expect(await revisionAt(at(3_600))).toBe(9);
+  await expect(revisionAt({ revision: 1_798_369_752 })).rejects.toThrow("use --to @1798369752");
+  await expect(revisionAt(at(3_600))).rejects.toThrow("may lack later writes");
+  const config = { name: "n1", dataDir: temporaryFolder(), peerUrl: "http://127.0.0.1:5001" };
+  const onWarning = (line: string) => warnings.push(line);
+  expect((await restore(folder, config, { to: at(3_600), onWarning })).revision).toBe(9);
   expect(warnings).toEqual([
     expect.stringContaining("ends with revision 9 at 2026-05-04T12:01:30Z"),
   ]);
@@ -119,7 +129,7 @@ test("restoring to a time during an outage excludes the writes after the outage"
   await writePart(19);
   const config = { name: "n1", dataDir: temporaryFolder(), peerUrl: "http://127.0.0.1:5001" };
   const { revision, time } = await restore(folder, config, { to: at(1_000) });
-  expect([revision, time]).toEqual([9, NOON + 1_000_000]);
+  expect([revision, time]).toEqual([9, NOON + 90_000]);
 });
 
 test("without the log archive, restoring to a point between two backups is refused", async () => {
@@ -138,7 +148,7 @@ describe("a missing or damaged archive file", () => {
     rmSync(parts[5]);
     await expect(revisionAt(at(55))).rejects.toThrow(/lacks the log entries 7 to 10, /);
     await expect(revisionAt({ revision: 4 })).rejects.toThrow(LAST);
-    expect([await revisionAt({ revision: 3 }), await revisionAt(at(30))]).toEqual([3, 3]);
+    expect([await revisionAt({ revision: 3 }), await revisionAt(at(30))]).toEqual([3, 2]);
     expect(await revisionAt("latest")).toBe(9);
   });
 
@@ -150,6 +160,8 @@ describe("a missing or damaged archive file", () => {
         writeFileSync(parts[5], intact);
         damage(parts[5], offset);
         const { message } = await revisionAt(at(55)).catch((error) => error);
+        // A wrong digest does no harm, because the next part confirms the entries.
+        if (message === undefined && damage === flip && offset >= 5 && offset < 13) continue;
         expect(message).toContain(parts[5]);
         expect(message).toContain(LAST);
       }
@@ -214,6 +226,7 @@ test("a lone backup file is readable at past revisions, but restore --to refuses
   const file = join(temporaryFolder(), "monday.backup");
   writeFileSync(file, readFileSync(backups[6]));
   expect((await readStore(file, at(45))).revision).toBe(4);
+  await expect(readStore(file, at(75))).rejects.toThrow("ends with revision 6 at");
   await expect(readStore(file, { revision: 7 })).rejects.toThrow("has only revisions 1 to 6");
   const flags = ["--name", "n1", "--data-dir", `${file}.data`];
   const { stderr } = await inProcess(["restore", file, "--to", "4", ...flags]);

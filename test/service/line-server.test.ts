@@ -97,6 +97,6 @@ test("the example server has at most 100 lines, and imports only service, reques
   );
   expect(source.split("\n").length).toBeLessThanOrEqual(101);
   expect(
-    imported.filter((name) => !/^(service\/|request\/|kv\/mvcc\/key$)/.test(name ?? "")),
+    imported.filter((name) => !/^(service\/|net\/request\/|core\/kv\/mvcc\/key$)/.test(name ?? "")),
   ).toEqual([]);
 });

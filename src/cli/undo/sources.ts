@@ -7,6 +7,7 @@ import { type Key, prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type Page, runToCompletion } from "../../core/kv/mvcc/range.ts";
 import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import { byteString } from "../../lib/bytes.ts";
+import { formatTime } from "../../lib/node-time.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt } from "../history.ts";
@@ -22,6 +23,8 @@ export interface SourceFlags {
 /** An earlier state. */
 export interface Source {
   readonly revision: number;
+  /** When that revision was written, in RFC 3339; null if that is unknown. */
+  readonly time: string | null;
   /** For the user, such as "revision 7 (2026-05-04T14:05:00Z)". */
   readonly label: string;
   /** The keys with a prefix, which is a byte string. */
@@ -42,15 +45,16 @@ export async function openSource(
   if (from === undefined) {
     const { revision, time } = await historyAt(caller, to).catch(suggestBackup);
     const label = labelOf(revision, time === null ? null : Date.parse(time));
-    return { revision, label, keys: (prefix) => keysAt(send, { prefix, revision }) };
+    return { revision, time, label, keys: (prefix) => keysAt(send, { prefix, revision }) };
   }
   try {
     // A location may have the backups of several clusters.
     const { cluster_id: cluster } = (await send("GET", "/v1/cluster")) as { cluster_id: string };
     const past = await readStore(from, to, { identityFile: identity, cluster, onWarning: warn });
-    const { revision, store, file } = past;
-    const label = `${labelOf(revision, store.times.timeOf(revision))} from ${file}`;
-    return { revision, label, keys: (prefix) => keysOf(past, prefix, send) };
+    const { revision, time, file } = past;
+    const label = `${labelOf(revision, time)} from ${file}`;
+    const written = time === null ? null : formatTime(time);
+    return { revision, time: written, label, keys: (prefix) => keysOf(past, prefix, send) };
   } catch (error) {
     throw error instanceof OperatorError ? new CommandError(error.message, EXIT.failed) : error;
   }

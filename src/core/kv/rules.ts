@@ -116,8 +116,8 @@ export const FIXED_RULES = {
 
   /** The highest time in a `time` command: far beyond any wall clock, but still a valid Date. */
   unixMsMax: 2 ** 52,
-  /** A revision time this far ahead of the leader's clock is assumed to come from a wrong clock. */
-  wrongClockMs: 3_600_000,
+  /** The number of logged wall clocks that are kept. Revisions of older ones have no times. */
+  wallClocksMax: 4_096,
 
   ttlLeaseIdMin: 2 ** 52,
   /** The minimum increase of a bump, even if it was computed with a wrong clock. */

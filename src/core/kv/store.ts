@@ -224,7 +224,7 @@ export class KvStore {
   }
 
   /** The wall-clock times of revisions. */
-  get times(): Pick<RevisionTimes, "timeOf" | "oldest" | "revisionAt" | "timeOfNext"> {
+  get times(): Pick<RevisionTimes, "timeOf" | "oldest" | "before" | "clocks"> {
     return this.state.times;
   }
 
@@ -373,7 +373,7 @@ export class KvStore {
     if (this.revision !== revision) this.state.times.note(revision + 1, time);
     if (this.compactRevision !== compactRevision) {
       this.timeline.compact(this.compactRevision);
-      this.state.times.compact(this.compactRevision, time);
+      this.state.times.compact(this.compactRevision);
     }
     this.keyspace.purge(PURGE_PER_COMMAND);
     const { liveKeys, liveBytes } = this;

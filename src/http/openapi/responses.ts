@@ -96,7 +96,7 @@ export const historySince = z.iso
   .describe("the earliest time that `at` accepts; null until all members record times");
 
 export const history = component("History", "A revision with its time, and the history's reach.", {
-  revision: revision.describe("the revision that `at` or `revision` selects, or the current one"),
+  revision: revision.describe("the revision that a parameter selects, or the current one"),
   time,
   current_revision: revision,
   oldest_revision: revision.describe("the oldest revision that can be read"),

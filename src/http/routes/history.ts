@@ -32,14 +32,20 @@ export const historyRoute = route({
   path: "/v1/history",
   summary: "Convert between revisions and times",
   description: "Also reports how far back the history reaches.",
-  query: { ...readParams, ...pastParams, revisions: revisions.optional() },
+  query: { ...readParams, ...pastParams, before: pastParams.at, revisions: revisions.optional() },
   headers: COMMON_REQUEST_HEADERS,
   successes: { 200: json(history, READ_RESPONSE_HEADERS) },
   errors: [...READ_ERRORS, "NOT_ACCEPTABLE"],
   example: { url: "/v1/history?revisions=1,2" },
   async handle(context) {
     const { service, query } = context;
-    const wanted = { revision: await revisionOf(context), others: query.revisions ?? [] };
+    const { before } = query;
+    if (before !== undefined && (query.at ?? query.revision) !== undefined)
+      throw invalidParam('the parameter "before" cannot be used with "at" or "revision"');
+    const revision = await (before === undefined
+      ? revisionOf(context)
+      : service.history.revisionBefore(before, createReadCall(context)));
+    const wanted = { revision, others: query.revisions ?? [] };
     const reading = await service.history.describe(wanted, createReadCall(context));
     const { selected, others, oldestRevision, since } = reading.found;
     const body = {

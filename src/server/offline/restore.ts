@@ -70,6 +70,8 @@ export async function restore(
       throw new OperatorError(`--to needs the location of --backup-to, and ${from} is none`);
     }
     const replayed = await replay(location, options.to, options);
+    if (replayed.earlyEnd !== null)
+      options.onWarning?.(`${replayed.earlyEnd}: any later write is lost`);
     return { ...(await restoreFrom(replayed, config, options)), time: replayed.time };
   }
   const backup = await readBackup(from, options);

@@ -57,7 +57,8 @@ export class FormatUpgrade {
     if (format <= store.format) return;
     const command = encodeCommand({ type: "format", format, ...(hasIds && { clusterIds }) });
     // Logs the wall clock together with the format, so that the current revision gets a time too.
-    const time = wallClock !== undefined && format >= FORMAT_4 ? [timeCommand(wallClock())] : [];
+    const beginsTimes = store.format < FORMAT_4 && format >= FORMAT_4;
+    const time = wallClock !== undefined && beginsTimes ? [timeCommand(wallClock())] : [];
     node.submit([command, ...time], () => {});
   }
 }

@@ -87,7 +87,7 @@ const FORMAT_1 = {
   etcdVersionBytes: 36,
   etcdLeaseBytes: 28,
   unixMsMax: 2 ** 52,
-  wrongClockMs: 3_600_000,
+  wallClocksMax: 4_096,
   prefixQuotasMax: 1_000,
 };
 const FORMAT_2 = {
@@ -113,7 +113,7 @@ const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
     "commands/command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
-    "format.ts: FORMAT FORMAT_3 FORMAT_4",
+    "format.ts: FORMAT FORMAT_3 FORMAT_4 FORMAT_5",
     "commands/operation.ts: RETURN_PREVIOUS KEEP_VALUE",
     "mvcc/query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED AT_REVISION REVERSE SINGLE FROM UP_TO",
   ],
@@ -136,6 +136,7 @@ const OTHER_NUMBERS = {
     "prefix-growth.ts: QUOTA_STEPS",
     "commands/txn-reader.ts: SEEK_STEPS",
     "mvcc/retention.ts: SAMPLE_MS SAMPLES_MAX",
+    "mvcc/wall-clocks.ts: CLOCK_SKEW_MS LOOK_BACK",
     "state-hash.ts: CHECKPOINTS_MAX CHECKPOINT_INTERVAL",
   ],
 };
@@ -145,7 +146,7 @@ test("the limits of every command format match the recorded values", () => {
     ...FIXED_RULES,
     ...rulesOfFormat(at + 1),
   }));
-  expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4]);
+  expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_4]);
 });
 
 test("every numeric constant outside rules.ts is listed as not affecting results", () => {

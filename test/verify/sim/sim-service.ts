@@ -100,10 +100,7 @@ export class SimServices {
       leaders,
       clock,
       consistencyCheck,
-      onRound: (term, responses) => {
-        service.quota.update(term, responses);
-        service.formatUpgrade.update(responses);
-      },
+      onRound: (term, responses) => service.onRound(term, responses),
       timeouts: service.timeouts,
       onStalemate: (answers) => this.divergenceReports.push(JSON.stringify(answers)),
     }).start();

@@ -32,11 +32,11 @@ export function smallHistoryStart(
 ): number {
   const { keyspace, times, quota } = state;
   const { ageMs, quotaShare, bytesMax } = SMALL_HISTORY;
-  const now = times.timeOfNext(clusterTime);
+  const now = times.clocks.timeAt(times.clocks.after(clusterTime));
   const byAge =
     now === null
       ? timeline.revisionBefore(clusterTime - ageMs)
-      : times.revisionAt(now - ageMs, keyspace.revision);
+      : times.before(now - ageMs + 1, keyspace.revision)?.first;
   const bySize = revisionBySize(keyspace, Math.min(bytesMax, quota.bytes * quotaShare));
   return Math.max(byAge ?? 0, bySize);
 }

@@ -1,34 +1,45 @@
 /**
- * The wall-clock time of each revision, to the second. Log entries carry only cluster time, which
- * stops without a leader. So the leader also logs its wall clock whenever the two have drifted
- * apart (src/service/cluster/wall-clock.ts), and every node derives the same times from the log.
+ * The wall-clock time of each revision. The store records the cluster time of each revision, and
+ * the leaders' wall clocks. A revision's time is derived from both when it is needed, so that it is
+ * corrected once a clock turns out to have been wrong.
  */
 import { type ByteReader, type ByteWriter, MalformedError } from "../../../lib/bytes.ts";
 import { FIXED_RULES } from "../rules.ts";
+import { CLOCK_SKEW_MS, loggedClock, type WallClock, WallClocks } from "./wall-clocks.ts";
 
-/** The first revision of a second. Later revisions share its time, up to the next mark. */
+/** The first revision at a time. Later revisions share that time, up to the next mark. */
 export interface Mark {
-  /** Unix time in seconds. */
-  readonly second: number;
+  /** Cluster time. In a snapshot, see `storedMarks`. */
+  readonly time: number;
   readonly revision: number;
 }
 
 /** The part of the revision times that is stored in a snapshot. */
 export interface FrozenTimes {
-  /** The wall clock at the last command, in Unix milliseconds. */
-  readonly unixMs: number;
+  /** The cluster time of the last command. */
+  readonly now: number;
+  readonly clocks: WallClocks;
   /** The revision at which recording began. Revisions up to and including it have no time. */
   readonly startRevision: number;
   marks(): Iterable<Mark>;
 }
 
+/**
+ * The revisions that can have been current at some time. They are equal unless a wrong clock makes
+ * that time ambiguous.
+ */
+export interface Candidates {
+  /** Null if that may be before the history. */
+  readonly first: number | null;
+  readonly last: number;
+}
+
 /** Maps revisions to wall-clock times. All times are Unix milliseconds, unless named otherwise. */
 export class RevisionTimes {
-  /** The wall clock minus cluster time; null until a leader has logged its clock. */
-  private offset: number | null = null;
+  clocks = new WallClocks();
   private startRevision = 0;
   /** Both arrays are only appended to or replaced, so that a frozen view needs no copy. */
-  private seconds: number[] = [];
+  private clusterTimes: number[] = [];
   private revisions: number[] = [];
   /**
    * The position of the first mark that is still needed. Earlier ones are for compacted revisions.
@@ -36,122 +47,176 @@ export class RevisionTimes {
   private first = 0;
 
   /** The time of a revision that is not compacted, or null if it has none. */
-  timeOf(revision: number): number | null {
+  timeOf(revision: number, clocks = this.clocks): number | null {
     if (revision <= this.startRevision) return null;
-    const at = this.firstAbove(this.revisions, revision) - 1;
-    return at < this.first ? null : 1_000 * (this.seconds[at] ?? 0);
+    return this.timeOfMark(this.firstFrom(this.revisions, revision + 1) - 1, clocks);
   }
 
-  /** The earliest time for which `revisionAt` has a result; null if no times are recorded. */
+  /** The time at which the history of times begins; null if no times are recorded. */
   get oldest(): number | null {
-    const second = this.seconds[this.first];
-    return second === undefined ? null : 1_000 * second;
+    return this.timeOfMark(this.first);
   }
 
-  /** The last revision in or before the second of `time`; null if that is before `oldest`. */
-  revisionAt(time: number, currentRevision: number): number | null {
-    const next = this.firstAbove(this.seconds, Math.floor(time / 1_000));
-    if (next === this.first) return null;
-    return (this.revisions[next] ?? currentRevision + 1) - 1;
+  /** The last revision that was written before `time`. Null if that is before the history. */
+  before(time: number, currentRevision: number): Candidates | null {
+    const { from, to } = this.clocks.rangeOf(time);
+    const last = this.revisionBefore(to, currentRevision);
+    return last === null ? null : { first: this.revisionBefore(from, currentRevision), last };
   }
 
-  /** The time that a revision gets if the next command creates it at this cluster time. */
-  timeOfNext(clusterTime: number): number | null {
-    return this.offset === null ? null : 1_000 * this.secondAt(clusterTime + this.offset);
+  /** The last revision before a cluster time. Null if that is before the history. */
+  private revisionBefore(clusterTime: number, currentRevision: number): number | null {
+    const next = this.firstFrom(this.clusterTimes, clusterTime);
+    return next === this.first ? null : (this.revisions[next] ?? currentRevision + 1) - 1;
   }
 
   /** Applies a `time` command. */
   setClock(unixMs: number, now: { readonly clusterTime: number; readonly revision: number }): void {
-    this.offset = unixMs - now.clusterTime;
-    if (this.oldest === null) this.start(unixMs, now.revision);
+    const { revision } = now;
+    const clock = loggedClock(unixMs, now.clusterTime);
+    const all = [...this.clocks.logged, clock];
+    this.clocks = new WallClocks(all.slice(-FIXED_RULES.wallClocksMax));
+    if (this.revisions.length === 0) this.start({ time: clock.since, revision });
+    if (all.length <= FIXED_RULES.wallClocksMax) return;
+    // The revisions of the dropped clock lose their times.
+    const oldest = (this.clocks.logged[0] ?? clock).since;
+    this.first = this.firstFrom(this.clusterTimes, oldest);
+    if (this.first === this.revisions.length) this.start({ time: oldest, revision });
   }
 
   /** Records that a command at this cluster time has created `revision`, and maybe later ones. */
   note(revision: number, clusterTime: number): void {
-    if (this.offset === null) return;
-    const second = this.secondAt(clusterTime + this.offset);
+    if (this.revisions.length === 0) return;
     const isFirst = this.revisions.at(-1) === this.startRevision;
-    if (isFirst || second !== this.seconds.at(-1)) this.add({ second, revision });
+    const time = this.clocks.after(clusterTime);
+    if (isFirst || time !== this.clusterTimes.at(-1)) this.add({ time, revision });
   }
 
   /** Drops the marks that no revision from `revision` on needs. */
-  compact(revision: number, clusterTime: number): void {
-    this.first = Math.max(this.first, this.firstAbove(this.revisions, revision) - 1);
-    if (2 * this.first > this.seconds.length) this.dropBefore(this.first);
-    const now = clusterTime + (this.offset ?? 0);
-    const isOnly = this.first === this.seconds.length - 1;
-    // Restart the recording if the only mark is far in the future. Otherwise one leader whose clock
-    // was years ahead would freeze revision times for years.
-    if (isOnly && (this.oldest ?? 0) > now + FIXED_RULES.wrongClockMs) this.start(now, revision);
+  compact(revision: number): void {
+    const needed = Math.max(this.first, this.firstFrom(this.revisions, revision + 1) - 1);
+    // Whole seconds are kept, so that state format 7 does not depend on when a node restarted.
+    const secondOf = (at: number): number => Math.floor((this.timeOfMark(at) ?? 0) / 1_000);
+    let at = needed;
+    while (at > this.first && secondOf(at - 1) === secondOf(needed)) at--;
+    this.first = this.revisions[at] === this.startRevision && at < needed ? at + 1 : at;
+    if (2 * this.first > this.revisions.length) this.dropBefore(this.first);
   }
 
   /** Returns null if no times are recorded. */
-  freeze(clusterTime: number): FrozenTimes | null {
-    const { offset, startRevision, seconds, revisions, first } = this;
-    if (offset === null) return null;
-    const end = seconds.length;
+  freeze(now: number): FrozenTimes | null {
+    const { clocks, startRevision, clusterTimes, revisions, first } = this;
+    if (clocks.logged.length === 0) return null;
+    const end = revisions.length;
     function* marks(): Generator<Mark> {
       for (let at = first; at < end; at++) {
-        yield { second: seconds[at] ?? 0, revision: revisions[at] ?? 0 };
+        yield { time: clusterTimes[at] ?? 0, revision: revisions[at] ?? 0 };
       }
     }
-    return { unixMs: clusterTime + offset, startRevision, marks };
+    return { now, clocks, startRevision, marks };
   }
 
-  /** Reads what `encodeClock` wrote. */
-  loadClock(source: ByteReader, clusterTime: number): void {
+  /** Reads what `encodeClocks` wrote. */
+  loadClocks(source: ByteReader, { now, isExact }: StoredAs): void {
     const unixMs = source.varint();
-    this.offset = unixMs === 0 ? null : unixMs - clusterTime;
     this.startRevision = source.varint();
+    if (unixMs === 0) return;
+    const logged: WallClock[] = isExact ? [] : [{ since: now, offset: unixMs - now }];
+    for (let left = isExact ? source.varint() : 0; left > 0; left--) {
+      const since = source.varint();
+      if (since < (logged.at(-1)?.since ?? 0)) throw new MalformedError("clocks out of order");
+      logged.push({ since, offset: source.varint() - since });
+    }
+    this.clocks = new WallClocks(logged);
   }
 
-  /** Reads what `encodeMark` wrote. */
-  loadMark(source: ByteReader): void {
-    const [second, revision] = [source.varint(), source.varint()];
-    const isNext = second >= (this.seconds.at(-1) ?? 0) && revision > (this.revisions.at(-1) ?? 0);
-    if (!isNext || this.offset === null) throw new MalformedError("revision times out of order");
-    this.add({ second, revision });
+  /** Reads what `encodeMark` wrote. `current` is the snapshot's revision. */
+  loadMark(source: ByteReader, { now, isExact }: StoredAs, current: number): void {
+    const [stored, revision] = [source.varint(), source.varint()];
+    const offset = this.clocks.logged.at(-1)?.offset;
+    if (offset === undefined) throw new MalformedError("revision times without a clock");
+    const secondStart = 1_000 * stored - offset;
+    // An earlier release kept the time of a clock that was ahead, for all later revisions too.
+    if (!isExact && secondStart > now + CLOCK_SKEW_MS)
+      return this.start({ time: now, revision: current });
+    // If only the second is known, assume its end, so that no write counts as earlier than it was.
+    const time = isExact ? this.clocks.after(now) - stored : Math.min(secondStart + 999, now);
+    const isNext = revision > (this.revisions.at(-1) ?? 0);
+    if (!isNext || time < (this.clusterTimes.at(-1) ?? time))
+      throw new MalformedError("revision times out of order");
+    this.add({ time, revision });
   }
 
-  private start(unixMs: number, revision: number): void {
-    this.dropBefore(this.seconds.length);
-    this.startRevision = revision;
-    this.add({ second: Math.floor(unixMs / 1_000), revision });
+  private timeOfMark(at: number, clocks = this.clocks): number | null {
+    const clusterTime = at < this.first ? undefined : this.clusterTimes[at];
+    return clusterTime === undefined ? null : clocks.timeAt(clusterTime);
   }
 
-  private add({ second, revision }: Mark): void {
-    this.seconds.push(second);
+  private start(mark: Mark): void {
+    this.dropBefore(this.revisions.length);
+    this.startRevision = mark.revision;
+    this.add(mark);
+  }
+
+  private add({ time, revision }: Mark): void {
+    this.clusterTimes.push(time);
     this.revisions.push(revision);
   }
 
   private dropBefore(at: number): void {
-    this.seconds = this.seconds.slice(at);
+    this.clusterTimes = this.clusterTimes.slice(at);
     this.revisions = this.revisions.slice(at);
     this.first = 0;
   }
 
-  /** Times never run backwards, even if a new leader's clock is behind. */
-  private secondAt(unixMs: number): number {
-    return Math.max(Math.floor(unixMs / 1_000), this.seconds.at(-1) ?? 0);
-  }
-
-  private firstAbove(sorted: readonly number[], value: number): number {
+  /** The position of the first needed mark that has at least `value`. */
+  private firstFrom(sorted: readonly number[], value: number): number {
     let [low, high] = [this.first, sorted.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((sorted[middle] ?? 0) > value) high = middle;
+      if ((sorted[middle] ?? 0) >= value) high = middle;
       else low = middle + 1;
     }
     return low;
   }
 }
 
-export function encodeClock(out: ByteWriter, times: FrozenTimes | null): void {
-  out.varint(times?.unixMs ?? 0);
-  out.varint(times?.startRevision ?? 0);
+/** How a snapshot stores times. */
+export interface StoredAs {
+  /** The cluster time of its last command. */
+  readonly now: number;
+  /** State format 8 has all clocks and milliseconds. Format 7 has the last clock, and seconds. */
+  readonly isExact: boolean;
 }
 
-export function encodeMark(out: ByteWriter, { second, revision }: Mark): void {
-  out.varint(second);
+export function encodeClocks(out: ByteWriter, times: FrozenTimes | null, isExact: boolean): void {
+  out.varint(times === null ? 0 : times.now + (times.clocks.logged.at(-1)?.offset ?? 0));
+  out.varint(times?.startRevision ?? 0);
+  if (times === null || !isExact) return;
+  out.varint(times.clocks.logged.length);
+  for (const { since, offset } of times.clocks.logged) {
+    out.varint(since);
+    out.varint(since + offset);
+  }
+}
+
+/** The marks of a snapshot. Their times are ages in milliseconds, or else Unix seconds. */
+export function* storedMarks(times: FrozenTimes | null, isExact: boolean): Generator<Mark> {
+  if (times === null) return;
+  let last = { second: -1, revision: times.startRevision };
+  for (const { time, revision } of times.marks()) {
+    if (isExact) {
+      yield { time: times.clocks.after(times.now) - time, revision };
+      continue;
+    }
+    const second = Math.floor((times.clocks.timeAt(time) ?? 0) / 1_000);
+    if (second <= last.second && last.revision !== times.startRevision) continue;
+    last = { second: Math.max(second, last.second), revision };
+    yield { time: last.second, revision };
+  }
+}
+
+export function encodeMark(out: ByteWriter, { time, revision }: Mark): void {
+  out.varint(time);
   out.varint(revision);
 }

@@ -19,7 +19,7 @@ import {
 } from "../format.ts";
 import { type Key, VALUE_BYTES_MAX } from "../mvcc/key.ts";
 import { Keyspace } from "../mvcc/keyspace.ts";
-import { RevisionTimes } from "../mvcc/revision-times.ts";
+import { RevisionTimes, type StoredAs } from "../mvcc/revision-times.ts";
 import { LeasedKeys, Leases } from "../leases.ts";
 import { decodeKey as readKey } from "../mvcc/query.ts";
 import { type PrefixQuota, prefixQuotaCodec, PrefixQuotas } from "../prefix-quotas.ts";
@@ -35,6 +35,7 @@ import {
   END,
   FORMAT,
   FORMAT_7,
+  FORMAT_8,
   FORMAT_BUMPED,
   FORMAT_QUOTA,
   FORMAT_RAISED,
@@ -85,6 +86,7 @@ export class SnapshotReader {
   private readonly users = new Users();
   private readonly alarms: RaisedAlarm[] = [];
   private readonly times = new RevisionTimes();
+  private timesAs: StoredAs = { now: 0, isExact: false };
   private readonly prefixQuotas: PrefixQuota[] = [];
   private userRecords = 0;
   private readonly leased = new LeasedKeys();
@@ -146,7 +148,7 @@ export class SnapshotReader {
       case ALARMS:
         return void this.alarms.push(raisedAlarmCodec.decode(source));
       case TIMES:
-        return this.times.loadMark(source);
+        return this.times.loadMark(source, this.timesAs, this.header?.revision ?? 0);
       case PREFIX_QUOTAS:
         return void this.prefixQuotas.push(prefixQuotaCodec.decode(source));
       default:
@@ -157,7 +159,7 @@ export class SnapshotReader {
 
   private readHeader(source: ByteReader): void {
     const format = source.u8();
-    if (format > FORMAT_7) throw new NewerFormatError(`a state of format ${format}`);
+    if (format > FORMAT_8) throw new NewerFormatError(`a state of format ${format}`);
     if (format < FORMAT) throw new MalformedError(`unknown snapshot format ${format}`);
     const revision = source.varint();
     const compactRevision = source.varint();
@@ -172,7 +174,8 @@ export class SnapshotReader {
       throw new NewerFormatError(`a state with commands of format ${this.commandFormat}`);
     }
     if (this.commandFormat < 1) throw new MalformedError("a state with commands of no format");
-    if (format >= FORMAT_7) this.times.loadClock(source, time);
+    this.timesAs = { now: time, isExact: format >= FORMAT_8 };
+    if (format >= FORMAT_7) this.times.loadClocks(source, this.timesAs);
     this.clusterIds = decodeClusterIds(source, this.commandFormat);
     if (bumpRevision > compactRevision) throw new MalformedError("a bump that compacted nothing");
     if (revision < 1 || compactRevision > revision) {

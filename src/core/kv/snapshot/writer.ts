@@ -12,11 +12,13 @@
  *            hash (two u32), from format 4 on bumpRevision (varint; 0: none), from format 5 on
  *            quota: see command.ts, and in format 6 the format of commands (varint), and the
  *            cluster ids if there are any. Format 7 has the wall clock in Unix milliseconds (0:
- *            unknown) and the last revision without a time (varints) before the cluster ids
+ *            unknown) and the last revision without a time (varints) before the cluster ids. If
+ *            that clock is known, format 8 then has the number of logged clocks, and for each its
+ *            cluster time and its Unix milliseconds (varints)
  * format   = 3; 4 where there was a bump, and nothing was changed at the revision that it led to;
  *            5 where there is a quota; or 6 where all members understand commands of format 2+:
  *            then users come after the responses, and the end has their count, too; 7 from command
- *            format 4 on
+ *            format 4 on; 8 from command format 5 on
  * bases    = 2 (u8), then to the end of the chunk, keys ascending:
  *            key (sized), version, createRevision, modRevision, lease (0: none) (varints), value
  * changes  = 3 (u8), then to the end of the chunk, in order:
@@ -32,9 +34,10 @@
  * alarms   = 9 (u8), then to the end of the chunk: see alarms.ts. They follow the users, from
  *            command format 3 on
  * times    = 10 (u8), then to the end of the chunk, ascending: a Unix second and its first revision
- *            (varints). They follow the alarms, in format 7
- * quotas   = 11 (u8), then to the end of the chunk: see prefix-quotas.ts. They follow the times, in
- *            format 7
+ *            (varints). They follow the alarms, from format 7 on. Format 8 has milliseconds of
+ *            cluster time before the last command, instead of the second
+ * quotas   = 11 (u8), then to the end of the chunk: see prefix-quotas.ts. They follow the times,
+ *            from format 7 on
  * end      = 6 (u8), counts of bases, changes, leases, responses and users (varints)
  * part     = 7 (u8), then to the end of the chunk: the next part of a large value
  * value    = length (varint), then the bytes, unless it is large: that has just come in parts, and
@@ -47,8 +50,8 @@ import { recordCodec, type UsersRecord } from "../auth/codec.ts";
 import type { HashState } from "../state-hash.ts";
 import { encodeQuota, type Quota } from "../commands/command.ts";
 import { encodeDigest } from "../digest.ts";
-import { type ClusterIds, CommandWriter, encodeClusterIds, FORMAT_4 } from "../format.ts";
-import { encodeClock, encodeMark, type FrozenTimes } from "../mvcc/revision-times.ts";
+import { type ClusterIds, CommandWriter, encodeClusterIds, FORMAT_4, FORMAT_5 } from "../format.ts";
+import { encodeClocks, encodeMark, type FrozenTimes, storedMarks } from "../mvcc/revision-times.ts";
 import type { ViewStep, KeyspaceView } from "../mvcc/keyspace.ts";
 import type { LeaseTree } from "../leases.ts";
 import { type PrefixQuota, prefixQuotaCodec } from "../prefix-quotas.ts";
@@ -108,6 +111,7 @@ export const FORMAT_BUMPED = 4;
 export const FORMAT_QUOTA = 5;
 export const FORMAT_RAISED = 6;
 export const FORMAT_7 = 7;
+export const FORMAT_8 = 8;
 export const HEADER = 1;
 export const BASES = 2;
 export const CHANGES = 3;
@@ -154,7 +158,8 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   const hasQuota = isRaised || quota !== NO_QUOTA;
   const known = hasQuota ? FORMAT_QUOTA : isBumped ? FORMAT_BUMPED : FORMAT;
   const isFormat7 = format >= FORMAT_4;
-  header.u8(isFormat7 ? FORMAT_7 : isRaised ? FORMAT_RAISED : known);
+  const isFormat8 = format >= FORMAT_5;
+  header.u8(isFormat8 ? FORMAT_8 : isFormat7 ? FORMAT_7 : isRaised ? FORMAT_RAISED : known);
   header.varint(view.revision);
   header.varint(view.compactRevision);
   header.varint(time);
@@ -164,7 +169,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   if (isBumped || hasQuota) header.varint(view.bumpRevision);
   if (hasQuota) encodeQuota(header, quota);
   if (isRaised) header.varint(format);
-  if (isFormat7) encodeClock(header, fields.times);
+  if (isFormat7) encodeClocks(header, fields.times, isFormat8);
   encodeClusterIds(header, fields.clusterIds);
   yield header.finish();
 
@@ -181,7 +186,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   const counts = [bases, changes, leases, responses];
   if (isRaised) counts.push(yield* encodeRecords(USERS, fields.users, recordCodec.encode));
   yield* encodeRecords(ALARMS, fields.alarms, raisedAlarmCodec.encode);
-  if (isFormat7) yield* encodeRecords(TIMES, fields.times?.marks() ?? [], encodeMark);
+  if (isFormat7) yield* encodeRecords(TIMES, storedMarks(fields.times, isFormat8), encodeMark);
   yield* encodeRecords(PREFIX_QUOTAS, fields.prefixQuotas, prefixQuotaCodec.encode);
 
   const end = new ByteWriter();
