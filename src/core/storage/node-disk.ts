@@ -35,6 +35,7 @@ import {
 import { type DirectoryLock, lockDirectory } from "./node-lock.ts";
 import { OpenFiles } from "./node-open-files.ts";
 import { FileQueues } from "./node-queues.ts";
+import { SyncTimer } from "./node-sync-timer.ts";
 import { StorageError } from "./storage-error.ts";
 
 export interface NodeDiskOptions {
@@ -124,6 +125,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
   readonly #lockTimer: NodeJS.Timeout;
   readonly #directory: number;
   readonly #queues = new FileQueues();
+  readonly #syncTimer = new SyncTimer();
   readonly #files: OpenFiles;
 
   /** Use openNodeDisk. */
@@ -332,11 +334,12 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
         if (file.isEntryDurable) finish();
         else this.#syncDirectory(what, finish);
       };
-      const start = performance.now();
+      const stop = this.#syncTimer.start();
       writeAll({ fd: file.fd, position: offset }, chunks, (error, left) => {
+        const ms = stop();
         if (failed(error, left)) return;
         if (file.syncsWrites) {
-          this.#options.onSync?.(performance.now() - start);
+          this.#options.onSync?.(ms);
           return synced();
         }
         this.#sync(file.fd, what, synced);
@@ -347,10 +350,11 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
   }
 
   #sync(fd: number, what: string, then: OnDurable): void {
-    const start = performance.now();
+    const stop = this.#syncTimer.start();
     fdatasync(fd, (error) => {
+      const ms = stop();
       if (this.#hasFailed(error, what)) return;
-      this.#options.onSync?.(performance.now() - start);
+      this.#options.onSync?.(ms);
       then();
     });
   }
