@@ -181,8 +181,20 @@ export class JsonTransport implements RpcTransport {
     const isComplete = this.#json?.isComplete === true;
     if (!isComplete && this.#line.length < BUFFERED_BYTES_MAX) return queueMicrotask(onSent);
     this.#begin(200);
+    this.#corkSocket();
     this.#response.write(Buffer.from(isComplete ? `${this.#line}}\n` : this.#line), onSent);
     this.#line = "";
+  }
+
+  /**
+   * Batches the writes of this tick in the socket. Otherwise Node.js 26 batches them in the
+   * response, which merges them into one HTTP chunk.
+   */
+  #corkSocket(): void {
+    const { socket } = this.#response;
+    if (socket === null || socket.writableCorked > 0) return;
+    socket.cork();
+    process.nextTick(() => socket.uncork());
   }
 
   #send(status: number, body: string): void {

@@ -62,6 +62,30 @@ test("a stream accepts requests after its first response, and fails on invalid i
   );
 });
 
+test("each message of a watch has its own HTTP chunk", async () => {
+  const site = await started();
+  const request = site.request("POST", "/v3/watch");
+  request.write(`{"create_request":{"key":"${key}"}}`.repeat(3));
+  const [response] = await once(request, "response");
+  // In flowing mode, the client emits one event for each HTTP chunk.
+  const chunks: string[] = [];
+  response.on("error", () => {}).on("data", (chunk) => chunks.push(String(chunk)));
+  await eventually(() => expect(chunks.join("").match(/"created"/g)).toHaveLength(3));
+  await post(site, "kv/put", { key });
+  await eventually(() => expect(chunks.join("").match(/"events"/g)).toHaveLength(3));
+  request.destroy();
+  expect(chunks.map((chunk) => JSON.parse(chunk))).toHaveLength(6);
+});
+
+test("a repeated grant keeps the earlier right if another range has the same start", async () => {
+  const site = await started();
+  await post(site, "auth/role/add", { name: "r" });
+  const prefix = { key, range_end: btoa("l") };
+  const perms = [{ key }, { permType: "WRITE", ...prefix }, prefix];
+  for (const perm of perms) await post(site, "auth/role/grant", { name: "r", perm });
+  expect((await post(site, "auth/role/get", { role: "r" })).perm).toEqual(perms);
+});
+
 test("a body may have any number of requests", async () => {
   const site = await started();
   const ids = Array.from({ length: 1_500 }, (_, at) => String(at + 1));
