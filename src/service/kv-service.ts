@@ -14,7 +14,7 @@ import type { PeerCalls } from "../net/peer/peer-calls.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../core/watch/hub.ts";
 import { Authenticator, type SignedTokens } from "./auth/credentials.ts";
 import { Permissions } from "./auth/permissions.ts";
-import { Propagation } from "./auth/propagation.ts";
+import { Propagation, SHORT_PROPAGATION_MS } from "./auth/propagation.ts";
 import { UserAdmin } from "./auth/users.ts";
 import type { AuditLog } from "./audit.ts";
 import { Alarms } from "./alarms.ts";
@@ -144,6 +144,7 @@ export class KvService {
   readonly #quota: QuotaManager;
   readonly #formatUpgrade: FormatUpgrade;
   readonly #renewals: Renewals;
+  readonly #propagation: Propagation;
   #isCaughtUp = false;
   readonly #caughtUpCallbacks: (() => void)[] = [];
   #isStopped = false;
@@ -193,7 +194,7 @@ export class KvService {
     this.top = new Top(shared);
     this.space = new Space(shared);
     this.authenticator = new Authenticator(shared);
-    const propagation = new Propagation({ ...deps, guard });
+    const propagation = (this.#propagation = new Propagation({ ...deps, guard }));
     this.users = new UserAdmin({ ...shared, authenticator: this.authenticator, propagation });
     this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
     const term = () => node.status().term;
@@ -264,6 +265,9 @@ export class KvService {
     if (reserved) await reserved;
     const result = await this.#writer.propose(whole, call, deadline);
     if (!result.ok) throw refusalError(result);
+    // Otherwise a follower could still serve a watch from a compacted revision.
+    if (command.type === "compact")
+      await this.#propagation.complete(deadline, SHORT_PROPAGATION_MS);
     if (result.txn !== undefined)
       reserveBeyondEstimate(call, resultBytes(result), noMemoryForResult);
     const lease = result.current?.lease;

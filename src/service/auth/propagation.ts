@@ -1,6 +1,7 @@
 /**
- * Waits until the other members have applied a permission change. Each node authorizes stale reads
- * and watches from its own state, so the change takes effect only where it has been applied.
+ * Waits until the other members have applied a permission change or a compaction. Each node checks
+ * stale reads and watches against its own state, so the change takes effect only where it has been
+ * applied.
  */
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
@@ -41,13 +42,13 @@ export class Propagation {
    * Resolves when all reachable members have applied everything committed so far, and well before
    * the deadline. Never rejects, because the change is already committed.
    */
-  async complete(deadline: Millis): Promise<void> {
+  async complete(deadline: Millis, waitMsMax = this.#deps.timeouts.catchUpMs): Promise<void> {
     const { node, leaders, clock } = this.#deps;
     const others = membersOf(node.currentMembers().configuration).filter(
       (id) => id !== leaders.self,
     );
     for (const id of this.#lagging) if (!others.includes(id)) this.#lagging.delete(id);
-    const waitMs = Math.min(this.#deps.timeouts.catchUpMs, (deadline - clock.now()) / 2);
+    const waitMs = Math.min(waitMsMax, (deadline - clock.now()) / 2);
     await Promise.all(others.map((id) => this.#waitFor(id, waitMs)));
   }
 

@@ -1,0 +1,22 @@
+/** A compaction is acknowledged once the reachable members have applied it. */
+import { expect, onTestFinished, test } from "vitest";
+import { Lab, putOf, within } from "./lab.ts";
+
+async function compacted(cutsFollower: boolean) {
+  const lab = await Lab.start(["n1", "n2", "n3"]);
+  onTestFinished(() => lab.close());
+  const [{ service }, follower] = [await lab.leader(), await lab.follower()];
+  const { revision } = await service.write(putOf("k", "v"), within());
+  if (cutsFollower) lab.cut(follower.id);
+  else lab.stopClock();
+  await service.write({ type: "compact", revision }, within());
+  return lab.nodes.filter(({ store }) => store.compactRevision === revision).length;
+}
+
+test("every member has applied an acknowledged compaction", async () => {
+  expect(await compacted(false)).toBe(3);
+});
+
+test("an unreachable member does not block a compaction", async () => {
+  expect(await compacted(true)).toBeLessThan(3);
+});
