@@ -17,7 +17,7 @@ import { validateTxn, DUPLICATE_KEY_MESSAGE } from "../../core/kv/commands/valid
 import { runTxn } from "../../core/kv/commands/txn.ts";
 import { IdempotencyTable } from "../../core/kv/idempotency.ts";
 import { NO_PREFIX_QUOTAS } from "../../core/kv/prefix-quotas.ts";
-import { type Query, queryForRange } from "../../core/kv/mvcc/query.ts";
+import { type KeyRange, type Query, queryForRange } from "../../core/kv/mvcc/query.ts";
 import { rulesOf, type ReplicatedState } from "../../core/kv/state.ts";
 import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { SnapshotReader } from "../../core/kv/snapshot/reader.ts";
@@ -36,6 +36,8 @@ export interface ReplayOptions {
 }
 
 const REQUESTS_PER_TURN = 100;
+/** Go's sort keeps the order of equal elements only in a list of at most this length. */
+const STABLE_SORT_LENGTH_MAX = 6;
 
 /** Resolves to the chunks of a snapshot. Rejects with UnsupportedError or MalformedError. */
 export async function replay(
@@ -82,6 +84,8 @@ class Replayer {
   readonly #hasStorageVersion: boolean;
   /** The members that have raised NOSPACE. */
   readonly #noSpaceMembers = new Set<string>();
+  /** The roles in which etcd may have reordered permissions that have the same start key. */
+  readonly #reorderedRoles = new Set<string>();
 
   constructor({ bolt }: EtcdDatabase, { state, fields }: Loaded) {
     this.#state = state;
@@ -173,6 +177,7 @@ class Replayer {
     const { users } = this.#state;
     const name = "user" in change ? change.user : "role" in change ? change.role : null;
     if (name === "") return;
+    if (change.type === "etcdGrant") this.#checkGrant(change.role, change.permission);
     const { revision } = users;
     const refusal =
       (name?.length ?? 0) > FIXED_RULES.userBytesMax
@@ -181,6 +186,16 @@ class Replayer {
     if (refusal === "TOO_MANY_USERS") throw new UnsupportedError("it exceeds a limit on users");
     // In etcd, enabling authentication is the only change that keeps the auth revision.
     if (change.type === "enable") users.revision = revision;
+  }
+
+  /** Refuses a grant whose effect depends on an order of permissions that only etcd knows. */
+  #checkGrant(role: string, { key, end }: KeyRange): void {
+    const { permissions = [] } = this.#state.users.roles.get(role) ?? {};
+    const rivals = permissions.filter((each) => each.key === key);
+    const isRepeated = rivals.length > 1 && rivals.some((each) => each.end === end);
+    if (isRepeated && this.#reorderedRoles.has(role))
+      throw new UnsupportedError(`it repeats a grant to the role ${quoteName(role)}`);
+    if (permissions.length >= STABLE_SORT_LENGTH_MAX) this.#reorderedRoles.add(role);
   }
 }
 
