@@ -1,6 +1,11 @@
 /** The startup stages that lock the data directory and establish the identity of the node. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import type { DataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { convertEtcdData } from "./bootstrap/swap/conversion.ts";
+import { reportIfSwapWaits } from "./bootstrap/swap/emptied-member.ts";
+import { SWAP_FILE } from "./bootstrap/swap/status.ts";
+import { withFlagsOf } from "./config/etcd/translate.ts";
 import { checkFirstStart } from "./bootstrap/first-start.ts";
 import { loadOrCreateIdentity } from "./bootstrap/load-identity.ts";
 import { forceNewCluster } from "./offline/force-new-cluster.ts";
@@ -34,13 +39,19 @@ export async function prepareData(
   context: Context,
 ): Promise<void> {
   const { config, log } = context;
-  const onWaiting = (what: string): void => {
-    gate.waitsFor = "the other members, to replace etcd";
+  const onWaiting = (what: string, advice: string | null): void => {
+    // Anyone can read this status, so it omits the peer URLs.
+    const status = `waiting for ${what.replaceAll(/ \(\S+\)/g, "")}`;
+    gate.swapStatus = advice === null ? status : `${status}. ${advice}`;
     announceWaiting(what, log);
   };
   if (directory.action === "convert") {
     await convertEtcdData({ ...context, releasePeerPort, onWaiting });
-    gate.waitsFor = null;
+    gate.swapStatus = null;
+  } else if (config.convertsEtcdData && !existsSync(join(directory.path, SWAP_FILE))) {
+    const isStarting = () => gate.service === null && !context.signal.aborted;
+    // Rejects only on a bug, and the unhandled rejection then exits the process.
+    void reportIfSwapWaits({ ...context, isStarting, onWaiting });
   }
   if (config.forcesNewCluster) await forceNewCluster(config, log);
 }
@@ -119,8 +130,9 @@ function checkWithFounders(
     const advice = embedsEtcdId(self.cluster)
       ? ""
       : ". If the membership has changed since the cluster was created, start this node " +
-        "with --join";
-    log.info(`waiting for the other members before the first start: ${list}${advice}`);
+        "with --join <the URL of a member>";
+    const line = `waiting for the other members before the first start: ${list}${advice}`;
+    log.info(withFlagsOf(config, line));
   };
   const check = {
     identity: self.identity,

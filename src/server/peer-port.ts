@@ -1,5 +1,6 @@
 /** Sets up the peer port: the admission checks and the request handlers. */
 import { createPeerAdmission } from "../service/cluster/admission.ts";
+import { withFlagsOf } from "./config/etcd/translate.ts";
 import { clusterMismatchMessage } from "../service/cluster/cluster-mismatch.ts";
 import { PeerVerifier } from "../service/cluster/peer-verifier.ts";
 import { provesRollback } from "../service/cluster/rollback-detection.ts";
@@ -87,7 +88,7 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     limits: { ...peerServerLimits(config.electionMs), connectionsMax: connections.peers },
     onForeignCluster: throttled((cluster) =>
-      log.error(clusterMismatchMessage(cluster, node.status())),
+      log.error(withFlagsOf(config, clusterMismatchMessage(cluster, node.status()))),
     ),
   });
 }

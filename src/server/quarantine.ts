@@ -10,6 +10,8 @@ import { nodeClock } from "../lib/node-clock.ts";
 import { type MemberDigests, DivergenceCheck } from "../service/cluster/divergence.ts";
 import { replaceFile } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
+import { withFlagsOf } from "./config/etcd/translate.ts";
+import type { Context } from "./context.ts";
 import type { Log } from "./process/log.ts";
 import { throttled } from "./process/throttle.ts";
 
@@ -29,10 +31,14 @@ export interface QuarantineTarget {
  * Quarantines this node if the marker file exists, or as soon as its state diverges. Returns a
  * function that quarantines it for another reason.
  */
-export function setUpQuarantine(target: QuarantineTarget, log: Log): (why: string) => void {
+export function setUpQuarantine(
+  target: QuarantineTarget,
+  { config, log }: Pick<Context, "config" | "log">,
+): (why: string) => void {
   const { disk, service } = target.parts;
+  const remedy = withFlagsOf(config, REMEDY);
   const enter = (what: string) => {
-    const line = `this node's state differs from the majority's (${what}): ${REMEDY}`;
+    const line = `this node's state differs from the majority's (${what}): ${remedy}`;
     quarantine(target, line);
     log.error(line);
   };

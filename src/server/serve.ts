@@ -105,11 +105,10 @@ function startServing(
   { gate, clients, peerPort }: Ports,
   context: Context,
 ): void {
-  const { log } = context;
   openGate(gate, parts, context);
   const quarantine = setUpQuarantine(
     { parts, gate, closeClients: () => clients.closeConnections() },
-    log,
+    context,
   );
   peerPort.activate(() => quarantine(ROLLBACK_REASON));
   startBackgroundJobs(parts, gate, context);

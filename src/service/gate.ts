@@ -12,6 +12,8 @@ export class Gate {
   catchingUp: (() => Promise<void>) | null = null;
   /** What startup is waiting for, as a noun phrase. While set, only status requests are served. */
   waitsFor: string | null = null;
+  /** While a swap from etcd delays startup, what it waits for and the operator's next step. */
+  swapStatus: string | null = null;
   /** If the state is known to be corrupt, the reason for rejecting all requests. */
   quarantined: string | null = null;
   /** If this node was removed from the cluster, the reason for rejecting all requests. */
@@ -27,6 +29,7 @@ export class Gate {
    */
   serve(service: KvService, defer = (run: () => void) => run()): void {
     this.#service = service;
+    this.swapStatus = null;
     for (let left = this.#startCallbacks.length; left > 0; left--) {
       defer(() => this.#startCallbacks.shift()?.());
     }
@@ -77,6 +80,6 @@ export class Gate {
   }
 
   get waitingMessage(): string | null {
-    return this.waitsFor === null ? null : `waiting for ${this.waitsFor}`;
+    return this.swapStatus ?? (this.waitsFor === null ? null : `waiting for ${this.waitsFor}`);
   }
 }

@@ -60,6 +60,7 @@ interface Lifecycle {
   readonly service: CheckedService | null;
   readonly isStarted: boolean;
   readonly waitingMessage: string | null;
+  readonly swapStatus: string | null;
   readonly isStopping: boolean;
   readonly quarantined: string | null;
   readonly removed: string | null;
@@ -173,7 +174,8 @@ export class Health {
    */
   async #healthFailure(url: string): Promise<string> {
     const { excluded, isSerializable } = parseQuery(url);
-    const { service } = this.#node;
+    const { service, swapStatus } = this.#node;
+    if (swapStatus !== null) return swapStatus;
     const alarms = service?.alarms.active ?? [];
     if (this.#isCorrupt() && !excluded.includes("CORRUPT")) return "ALARM CORRUPT";
     const isFull = hasAlarm(alarms, "noSpace") || hasAlarm(alarms, "refused");

@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
+import { GIVE_UP } from "../../src/server/bootstrap/swap/advice.ts";
 import { canMount, SmallDisk } from "../support/small-disk.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 
@@ -51,7 +52,9 @@ test.skipIf(!canMount())("a purge empties a data directory that is a mount point
   expect(readdirSync(data)).toEqual([]);
 });
 
-test("removing quorate-etcd warns that the data must be restored, and an upgrade does not", () => {
-  expect(run("etcd/prerm", "remove")).toMatch(/^WARNING.*quorate etcd-snapshot/s);
+test("removing quorate-etcd names the next step for each state, and an upgrade does not", () => {
+  const message = run("etcd/prerm", "remove").replaceAll(/\s+/g, " ");
+  expect(message).toContain(GIVE_UP.split(". ")[0]);
+  expect(message).toMatch(/start Quorate on every voter.*quorate etcd-snapshot/);
   expect(run("etcd/prerm", "upgrade", "0.4.0")).toBe("");
 });

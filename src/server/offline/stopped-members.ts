@@ -8,19 +8,27 @@
 import { KvStore } from "../../core/kv/store.ts";
 import { catchMalformed } from "../../lib/bytes.ts";
 import { ApplyError } from "../../core/driver/apply-error.ts";
-import { type NodeIdentity, QUARANTINE_FILE, readIdentity } from "../../core/driver/identity.ts";
+import {
+  IDENTITY_FILE,
+  type NodeIdentity,
+  QUARANTINE_FILE,
+  readIdentity,
+} from "../../core/driver/identity.ts";
 import { decodeConfiguration, memberOf } from "../../core/raft/membership.ts";
 import type { SavedState } from "../../core/raft/options.ts";
 import { tally } from "../../core/raft/quorum.ts";
 import type { Configuration, NodeId, Position } from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
+import { ReadOnlyNodeDisk } from "../../core/storage/node-disk.ts";
 import { openStorage } from "../../core/storage/open.ts";
 import { segmentSequence } from "../../core/storage/segment.ts";
 import { verifySnapshot } from "../../core/storage/snapshot-files.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { checkIsDirectory } from "../bootstrap/inspect.ts";
-import { nodeDirectoryOf } from "../bootstrap/directory/data-directory.ts";
+import { nodeDirectoryOf, unfinishedSwapError } from "../bootstrap/directory/data-directory.ts";
+import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
+import { isSwapUnfinished } from "../bootstrap/swap/status.ts";
 import { withLockedDisk } from "../bootstrap/offline-disk.ts";
 
 export interface StoppedMember {
@@ -111,7 +119,12 @@ interface OpenMember {
 /** Locks the directory during `read`. */
 function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Result) {
   checkIsDirectory(dataDir);
-  return withLockedDisk(nodeDirectoryOf(dataDir), async (disk) => {
+  const directory = nodeDirectoryOf(dataDir);
+  const [paths, files] = [memberPathsOf(dataDir), new ReadOnlyNodeDisk(directory)];
+  const hasOnlyEtcd = isDirectory(paths.snap) && !files.list().includes(IDENTITY_FILE);
+  // This comes before the lock, so that a waiting member need not be stopped to get the advice.
+  if (hasOnlyEtcd || isSwapUnfinished(files)) throw unfinishedSwapError(paths);
+  return withLockedDisk(directory, async (disk) => {
     try {
       return read(openMember(disk, dataDir));
     } catch (cause) {
@@ -125,7 +138,8 @@ function openMember(disk: Disk, dataDir: string): OpenMember {
   const identity = readIdentity(disk);
   const names = disk.list();
   if (identity === null) throw new StorageError("it is not a data directory of Quorate");
-  if (!identity.joined) throw new StorageError("its member has not joined the cluster");
+  if (!identity.joined)
+    throw new StorageError("its member has not joined the cluster, and has no data");
   if (names.includes(QUARANTINE_FILE)) throw new StorageError("its member is quarantined");
   if (!names.some((name) => segmentSequence(name) !== null)) {
     throw new StorageError("its log is missing");

@@ -154,7 +154,7 @@ describe("retiring etcd's data directory", () => {
     };
     expect(() => retireEtcdData(paths, { verify })).toThrow("etcd has run");
     expect([hashesIn(paths.member), existsSync(paths.walBlocker)]).toEqual([before, false]);
-    expect(() => nodeDirectoryOf(paths.dataDir)).toThrow("is unfinished");
+    expect(() => nodeDirectoryOf(paths.dataDir)).toThrow("from etcd is unfinished");
   });
 
   test("is undone if etcd's database cannot be moved", async () => {

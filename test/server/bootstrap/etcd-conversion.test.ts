@@ -9,6 +9,8 @@ import { UNGUARDED } from "../../../src/lib/guard.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
 import { prepareDataDirectory } from "../../../src/server/bootstrap/directory/data-directory.ts";
 import { convertEtcdData } from "../../../src/server/bootstrap/swap/conversion.ts";
+import { SWAP_ADVICE } from "../../../src/server/bootstrap/swap/advice.ts";
+import { readNewestState } from "../../../src/server/offline/stopped-members.ts";
 import { readBackup } from "../../../src/backup/backup-file.ts";
 import { readStatus } from "../../../src/server/bootstrap/swap/status.ts";
 import { ReadOnlyNodeDisk } from "../../../src/core/storage/node-disk.ts";
@@ -129,6 +131,16 @@ test.for(["prepared", "retired"])(
     expect(existsSync(join(it.dataDir, "member_id"))).toBe(true);
   },
 );
+
+test.for([
+  [null, SWAP_ADVICE.reversible],
+  ["prepared", SWAP_ADVICE.reversible],
+  ["retired", SWAP_ADVICE.retired],
+])("etcd-snapshot names the next step of a swap at the stage %s", async ([stage, advice]) => {
+  const it = directoryOf("3.7", "stopped");
+  if (stage !== null) await expect(it.convert(abortsAt(it, stage))).rejects.toThrow("stopped");
+  await expect(readNewestState([it.dataDir])).rejects.toThrow(advice);
+});
 
 test("a prepared conversion starts over if etcd has written in the meantime", async () => {
   const it = directoryOf("3.7", "stopped");

@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
+import { GIVE_UP, SWAP_ADVICE } from "../../../src/server/bootstrap/swap/advice.ts";
 import { PROGRAM } from "../../cli/run.ts";
 import { bytes, fill, historyOf, keysAt, Members, snapshotOf } from "../../etcd/files/members.ts";
 import { Certificates } from "../../support/certificates.ts";
@@ -53,6 +54,13 @@ describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () 
     await expect(clients.put("forbidden", "v")).rejects.toThrow("permission denied");
     await clients.put("app/allowed", "v");
     await clients.signIn("root", "pw");
+    // etcd keeps the right to write, because another permission comes first at this start key.
+    const prefix = { key: bytes("x"), rangeEnd: bytes("y") };
+    for (const perm of [{ key: prefix.key }, { ...prefix, permType: 1 }, prefix])
+      await clients.auth.roleGrantPermission({ name: "app", perm });
+    await clients.signIn("app", "changed");
+    await clients.put("x/allowed", "v");
+    await clients.signIn("root", "pw");
     const compare = [{ key: bytes("a"), targetUnion: { case: "version", value: 1n } }];
     const success = [{ request: { case: "requestPut", value: { key: bytes("compared") } } }];
     await clients.kv.txn({ compare, success });
@@ -65,6 +73,50 @@ describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () 
     await clients.signIn("root", "pw");
     expect(await historyOf(clients, from)).toEqual(history);
   });
+
+  test("a repeated grant in the WAL is refused if etcd may have reordered the role", async () => {
+    const members = await membersOf(1);
+    await members.startAll(ETCD);
+    await members.stop(0);
+    const database = join(members.dataDir(0), "member/snap/db");
+    const empty = readFileSync(database);
+    const { auth } = await members.startAll(ETCD);
+    await auth.roleAdd({ name: "app" });
+    for (const end of "bcdefghb") {
+      const perm = { key: bytes("a"), rangeEnd: bytes(end) };
+      await auth.roleGrantPermission({ name: "app", perm });
+    }
+    await members.stop(0, "SIGKILL");
+    writeFileSync(database, empty);
+    members.start(0, QUORATE);
+    await members.exited(0);
+    expect(members.logs[0]).toMatch(/repeats a grant .*Start etcd again/);
+  });
+
+  test.for(["new", "existing"])(
+    "all members advise giving up if one was emptied and has the state %s",
+    async (state) => {
+      const members = await membersOf(3);
+      await (await members.startAll(ETCD)).put("a", "1");
+      await stopAll(members);
+      rmSync(members.dataDir(2), { recursive: true });
+      for (const at of members.all)
+        members.start(at, [...QUORATE, `--initial-cluster-state=${state}`]);
+      await logs(members, 0, "waiting for m2 (");
+      for (const at of members.all) {
+        await logs(members, at, GIVE_UP);
+        const { reason } = await (await fetch(`${members.url(at)}/health`)).json();
+        expect(reason).toContain(GIVE_UP);
+        expect(reason).toContain(SWAP_ADVICE.lost);
+        expect(reason).not.toContain("http");
+        expect(members.logs[at]).not.toContain("--join");
+      }
+      await stopAll(members);
+      for (const at of [0, 1]) members.start(at, ETCD);
+      await write(members, 0, "b");
+      expect(await keysAt(members.clients(0))).toHaveLength(2);
+    },
+  );
 
   test("a member that is behind receives large data over TLS, across restarts", async () => {
     const members = await membersOf(3);

@@ -11,6 +11,7 @@ import { type DurableFiles, durableFiles } from "./durable-files.ts";
 import { shouldJoin } from "../join.ts";
 import {
   isDirectory,
+  isRetirementInProgress,
   type MemberPaths,
   memberPathsOf,
   retireEtcdData,
@@ -22,6 +23,7 @@ import {
   SUPERSEDED_DIRECTORY,
 } from "./migration.ts";
 import { withLockedDisk } from "../offline-disk.ts";
+import { SWAP_ADVICE } from "../swap/advice.ts";
 import { foreignFileMessage, refusalMessage } from "./refusals.ts";
 import { decideStartup, LAYOUT_VERSION, type DirectoryRepair } from "./startup-decision.ts";
 
@@ -130,10 +132,14 @@ export function nodeDirectoryOf(dataDir: string): string {
   }
   if (!isDirectory(paths.quorate)) return dataDir;
   if (layout === null) {
-    throw new StorageError(
-      `the conversion of ${dataDir} is unfinished: start it with quorate etcd`,
-    );
+    throw unfinishedSwapError(paths);
   }
   if (layout > LAYOUT_VERSION) throw new StorageError(refusalMessage("newer-layout", paths));
   return paths.quorate;
+}
+
+export function unfinishedSwapError(paths: MemberPaths): StorageError {
+  const isReversible = isDirectory(paths.snap) && !isRetirementInProgress(paths);
+  const advice = isReversible ? SWAP_ADVICE.reversible : SWAP_ADVICE.retired;
+  return new StorageError(`the swap of ${paths.dataDir} from etcd is unfinished. ${advice}`);
 }

@@ -138,7 +138,7 @@ export class SwapPeers {
    * failed transfer, the next call resumes it.
    */
   send(memberId: string, { cluster, file }: SwapPlan): void {
-    const peer = this.#nodes.get(memberId)?.id;
+    const peer = this.nodeIdOf(memberId);
     if (peer === undefined || this.#sending.has(memberId)) return;
     this.#sending.add(memberId);
     const snapshot = { name: cluster, bytes: file.bytes, term: 0 };
@@ -148,6 +148,10 @@ export class SwapPeers {
   /** Cancels all transfers of the state file. Call it before that file is removed. */
   cancelTransfers(): void {
     this.#transport.setPeers(new Map());
+  }
+
+  nodeIdOf(memberId: string): NodeId | undefined {
+    return this.#nodes.get(memberId)?.id;
   }
 
   /** The name and the URL of a member, for messages. */

@@ -6,6 +6,8 @@ import { replaceFile } from "../../../core/storage/disk.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
 import type { PeerHandlers } from "../../../net/peer/peer-calls.ts";
 import type { UnservedConversion } from "./unserved-conversion.ts";
+import { GIVE_UP, SWAP_ADVICE } from "./advice.ts";
+import { AWAITED_REPLY } from "./emptied-member.ts";
 import { nextSwapStep, type RefusalReason, type SwapStep, type WaitReason } from "./agreement.ts";
 import { convertedMemberIdentity } from "./converted-membership.ts";
 import { type EtcdSource, explainEtcdError } from "./etcd-source.ts";
@@ -23,8 +25,11 @@ import {
 
 export interface SwapOptions extends SwapNetwork {
   readonly signal: AbortSignal;
-  /** Called whenever the reason for waiting changes, with a phrase that follows "waiting for". */
-  readonly onWaiting: (what: string) => void;
+  /**
+   * Called whenever the reason for waiting changes. `what` follows "waiting for". `advice` is the
+   * operator's next step, or null if the wait ends by itself.
+   */
+  readonly onWaiting: (what: string, advice: string | null) => void;
 }
 
 export interface SwapMemberData extends StateDirectory {
@@ -44,18 +49,15 @@ const POLL_INTERVAL_MS = 100;
 const LOG_INTERVAL_MS = 10_000;
 const REASON_CHARS_MAX = 1_000;
 
-const WAIT_TEXTS: Readonly<Record<WaitReason, readonly [what: string, advice: string]>> = {
-  absent: [
-    "to start Quorate on etcd's data",
-    ". Quorate serves once all have. If one is lost, start etcd again and remove that member first",
-  ],
-  busy: ["to prepare the data from etcd", ""],
-  otherData: [
-    "to stop serving other data than this member has",
-    ". If you are restoring a snapshot, restore it there too. Otherwise delete this member's " +
-      "directory, and add the member again",
-  ],
+const WAIT_TEXTS: Readonly<Record<WaitReason, string>> = {
+  absent: "to start Quorate on etcd's data",
+  busy: "to prepare the data from etcd",
+  otherData: "to stop serving other data than this member has",
 };
+
+const OTHER_DATA_ADVICE =
+  "If you are restoring a snapshot, restore it there too. Otherwise delete this member's " +
+  "directory, and add the member again";
 
 const REFUSAL_TEXTS: Readonly<Record<Exclude<RefusalReason, "failed">, string>> = {
   differs:
@@ -75,14 +77,16 @@ export class Swap {
   #receiver: StateReceiver | null = null;
   /** A conversion by version 0.2.0, if any. Cleared once this member takes part in a plan. */
   #earlier: UnservedConversion | null;
-  #waiting = { what: "", loggedAt: 0 };
+  #waiting = { text: "", loggedAt: 0 };
+  /** The members that have not responded, by etcd member id. */
+  #absent: readonly string[] = [];
 
   constructor(data: SwapMemberData, options: SwapOptions) {
     this.#data = data;
     this.#options = options;
     this.#status = data.status;
     this.#earlier = data.earlier;
-    const handlers = { swap: statusHandler(() => this.#status), snapshot: this.#onChunk };
+    const handlers = { swap: this.#onStatusCall, snapshot: this.#onChunk };
     const [{ report }, earlier] = [data.status, data.earlier?.identity ?? null];
     this.#peers = new SwapPeers({ disk: data.disk, report, earlier, handlers }, options);
   }
@@ -118,6 +122,7 @@ export class Swap {
   /** Resolves to whether the swap is complete. */
   async #runStep(step: SwapStep, peers: readonly SwapStatus[]): Promise<boolean> {
     const own = this.#status;
+    this.#absent = step.type === "wait" && step.why === "absent" ? step.members : [];
     switch (step.type) {
       case "build":
         if (peers.length > 0) this.#announceWait("the conversion of etcd's data on this member");
@@ -144,8 +149,8 @@ export class Swap {
         await this.#finish(step.plan, { hasState: false });
         return true;
       case "wait": {
-        const [what, advice] = WAIT_TEXTS[step.why];
-        this.#announceWait(`${this.#list(step.members) || "the other members"} ${what}`, advice);
+        const who = this.#list(step.members) || "the other members";
+        this.#announceWait(`${who} ${WAIT_TEXTS[step.why]}`, this.#adviceFor(step.why));
         return false;
       }
       case "refuse":
@@ -171,6 +176,13 @@ export class Swap {
       return this.#options.log.warn("the received data is damaged: retrying");
     await this.#save({ report: this.#status.report, stage: "prepared", plan });
   }
+
+  /** A member without etcd's data lacks the cluster id, and learns only that it is awaited. */
+  readonly #onStatusCall: PeerHandlers["swap"] = (sender, clusterId) => {
+    const isAwaited = this.#absent.some((id) => this.#peers.nodeIdOf(id) === sender.from);
+    if (clusterId === "" && isAwaited && this.#status.stage !== "retired") return AWAITED_REPLY;
+    return statusHandler(() => this.#status)(sender, clusterId);
+  };
 
   readonly #onChunk: PeerHandlers["snapshot"] = (_sender, { name, offset, data }) => {
     const receiver = this.#receiver;
@@ -233,15 +245,23 @@ export class Swap {
     if (why !== "failed") return `cannot replace etcd: ${who} ${REFUSAL_TEXTS[why]}`;
     const failed = peers.find(({ report }) => report.memberId === member);
     const reason = failed?.stage === "failed" ? printable(failed.reason, REASON_CHARS_MAX) : "";
-    return `cannot replace etcd, as ${who} has failed: ${reason}`;
+    return `cannot replace etcd, as ${who} has failed: ${reason}. ${GIVE_UP}`;
   }
 
-  #announceWait(what: string, advice = ""): void {
-    const isNew = what !== this.#waiting.what;
+  #adviceFor(why: WaitReason): string | null {
+    if (why !== "absent") return why === "busy" ? null : OTHER_DATA_ADVICE;
+    if (this.#status.stage === "retired") return SWAP_ADVICE.retired;
+    return `${SWAP_ADVICE.reversible}. ${SWAP_ADVICE.lost}`;
+  }
+
+  /** A wait that needs the operator is a warning, because the cluster may be down meanwhile. */
+  #announceWait(what: string, advice: string | null = null): void {
+    const text = advice === null ? `waiting for ${what}` : `waiting for ${what}. ${advice}`;
+    const isNew = text !== this.#waiting.text;
     if (!isNew && performance.now() - this.#waiting.loggedAt < LOG_INTERVAL_MS) return;
-    this.#waiting = { what, loggedAt: performance.now() };
-    this.#options.log.info(`waiting for ${what}${advice}`);
-    if (isNew) this.#options.onWaiting(what);
+    this.#waiting = { text, loggedAt: performance.now() };
+    this.#options.log[advice === null ? "info" : "warn"](text);
+    if (isNew) this.#options.onWaiting(what, advice);
   }
 
   #list(ids: readonly string[]): string {

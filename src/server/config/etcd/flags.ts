@@ -124,6 +124,7 @@ const table = {
   "corrupt-check-time": accepted("duration", CHECKED),
   "compact-hash-check-time": accepted("duration", CHECKED),
   "downgrade-check-time": accepted("duration", NO_DOWNGRADE),
+  "next-cluster-version-compatible": accepted("bool", NO_DOWNGRADE),
   "unsafe-no-fsync": accepted("bool", "Writes are always synced to disk."),
 
   // Discovery

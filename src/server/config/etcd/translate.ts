@@ -8,7 +8,7 @@ import { readTextFile, trimEnvValue } from "../../../lib/node-text.ts";
 import { UNIT_MS } from "../../../lib/parse.ts";
 import { ETCD_BEHAVIOR } from "../compatibility.ts";
 import { type Config, ConfigError, configFrom, type RawSetting, invalidValue } from "../config.ts";
-import { flagOf, type SettingKey, settingKeys, variableOf } from "../settings.ts";
+import { flagOf, type SettingKey, settingKeys, settingsByFlag, variableOf } from "../settings.ts";
 import { translateAddresses } from "./addresses.ts";
 import { DIRECTLY_MAPPED_FLAGS, etcdFlags } from "./flags.ts";
 import { translateLog } from "./logging.ts";
@@ -90,15 +90,22 @@ export function translate(
   }
 }
 
-/** Replaces the flags of `quorate serve` in a message by those of etcd. */
+/** Replaces the flags of `quorate serve` in a message by those of etcd, or else by variables. */
 export function withEtcdFlags(message: string): string {
-  return message.replace(/--([a-z-]+)/g, (whole, name: string) => {
+  const joining = message.replace(/--join <[^>]*>/g, "--initial-cluster-state existing");
+  return joining.replace(/--([a-z][a-z\d-]*)/g, (whole, name: string) => {
     if (etcdFlags.has(name)) return whole;
     const found = [...etcdFlags].find(([, flag]) => {
       return flag.use === "mapped" && flag.setting !== null && flagOf(flag.setting) === name;
     });
-    return found === undefined ? whole : `--${found[0]}`;
+    if (found !== undefined) return `--${found[0]}`;
+    return settingsByFlag.has(name) ? variableOf(name) : whole;
   });
+}
+
+/** Adapts advice to the flags of the mode that the node runs in. */
+export function withFlagsOf(config: Pick<Config, "convertsEtcdData">, advice: string): string {
+  return config.convertsEtcdData ? withEtcdFlags(advice) : advice;
 }
 
 /** As in etcd, a file replaces all flags and variables. */

@@ -10,7 +10,7 @@ import {
   ignoredVariableWarnings,
   parseArguments,
 } from "../../../../src/server/config/etcd/sources.ts";
-import { translate } from "../../../../src/server/config/etcd/translate.ts";
+import { translate, withEtcdFlags } from "../../../../src/server/config/etcd/translate.ts";
 import { SAVED_AS } from "../../../support/text-encodings.ts";
 import { temporaryFolder } from "../../bootstrap/data-dirs.ts";
 
@@ -354,4 +354,14 @@ test.each([
   [["node", "/etcd/quorate", "get", "etcd"], "node", null],
 ])("argv %j with argv0 %s yields the etcd arguments %j", (argv, argv0, expected) => {
   expect(etcdArguments({ argv, argv0 })).toEqual(expected);
+});
+
+test("the compatibility flag of late etcd 3.4 is accepted", () => {
+  expect(run("--next-cluster-version-compatible")).toEqual(run(""));
+});
+
+test("advice names only flags and variables that work under quorate etcd", () => {
+  expect(withEtcdFlags("start it with --join <a URL>, --join-token and --peer-listen")).toBe(
+    "start it with --initial-cluster-state existing, QUORATE_JOIN_TOKEN and --listen-peer-urls",
+  );
 });

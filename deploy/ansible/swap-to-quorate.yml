@@ -1,0 +1,77 @@
+# Replaces Debian's etcd by Quorate on all members: see docs/ETCD.md. Do not add `serial`, because
+# a member becomes healthy only after every voter has restarted.
+- name: Replace etcd by Quorate
+  hosts: etcd
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  vars:
+    etcd_data_dir: /var/lib/etcd/default
+    etcd_backup: /var/backups/etcd-before-quorate.db
+    # How etcdctl reaches the local member, such as ETCDCTL_USER or ETCDCTL_CACERT.
+    etcdctl_env: {}
+  environment: "{{ etcdctl_env }}"
+  tasks:
+    - name: Look for etcd's data
+      ansible.builtin.stat:
+        path: "{{ etcd_data_dir }}/member/snap"
+      register: snap
+      failed_when: not snap.stat.exists
+
+    - name: Skip members that are already swapped
+      ansible.builtin.meta: end_host
+      when: not snap.stat.isdir
+
+    - name: Check that the member is healthy
+      ansible.builtin.command: etcdctl endpoint health
+      changed_when: false
+
+    - name: Check that the play covers all members
+      ansible.builtin.command: etcdctl member list
+      register: members
+      changed_when: false
+      failed_when: members.stdout_lines | length != ansible_play_batch | length
+
+    - name: Copy the packages
+      ansible.builtin.copy:
+        src: "{{ item.value }}"
+        dest: /var/cache/{{ item.key }}.deb
+        mode: "0644"
+      with_dict:
+        quorate: "{{ quorate_deb }}"
+        quorate-etcd: "{{ quorate_etcd_deb }}"
+
+    - name: Install the quorate command
+      ansible.builtin.apt:
+        deb: /var/cache/quorate.deb
+
+    - name: Take a backup
+      ansible.builtin.command: etcdctl snapshot save {{ etcd_backup | quote }}
+
+    - name: Check that the data converts
+      ansible.builtin.command: quorate inspect {{ etcd_backup | quote }}
+      changed_when: false
+
+    - name: Install Quorate as etcd
+      ansible.builtin.apt:
+        deb: /var/cache/quorate-etcd.deb
+
+    - name: Restart all members, without waiting for health
+      ansible.builtin.systemd:
+        name: etcd
+        state: restarted
+        no_block: true
+
+    - name: Wait until Quorate has taken over the data
+      ansible.builtin.wait_for:
+        path: "{{ etcd_data_dir }}/member/quorate/identity.json"
+        timeout: 600
+        msg: The swap is unfinished. journalctl -u etcd names the next step.
+
+    - name: Wait until the member is healthy
+      ansible.builtin.command: etcdctl endpoint health
+      register: health
+      until: health.rc == 0
+      retries: 60
+      delay: 2
+      changed_when: false
