@@ -8,10 +8,8 @@ import { PeerCallError } from "../../../net/peer/peer-link.ts";
 import { createBootstrapTransport } from "../bootstrap-transport.ts";
 import { newIncarnation } from "../local-identity.ts";
 import { GIVE_UP, SWAP_ADVICE } from "./advice.ts";
+import { AWAITED_REPLY } from "./status.ts";
 import type { SwapOptions } from "./swap.ts";
-
-/** A member that swaps sends this instead of its status to a member that it waits for. */
-export const AWAITED_REPLY = Buffer.from("awaited\n");
 
 const POLL_INTERVAL_MS = 2_000;
 const WHAT = "the end of a swap that needs this member, which has no data from etcd";

@@ -11,6 +11,9 @@ import type { PeerHandlers } from "../../../net/peer/peer-calls.ts";
 
 export const SWAP_FILE = "etcd-swap.json";
 
+/** A member that swaps sends this instead of its status to a member that it waits for. */
+export const AWAITED_REPLY = Buffer.from("awaited\n");
+
 const count = z.int().nonnegative();
 /** An id of etcd, in the format of `hexId`. */
 const id = z.string().regex(/^[0-9a-f]{16}$/);

@@ -7,7 +7,6 @@ import { StorageError } from "../../../core/storage/storage-error.ts";
 import type { PeerHandlers } from "../../../net/peer/peer-calls.ts";
 import type { UnservedConversion } from "./unserved-conversion.ts";
 import { GIVE_UP, SWAP_ADVICE } from "./advice.ts";
-import { AWAITED_REPLY } from "./emptied-member.ts";
 import { nextSwapStep, type RefusalReason, type SwapStep, type WaitReason } from "./agreement.ts";
 import { convertedMemberIdentity } from "./converted-membership.ts";
 import { type EtcdSource, explainEtcdError } from "./etcd-source.ts";
@@ -15,6 +14,7 @@ import { waitUntilDurable } from "../offline-disk.ts";
 import { type SwapNetwork, SwapPeers } from "./peers.ts";
 import { buildState, clearState, type StateDirectory, StateReceiver } from "./state.ts";
 import {
+  AWAITED_REPLY,
   encodeStatus,
   etcdMembersOf,
   type SwapPlan,

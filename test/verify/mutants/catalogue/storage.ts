@@ -79,9 +79,9 @@ export const storage: readonly Mutation[] = [
     edits: [
       {
         file: nodeDisk,
-        from: `fdatasync(fd, (error) => {
+        from: `const ms = stop();
       if (this.#hasFailed(error, what)) return;`,
-        to: `fdatasync(fd, (error) => {
+        to: `const ms = stop();
       if (error !== null) return fdatasync(fd, () => then());`,
       },
     ],
@@ -109,8 +109,8 @@ export const storage: readonly Mutation[] = [
       {
         file: nodeDisk,
         from: `      if (this.#hasFailed(error, what)) return;
-      this.#options.onSync?.(performance.now() - start);`,
-        to: "      void error;\n      this.#options.onSync?.(performance.now() - start);",
+      this.#options.onSync?.(ms);`,
+        to: "      void error;\n      this.#options.onSync?.(ms);",
       },
     ],
   },
