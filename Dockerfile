@@ -50,7 +50,8 @@ ENTRYPOINT []
 CMD ["/usr/local/bin/etcd"]
 
 FROM base
-USER node
+# The user node. Kubernetes can verify runAsNonRoot only for a number.
+USER 1000
 VOLUME /data
 EXPOSE 4001 5001
 HEALTHCHECK --interval=10s --timeout=30s --start-period=30s CMD ["/opt/quorate/healthy.sh"]

@@ -68,6 +68,9 @@ spec:
   serviceName: quorate-nodes
   # A node is not ready without a quorum, so the pods must start in parallel.
   podManagementPolicy: Parallel
+  # A rolling update would restart a healthy pod even while another is down. After a change, evict
+  # the pods: see docs/KUBERNETES.md#upgrades.
+  updateStrategy: { type: OnDelete }
   selector:
     matchLabels: *labels
   template:
@@ -111,8 +114,11 @@ spec:
             # Names that end with .svc are allowed anyway.
             - name: QUORATE_ALLOW_HOST
               value: quorate.$(NAMESPACE),$(QUORATE_NAME).quorate-nodes
+            # All addresses, of both IP versions.
+            - name: QUORATE_CLIENT_LISTEN
+              value: "[::]:4001"
             - name: QUORATE_PEER_LISTEN
-              value: 0.0.0.0:5001
+              value: "[::]:5001"
             # Any pod that can reach the ports has full access. With certificates from a secret,
             # remove this: see docs/SECURITY.md.
             - name: QUORATE_INSECURE
@@ -151,6 +157,9 @@ spec:
               drop: [ALL]
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:
         name: data

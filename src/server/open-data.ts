@@ -5,13 +5,12 @@ import type { DataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { convertEtcdData } from "./bootstrap/swap/conversion.ts";
 import { reportIfSwapWaits } from "./bootstrap/swap/emptied-member.ts";
 import { SWAP_FILE } from "./bootstrap/swap/status.ts";
-import { withFlagsOf } from "./config/etcd/translate.ts";
-import { checkFirstStart } from "./bootstrap/first-start.ts";
+import { checkFirstStart, waitingMessage } from "./bootstrap/first-start.ts";
+import { settleFounding } from "./bootstrap/founding.ts";
 import { loadOrCreateIdentity } from "./bootstrap/load-identity.ts";
 import { forceNewCluster } from "./offline/force-new-cluster.ts";
 import { LocalIdentity } from "./bootstrap/local-identity.ts";
 import { joinViaPeerPort, type PeerJoinOptions } from "./bootstrap/peer-join.ts";
-import { embedsEtcdId } from "../service/cluster/node-member-ids.ts";
 import { markJoined } from "../core/driver/identity.ts";
 import { recoveringIdentity } from "../core/driver/repair.ts";
 import { failStop } from "./process/lifetime.ts";
@@ -79,14 +78,17 @@ interface IdentityInput extends StageInput {
   readonly disk: NodeDisk;
 }
 
-/** Reads the identity, creates one, or joins a cluster to get one. Joining has no time limit. */
+/**
+ * Reads the identity, creates one, or joins a cluster to get one. Waiting for other nodes has no
+ * time limit. For `isConfirmed`, see `Founding`.
+ */
 export async function resolveIdentity(
   { directory, disk, gate, releasePeerPort }: IdentityInput,
   context: Context,
-): Promise<LocalIdentity> {
+): Promise<{ readonly self: LocalIdentity; readonly isConfirmed: boolean }> {
   const { config, log, signal, security } = context;
   if (directory.action === "join") gate.waitsFor = "a member to accept this node";
-  const identity = await loadOrCreateIdentity(disk, config, {
+  const stored = await loadOrCreateIdentity(disk, config, {
     log,
     signal,
     electionMs: config.electionMs,
@@ -94,8 +96,10 @@ export async function resolveIdentity(
     token: config.joinToken,
     joinViaPeerPort: (incarnation) => joinViaPeerPort(incarnation, { ...context, releasePeerPort }),
   });
+  const founding = { ...context, disk, path: directory.path, gate, releasePeerPort };
+  const { identity, isConfirmed = false } = await settleFounding(stored, founding);
   gate.waitsFor = null;
-  return new LocalIdentity(identity, config.peerUrl);
+  return { self: new LocalIdentity(identity, config.peerUrl), isConfirmed };
 }
 
 /**
@@ -103,11 +107,15 @@ export async function resolveIdentity(
  * has run before, which would mean that it lost its data. A joined node skips this check, because
  * the cluster added it with its current incarnation.
  */
-export async function confirmFirstStart(parts: NodeComponents, context: Context): Promise<void> {
+export async function confirmFirstStart(
+  parts: NodeComponents,
+  isConfirmed: boolean,
+  context: Context,
+): Promise<void> {
   const { disk, self, opened } = parts;
   const { log } = context;
   const hasJoined = self.since !== null && self.since > 0;
-  const verdict = hasJoined ? "new" : await checkWithFounders(parts, context);
+  const verdict = hasJoined || isConfirmed ? "new" : await checkWithFounders(parts, context);
   let { identity } = self;
   if (verdict === "lost" && self.since !== null) {
     log.error("the data directory is empty, but this node has run before: its data is lost");
@@ -123,22 +131,11 @@ function checkWithFounders(
   { self, transport }: NodeComponents,
   { config, log, signal }: Context,
 ): Promise<"new" | "lost"> {
-  const onWaiting = (): void => {
-    const others = self.bootstrap.members.filter(({ id }) => id !== self.id);
-    const list = others.map(({ id, peerUrl }) => `${id} (${peerUrl})`).join(", ");
-    // A cluster that was converted from etcd does not use --join.
-    const advice = embedsEtcdId(self.cluster)
-      ? ""
-      : ". If the membership has changed since the cluster was created, start this node " +
-        "with --join <the URL of a member>";
-    const line = `waiting for the other members before the first start: ${list}${advice}`;
-    log.info(withFlagsOf(config, line));
-  };
   const check = {
     identity: self.identity,
     voters: self.bootstrap.voters,
     hello: (peer: NodeId) => sendHello(transport, peer),
-    onWaiting,
+    onWaiting: () => log.info(waitingMessage(self)),
     inUseMs: livenessWindowMs(config),
   };
   return checkFirstStart(check, signal);

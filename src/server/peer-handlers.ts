@@ -12,11 +12,13 @@ import { memberOf } from "../core/raft/membership.ts";
 import type { CallRefused, IdentityClaim } from "../net/peer/call-schemas.ts";
 import type { Sender } from "../net/peer/identity.ts";
 import type { PeerHandlers } from "../net/peer/peer-calls.ts";
+import type { Config } from "./config/config.ts";
+import { originReply } from "./members/origin.ts";
 import type { NodeComponents } from "./components.ts";
 import { confirmPeerIdentity } from "./peer-transport.ts";
 
 export interface PeerTarget {
-  readonly clientUrl: string;
+  readonly config: Config;
   readonly report: SelfReport;
   readonly proofs: PeerVerifier;
   /**
@@ -78,6 +80,8 @@ export function peerHandlers(parts: NodeComponents, target: PeerTarget): PeerHan
       return { type: "later", why: "it is starting" };
     },
 
+    origin: (sender, founding) => originReply(parts, target.config, { sender, founding }),
+
     swap: finalStatusHandler(parts.disk, parts.self.cluster),
 
     report: () => target.report.build(),
@@ -113,7 +117,7 @@ async function helloReply(
     fresh: !target.isRunning(),
     knowsAnother: knowsAnother(),
     silentMs: peers.silentMs(sender),
-    clientUrl: target.clientUrl,
+    clientUrl: target.config.clientUrl,
   };
 }
 

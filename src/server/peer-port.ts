@@ -70,7 +70,7 @@ function peerServer(parts: NodeComponents, context: Context, activation: Activat
     self,
     admission: admissionOf(parts, { proofs, isInUse, onRollbackDetected, log }),
     handlers: peerHandlers(parts, {
-      clientUrl: config.clientUrl,
+      config,
       report: monitoring.watch(parts),
       proofs,
       isInUse,

@@ -6,7 +6,7 @@
  * - `openClientPort`: probes respond, and the gate holds back other requests.
  * - `prepareData`: a swap from etcd completes.
  * - `openDisk`: the data directory is locked.
- * - `resolveIdentity`: the node learns its cluster and its id. A new node joins here.
+ * - `resolveIdentity`: the node learns its cluster and its id. A new node joins or restores here.
  * - `openNode`: the snapshot and the log are loaded.
  * - `openPeerPort`, `confirmFirstStart`: peers can identify the node, and check a new directory.
  * - `startServing`: Raft and the background jobs run.
@@ -30,6 +30,7 @@ import { openGate } from "./open-gate.ts";
 import type { NodeComponents } from "./components.ts";
 import { createPeerPort, type PeerPort } from "./peer-port.ts";
 import { setUpQuarantine } from "./quarantine.ts";
+import { checkRootPassword } from "./root-password.ts";
 
 /** How long a shutdown waits for the last writes to reach the log archive. */
 const ARCHIVE_FLUSH_MS = 1_500;
@@ -63,7 +64,8 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   await prepareData({ directory, gate, releasePeerPort }, context);
 
   const disk = await openDisk(directory, context);
-  const self = await resolveIdentity({ directory, disk, gate, releasePeerPort }, context);
+  const stage = { directory, disk, gate, releasePeerPort };
+  const { self, isConfirmed } = await resolveIdentity(stage, context);
   const { parts, peerEvents } = await openNode({ disk, self }, context);
   const finished = retireOnRemoval({ parts, gate, peerEvents }, context);
   clients.reportClusterId(() => publicClusterId(parts));
@@ -72,7 +74,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
 
   await releasePeerPort();
   const peerPort = await openPeerPort(parts, context);
-  if (!self.joined) await confirmFirstStart(parts, context);
+  if (!self.joined) await confirmFirstStart(parts, isConfirmed, context);
   context.signal.throwIfAborted();
 
   const ports = { gate, clients, peerPort };
@@ -106,6 +108,7 @@ function startServing(
   context: Context,
 ): void {
   openGate(gate, parts, context);
+  parts.service.whenCaughtUp(() => void checkRootPassword(parts, context));
   const quarantine = setUpQuarantine(
     { parts, gate, closeClients: () => clients.closeConnections() },
     context,

@@ -31,6 +31,8 @@ test("--root-password applies from the start, and never reverts a changed passwo
   await node.stop();
   node.start();
   await cluster.ready();
+  await node.process.waitForLog(/--root-password is not the password of root.*user set root/);
+  expect(cluster.member("n2").process.messages("warn").join()).not.toContain("--root-password");
   expect(await put(node, headers)).toBe(401);
   expect(await put(node, basic("root", "changed"))).toBeLessThan(300);
 });

@@ -6,9 +6,12 @@ import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import type { Agent } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { writeIdentity } from "../../src/core/driver/identity.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
 import { identityHeaders } from "../../src/net/peer/identity.ts";
 import { PEER_CALLS } from "../../src/net/peer/peer-calls.ts";
+import { initialMemberIdentity } from "../../src/server/bootstrap/load-identity.ts";
+import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
 import { checkGrpcHealth } from "../etcd/api/health.ts";
 import { Certificates } from "../support/certificates.ts";
 import { call, type Reply } from "../support/client.ts";
@@ -60,12 +63,20 @@ beforeAll(async () => {
     symlinkSync(join("..data", name), join(mounted, name));
   }
   const at = (name: string) => join(mounted, name);
+  const founders = new Map(
+    peerPorts.map((port, i) => [`n${i + 1}` as NodeId, `https://127.0.0.1:${port}`]),
+  );
+  // Before its first start, a node without peers would serve only a part of the peer protocol.
+  const identity = { ...initialMemberIdentity("n1" as NodeId, founders), joined: true };
+  await withLockedDisk(join(folder, "n1"), (disk) =>
+    waitUntilDurable((done) => writeIdentity(disk, identity, done)),
+  );
   node = serve({
     name: "n1",
     "data-dir": join(folder, "n1"),
     "client-listen": `127.0.0.1:${clients}`,
     "peer-listen": `127.0.0.1:${peers}`,
-    "initial-cluster": peerPorts.map((port, i) => `n${i + 1}=https://127.0.0.1:${port}`).join(),
+    "initial-cluster": [...founders].map(([name, url]) => `${name}=${url}`).join(),
     ...own.forClients("n1"),
     ...own.forPeers("n1"),
     "cert-file": at("tls.crt"),
@@ -74,7 +85,7 @@ beforeAll(async () => {
     "client-crl-file": at("ca.crl"),
     "peer-crl-file": at("ca.crl"),
   });
-  await node.waitForLog(/^waiting for the other members/);
+  await node.waitForLog(/^clients: /);
 });
 
 afterAll(() => node.kill());

@@ -1,12 +1,14 @@
 /** The Helm chart, rendered by Helm and read with the server's own settings parser. */
 import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import about from "../../package.json" with { type: "json" };
 import { settingsByFlag, variableOf } from "../../src/server/config/settings.ts";
 import { configWith } from "../server/config/configuration.ts";
+import { temporaryDirectory } from "../support/cluster.ts";
 
 const CHART = join(import.meta.dirname, "../../deploy/helm/quorate");
 const EVERYTHING = {
@@ -14,6 +16,11 @@ const EVERYTHING = {
   tls: { enabled: true },
   auth: { rootPassword: `a "b": $(c) {{ d }} ü` },
   backup: { to: "s3://bucket/kv", existingSecret: "aws", every: "1h", keep: 7 },
+  restore: { from: "s3://bucket/kv", to: 6_270_000_000_001, existingSecret: "age" },
+  serviceAccount: { create: true, annotations: { "eks.amazonaws.com/role-arn": "arn" } },
+  extraEnv: [{ name: "AWS_CA_BUNDLE", value: "/ca/ca.crt" }],
+  extraVolumes: [{ name: "ca", configMap: { name: "ca" } }],
+  extraVolumeMounts: [{ name: "ca", mountPath: "/ca" }],
   serviceMonitor: { enabled: true, labels: { release: "prometheus" } },
   settings: { "quota-bytes": 100_000_000, "allow-host": "kv.example.org" },
 };
@@ -23,13 +30,15 @@ function helm(args, values = {}) {
   return spawnSync("helm", [...args, "--values", "-"], { input, encoding: "utf8" });
 }
 
-const template = (values) => helm(["template", "kv", CHART, "--namespace", "shop"], values);
+const template = (values, args = [CHART]) =>
+  helm(["template", "kv", ...args, "--namespace", "shop"], values);
 
 /** Returns a function that finds a rendered object by its kind and name. */
-function render(values) {
-  const { status, stdout, stderr } = template(values);
+function render(values, args) {
+  const { status, stdout, stderr } = template(values, args);
   expect(status, stderr).toBe(0);
   const objects = parseAllDocuments(stdout).map((document) => document.toJS());
+  for (const each of objects.filter(Boolean)) expect(each.metadata.namespace).toBe("shop");
   return (kind, name = "kv-quorate") =>
     objects.find((each) => each?.kind === kind && each.metadata.name === name);
 }
@@ -65,6 +74,11 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect(config.clientUrl).toBe("http://kv-quorate-2.kv-quorate-nodes.shop.svc:2379");
     expect(config.initialCluster?.size).toBe(3);
     expect(config.rootPassword).toBe(null);
+    const { clientListen, peerListen, metricsListen } = config;
+    expect([clientListen, peerListen, metricsListen].flat()).toMatchObject(
+      [2379, 2380, 2381].map((port) => ({ host: "::", port })),
+    );
+    expect(find("StatefulSet").spec.updateStrategy).toEqual({ type: "OnDelete" });
     expect(find("Service").spec.ports).toMatchObject([{ port: 2379 }]);
   });
 
@@ -76,22 +90,71 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
       rootPassword: EVERYTHING.auth.rootPassword,
       quotaBytes: 100_000_000,
       backupKeep: 7,
+      restoreFrom: "s3://bucket/kv",
+      restoreTo: { revision: 6_270_000_000_001 },
+      restoreIdentity: "/identity/identity",
+      ignoreBackups: ["none"],
       insecure: false,
       allowHost: expect.arrayContaining(["kv-quorate.shop", "kv.example.org"]),
     });
     const known = new Set([...settingsByFlag.keys()].map(variableOf));
     const others = Object.keys(env).filter((name) => !known.has(name));
-    expect(others).toEqual(["QUORATE_ENDPOINTS", "QUORATE_CACERT"]);
+    expect(others).toEqual(["QUORATE_ENDPOINTS", "QUORATE_CACERT", "AWS_CA_BUNDLE"]);
 
     const { data } = find("Secret", "kv-quorate-tls");
     const certificate = new X509Certificate(decode(data["tls.crt"]));
     expect(certificate.verify(new X509Certificate(decode(data["ca.crt"])).publicKey)).toBe(true);
     const urls = [...config.initialCluster.values(), env.QUORATE_ENDPOINTS];
     const hosts = [...urls.map((url) => new URL(url).hostname), "kv-quorate.shop.svc"];
-    expect(hosts.filter((host) => !certificate.checkHost(host))).toEqual([]);
+    const allowed = config.allowHost.filter((host) => host !== "kv.example.org");
+    expect(allowed).toContain("kv-quorate-4.kv-quorate-nodes.shop");
+    expect([...hosts, ...allowed].filter((host) => !certificate.checkHost(host))).toEqual([]);
 
     const { matchLabels } = find("ServiceMonitor").spec.selector;
     expect(find("Service", "kv-quorate-nodes").metadata.labels).toMatchObject(matchLabels);
+  });
+
+  test("mounts every volume, and runs under the service account", () => {
+    const find = render(EVERYTHING);
+    const { volumes, containers, serviceAccountName } = find("StatefulSet").spec.template.spec;
+    const mounts = containers[0].volumeMounts;
+    expect(mounts.map(({ name }) => name)).toEqual(["data", ...volumes.map(({ name }) => name)]);
+    expect(mounts.map(({ mountPath }) => mountPath).join(" ")).toBe(
+      "/data /tmp /tls /identity /ca",
+    );
+    const { annotations } = find("ServiceAccount", serviceAccountName).metadata;
+    expect(annotations).toEqual(EVERYTHING.serviceAccount.annotations);
+  });
+
+  test("keeps the secrets that belong to the volumes", () => {
+    const find = render(EVERYTHING);
+    for (const name of ["kv-quorate-tls", "kv-quorate-root"]) {
+      expect(find("Secret", name).metadata.annotations).toEqual({
+        "helm.sh/resource-policy": "keep",
+      });
+    }
+    expect(find("Secret", "kv-quorate-tls").immutable).toBe(true);
+  });
+
+  test("lets OpenShift choose the user and the group", () => {
+    const contextOf = (...args) =>
+      render({}, [CHART, ...args])("StatefulSet").spec.template.spec.securityContext;
+    const { runAsUser, runAsGroup, fsGroup, ...rest } = contextOf();
+    expect([runAsUser, runAsGroup, fsGroup]).toEqual([1000, 1000, 1000]);
+    expect(contextOf("--api-versions", "security.openshift.io/v1")).toEqual(rest);
+  });
+
+  test("can be a dependency twice, with a condition and an alias", () => {
+    const parent = temporaryDirectory();
+    onTestFinished(() => rmSync(parent, { recursive: true }));
+    cpSync(CHART, join(parent, "charts/quorate"), { recursive: true });
+    const dependency = { name: "quorate", version: "*", condition: "quorate.enabled" };
+    const dependencies = [dependency, { ...dependency, alias: "locks" }];
+    const chart = { apiVersion: "v2", name: "app", version: "1.0.0", dependencies };
+    writeFileSync(join(parent, "Chart.yaml"), JSON.stringify(chart));
+    const find = render({ quorate: { enabled: true } }, [parent]);
+    const selectorOf = (name) => find("Service", name).spec.selector;
+    expect(selectorOf("kv-locks")).not.toEqual(selectorOf("kv-quorate"));
   });
 
   test("uses no hooks and no scripts", () => {
@@ -115,6 +178,9 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     [{ backup: { recipient: "age1" } }, "backups need backup.to"],
     [{ tls: { existingSecret: "mine" } }, "needs tls.enabled"],
     [{ auth: { rootPassword: "a", existingSecret: "b" } }, "set either"],
+    [{ restore: { to: "latest" } }, "needs restore.from"],
+    [{ restore: { from: "/backups", to: "10m" } }, "10m"],
+    [{ extraEnv: [{ name: "QUORATE_JOIN", value: "a" }] }, "extraEnv cannot set QUORATE_JOIN"],
     [{ settings: { "data-dir": "/tmp" } }, "settings.data-dir cannot be set"],
   ])("refuses %j", (values, reason) => {
     const { status, stderr } = template(values);

@@ -34,7 +34,8 @@ test.each(["quorate-0", "quorate-1", "quorate-2"])("%s bootstraps a three-node c
     name: pod,
     allowHost: ["quorate.kv", `${pod}.quorate-nodes`],
     clientUrl: `http://${pod}.quorate-nodes.kv.svc:4001`,
-    peerListen: [{ host: "0.0.0.0", port: 5001 }],
+    clientListen: [{ host: "::", port: 4001 }],
+    peerListen: [{ host: "::", port: 5001 }],
     peerUrl: `http://${pod}.quorate-nodes:5001`,
   });
   expect(config.initialCluster?.size).toBe(3);

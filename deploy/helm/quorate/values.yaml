@@ -1,3 +1,6 @@
+# For a parent chart that depends on this one with `condition: quorate.enabled`.
+enabled: true
+
 # The number of members: 3 tolerate one failure, 5 tolerate two, and 1 is for development.
 # It cannot change after the installation.
 replicaCount: 3
@@ -29,13 +32,13 @@ tls:
   enabled: false
   # A secret with tls.crt, tls.key and ca.crt. The certificate must allow server and client
   # authentication, and name NAME.NAMESPACE.svc, *.NAME-nodes.NAMESPACE.svc and localhost.
-  # Without one, the chart creates the secret NAME-tls for ten years, and keeps it in upgrades.
-  # Tools that use `helm template`, such as Argo CD, would replace it each time: they need this.
+  # Without one, the chart creates the secret NAME-tls for ten years. Like the volumes, it outlives
+  # `helm uninstall`. Tools that use `helm template`, such as Argo CD, need an existing secret.
   existingSecret: ""
 
 auth:
   # Either of these enables authentication before the first client is served.
-  # To change the password later, use `quorate user set root --password`.
+  # They only set the first password: docs/KUBERNETES.md describes how to change it.
   rootPassword: ""
   existingSecret: ""
   existingSecretPasswordKey: password
@@ -51,6 +54,19 @@ backup:
   # An age recipient, which encrypts the backups.
   recipient: ""
 
+# These take effect only when all pods start with empty volumes, so they can stay set.
+restore:
+  # A location such as s3://bucket/prefix, or one backup. The claim of the backups is at /backups.
+  from: ""
+  # An RFC 3339 time, a revision in quotes, or latest, which is the default for a location.
+  to: ""
+  # For encrypted backups, a secret with the secret keys of age.
+  existingSecret: ""
+  existingSecretIdentityKey: identity
+  # The pods refuse to start without the data of any cluster that has backups in the location of
+  # `backup`. List the ids of clusters whose data is not needed, or use [all].
+  ignoreBackups: []
+
 serviceMonitor:
   enabled: false
   interval: 30s
@@ -59,6 +75,34 @@ serviceMonitor:
 # Further settings of `quorate serve`, such as { quota-bytes: 512MiB, log-level: debug }.
 settings: {}
 
+# With OnDelete, `helm upgrade` restarts no pod, and prints the commands that do so safely.
+# RollingUpdate restarts a healthy pod even while another is down, which can take the quorum,
+# unless the Kubernetes cluster has the feature gate MaxUnavailableStatefulSet.
+updateStrategy:
+  type: OnDelete
+
+serviceAccount:
+  create: false
+  # The default is NAME if the account is created, and otherwise the namespace's default account.
+  name: ""
+  # Such as eks.amazonaws.com/role-arn, for S3 without stored keys.
+  annotations: {}
+
+# On OpenShift, which assigns the ids, runAsUser, runAsGroup and fsGroup are left out.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+
+# These have the format of a pod's env, volumes and volumeMounts.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []

@@ -25,7 +25,7 @@ export interface ListenerOptions {
   readonly firstByteTimeoutMs: number;
 }
 
-export type Binding = { readonly host: string; readonly port: number } | { readonly path: string };
+export type Binding = { readonly host?: string; readonly port: number } | { readonly path: string };
 
 /**
  * After this much silence the system sends TCP keepalive probes. They detect clients that are gone,

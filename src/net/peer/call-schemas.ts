@@ -215,6 +215,18 @@ export const memberReply = tuple(
 
 const configuration = mapped(wire.sharedBytes, encodeConfiguration, decodeConfiguration);
 
+export const originReply = tuple(
+  variants({
+    /** The replying node has no data either. `usesBackups`: it would not start empty unchecked. */
+    empty: fields({ usesBackups: bool }),
+    /** The caller is a member of `cluster`. `isCallerNew`: it is not known to have run in it. */
+    member: fields({ cluster: plainName, isCallerNew: bool }),
+    /** The replying node belongs to a cluster that the caller's settings do not describe. */
+    foreign: fields({}),
+  }),
+);
+export type OriginReply = ValueOf<typeof originReply>;
+
 export const joinReply = tuple(
   variants({
     /** The sender is the member `id` of this committed configuration. */

@@ -141,6 +141,17 @@ export const PEER_CALLS = {
     request: checksummed(tuple(text)),
     reply: checksummed(tuple(copiedBytes)),
   }),
+  /**
+   * Asks whether the cluster exists that the caller's settings would found under this id: see
+   * bootstrap/founding.ts. Releases before 0.4.0 lack this call.
+   */
+  origin: call({
+    path: "/raft/v1/origin",
+    bytesMax: KIB,
+    openTo: "anybody",
+    request: checksummed(tuple(text)),
+    reply: checksummed(schemas.originReply),
+  }),
   /** Asks a node for its requests of the last minute. Releases before 0.3.0 lack this call. */
   traffic: call({
     path: "/raft/v1/traffic",

@@ -111,6 +111,8 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
   return { app, listener };
 }
 
+export type JoiningHandlers = Partial<Pick<PeerHandlers, "swap" | "snapshot" | "origin">>;
+
 /**
  * The server of a node that has no cluster yet. It confirms the node's incarnation, and serves the
  * calls in `handlers` to any node whose certificate is accepted.
@@ -118,7 +120,7 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
 export function createJoiningServer(
   incarnation: string,
   { electionMs, requests }: { readonly electionMs: number; readonly requests: RequestLayer },
-  handlers: Partial<Pick<PeerHandlers, "swap" | "snapshot">> = {},
+  handlers: JoiningHandlers = {},
 ): PeerServer {
   const { app, listener } = createServer(peerServerLimits(electionMs), requests);
   const { vouch } = PEER_CALLS;

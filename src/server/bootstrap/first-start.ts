@@ -5,8 +5,8 @@ import { canRecover } from "../../core/driver/repair.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 
-/** The interval between rounds of hello calls. */
-const RETRY_INTERVAL_MS = 200;
+/** The interval between rounds of calls to the other founders. */
+export const RETRY_INTERVAL_MS = 200;
 
 export interface FirstStartCheck {
   readonly identity: NodeIdentity;
@@ -58,6 +58,12 @@ export async function checkFirstStart(
     }
     await sleep(RETRY_INTERVAL_MS, undefined, { signal });
   }
+}
+
+export function waitingMessage({ id, bootstrap }: Pick<NodeIdentity, "id" | "bootstrap">): string {
+  const others = bootstrap.members.filter((member) => member.id !== id);
+  const list = others.map((member) => `${member.id} (${member.peerUrl})`).join(", ");
+  return `waiting for the other members before the first start: ${list}`;
 }
 
 /** The name is in use if the other process is still active after this multiple of `inUseMs`. */

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { dirname } from "node:path";
 import type { FastifyInstance } from "fastify";
 import { must } from "../../lib/assert.ts";
-import type { Listener } from "../../net/listener/listener.ts";
+import type { Binding, Listener } from "../../net/listener/listener.ts";
 import type { TlsOptions } from "../../net/listener/tls.ts";
 import { isListening } from "../../core/storage/node-lock.ts";
 import {
@@ -84,9 +84,11 @@ export async function reserveAddresses(addresses: readonly Address[], flag: stri
 
 /**
  * Binds `localhost` as 127.0.0.1. The name may resolve to `::1` first, and clients that use
- * 127.0.0.1 could then not connect.
+ * 127.0.0.1 could then not connect. Without a host, Node.js binds `::` for both IP versions, or
+ * 0.0.0.0 on a machine without IPv6.
  */
-function bindingOf({ host, port }: Address): Address {
+function bindingOf({ host, port }: Address): Binding {
+  if (host === "::") return { port };
   return { host: host === "localhost" ? "127.0.0.1" : host, port };
 }
 

@@ -14,7 +14,7 @@ import type { RequestLayer } from "../../net/request/scope.ts";
 import type { JoinReply } from "../../net/peer/call-schemas.ts";
 import type { HttpTransport } from "../../net/peer/http-transport.ts";
 import { PeerCallError } from "../../net/peer/peer-link.ts";
-import { createJoiningServer } from "../../net/peer/peer-server.ts";
+import { createJoiningServer, type JoiningHandlers } from "../../net/peer/peer-server.ts";
 import type { Config } from "../config/config.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { listen, attachTlsOptions } from "./listen.ts";
@@ -47,7 +47,7 @@ export async function joinViaPeerPort(
   incarnation: string,
   options: PeerJoinOptions,
 ): Promise<NodeIdentity> {
-  const { config, log, security, signal } = options;
+  const { config, log, signal } = options;
   const others = new Map([...(config.initialCluster ?? [])].filter(([id]) => id !== config.name));
   if (others.size === 0) {
     throw new OperatorError(
@@ -55,15 +55,32 @@ export async function joinViaPeerPort(
         "the members of the cluster, or use the state new to create one",
     );
   }
+  return withJoiningPort({ incarnation }, options, async (transport) => {
+    const joining = { ...options, transport, incarnation, errors: new JoinErrorLog(log) };
+    transport.setPeers(others);
+    for (;;) {
+      for (const id of others.keys()) {
+        const identity = await tryToJoin(id, joining);
+        if (identity !== null) return identity;
+      }
+      await sleep(RETRY_INTERVAL_MS, undefined, { signal });
+    }
+  });
+}
+
+/** Serves the peer port as a node without a cluster, while `work` calls other nodes. */
+export async function withJoiningPort<Result>(
+  { incarnation, handlers }: { readonly incarnation: string; readonly handlers?: JoiningHandlers },
+  options: PeerJoinOptions,
+  work: (transport: HttpTransport) => Promise<Result>,
+): Promise<Result> {
+  const { config, log, security, signal, requests } = options;
   const transport = createBootstrapTransport(
     { cluster: "unknown", id: config.name, incarnation },
     options,
+    { onRefused: (_peer, _code, text) => log.error(`refused: ${text}`) },
   );
-  const server = createJoiningServer(incarnation, {
-    electionMs: config.electionMs,
-    requests: options.requests,
-  });
-  const errors = new JoinErrorLog(log);
+  const server = createJoiningServer(incarnation, { ...config, requests }, handlers);
   const stop = () => void transport.close();
   signal.addEventListener("abort", stop);
   try {
@@ -73,22 +90,30 @@ export async function joinViaPeerPort(
       attachTlsOptions(config.peerListen, security.peerPort),
       "--peer-listen",
     );
-    transport.setPeers(others);
-    for (;;) {
-      for (const [id, url] of others) {
-        const reply = await requestJoin(transport, id, config);
-        signal.throwIfAborted();
-        if (reply.type === "joined") return identityFrom(reply, incarnation);
-        const why = printable(reply.why, REASON_CHARS_MAX);
-        if (reply.type === "refused") throw new OperatorError(`${url} refuses this node: ${why}`);
-        errors.add(url, why);
-      }
-      await sleep(RETRY_INTERVAL_MS, undefined, { signal });
-    }
+    return await work(transport);
   } finally {
     signal.removeEventListener("abort", stop);
     await Promise.all([server.app.close(), transport.close()]);
   }
+}
+
+interface Joining extends Pick<PeerJoinOptions, "config" | "signal"> {
+  readonly transport: HttpTransport;
+  readonly incarnation: string;
+  readonly errors: JoinErrorLog;
+}
+
+/** Asks one member. Resolves to null if a later attempt may succeed. */
+export async function tryToJoin(id: NodeId, joining: Joining): Promise<NodeIdentity | null> {
+  const { transport, config, signal, incarnation, errors } = joining;
+  const url = config.initialCluster?.get(id) ?? id;
+  const reply = await requestJoin(transport, id, config);
+  signal.throwIfAborted();
+  if (reply.type === "joined") return identityFrom(reply, incarnation);
+  const why = printable(reply.why, REASON_CHARS_MAX);
+  if (reply.type === "refused") throw new OperatorError(`${url} refuses this node: ${why}`);
+  errors.add(url, why);
+  return null;
 }
 
 async function requestJoin(

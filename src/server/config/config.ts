@@ -17,6 +17,7 @@ import {
   type ListenTarget,
   type ListenAddress,
   formatListenAddress,
+  formatRestorePoint,
 } from "./values.ts";
 import { type Compatibility, NATIVE_BEHAVIOR } from "./compatibility.ts";
 import { portsWithTls, tlsSettingsProblem } from "./tls-settings.ts";
@@ -253,6 +254,7 @@ export function formatAsFlags(config: Config): string {
     rootPassword: config.rootPassword && "…",
     // A secret key may have been given by mistake.
     backupRecipient: config.backupRecipient.map((key) => (/^age1\w+$/.test(key) ? key : "…")),
+    restoreTo: config.restoreTo && formatRestorePoint(config.restoreTo),
     historySeconds: config.keepsSmallHistory ? null : config.historySeconds,
     autoCompaction:
       policy && `${policy.mode}:${policy.keep}${policy.mode === "periodic" ? "ms" : ""}`,
@@ -282,6 +284,9 @@ function checkCombinations(config: Config): void {
       "--join and --initial-cluster cannot be used together: a node either joins a cluster or " +
         "creates one",
     );
+  }
+  if (config.restoreFrom === null && (config.restoreTo ?? config.restoreIdentity) !== null) {
+    throw new ConfigError("--restore-to and --restore-identity need --restore-from");
   }
   // Checked here, because the error for an invalid value would print the password.
   if ((config.rootPassword?.length ?? 0) > PASSWORD_CHARS_MAX) {

@@ -1,7 +1,9 @@
 /** Parsers for the values of settings. */
 import { resolve } from "node:path";
 import { z } from "zod";
+import type { RestorePoint } from "../../backup/backup-content.ts";
 import { withScheme } from "../../client/endpoint.ts";
+import { parseTime } from "../../lib/node-time.ts";
 import { normalizeOrigin, normalizeUrl } from "../../lib/node-url.ts";
 import {
   parseBoolean,
@@ -111,6 +113,26 @@ export function backupLocation() {
     .string()
     .regex(/^(s3:\/\/[a-z0-9][a-z0-9.-]+(\/[^?]*)?(\?endpoint=.+)?|(?!\w+:\/\/).+)$/, must)
     .transform((text) => (text.startsWith("s3://") ? text : resolve(text)));
+}
+
+/** A setting outlives the moment at which it was written, so a time must be absolute. */
+export function restorePoint() {
+  const parse = (text: string): RestorePoint | null => {
+    if (text === "latest") return text;
+    if (/^[1-9]\d{0,15}$/.test(text)) return { revision: Number(text) };
+    const time = parseTime(text);
+    return time === null ? null : { at: new Date(time) };
+  };
+  return parsedBy(parse, "use a time such as 2026-05-04T14:05:00Z, a revision, or latest");
+}
+
+export function formatRestorePoint(to: RestorePoint): string {
+  return to === "latest" ? to : "at" in to ? to.at.toISOString() : String(to.revision);
+}
+
+export function clusterIds() {
+  const read = (text: string) => (/^(all|none|(etcd-\w+-)?[\da-f]+)$/.test(text) ? text : null);
+  return list(read, "use all, none, or cluster ids as in the names of backups");
 }
 
 export function booleanValue() {

@@ -112,5 +112,13 @@ export const CALL_EXAMPLES = {
     request: ["prefix", "client"],
     reply: [[], [{ name: "a/\xff/", reads: 1, writes: 2, readBytes: large, writtenBytes: 0 }]],
   },
+  origin: {
+    request: ["0123456789abcdef"],
+    reply: [
+      { type: "empty", usesBackups: true },
+      { type: "member", cluster: "0123456789abcdef", isCallerNew: false },
+      { type: "foreign" },
+    ],
+  },
   catchUp: { request: [null], reply: [true, false] },
 };

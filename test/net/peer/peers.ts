@@ -213,6 +213,7 @@ function defaultHandlers(received: Message[]): PeerHandlers {
     swap: () => new Uint8Array(),
     catchUp: () => Promise.resolve(true),
     traffic: () => [],
+    origin: () => ({ type: "foreign" }),
   };
 }
 

@@ -1,10 +1,16 @@
+{{/* A parent chart can give this chart an alias, and so run several clusters. */}}
+{{- define "quorate.app" -}}
+{{- .Chart.Name | lower | replace "_" "-" -}}
+{{- end -}}
+
 {{- define "quorate.name" -}}
-{{- $default := ternary .Release.Name (printf "%s-quorate" .Release.Name) (contains "quorate" .Release.Name) -}}
+{{- $app := include "quorate.app" . -}}
+{{- $default := ternary .Release.Name (printf "%s-%s" .Release.Name $app) (contains $app .Release.Name) -}}
 {{- .Values.fullnameOverride | default $default | trunc 52 | trimSuffix "-" -}}
 {{- end -}}
 
 {{- define "quorate.selector" -}}
-app.kubernetes.io/name: quorate
+app.kubernetes.io/name: {{ include "quorate.app" . }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
@@ -27,6 +33,10 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "quorate.name" .)) }}
 {{- end -}}
 
+{{- define "quorate.serviceAccount" -}}
+{{- .Values.serviceAccount.name | default (ternary (include "quorate.name" .) "" .Values.serviceAccount.create) -}}
+{{- end -}}
+
 {{/* The settings of a node as YAML, by flag. Kubernetes expands $(QUORATE_NAME). */}}
 {{- define "quorate.settings" -}}
 {{- $name := include "quorate.name" . -}}
@@ -37,10 +47,10 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $members = append $members (printf "%s-%d=%s://%s-%d.%s:2380" $name . $scheme $name . $domain) -}}
 {{- end -}}
 initial-cluster: {{ join "," $members }}
-client-listen: 0.0.0.0:2379
+client-listen: "[::]:2379"
 client-url: {{ $scheme }}://$(QUORATE_NAME).{{ $domain }}:2379
-peer-listen: 0.0.0.0:2380
-metrics-listen: 0.0.0.0:2381
+peer-listen: "[::]:2380"
+metrics-listen: "[::]:2381"
 data-dir: /data
 {{- if .Values.tls.enabled }}
 cert-file: /tls/tls.crt
@@ -59,6 +69,18 @@ backup-keep: {{ .keep | quote }}
 {{- with .recipient }}
 backup-recipient: {{ quote . }}
 {{- end }}
+{{- end }}
+{{- end }}
+{{- with .Values.restore }}
+ignore-backups: {{ .ignoreBackups | join "," | default "none" | quote }}
+{{- with .from }}
+restore-from: {{ quote . }}
+{{- end }}
+{{- with .to }}
+restore-to: {{ kindIs "string" . | ternary . (toJson .) | quote }}
+{{- end }}
+{{- if .existingSecret }}
+restore-identity: {{ print "/identity/" .existingSecretIdentityKey | quote }}
 {{- end }}
 {{- end }}
 {{- end -}}

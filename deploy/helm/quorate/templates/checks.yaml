@@ -15,21 +15,37 @@
 {{- fail "backups need backup.to or backup.existingClaim" -}}
 {{- end -}}
 {{- end -}}
+{{- with .Values.restore -}}
+{{- if and (or .to .existingSecret) (not .from) -}}
+{{- fail "a restore needs restore.from" -}}
+{{- end -}}
+{{- end -}}
+{{- if and .Values.serviceAccount.annotations (not .Values.serviceAccount.create) -}}
+{{- fail "serviceAccount.annotations needs serviceAccount.create=true" -}}
+{{- end -}}
 {{- $managed := keys (include "quorate.settings" . | fromYaml) -}}
-{{- $managed = concat $managed (list "name" "join" "peer-url" "initial-cluster-token" "root-password") -}}
+{{- $managed = concat $managed (list "name" "join" "peer-url" "initial-cluster-token" "root-password" "restore-from" "restore-to" "restore-identity") -}}
 {{- range $flag, $_ := .Values.settings -}}
 {{- if has $flag $managed -}}
 {{- fail (printf "settings.%s cannot be set, because the chart's other values decide it" $flag) -}}
+{{- end -}}
+{{- end -}}
+{{- range .Values.extraEnv -}}
+{{- if and (hasPrefix "QUORATE_" .name) (has (trimPrefix "QUORATE_" .name | lower | replace "_" "-") $managed) -}}
+{{- fail (printf "extraEnv cannot set %s, because the chart's other values decide it" .name) -}}
 {{- end -}}
 {{- end -}}
 
 {{- /* The claims outlive `helm uninstall`, so this also checks a reinstallation. */ -}}
 {{- $replicas := toString .Values.replicaCount -}}
 {{- $tls := toString .Values.tls.enabled -}}
+{{- $hasData := false -}}
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items -}}
 {{- $was := .metadata.annotations | default dict -}}
-{{- $isOurs := eq (dig "labels" "app.kubernetes.io/instance" "" .metadata) $.Release.Name -}}
+{{- $isOfRelease := eq (dig "labels" "app.kubernetes.io/instance" "" .metadata) $.Release.Name -}}
+{{- $isOurs := and $isOfRelease (eq (dig "labels" "app.kubernetes.io/name" "" .metadata) (include "quorate.app" $)) -}}
 {{- if and $isOurs (hasKey $was "quorate/replicas") -}}
+{{- $hasData = true -}}
 {{- $claim := printf "The claim %s has this cluster's data" .metadata.name -}}
 {{- if ne (get $was "quorate/name") $name -}}
 {{- fail (printf "the name cannot change from %s to %s: the new pods would start empty. %s" (get $was "quorate/name") $name $claim) -}}
@@ -40,6 +56,13 @@
 {{- if ne (get $was "quorate/tls") $tls -}}
 {{- fail (printf "tls.enabled cannot change to %s: the members could not reach each other. %s. Install another release, and copy the data with quorate import etcd" $tls $claim) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- range (lookup "v1" "Secret" .Release.Namespace (print $name "-root")).data -}}
+{{- if and $hasData $.Values.auth.rootPassword (ne (b64dec .) $.Values.auth.rootPassword) -}}
+{{- $kubectl := print "kubectl --namespace " $.Release.Namespace -}}
+{{- fail (printf "auth.rootPassword differs from the password in the volumes, which is in the secret %s-root. To change it:\n1. Run the pods with the old password.\n2. %s exec -it %s-0 -- quorate --user root user set root --password\n3. %s delete secret %s-root\n4. Run helm upgrade with the new password" $name $kubectl $name $kubectl $name) -}}
 {{- end -}}
 {{- end -}}
 

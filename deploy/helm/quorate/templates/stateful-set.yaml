@@ -1,27 +1,37 @@
 {{- $name := include "quorate.name" . -}}
 {{- $settings := include "quorate.settings" . | fromYaml -}}
 {{- /* Names that end with .svc or .local are always allowed. */ -}}
-{{- $hosts := list (printf "%s.%s" $name .Release.Namespace) (printf "$(QUORATE_NAME).%s-nodes" $name) -}}
+{{- $pod := printf "$(QUORATE_NAME).%s-nodes" $name -}}
+{{- $hosts := list (print $name "." .Release.Namespace) $pod (print $pod "." .Release.Namespace) -}}
 {{- $_ := set $settings "allow-host" (append $hosts (get .Values.settings "allow-host") | compact | join ",") -}}
+{{- $security := .Values.podSecurityContext | default dict -}}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+{{- $security = omit $security "runAsUser" "runAsGroup" "fsGroup" -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicaCount }}
   serviceName: {{ $name }}-nodes
   # A node is not ready without a quorum, so the pods must start in parallel.
   podManagementPolicy: Parallel
+  updateStrategy: {{ toJson .Values.updateStrategy }}
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "quorate.labels" . | nindent 8 }}
+      labels: {{- merge (include "quorate.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       # Kubernetes would add service variables that look like settings.
       enableServiceLinks: false
+      {{- with include "quorate.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 15
       nodeSelector: {{ toJson .Values.nodeSelector }}
@@ -39,13 +49,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "quorate.selector" . | nindent 14 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+      securityContext: {{ toJson $security }}
       containers:
         - name: quorate
           image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
@@ -80,6 +84,9 @@ spec:
             - name: QUORATE_CACERT
               value: /tls/ca.crt
             {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
@@ -107,14 +114,21 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
             {{- if .Values.backup.existingClaim }}
             - { name: backups, mountPath: /backups }
             {{- end }}
-      {{- if or .Values.tls.enabled .Values.backup.existingClaim }}
+            {{- if .Values.restore.existingSecret }}
+            - { name: identity, mountPath: /identity, readOnly: true }
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
+        - { name: tmp, emptyDir: {} }
         {{- if .Values.tls.enabled }}
         - name: tls
           secret: { secretName: {{ include "quorate.tlsSecret" . | quote }} }
@@ -123,7 +137,14 @@ spec:
         - name: backups
           persistentVolumeClaim: { claimName: {{ quote . }} }
         {{- end }}
-      {{- end }}
+        {{- with .Values.restore.existingSecret }}
+        # Optional, so that the secret can be deleted after the restore.
+        - name: identity
+          secret: { secretName: {{ quote . }}, optional: true }
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

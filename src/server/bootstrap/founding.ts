@@ -1,0 +1,123 @@
+/**
+ * Before a founder without data starts, finds out whether its cluster exists already. After a
+ * restore, a move or a swap from etcd, that cluster's id does not follow from the settings.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { NodeIdentity } from "../../core/driver/identity.ts";
+import type { NodeId } from "../../core/raft/types.ts";
+import type { Disk } from "../../core/storage/disk.ts";
+import { snapshotPosition } from "../../core/storage/snapshot-files.ts";
+import { timeoutsFor } from "../../lib/timeouts.ts";
+import type { OriginReply } from "../../net/peer/call-schemas.ts";
+import type { HttpTransport } from "../../net/peer/http-transport.ts";
+import { PeerCallError } from "../../net/peer/peer-link.ts";
+import { asCallError } from "../../service/cluster/leader-calls.ts";
+import type { Gate } from "../../service/gate.ts";
+import { RETRY_INTERVAL_MS, waitingMessage } from "./first-start.ts";
+import { decideFounding } from "./founding-decision.ts";
+import { shouldJoin } from "./join.ts";
+import { JoinErrorLog } from "./join-errors.ts";
+import { type PeerJoinOptions, tryToJoin, withJoiningPort } from "./peer-join.ts";
+import { discardUnfinishedRestore, startFromBackups, usesBackups } from "./restore-at-start.ts";
+import { finalStatusHandler } from "./swap/status.ts";
+
+export interface FoundingOptions extends PeerJoinOptions {
+  readonly disk: Disk;
+  /** The directory of `disk`. */
+  readonly path: string;
+  readonly gate: Pick<Gate, "waitsFor">;
+}
+
+export interface Founding {
+  /** If it differs from the stored identity, it is written when the first start is complete. */
+  readonly identity: NodeIdentity;
+  /** Whether all other members have confirmed that this node has never run in their cluster. */
+  readonly isConfirmed?: true;
+}
+
+/**
+ * Waits until it is clear which cluster the node belongs to. Does nothing for a node that has data,
+ * or that joins. Rejects with OperatorError, and with AbortError when the signal fires.
+ */
+export async function settleFounding(
+  identity: NodeIdentity,
+  options: FoundingOptions,
+): Promise<Founding> {
+  const { config, disk } = options;
+  if (identity.joined) return { identity };
+  discardUnfinishedRestore(options);
+  const hasData = disk.list().some((name) => snapshotPosition(name) !== null);
+  if (hasData || shouldJoin(config)) return { identity };
+  const others = identity.bootstrap.members.filter(({ id }) => id !== identity.id);
+  if (others.length === 0) return { identity: await startFromBackups(identity, options) };
+  const handlers = {
+    origin: () => ({ type: "empty", usesBackups: usesBackups(config) }) as const,
+    swap: finalStatusHandler(disk, identity.cluster),
+  };
+  return withJoiningPort({ incarnation: identity.incarnation, handlers }, options, (transport) => {
+    transport.setPeers(new Map(others.map(({ id, peerUrl }) => [id, peerUrl])));
+    return askUntilSettled(identity, transport, options);
+  });
+}
+
+async function askUntilSettled(
+  identity: NodeIdentity,
+  transport: HttpTransport,
+  options: FoundingOptions,
+): Promise<Founding> {
+  const { config, log, signal, gate } = options;
+  const { id, cluster, incarnation } = identity;
+  const founders = identity.bootstrap.voters;
+  const own = { id, cluster, founders, usesBackups: usesBackups(config) };
+  const joining = { ...options, transport, incarnation, errors: new JoinErrorLog(log) };
+  const logged = new Set<string>();
+  const waitFor = (what: string, message = `waiting for ${what}`): void => {
+    gate.waitsFor = what;
+    if (!logged.has(what)) log.info(message);
+    logged.add(what);
+  };
+  for (;;) {
+    const replies = await askOthers(own, transport, timeoutsFor(config.electionMs).peerMs);
+    const decision = decideFounding({ ...own, replies });
+    if (decision.action === "found") return { identity };
+    if (decision.action === "use-backups") {
+      return { identity: await startFromBackups(identity, options) };
+    }
+    if (decision.action === "vote") {
+      log.info("the cluster was restored at another member: this node gets its data from there");
+      return { identity: { ...identity, cluster: decision.cluster }, isConfirmed: true };
+    }
+    if (decision.action === "rejoin") {
+      waitFor("a leader, as this node has no data and its cluster exists already");
+      for (const peer of decision.through) {
+        const joined = await tryToJoin(peer, joining);
+        if (joined !== null) return { identity: joined };
+      }
+    } else if (decision.on === "members") {
+      waitFor("the other members, before the first start", waitingMessage(identity));
+    } else {
+      waitFor(
+        `${founders.toSorted()[0]} to restore or check the backups: see its log and settings`,
+      );
+    }
+    await sleep(RETRY_INTERVAL_MS, undefined, { signal });
+  }
+}
+
+/** Resolves to the replies of those who respond. */
+async function askOthers(
+  { id, cluster, founders }: { id: NodeId; cluster: string; founders: readonly NodeId[] },
+  transport: HttpTransport,
+  timeoutMs: number,
+): Promise<ReadonlyMap<NodeId, OriginReply>> {
+  const replies = new Map<NodeId, OriginReply>();
+  const ask = async (peer: NodeId): Promise<void> => {
+    const reply = await transport.calls.origin(peer, cluster, timeoutMs).catch(asCallError);
+    if (!(reply instanceof PeerCallError)) replies.set(peer, reply);
+    else if (reply.refusal !== null) replies.set(peer, { type: "foreign" });
+    // An older version cannot tell, so the first-start check decides.
+    else if (reply.isUnknownPath) replies.set(peer, { type: "member", cluster, isCallerNew: true });
+  };
+  await Promise.all(founders.filter((peer) => peer !== id).map(ask));
+  return replies;
+}

@@ -1,0 +1,143 @@
+/** Members that start without data: `--restore-from`, `--ignore-backups`, and recovery. */
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { restore } from "../../src/server/offline/restore.ts";
+import { call, get, put } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+
+async function create(size) {
+  const cluster = await Cluster.start({ size, stopped: true });
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
+  const folder = join(cluster.folder, "backups");
+  const settings = { "backup-to": folder, "backup-log-every": "1s", "ignore-backups": "none" };
+  return { cluster, folder, settings };
+}
+
+async function startAll(cluster, settings) {
+  for (const member of cluster.members) member.start(settings);
+  await cluster.ready();
+}
+
+async function lose(...members) {
+  await Promise.all(members.map((member) => member.kill()));
+  for (const member of members) member.wipe();
+}
+
+/** Writes a value, and waits until it can be restored. Resolves to the id of the cluster. */
+async function putAndArchive(cluster, folder, value) {
+  const [first] = cluster.members;
+  await put(first, "k", value);
+  const id = String((await call(`${first.url}/v1/cluster`)).body["cluster_id"]);
+  const { revision } = (await call(`${first.url}/v1/admin/hash`)).body;
+  let attempt = 0;
+  await until(
+    "the write is archived",
+    async () => {
+      const name = readdirSync(folder).find(
+        (each) => each.includes(id) && each.endsWith(".backup"),
+      );
+      const dataDir = join(cluster.folder, `trial-${id}-${attempt++}`);
+      const config = { name: "n1", dataDir, peerUrl: first.peerUrl, initialCluster: null };
+      const restored =
+        name && (await restore(join(folder, name), config, { to: "latest" }).catch(() => null));
+      return restored?.revision === revision;
+    },
+    90_000,
+  );
+  return id;
+}
+
+const fatalOf = async ({ process }) => (await process.exited) && process.messages("fatal").join();
+
+test("a cluster restores only if all members are empty, and skips no backups unasked", async () => {
+  const { cluster, folder, settings } = await create(3);
+  const [n1, n2, n3] = cluster.members;
+  await startAll(cluster, settings);
+  const old = await putAndArchive(cluster, folder, "first");
+
+  await lose(n1, n2, n3);
+  for (const member of cluster.members) member.start(settings);
+  expect(await fatalOf(n1)).toContain(`has backups of cluster ${old}`);
+  await n2.process.waitForLog(/^waiting for/);
+  expect([await n2.isReady(), await n3.isReady()]).toEqual([false, false]);
+
+  await Promise.all([n2.kill(), n3.kill()]);
+  const restoring = { ...settings, "restore-from": folder };
+  await startAll(cluster, restoring);
+  for (const member of cluster.members) expect(await get(member, "k")).toBe("first");
+  const restored = await putAndArchive(cluster, folder, "second");
+
+  for (const member of [n1, n2]) {
+    await lose(member);
+    member.start(restoring);
+    await cluster.ready();
+    expect(await get(member, "k")).toBe("second");
+  }
+
+  // The members lose their data one after the other, and the settings are those of last time.
+  await lose(n1, n2);
+  for (const member of [n1, n2]) member.start(restoring);
+  for (const { process } of [n1, n2]) await process.waitForLog(/^waiting for a leader/);
+  await lose(n3);
+  n3.start(restoring);
+  expect(await fatalOf(n1)).toMatch(new RegExp(`${old}.*${restored}.*--ignore-backups`));
+  n1.start({ ...restoring, "ignore-backups": old });
+  await cluster.ready();
+  expect(await get(n3, "k")).toBe("second");
+}, 300_000);
+
+test("a single node restores a named backup, also after an interruption", async () => {
+  const { cluster, folder, settings } = await create(1);
+  const [node] = cluster.members;
+  await startAll(cluster, settings);
+  const old = await putAndArchive(cluster, folder, "first");
+  const file = join(
+    folder,
+    readdirSync(folder).find((name) => name.endsWith(".backup")),
+  );
+  const restoring = { ...settings, "restore-from": file, "restore-to": "latest" };
+
+  await lose(node);
+  node.start({ ...restoring, "restore-to": "2020-01-01T00:00:00Z" });
+  expect((await node.process.exited).code).toBe(1);
+  mkdirSync(join(node.dataDir, ".restoring"), { recursive: true });
+  writeFileSync(join(node.dataDir, ".restoring", "identity.json"), "{");
+  await startAll(cluster, restoring);
+  expect(await get(node, "k")).toBe("first");
+  const restored = await putAndArchive(cluster, folder, "second");
+
+  await lose(node);
+  node.start(restoring);
+  expect(await fatalOf(node)).toContain(`has backups of cluster ${restored}`);
+  await startAll(cluster, { ...settings, "ignore-backups": `${old},${restored}` });
+  expect(await get(node, "k")).toBe("");
+}, 300_000);
+
+test("an emptied member recovers after quorate restore, but not with another token", async () => {
+  const { cluster } = await create(3);
+  const [n1, n2, n3] = cluster.members;
+  await startAll(cluster, {});
+  await put(n1, "k", "v");
+  const file = join(cluster.folder, "monday.backup");
+  writeFileSync(file, await (await fetch(`${n1.url}/v1/admin/backup`)).bytes());
+  await lose(n1, n2, n3);
+  const initialCluster = new Map(cluster.members.map(({ name, peerUrl }) => [name, peerUrl]));
+  for (const { name, dataDir, peerUrl } of cluster.members) {
+    await restore(file, { name, dataDir, peerUrl, initialCluster, initialClusterToken: null });
+  }
+  await startAll(cluster, {});
+
+  await lose(n2);
+  await n2.start({ "initial-cluster-token": "other" }).waitForLog(/belongs to another cluster/);
+  expect(await n2.isReady()).toBe(false);
+
+  // It may start before the others, and waits for them.
+  await Promise.all([lose(n2), n1.stop(), n3.stop()]);
+  await n2.start().waitForLog(/^waiting for the other members/);
+  for (const member of [n1, n3]) member.start();
+  await cluster.ready();
+  await n2.process.waitForLog(/recovery is complete/);
+  expect(await get(n2, "k")).toBe("v");
+}, 120_000);
