@@ -2,6 +2,7 @@
 import { CommandError, EXIT } from "./exit.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { exitOnOutputError } from "./session.ts";
+import { withLocalTimes } from "./times.ts";
 import { StorageError } from "../core/storage/storage-error.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 
@@ -15,6 +16,6 @@ export async function runOffline(
     await work(new Output(process.stdout, flags.output));
   } catch (error) {
     if (!(error instanceof OperatorError || error instanceof StorageError)) throw error;
-    throw new CommandError(error.message, EXIT.failed);
+    throw new CommandError(withLocalTimes(error.message), EXIT.failed);
   }
 }

@@ -10,6 +10,7 @@ import { checkArguments, Passwords } from "./input.ts";
 import { Output, type OutputFlags, oneLine } from "./output.ts";
 import { globalOptions } from "./global-options.ts";
 import { type CredentialFlags, credentialEnvironment, resolveCredentials } from "./credentials.ts";
+import { withLocalTimes } from "./times.ts";
 import { readTlsFiles, type TlsFlags, tlsEnvironment } from "./tls-flags.ts";
 
 /** The options that all client commands have. */
@@ -164,7 +165,9 @@ function commandError(error: QuorateError, commandKind: CommandKind): CommandErr
 /** Returns the error's message, followed by its hint if there is one. */
 export function messageWithHint(error: QuorateError): string {
   const advice = adviceOn(error);
-  return advice === undefined ? error.message : `${error.message}; ${advice}`;
+  // Only errors about the history have times that are not part of a user's text.
+  const message = "oldest" in error.details ? withLocalTimes(error.message) : error.message;
+  return advice === undefined ? message : `${message}; ${advice}`;
 }
 
 function adviceOn({ code, details }: QuorateError): string | undefined {

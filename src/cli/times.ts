@@ -3,17 +3,22 @@ import { InvalidArgumentError, Option } from "commander";
 import { parseDuration, UNIT_MS } from "../lib/parse.ts";
 import { formatTime, parseTime } from "../lib/node-time.ts";
 import { integerParser } from "./argument-parsers.ts";
+import { splitTime, type TimeParts } from "./time-parts.ts";
 
-/** A state in the past. A time means the last revision in or before its second. */
+/** A state in the past. */
 export type PointInTime = { readonly revision: number } | { readonly at: Date };
 
-const CLOCK = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/;
-const WITHOUT_ZONE = /^\d{4}-\d\d-\d\d(?:[T ][\d:.]+)?$/i;
-const FORMS = "Use a time such as 14:05, 10m (ten minutes ago) or 2026-05-04T14:05:00+02:00.";
+const FORMS = "Use a time such as 14:05, '2026-05-04 14:05', '10 minutes ago' or 10m.";
+const UNIX_SECONDS = /^@(\d{1,11}(?:\.\d{1,9})?)$/;
+/** The end of a scheduled backup's name. */
+const BACKUP_NAME = /^.*-(\d{8}T\d{6}Z)\.backup(?:\.age)?$/;
+const UNIT_NAMES = / ?(?:(s)ec(?:ond)?|(m)in(?:ute)?|(h)(?:ou)?r|(d)ay)s?\b/g;
+/** Each of these locales knows the abbreviations of its own region's time zones. */
+const ZONE_LOCALES = ["en-US", "en-GB", "en-IN", "en-AU", "en-NZ", "en-ZA", "ja-JP"];
 
 /** The `--at` option of reads. */
 export function atOption(): Option {
-  return new Option("--at <time>", "read at this time: RFC 3339, 14:05, or 10m for 10 minutes ago")
+  return new Option("--at <time>", "read at this time, such as 14:05, or 10m for 10 minutes ago")
     .argParser(readTime)
     .conflicts("revision");
 }
@@ -23,14 +28,21 @@ export function readPoint(text: string): PointInTime {
   return /^\d+$/.test(text) ? { revision: integerParser(1)(text) } : { at: readTime(text) };
 }
 
-/** Parses an RFC 3339 time, a local time of today, or a duration before now. */
-export function readTime(text: string): Date {
+/** Parses a date, a time of day or both, a duration before now, or `@` and Unix seconds. */
+export function readTime(given: string): Date {
+  const text = given.trim().replace(BACKUP_NAME, "$1").toLowerCase();
+  if (/^\d+$/.test(text)) {
+    const choices = `--revision ${text} for a revision, or @${text} for Unix seconds`;
+    throw new InvalidArgumentError(`A number is ambiguous. Use ${choices}.`);
+  }
   const now = Date.now();
-  const ago = parseDuration(text);
-  const time = parseTime(text) ?? localTime(text, now) ?? (ago === null ? null : now - ago);
+  const seconds = UNIX_SECONDS.exec(text)?.[1];
+  const time =
+    seconds === undefined
+      ? (parseTime(text) ?? relativeTime(text, now) ?? calendarTime(text, now))
+      : Math.round(1_000 * Number(seconds));
   if (time !== null && time >= 0) return new Date(time);
-  if (WITHOUT_ZONE.test(text)) throw new InvalidArgumentError(`It has no time zone. ${FORMS}`);
-  throw new InvalidArgumentError(/^\d+$/.test(text) ? `A number is ambiguous. ${FORMS}` : FORMS);
+  throw new InvalidArgumentError(FORMS);
 }
 
 /** RFC 3339 in the local time zone, to the second. `readTime` accepts it. */
@@ -43,33 +55,74 @@ export function formatLocalTime(time: Date | number): string {
   return `${local}${minutes < 0 ? "-" : "+"}${zone}`;
 }
 
-function localTime(text: string, now: number): number | null {
-  const [, hours, minutes, seconds = "0"] = CLOCK.exec(text) ?? [];
-  if (hours === undefined) return null;
-  const ofDay = 1_000 * (3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds));
-  const today = new Date(now);
-  const asUtc = Date.UTC(today.getFullYear(), today.getMonth(), today.getDate()) + ofDay;
-  const times = instantsOf(asUtc);
+/** Converts the UTC times in a message to the local zone, in which commands print all others. */
+export function withLocalTimes(message: string): string {
+  const utc = /(?<=^|[ (])(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d+)?Z(?=$|[ ,:;)])/g;
+  return message.replace(utc, (whole, seconds: string, fraction: string | undefined) => {
+    const time = parseTime(`${seconds}Z`);
+    if (time === null) return whole;
+    const local = formatLocalTime(time);
+    return `${local.slice(0, seconds.length)}${fraction ?? ""}${local.slice(seconds.length)}`;
+  });
+}
+
+function relativeTime(text: string, now: number): number | null {
+  if (text === "now") return now;
+  const duration = text
+    .replace(/^(now ?)?- ?| ago$/g, "")
+    .replace(/^an? /, "1 ")
+    .replace(/(\d+) ?w(?:eeks?)?\b/, (_, weeks: string) => `${7 * Number(weeks)}d`)
+    .replace(UNIT_NAMES, "$1$2$3$4");
+  const ago = parseDuration(duration);
+  return ago === null ? null : now - ago;
+}
+
+function calendarTime(text: string, now: number): number | null {
+  const parts = splitTime(text);
+  if (parts === null) return null;
+  const today = new Date(now + (parts.offsetMs ?? -offsetAt(now)));
+  const days = parts.datesOn(today);
+  const times = days.flatMap((day) => instantsOf(day + parts.ofDayMs, parts));
   const [time] = times;
+  if (days.length === 0) return null;
   if (time === undefined) {
-    throw new InvalidArgumentError("The clocks skipped that time today. Use an earlier one.");
+    throw new InvalidArgumentError(
+      parts.zoneName === null
+        ? "The clocks skipped that time. Use an earlier one."
+        : `${parts.zoneName.toUpperCase()} is not the local time zone. Use an offset: +01:00.`,
+    );
   }
-  if (time > now) {
-    const yesterday = formatLocalTime(instantsOf(asUtc - UNIT_MS.d)[0] ?? time - UNIT_MS.d);
+  if (time > now && !parts.hasDate) {
+    const yesterday = formatLocalTime(calendarTime(`yesterday ${text}`, now) ?? time - UNIT_MS.d);
     throw new InvalidArgumentError(`That is in the future. For yesterday, use ${yesterday}.`);
   }
   if (times.length === 1) return time;
+  const reason = days.length > 1 ? "day and month can be swapped" : "the clocks went back then";
   const choices = times.map(formatLocalTime).join(" or ");
-  throw new InvalidArgumentError(`It is ambiguous, as the clocks go back today. Use ${choices}.`);
+  throw new InvalidArgumentError(`It is ambiguous, as ${reason}. Use ${choices}.`);
 }
 
 /**
- * Returns the instants at which the local clock shows the UTC fields of `asUtc`. Around a daylight
- * saving change there may be none or two.
+ * Returns the instants at which a clock in the given zone shows the UTC fields of `asUtc`. Around a
+ * daylight saving change, the local zone may have none or two.
  */
-function instantsOf(asUtc: number): readonly number[] {
-  const offsetAt = (time: number) => new Date(time).getTimezoneOffset() * UNIT_MS.m;
+function instantsOf(asUtc: number, { offsetMs, zoneName }: TimeParts): readonly number[] {
+  if (offsetMs !== null) return [asUtc - offsetMs];
   const offsets = new Set([offsetAt(asUtc - UNIT_MS.d), offsetAt(asUtc + UNIT_MS.d)]);
   const real = [...offsets].filter((offset) => offsetAt(asUtc + offset) === offset);
-  return real.map((offset) => asUtc + offset);
+  const times = real.map((offset) => asUtc + offset);
+  // Abbreviations such as CST stand for several zones, so only the local one is accepted.
+  return zoneName === null ? times : times.filter((time) => isLocalZone(zoneName, time));
+}
+
+/** UTC minus local time. */
+function offsetAt(time: number): number {
+  return new Date(time).getTimezoneOffset() * UNIT_MS.m;
+}
+
+function isLocalZone(name: string, time: number): boolean {
+  return ZONE_LOCALES.some((locale) => {
+    const text = new Date(time).toLocaleTimeString(locale, { timeZoneName: "short" });
+    return text.toLowerCase().endsWith(` ${name}`);
+  });
 }
