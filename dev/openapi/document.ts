@@ -55,7 +55,7 @@ export function openApiDocument(version: string): ReturnType<typeof createDocume
     const described = (paths[operation.path] ??= {});
     for (const method of operation.methods) described[method] = describe(operation, method);
   }
-  return createDocument({
+  const document = createDocument({
     openapi: "3.1.0",
     info: {
       title: "Quorate",
@@ -75,6 +75,21 @@ export function openApiDocument(version: string): ReturnType<typeof createDocume
       securitySchemes: SECURITY_SCHEMES,
     },
   });
+  describeDefaults(document);
+  return document;
+}
+
+/** Moves the default of each field into its description, as generators take it for required. */
+function describeDefaults(node: unknown): void {
+  if (typeof node !== "object" || node === null) return;
+  const { properties = {} } = node as { properties?: Record<string, Record<string, unknown>> };
+  for (const field of Object.values(properties)) {
+    if (!("default" in field)) continue;
+    const text = `${JSON.stringify(field["default"])} by default`;
+    field["description"] = [field["description"], text].filter(Boolean).join("; ");
+    delete field["default"];
+  }
+  Object.values(node).forEach(describeDefaults);
 }
 
 function describe(operation: Operation, method: Method): ZodOpenApiOperationObject {

@@ -30,9 +30,9 @@ const PATH_TEXTS: Readonly<Record<string, string>> = {
  * page would send the values of `example`, such as `If-Match: *`.
  */
 export function headerParameters() {
-  const described = Object.entries(REQUEST_HEADERS).map(([name, { text, example }]) => {
+  const described = Object.entries(REQUEST_HEADERS).map(([name, { text, example, ...limits }]) => {
     const description = `${text}. For example: ${example}`;
-    const schema = { type: "string" as const };
+    const schema = { type: "string" as const, ...(limits as object) };
     return [name, { name, in: "header" as const, description, schema }] as const;
   });
   return Object.fromEntries(described.filter(([name]) => isParameter(name)));

@@ -7,7 +7,13 @@ import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
 import type { Output } from "./output.ts";
 import { type WriteChunk, writeOutputFile, writeStandardOutput } from "./output-file.ts";
 import { Progress } from "./progress.ts";
-import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
+import {
+  type CommonOptions,
+  type Session,
+  warn,
+  withCommonOptions,
+  withSession,
+} from "./session.ts";
 import { formatSize } from "./units.ts";
 import type { Backup } from "../client/index.ts";
 import { MalformedError } from "../lib/bytes.ts";
@@ -32,6 +38,11 @@ export function addBackupCommand(program: Command): void {
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action((file: string, flags: CommonOptions) => {
+      if (["list", "ls", "verify", "status"].includes(file)) {
+        warn(
+          `saving a backup to a file named ${file}; to list or verify backups, see quorate inspect`,
+        );
+      }
       const isStdout = file === "-" || file === "/dev/stdout";
       if (isStdout && process.stdout.isTTY) {
         const text = "cannot write a backup to a terminal: specify a file, or use a pipe";

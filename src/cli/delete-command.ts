@@ -4,6 +4,7 @@ import { CommandError, EXIT } from "./exit.ts";
 import { isConfirmed } from "./input.ts";
 import { readName } from "./argument-parsers.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
+import { undoCommand } from "./undo/command-line.ts";
 import { pluralize } from "./units.ts";
 
 interface DeleteFlags extends CommonOptions {
@@ -39,7 +40,7 @@ export function addDeleteCommand(program: Command): void {
       if (key !== undefined) return deleteKey(session, key);
       const { prefix } = flags;
       if (prefix === undefined && flags.yes !== true) await confirm(session);
-      return deleteMany(session, prefix);
+      return deleteMany(session, prefix, command);
     });
   });
 }
@@ -52,11 +53,18 @@ async function deleteKey({ client, output }: Session, key: string): Promise<void
 }
 
 /** Without a prefix, deletes all keys. */
-async function deleteMany({ client, output }: Session, prefix: string | undefined): Promise<void> {
+async function deleteMany(
+  { client, output }: Session,
+  prefix: string | undefined,
+  command: Command,
+): Promise<void> {
   const deletion = prefix === undefined ? client.deleteAll() : client.deletePrefix(prefix);
   const { deleted, revision } = await deletion;
+  const selection = { prefixes: [prefix ?? ""], keys: [] };
+  const undo = deleted === 0 ? undefined : undoCommand(command, selection, revision - 1);
   const text = `${pluralize(deleted, "key")} deleted: revision ${revision}`;
-  output.print(text, { prefix, deleted, revision }, [deleted]);
+  const advice = undo === undefined ? "" : `\nTo undo it: ${undo}`;
+  output.print(text + advice, { prefix, deleted, revision, undo }, [deleted]);
 }
 
 /** Rejects with CommandError unless the user says yes. */

@@ -50,9 +50,12 @@ export function addDuCommand(program: Command): void {
   });
 }
 
-function printUsage({ children, omitted }: Usage, output: Output): void {
+function printUsage({ children, omitted, ...sums }: Usage, output: Output): void {
+  // The other formats have one line for each child, and nothing else.
+  const hasTotal = output.format === "table" && children.length > 1;
+  const total = hasTotal ? [{ ...sums, prefix: "(total)", isKey: false }] : [];
   output.lines(
-    children.map((child) => {
+    [...children, ...total].map((child) => {
       const { keys, bytes, historyBytes, isKey } = child;
       const prefix = displayPrefix(child);
       return {

@@ -1,4 +1,4 @@
-/** Asks the cluster for the revision at a time. */
+/** Asks the cluster for the revision at a time, and for the times of revisions. */
 import type { Caller } from "../client/caller.ts";
 import { buildQueryString } from "../client/values.ts";
 import type { PointInTime } from "./times.ts";
@@ -7,6 +7,8 @@ import type { PointInTime } from "./times.ts";
 interface HistoryJson {
   readonly revision: number;
   readonly time: string | null;
+  readonly oldest_revision: number;
+  readonly times: readonly { readonly time: string | null }[];
 }
 
 /**
@@ -24,4 +26,14 @@ export function historyAt(
     method: "GET",
     path: `/v1/history${buildQueryString(query ?? {})}`,
   });
+}
+
+/** Resolves to the times of up to 400 revisions, in Unix milliseconds; null if unknown. */
+export async function timesOf(
+  caller: Caller,
+  revisions: readonly number[],
+): Promise<(number | null)[]> {
+  const path = `/v1/history?revisions=${revisions.join()}`;
+  const { times } = await caller.call<HistoryJson>({ kind: "read", method: "GET", path });
+  return times.map(({ time }) => (time === null ? null : Date.parse(time)));
 }

@@ -13,6 +13,7 @@ import { CommandError, EXIT, Interrupted } from "./exit.ts";
 import { addExportCommand } from "./export-command.ts";
 import { globalOptionsHelp, moveGlobalOptionsAfterCommand } from "./global-options.ts";
 import { wildcardWarnings } from "./hints.ts";
+import { addHistoryCommand } from "./history-command.ts";
 import { addImportCommand } from "./import-command.ts";
 import { addKeyCommands } from "./key-commands.ts";
 import { addLeaderCommand } from "./leader-command.ts";
@@ -45,6 +46,7 @@ const COMMANDS = [
   addEtcdCommand,
   addKeyCommands,
   addDeleteCommand,
+  addHistoryCommand,
   addUndoCommand,
   addListCommand,
   addWatchCommand,

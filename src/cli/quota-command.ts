@@ -32,18 +32,17 @@ export function addQuotaCommands(program: Command): void {
       warnIfEmpty(output, "there are no quotas");
     }),
   );
-  addSubcommand(group, "delete <prefix>", [
-    "Delete the quotas of a prefix.",
-    "delete /registry/",
-  ]).action(
-    sessionAction("write", async ({ client, output }, prefix: string) => {
-      const deleted = await client.quotas.delete(prefix);
-      if (deleted === 0) {
-        throw new CommandError("this prefix has no quota: see quorate quota list", EXIT.no);
-      }
-      output.print(`deleted ${pluralize(deleted, "quota")} of ${prefix}`, { prefix, deleted });
-    }),
-  );
+  addSubcommand(group, "delete <prefix>", ["Delete the quotas of a prefix.", "delete /registry/"])
+    .option("--each-child", "delete only the quota on each child")
+    .action(
+      sessionAction("write", async ({ client, output }, prefix: string, flags: SetFlags) => {
+        const deleted = await client.quotas.delete(prefix, { eachChild: flags.eachChild });
+        if (deleted === 0) {
+          throw new CommandError("this prefix has no such quota: see quorate quota list", EXIT.no);
+        }
+        output.print(`deleted ${pluralize(deleted, "quota")} of ${prefix}`, { prefix, deleted });
+      }),
+    );
 }
 
 function readSize(text: string): number {
@@ -57,8 +56,15 @@ function requireLimit({ bytes, keys }: SetFlags): void {
   throw new InvalidArgumentError("a quota needs --bytes, --keys, or both");
 }
 
-async function set({ client, output }: Session, prefix: string, flags: SetFlags): Promise<void> {
+async function set(
+  { client, output, warn }: Session,
+  prefix: string,
+  flags: SetFlags,
+): Promise<void> {
   const { bytes, keys, eachChild = false } = flags;
+  const isThis = (quota: Quota) =>
+    quota.prefix === prefix && quota.keyEncoding === undefined && quota.eachChild === eachChild;
+  const old = (await client.quotas.list()).find(isThis);
   await client.quotas.set(prefix, { maxBytes: bytes, maxKeys: keys, eachChild });
   const limits = [
     ...(bytes === undefined ? [] : [pluralize(bytes, "byte")]),
@@ -71,6 +77,17 @@ async function set({ client, output }: Session, prefix: string, flags: SetFlags)
     max_bytes: bytes ?? null,
     max_keys: keys ?? null,
   });
+  const dropped = [
+    bytes === undefined && old?.maxBytes !== null && old && `--bytes ${old.maxBytes}`,
+    keys === undefined && old?.maxKeys !== null && old && `--keys ${old.maxKeys}`,
+  ].find(Boolean);
+  if (dropped) warn(`this replaces the limit ${dropped}: to have both, set them in one command`);
+  // The quota is set, so a failure to measure it must not be reported as that of the command.
+  const now = (await client.quotas.list().catch(() => [])).find(isThis);
+  if (now === undefined || now.used < 1) return;
+  const fullest = now.fullest === null ? scope : displayPrefix(now.fullest);
+  const use = `${pluralize(now.keys, "key")} and ${pluralize(now.bytes, "byte")}`;
+  warn(`${fullest} already has ${use}, so writes that grow it are refused`);
 }
 
 function toListItem(quota: Quota): ListItem {

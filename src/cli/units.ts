@@ -29,6 +29,7 @@ export function pluralize(count: number, one: string, several = `${one}s`): stri
 }
 
 export function formatSize(bytes: number): string {
+  if (bytes < 1e3) return `${bytes} B`;
   if (bytes < 1e5) return `${Math.ceil(bytes / 1e3)} kB`;
   return `${(bytes / 1e6).toFixed(bytes < 1e7 ? 1 : 0)} MB`;
 }

@@ -31,7 +31,7 @@ interface WatchFlags extends CommonOptions {
   readonly prev?: boolean;
 }
 
-type Change = PutEvent | GoneEvent;
+export type Change = PutEvent | GoneEvent;
 
 /** Linux limits an environment variable, including its name, to 128 KiB. */
 const VARIABLE_BYTES_MAX = 100_000;
@@ -133,13 +133,23 @@ function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions
 /** Prints one event. Omits `progress` events, which only mark a resume point. */
 function print(event: WatchEvent, output: Output, { previous = false }: WatchOptions): void {
   if ("key" in event) {
-    const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];
-    const texts = values.map((entry) => entry && displayValue(entry.bytes));
-    const raw = [event.revision, event.type, event.key, ...texts];
-    output.printUnescaped(textOf(event, { output, previous }), dataOf(event, previous), raw);
+    const { text, data, raw } = formatChange(event, { output, previous });
+    output.printUnescaped(text, data, raw);
   } else if (event.type !== "progress" && output.format === "json") {
     output.print("", { event: event.type, revision: event.revision });
   }
+}
+
+/** A change in each output format. The text is escaped. */
+export function formatChange(
+  event: Change,
+  options: { readonly output: Output; readonly previous: boolean },
+) {
+  const { previous } = options;
+  const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];
+  const texts = values.map((entry) => entry && displayValue(entry.bytes));
+  const raw = [event.revision, event.type, event.key, ...texts];
+  return { text: textOf(event, options), data: dataOf(event, previous), raw };
 }
 
 function textOf(

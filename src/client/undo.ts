@@ -10,30 +10,46 @@ export type Send = (method: "GET" | "POST", path: string, body?: object) => Prom
 /** One key, or all keys with a prefix. */
 export type Target = { readonly key: string } | { readonly prefix: string };
 
-/** The id of a lease, `ended`, or `own`: the one that the key has now, such as that of its TTL. */
-export type KeyLease = { readonly id: number | string } | "own" | "ended" | null;
+/** The lease of a key. A key with a TTL has a lease of its own, which ends when the key changes. */
+export interface KeyLease {
+  /** Null if it is not known. */
+  readonly id: number | string | null;
+  /** Whether no key can be attached to it any more. */
+  readonly hasEnded: boolean;
+  /** When the TTL runs out or would have, in the time of `performance.now`. Null without a TTL. */
+  readonly expiresAt: number | null;
+}
 
 /** A key in one of the two states. */
 export interface KeyState {
   readonly key: string;
   readonly value: string;
   readonly modRevision: number;
-  readonly lease: KeyLease;
+  readonly lease: KeyLease | null;
 }
 
-/** What to do to one key. `skip` means that the earlier version's lease has ended. */
+/** Why a key is left as it is: it belongs to a lock or an election, or it would have expired. */
+export type SkipReason = "lock" | "lease_ended";
+
+/** What to do to one key. */
 export interface Step {
   readonly key: string;
   readonly action: "create" | "update" | "delete" | "skip";
+  readonly reason?: SkipReason;
   /** The key's mod revision when it was compared, or 0 if it did not exist. */
   readonly modRevision: number;
-  /** The earlier value and lease. They matter only for `create` and `update`. */
+  /** The earlier value and lease, for `create` and `update`. `keep` is the key's current lease. */
   readonly value: string;
-  readonly lease: KeyLease;
+  readonly lease: KeyLease | "keep" | null;
+  /** The size of the key and its value after and before the step; 0 if it does not exist. */
+  readonly bytes: number;
+  readonly currentBytes: number;
+  /** 1 if the key gets a TTL, and -1 if it loses one. */
+  readonly addedTtls: number;
 }
 
 /** `changed` means that another client has changed the key since it was compared. */
-export type StepResult = "done" | "changed" | "lease_ended" | "too_large";
+export type StepResult = "done" | "changed" | "too_large" | SkipReason;
 
 export interface Outcome {
   readonly step: Step;
@@ -56,6 +72,14 @@ const PAGE_KEYS = 1_000;
 const BATCH_KEYS_MAX = 128;
 const BATCH_BYTES_MAX = 1024 * 1024;
 const TOO_LARGE = 413;
+/** The server takes the ids of the leases of TTLs from this one on. */
+const TTL_LEASE_ID_MIN = 2 ** 52;
+/** The shortest TTL that the API accepts. */
+const TTL_MIN_MS = 100;
+/** Two TTLs count as equal if they differ by less, as each read and write of one takes time. */
+const TTL_TOLERANCE_MS = 2_000;
+/** A place in the queue of one of Quorate's own locks or elections. */
+const LOCK_KEY = /^locks\/[^/]+\/[^/]+$/;
 
 /** Drops the targets that another one covers, so that no key is compared twice. */
 export function distinctTargets(targets: readonly Target[]): readonly Target[] {
@@ -69,7 +93,7 @@ export function distinctTargets(targets: readonly Target[]): readonly Target[] {
   }, []);
 }
 
-export function nameOf(target: Target): string {
+function nameOf(target: Target): string {
   return "key" in target ? target.key : target.prefix;
 }
 
@@ -113,18 +137,41 @@ export async function* stepsBetween(
 }
 
 /**
- * Writes the steps in batches, and yields the outcome of each. If it fails or is stopped, a new
- * comparison yields the steps that remain.
+ * Writes the steps in batches, and yields the outcome of each. Steps that free space come first, so
+ * `readSteps` may be called several times. If it fails or is stopped, a new comparison yields the
+ * steps that remain.
  */
 export async function* applySteps(
   send: Send,
-  steps: AsyncIterable<Step> | Iterable<Step>,
+  readSteps: () => AsyncIterable<Step> | Iterable<Step>,
 ): AsyncGenerator<Outcome, void, void> {
+  const ranks = new Set([0]);
+  async function* stepsOfRank(wanted: number): AsyncGenerator<Step, void> {
+    for await (const step of readSteps()) {
+      const rank = rankOf(step);
+      ranks.add(rank);
+      if (rank === wanted) yield step;
+    }
+  }
+  for (const rank of [0, 1, 2, 3])
+    if (ranks.has(rank)) yield* applyInOrder(send, stepsOfRank(rank));
+}
+
+/** A TTL counts only for the cluster's quota, so a step can free one quota and use another. */
+function rankOf({ bytes, currentBytes, addedTtls }: Step): number {
+  if (bytes <= currentBytes) return addedTtls <= 0 ? 0 : 2;
+  return addedTtls < 0 ? 1 : 3;
+}
+
+async function* applyInOrder(
+  send: Send,
+  steps: AsyncIterable<Step>,
+): AsyncGenerator<Outcome, void> {
   let batch: Step[] = [];
   let bytes = 0;
   for await (const step of steps) {
-    if (step.action === "skip") {
-      yield { step, result: "lease_ended" };
+    if (step.reason !== undefined) {
+      yield { step, result: step.reason };
       continue;
     }
     const size = step.key.length + step.value.length;
@@ -139,30 +186,58 @@ export async function* applySteps(
 }
 
 function stepOf(old: KeyState | null, now: KeyState | null): Step | null {
+  const key = (old ?? now)?.key ?? "";
+  const hasLease = old !== null && now !== null && isSameLease(old.lease, now.lease);
+  const isExpired = !hasLease && old?.lease?.hasEnded === true && ttlLeftMs(old.lease) === null;
+  // A key that has moved from an ended lease to another one counts as unchanged.
+  const hasMoved = isExpired && now !== null && now.lease !== null;
+  if (old?.value === now?.value && (hasLease || hasMoved)) return null;
+  const currentBytes = sizeOf(now);
   const modRevision = now?.modRevision ?? 0;
-  if (old === null) {
-    return now && { key: now.key, action: "delete", modRevision, value: "", lease: null };
-  }
-  const { key, value, lease } = old;
-  const hasLease = now !== null && isSameLease(lease, now.lease);
-  if (hasLease && now.value === value) return null;
-  if (lease === "ended") return { key, action: "skip", modRevision, value: "", lease };
+  const unwritten = { key, modRevision, value: "", lease: null, bytes: 0, currentBytes };
+  const reason = isLock(old) || isLock(now) ? "lock" : isExpired ? "lease_ended" : null;
+  if (reason !== null) return { ...unwritten, action: "skip", reason, addedTtls: 0 };
+  const addedTtls = Number(hasTtl(old)) - Number(hasTtl(now));
+  if (old === null) return { ...unwritten, action: "delete", addedTtls };
+  const lease = hasLease && old.lease !== null ? "keep" : old.lease;
   const action = now === null ? "create" : "update";
-  return { key, action, modRevision, value, lease: hasLease && lease !== null ? "own" : lease };
+  return { ...unwritten, action, value: old.value, lease, bytes: sizeOf(old), addedTtls };
 }
 
-/** A key that has moved from an ended lease to another one counts as unchanged. */
-function isSameLease(old: KeyLease, now: KeyLease): boolean {
+function sizeOf(state: KeyState | null): number {
+  return state === null ? 0 : state.key.length + state.value.length;
+}
+
+function hasTtl(state: KeyState | null): boolean {
+  return (state?.lease?.expiresAt ?? null) !== null;
+}
+
+/** Null if there is no TTL, or if it has run out. */
+function ttlLeftMs({ expiresAt }: KeyLease): number | null {
+  const left = expiresAt === null ? 0 : Math.floor(expiresAt - performance.now());
+  return left > 0 ? Math.max(left, TTL_MIN_MS) : null;
+}
+
+function isSameLease(old: KeyLease | null, now: KeyLease | null): boolean {
   if (old === null || now === null) return old === now;
-  if (old === "ended" || now === "ended") return true;
-  return old === "own" || now === "own" ? old === now : old.id === now.id;
+  if (old.id !== null && old.id === now.id) return true;
+  if (old.expiresAt === null || now.expiresAt === null) return false;
+  return Math.abs(old.expiresAt - now.expiresAt) < TTL_TOLERANCE_MS;
+}
+
+/** The keys of etcd's locks and elections end in the id of their lease, in hex. */
+function isLock(state: KeyState | null): boolean {
+  if (state === null || state.lease === null) return false;
+  const { key, lease } = state;
+  const isOfEtcd = lease.id !== null && key.endsWith(`/${BigInt(lease.id).toString(16)}`);
+  return isOfEtcd || LOCK_KEY.test(key);
 }
 
 /** Halves a refused batch until the keys that caused the refusal are alone. */
 async function* applyBatch(send: Send, batch: readonly Step[]): AsyncGenerator<Outcome, void> {
   if (batch.length === 0) return;
   const result = await write(send, batch);
-  if (result === "done" || batch.length === 1) {
+  if (result === "done" || (result !== null && batch.length === 1)) {
     for (const step of batch) yield { step, result };
     return;
   }
@@ -171,14 +246,17 @@ async function* applyBatch(send: Send, batch: readonly Step[]): AsyncGenerator<O
   yield* applyBatch(send, batch.slice(half));
 }
 
-async function write(send: Send, batch: readonly Step[]): Promise<StepResult> {
+/** Resolves to null if there is no space for several steps at once. */
+async function write(send: Send, batch: readonly Step[]): Promise<StepResult | null> {
   const txn = { compare: batch.map(compareOf), success: batch.map(operationOf) };
+  if (txn.success.includes(null)) return "lease_ended";
   try {
     const { succeeded } = (await send("POST", "/v1/txn", txn)) as { succeeded: boolean };
     return succeeded ? "done" : "changed";
   } catch (error) {
     const { code, status } = error as { code?: unknown; status?: unknown };
     if (code === "LEASE_NOT_FOUND") return "lease_ended";
+    if (code === "NO_SPACE" && batch.length > 1) return null;
     if (status === TOO_LARGE) return "too_large";
     throw error;
   }
@@ -188,20 +266,27 @@ function compareOf({ key, modRevision }: Step) {
   return { key: btoa(key), key_encoding: "base64", mod_revision: modRevision };
 }
 
+/** Returns null if the TTL has run out since the comparison. */
 function operationOf({ key, action, value, lease }: Step) {
   const named = { key: btoa(key), key_encoding: "base64" };
   if (action === "delete") return { delete: named };
-  const expiry = typeof lease === "string" ? { ttl: "keep" } : { lease: lease?.id };
-  return { put: { ...named, value: btoa(value), encoding: "base64", ...expiry } };
+  const put = { ...named, value: btoa(value), encoding: "base64" };
+  if (lease === null) return { put };
+  if (lease === "keep") return { put: { ...put, ttl: "keep" } };
+  if (!lease.hasEnded && lease.id !== null) return { put: { ...put, lease: lease.id } };
+  const leftMs = ttlLeftMs(lease);
+  return leftMs === null ? null : { put: { ...put, ttl: leftMs / 1_000 } };
 }
 
 function stateOf(item: ItemJson): KeyState {
-  const hidden = item.lease_ended ? "ended" : item.ttl_ms === undefined ? null : "own";
+  const { lease: id = null, ttl_ms: ttlMs, lease_ended: hasEnded = false } = item;
+  const isTtl = id === null || (typeof id === "number" && id >= TTL_LEASE_ID_MIN);
+  const expiresAt = isTtl && ttlMs !== undefined ? performance.now() + ttlMs : null;
   return {
     key: bytesOf(item.key, item.key_encoding),
     value: bytesOf(item.value, item.encoding),
     modRevision: item.mod_revision,
-    lease: item.lease === undefined ? hidden : { id: item.lease },
+    lease: ttlMs === undefined && !hasEnded ? null : { id, hasEnded, expiresAt },
   };
 }
 

@@ -128,12 +128,19 @@ export class Quotas {
     await this.#caller.call({ kind: "write", method: "PUT", path: QUOTAS, json }, options);
   }
 
-  /** Deletes the quotas of exactly this prefix, and returns their number. */
+  /**
+   * Deletes the quotas of exactly this prefix, and returns their number. `eachChild` selects one of
+   * the two that a prefix can have.
+   */
   async delete(
     prefix: string,
-    options: CallOptions & Omit<NamedPrefix, "prefix"> = {},
+    options: Omit<QuotaOptions, "maxBytes" | "maxKeys"> = {},
   ): Promise<number> {
-    const query = { prefix: validateString("a prefix", prefix), key_encoding: options.keyEncoding };
+    const query = {
+      prefix: validateString("a prefix", prefix),
+      key_encoding: options.keyEncoding,
+      each_child: options.eachChild?.toString(),
+    };
     const call = {
       kind: "write",
       method: "DELETE",

@@ -87,7 +87,10 @@ export async function* decodeBatches(
 }
 
 /** Decodes one event. Returns null for an unknown event type. */
-function decodeEvent({ event: type = "message", data }: EventSourceMessage): WatchEvent | null {
+export function decodeEvent({
+  event: type = "message",
+  data,
+}: EventSourceMessage): WatchEvent | null {
   const fields = parseFields(data);
   switch (type) {
     case "put":

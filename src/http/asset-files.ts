@@ -50,6 +50,7 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, P
 /** TypeScript files without imports that the console shares with the command line. */
 export const SHARED_FILES: ReadonlyMap<string, string> = new Map([
   ["undo.js", join(import.meta.dirname, "..", "client", "undo.ts")],
+  ["undo-quotas.js", join(import.meta.dirname, "..", "client", "undo-quotas.ts")],
 ]);
 
 /** The folder with the console's own files. */

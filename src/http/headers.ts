@@ -1,6 +1,6 @@
 /** The headers of the API, with their descriptions. */
 
-/** Request headers. */
+/** Request headers. `pattern` and `enum` are as in JSON Schema. */
 export const REQUEST_HEADERS = {
   "If-Match": {
     text: "the ETag that the key must have; *: the key must exist. A list of tags is rejected",
@@ -16,10 +16,12 @@ export const REQUEST_HEADERS = {
       "on any node, returns the original result for at least one minute, and for ten if there " +
       "is room",
     example: "visit-6",
+    pattern: "^[!-~]{1,128}$",
   },
   "Last-Event-ID": {
     text: "the id of the last event received: the watch resumes after it; overrides `since`",
     example: "812",
+    pattern: "^[0-9]{0,16}$",
   },
   Accept: {
     text: "text/event-stream for a watch of the key; at /v1/kv, application/octet-stream for ?raw",
@@ -32,14 +34,17 @@ export const REQUEST_HEADERS = {
   "Quorate-Forward": {
     text: "never: a node that is not the leader responds with 307 and the leader's URL",
     example: "never",
+    enum: ["never"],
   },
   "Quorate-Keep-Place": {
     text: "true: if the wait times out, the owner keeps its place for its next request",
     example: "true",
+    enum: ["true"],
   },
   "Quorate-Timeout-Ms": {
     text: "the request timeout in milliseconds, from 1 to 60000; 5000 by default",
     example: "5000",
+    pattern: "^([1-9][0-9]{0,3}|[1-5][0-9]{4}|60000)$",
   },
   "Request-Id": {
     text: "an id for the request, which the response repeats",

@@ -51,7 +51,10 @@ export function duration(bounds: { readonly minMs: number; readonly maxMs: numbe
     .string()
     .transform((text) => parseDuration(text) ?? Number.NaN)
     .refine((ms) => ms >= minMs && ms <= maxMs, message)
-    .describe(`a duration such as 500ms, 2.5s or 1m, from ${minMs} to ${maxMs} ms`);
+    .meta({
+      description: `a duration such as 500ms, 2.5s or 1m, from ${minMs} to ${maxMs} ms`,
+      pattern: String.raw`^([0-9]{1,15}(\.[0-9]{1,9})? ?(ms|s|m|h|d) ?)+$`,
+    });
 }
 
 /** Several times the interval at which the leader checks for expired leases. */

@@ -1,6 +1,7 @@
 /** Reads the URL and the headers of a request: key, parameters and conditions. */
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
+import { unescape } from "node:querystring";
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import { ABSENT, type Condition, EXISTS } from "../core/kv/commands/compare.ts";
@@ -8,6 +9,8 @@ import { IDEMPOTENCY_KEY_MAX } from "../core/kv/commands/command.ts";
 import { isIdempotencyKey } from "../core/kv/commands/validate.ts";
 import type { AuthInfo } from "../core/kv/auth/users.ts";
 import { type Key, keyFromBytes } from "../core/kv/mvcc/key.ts";
+import { prefixRange } from "../core/kv/mvcc/query.ts";
+import type { AuditAction } from "../service/audit.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import type { Call } from "../net/request/call.ts";
 import type { RequestScope } from "../net/request/scope.ts";
@@ -123,16 +126,34 @@ function decode(text: string): string {
  */
 export async function authenticate(
   { authenticator, permissions }: Pick<KvService, "authenticator" | "permissions">,
-  { raw, headers }: FastifyRequest,
+  request: FastifyRequest,
 ): Promise<AuthInfo | null> {
   if (!authenticator.isEnabled) return null;
+  const { raw, headers } = request;
   const client = Client.of(raw.socket).address;
   const author = await authenticator.identify({
     credentials: parseCredentials(headers.authorization, commonNameOf(raw.socket)),
     client,
   });
-  permissions.authorize({ author, client }, "user");
+  permissions.requireUser({ author, client }, () => attemptOf(request));
   return author;
+}
+
+/** Describes a request that is refused before its route has parsed it, for the audit log. */
+function attemptOf(request: FastifyRequest): AuditAction {
+  const url = pathAndQueryOf(urlOf(request));
+  const path = pathOf(url);
+  const { method } = request;
+  const query = new URLSearchParams(url.slice(path.length));
+  const inPath = /^\/(?:v1\/kv|keys)\/(.+?)\/?$/.exec(path)?.[1];
+  const key = inPath === undefined ? query.get("key") : unescape(inPath);
+  const name = key ?? query.get("prefix");
+  if (name === null) return { action: "ask", about: `${method} ${path}` };
+  const bytes = keyFromBytes(
+    Buffer.from(name, query.get("key_encoding") === "base64" ? "base64" : "utf8"),
+  );
+  const action = method === "DELETE" ? "delete" : ["GET", "HEAD"].includes(method) ? "read" : "put";
+  return { action, range: key === null ? prefixRange(bytes) : { key: bytes } };
 }
 
 interface CallSettings {

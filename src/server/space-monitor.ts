@@ -40,8 +40,12 @@ export function watchSpace(
     // Only the log gets key names, because the same warning is also in the public health checks.
     void service.space.largest().then((largest) => warn(line + largestMessage(largest)));
   }, WARNING_INTERVAL_MS);
+  const warnOfPrefix = throttled(warn, WARNING_INTERVAL_MS);
   let wasLow = false;
   jobs.every("the free space check", HEADROOM_CHECK_INTERVAL_MS, () => {
+    const { space } = service;
+    if (space.lastRefusal !== null) warnOfPrefix(`a write was refused: ${space.lastRefusal}`);
+    space.lastRefusal = null;
     headroom.check();
     const { isLow } = headroom;
     if (isLow !== wasLow) {

@@ -64,7 +64,8 @@ export function auditActionsOf(
       return command.revisions.flatMap(({ changes }) => changes.map(actionOfImport));
     case "prefixQuota": {
       const { type, prefix } = command.change;
-      return [{ action: "operate", about: `${type} quota`, range: prefixRange(prefix) }];
+      const about = type === "set" ? "set quota" : "delete quota";
+      return [{ action: "operate", about, range: prefixRange(prefix) }];
     }
     case "renew":
     case "expire":

@@ -171,14 +171,14 @@ export class KvService {
     const readBarrier = new ReadBarrier({ ...deps, readIndexes, load: this.load });
     this.#readBarrier = readBarrier;
     const forwarding = forwardCalls({ ...deps, guard, callTimeoutMs });
-    const permissions = new Permissions({ store, audit });
-    this.permissions = permissions;
+    const permissions = (this.permissions = new Permissions({ store, audit }));
     const writer = new Writer({
       ...deps,
       permissions,
       readBarrier,
       forwarding,
       onNoSpace: (bytes, deadline) => this.alarms.onRefused(bytes, deadline),
+      onOverQuota: (message) => (this.space.lastRefusal = message),
       load: this.load,
       limits: limits.writes,
       valueBytesMax: limits.valueBytesMax,

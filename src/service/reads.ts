@@ -58,7 +58,10 @@ export interface Expiry {
   readonly ttlMs: number;
 }
 
-/** A key with its `expiry`. Without one, it does not expire, or its lease has ended. */
+/**
+ * A key with its `expiry`. If a change of the key has ended its TTL, that is the time that it would
+ * have left. Without one, it does not expire, or its lease has ended.
+ */
 export type WithExpiry<Found> = Found & { readonly expiry?: Expiry; readonly hasLeaseEnded?: true };
 
 export interface PageWithExpiry extends Page {
@@ -295,7 +298,10 @@ export class Reads {
   withExpiry<Found extends Metadata>(found: Found): WithExpiry<Found> {
     if (found.lease === undefined) return found;
     const { expiry } = this.expiryOf(found.lease);
-    return expiry === undefined ? { ...found, hasLeaseEnded: true } : { ...found, expiry };
+    if (expiry !== undefined) return { ...found, expiry };
+    const { store, node } = this.#deps;
+    const ttlMs = (store.leases.ended.deadlineOf(found.lease) ?? 0) - node.clusterTime();
+    return { ...found, hasLeaseEnded: true, ...(ttlMs > 0 && { expiry: { lease: null, ttlMs } }) };
   }
 
   /** The `expiry` of keys that are attached to this lease. */

@@ -2,8 +2,11 @@
 import type { ReadBarrier } from "./cluster/read-barrier.ts";
 import { FIRST_KEY, type Key } from "../core/kv/mvcc/key.ts";
 import type { IncrementalRead } from "../core/kv/mvcc/range.ts";
-import { type ChildUsage, endOf, totalOf } from "../core/kv/mvcc/usage.ts";
+import { type Child, type ChildUsage, endOf, totalOf } from "../core/kv/mvcc/usage.ts";
 import type { QuotaUse } from "../core/kv/prefix-growth.ts";
+import { quotasOn } from "../core/kv/prefix-quotas.ts";
+import { mayGrow } from "../core/kv/quota.ts";
+import { FIXED_RULES } from "../core/kv/rules.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "../net/request/call.ts";
@@ -17,12 +20,23 @@ export interface SpaceDeps {
   readonly scheduler: Scheduler;
 }
 
+/** What is left of the cluster's quota, and how it is counted. */
+export interface Room {
+  /** Null while all puts are refused, because of a full disk or an alarm. */
+  readonly freeBytes: number | null;
+  readonly countsHistory: boolean;
+  readonly keyBytes: number;
+  readonly leaseBytes: number;
+}
+
 const LARGEST_COUNT = 3;
 /** The limits of the search for the largest prefixes: its depth, and the children at each level. */
 const LEVELS_MAX = 4;
 const CHILDREN_MAX = 100;
 
 export class Space {
+  /** The last refusal by a prefix quota, until the node has logged it. */
+  lastRefusal: string | null = null;
   readonly #deps: SpaceDeps;
   #fullestShare: number | null = null;
   #isMeasuring = false;
@@ -32,20 +46,32 @@ export class Space {
   }
 
   /**
-   * Lists the prefix quotas and their usage, for an operator. The fullest child is named only if
-   * the caller may read it.
+   * Lists the prefix quotas and their usage: all for an operator, or those on keys that the caller
+   * may read. The fullest child is named only if the caller may read it.
    */
-  async quotas(call: Call): Promise<readonly QuotaUse[]> {
+  async quotas(call: Call, on: Child | null = null): Promise<readonly QuotaUse[]> {
     const { store, readBarrier, permissions, scheduler } = this.#deps;
     await readBarrier.waitLinearizable(call);
     await waitForFirstSlice(scheduler, call);
-    permissions.authorize(call, "operator");
-    const uses = await inSlices(scheduler, call, store.measureQuotas());
+    permissions.authorize(call, on === null ? "operator" : readRequirement(on));
+    const wanted = on === null ? store.prefixQuotas : quotasOn(store.prefixQuotas, on);
+    const uses = await inSlices(scheduler, call, store.measureQuotas(wanted));
     return uses.map((use) => {
       if (use.fullest === null) return use;
-      const need = { key: use.fullest.prefix, end: endOf(use.fullest), right: "read" } as const;
+      const need = readRequirement(use.fullest);
       return permissions.refusalOf(call, need) === null ? use : { ...use, fullest: null };
     });
+  }
+
+  room(): Room {
+    const { quota, usedBytes, alarms } = this.#deps.store;
+    const { countsLikeEtcd, keepsHistory = false } = quota;
+    return {
+      freeBytes: mayGrow({ quota, alarms }) ? quota.bytes - usedBytes : null,
+      countsHistory: keepsHistory,
+      keyBytes: countsLikeEtcd ? FIXED_RULES.etcdVersionBytes : FIXED_RULES.versionBytes,
+      leaseBytes: countsLikeEtcd ? FIXED_RULES.etcdLeaseBytes : FIXED_RULES.leaseBytes,
+    };
   }
 
   /**
@@ -103,6 +129,10 @@ export class Space {
       await nextSlice(this.#deps.scheduler, "measuring space");
     }
   }
+}
+
+function readRequirement(child: Child) {
+  return { key: child.prefix, end: endOf(child), right: "read" } as const;
 }
 
 function prefixesIn(children: readonly ChildUsage[]): readonly ChildUsage[] {

@@ -62,6 +62,8 @@ export interface WriterDeps {
   readonly valueBytesMax: number;
   /** Raises the alarm for a write of this size, before its client gets the error. */
   readonly onNoSpace: (bytes: number, deadline: Millis) => Promise<void>;
+  /** Called with the error message when a prefix quota refuses a write. */
+  readonly onOverQuota?: (message: string) => void;
   readonly load: ClientRequestStats;
   readonly traffic: Pick<Traffic, "onWrite">;
   readonly permissions: Permissions;
@@ -146,7 +148,10 @@ export class Writer {
           load.failedWrites += 1;
           if (!(result instanceof ServiceError) || result.code !== "NO_SPACE")
             return reject(result);
-          if (isOverPrefixQuota(result)) return reject(result);
+          if (isOverPrefixQuota(result)) {
+            this.#deps.onOverQuota?.(result.message);
+            return reject(result);
+          }
           const raised = this.#deps.onNoSpace(command.length, deadline);
           return void raised.then(() => reject(result), reject);
         }

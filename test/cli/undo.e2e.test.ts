@@ -77,7 +77,7 @@ test("undo reverts a prefix to a point in time, and is itself reversible", async
   expect(await contents("a/")).toEqual(wrong);
 });
 
-test("undo takes several prefixes and keys, and its printed command reverts only those", async () => {
+test("undo takes several prefixes and keys, and its revert matches only those", async () => {
   const odd = "-m/it's\n\\";
   const keys = ["m/pods/shop/a", "m/ns/shop", "m/ns/shop2", "m/svc/shop/a", odd];
   for (const key of keys) await client.put(key, "good");
@@ -175,6 +175,7 @@ test("undo --from restores a prefix from a backup, skipping keys of ended leases
   await client.put("f/alive", "v", { lease: alive });
   await client.put("f/ended", "v", { lease: ended });
   await client.put("f/plain", "v");
+  await client.put("f/ttl", "v", { ttlMs: 600_000 });
   const file = join(folder, "backup");
   await cli.call(["backup", file]);
   await fetch(`${cli.endpoints}/v1/leases/${ended}`, { method: "DELETE" });
@@ -183,9 +184,10 @@ test("undo --from restores a prefix from a backup, skipping keys of ended leases
   expect(result.code).toBe(0);
   expect(linesOf(result)).toMatchObject([
     { key: "f/ended", reason: "lease_ended" },
-    { created: 2 },
+    { created: 3 },
   ]);
-  expect(await contents("f/")).toEqual(["f/alive=v", "f/plain=v"]);
+  expect(await contents("f/")).toEqual(["f/alive=v", "f/plain=v", "f/ttl=v"]);
+  expect((await client.get("f/ttl"))?.ttlMs).toBeGreaterThan(300_000);
   expect((await client.get("f/alive"))?.lease).toBe(alive);
 });
 

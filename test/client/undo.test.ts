@@ -1,4 +1,5 @@
 /** The steps of an undo, against a real node, while other clients interfere. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { applySteps, keysAt, stepsBetween } from "../../src/client/undo.ts";
 import { Prng } from "../../src/lib/random.ts";
@@ -33,13 +34,13 @@ function plan(prefix: string, revision: number) {
 }
 
 async function apply(steps) {
-  const outcomes = await Array.fromAsync(applySteps(send, steps));
+  const outcomes = await Array.fromAsync(applySteps(send, () => steps));
   return outcomes.map(({ step, result }) => `${step.key} ${result}`);
 }
 
 async function contents(prefix: string, revision = now()) {
   const keys = await Array.fromAsync(keysAt(send, { prefix, revision }));
-  return keys.map(({ key, value, lease }) => ({ key, value, lease }));
+  return keys.map(({ key, value, lease }) => ({ key, value, lease: lease?.id ?? null }));
 }
 
 async function fill(prefix: string, count: number): Promise<void> {
@@ -78,7 +79,7 @@ test("keys modified after planning are skipped and reported, and the rest restor
   for (const key of ["c/150", "c/2", "c/new"]) await put(key, "newer");
   const outcomes = await apply(steps);
   const notDone = outcomes.filter((line) => !line.endsWith("done"));
-  expect(notDone).toEqual(["c/150 changed", "c/2 changed", "c/new changed"]);
+  expect(notDone.toSorted()).toEqual(["c/150 changed", "c/2 changed", "c/new changed"]);
   const newer = (await contents("c/")).filter(({ key, value }) => key !== value);
   expect(newer.map(({ value }) => value)).toEqual(["newer", "newer", "newer"]);
   expect(await contents("c/")).toHaveLength(201);
@@ -89,7 +90,8 @@ test("after a lost response, the next run writes only what remains", async () =>
   const good = now();
   await send("DELETE", "/v1/kv?prefix=i/");
   const lossy = (...request) => send(...request).then(() => Promise.reject(new Error("lost")));
-  await expect(Array.fromAsync(applySteps(lossy, await plan("i/", good)))).rejects.toThrow("lost");
+  const steps = await plan("i/", good);
+  await expect(Array.fromAsync(applySteps(lossy, () => steps))).rejects.toThrow("lost");
   expect(await apply(await plan("i/", good))).toHaveLength(1_100 - 128);
   expect(await contents("i/")).toEqual(await contents("i/", good));
 });
@@ -110,16 +112,43 @@ test("undo reattaches keys to live leases, and skips keys whose lease has ended"
   const steps = await plan("l/", good);
   await send("DELETE", "/v1/leases/3");
   const skipped = (await apply(steps)).filter((line) => !line.endsWith("done")).toSorted();
-  expect(skipped).toEqual(["before", "during", "ttl-deleted"].map((n) => `l/${n} lease_ended`));
+  expect(skipped).toEqual(["before", "during"].map((n) => `l/${n} lease_ended`));
   expect(await contents("l/")).toEqual([
-    { key: "l/alive", value: "v", lease: { id: ids.alive } },
+    { key: "l/alive", value: "v", lease: ids.alive },
     { key: "l/plain", value: "v", lease: null },
-    { key: "l/ttl-kept", value: "v", lease: { id: expect.any(Number) } },
+    { key: "l/ttl-deleted", value: "v", lease: expect.any(Number) },
+    { key: "l/ttl-kept", value: "v", lease: expect.any(Number) },
   ]);
 });
 
+test("a TTL keeps running while its key is deleted", async () => {
+  await put("e/long", "v", { ttl: 600 });
+  await put("e/short", "v", { ttl: 0.3 });
+  const good = now();
+  await send("DELETE", "/v1/kv?prefix=e/");
+  await sleep(500);
+  const past = await send("GET", `/v1/kv/e/long?revision=${good}`);
+  expect(past.lease_ended).toBe(true);
+  expect(past.ttl_ms).toBeLessThan(599_600);
+  expect(await apply(await plan("e/", good))).toEqual(["e/short lease_ended", "e/long done"]);
+  expect((await send("GET", "/v1/kv/e/long")).ttl_ms).toBeGreaterThan(500_000);
+});
+
+test("the quotas on a key or prefix are those that can refuse a write to it", async () => {
+  for (const prefix of ["p/a/x/", "p/b/"]) await send("PUT", "/v1/quotas", { prefix, max_keys: 5 });
+  await send("PUT", "/v1/quotas", { prefix: "p/", each_child: true, max_keys: 9 });
+  for (const key of ["p/a/1", "p/b/1", "p/b/2"]) await put(key, "v");
+  const listed = async (query: string) => {
+    const { quotas } = await send("GET", `/v1/quotas?${query}`);
+    return quotas.map((each) => `${each.prefix} ${each.each_child} ${each.keys}`);
+  };
+  expect(await listed("prefix=p/a/")).toEqual(["p/a/ false 1", "p/a/x/ false 0"]);
+  expect(await listed("key=p/a/")).toEqual(["p/a/ false 1"]);
+  expect(await listed("prefix=p/b")).toEqual(["p/ true 2", "p/b/ false 2"]);
+});
+
 test("a value above the node's limit is reported, and does not stop the others", async () => {
-  const step = { action: "create", modRevision: 0, lease: null };
+  const step = { action: "create", modRevision: 0, lease: null, bytes: 1, currentBytes: 0 };
   const steps = [
     { ...step, key: "t/large", value: "x".repeat(1024 * 1024 + 1) },
     { ...step, key: "t/small", value: "x" },

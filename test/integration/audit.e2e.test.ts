@@ -83,7 +83,7 @@ test("the audit log records user, action, result and revision, and no secrets", 
     "root operate remove member n1 UNSAFE_CHANGE",
     `root addToken ann ${id} ok`,
     `root deleteToken ${id} ok`,
-    " ask AUTH_REQUIRED",
+    " read secret AUTH_REQUIRED",
   ]);
   expect(lines[0]).toMatchObject({ node: "n1", client: "127.0.0.1", revision: 2 });
   expect(readFileSync(path, "utf8")).not.toContain("canary");

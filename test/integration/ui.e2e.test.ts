@@ -156,7 +156,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.confirm("Delete");
     expect((await read()).items).toEqual([]);
     await ui.click("Undo", ".notice");
-    await ui.shows(/x00k.*lease or TTL ended/, "dialog");
+    await ui.shows(/x00k.*deleted/, "dialog");
     await ui.confirm("Cancel");
   });
 
@@ -210,7 +210,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.click("Undo…");
     await ui.confirm("Undo");
     expect(await values()).toEqual(["new", "newer", "old"]);
-    await ui.click("Close");
+    await page.getByRole("slider").waitFor({ state: "detached" });
   });
 
   test("undoes a delete of more keys than fit in one transaction", async () => {
@@ -226,12 +226,11 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows("Deleted 130 keys");
     await putAll([["many/later", "v"]]);
     await ui.click("Undo", ".notice");
-    await ui.shows("Create 129 keys again", "dialog");
+    await ui.shows("Create 130 keys again", "dialog");
     await ui.confirm("Undo");
-    await ui.shows("many/ttl\\x20lease or TTL ended", "dialog");
-    await ui.confirm("Close");
     await ui.click("Dismiss");
-    expect((await api("GET", "/v1/kv?prefix=many/&count_only")).count).toBe(130);
+    expect((await api("GET", "/v1/kv?prefix=many/&count_only")).count).toBe(131);
+    expect((await api("DELETE", "/v1/kv/many/later")).deleted).toBeTruthy();
   });
 
   test("charts storage, quotas and traffic by prefix, with keyboard navigation", async () => {

@@ -8,7 +8,7 @@ export interface Selection {
   readonly keys: readonly string[];
 }
 
-/** A revision means nothing in another cluster, so these options are repeated if they were typed. */
+/** A revision means nothing in another cluster, so these options are repeated if typed. */
 const ACCESS_OPTIONS = ["endpoints", "cacert", "cert", "key", "user"];
 
 /** Returns the command that returns `selection` to a revision, in the cluster of `running`. */

@@ -15,9 +15,10 @@ interface Flags extends CommonOptions, UndoFlags {
 }
 
 const NOTES = `
-A time is RFC 3339, a local time of today (14:05), or a duration before now (10m).
-A key that another client changes meanwhile is reported and left alone. So is a key whose lease or
-TTL has ended. An undo is not atomic: if it is interrupted, run it again.
+A time is such as 14:05, '2026-05-04 14:05' or '10 minutes ago'; a whole number is a revision.
+Keys with a TTL return with the time that they would have left. Locks and elections are left alone.
+So is a key that would have expired, or that another client changes meanwhile. If the result would
+exceed a quota, nothing is written. An undo is not atomic: if it is interrupted, run it again.
 
 Examples:
   quorate undo app/ --to 14:05

@@ -4,15 +4,14 @@ import { QuorateError } from "../../client/error.ts";
 import {
   applySteps,
   distinctTargets,
-  type KeyState,
   keysAt,
-  nameOf,
   type Send,
   type Step,
   type StepResult,
   stepsBetween,
   type Target,
 } from "../../client/undo.ts";
+import { quotaProblem } from "../../client/undo-quotas.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { historyAt } from "../history.ts";
 import { isConfirmed } from "../input.ts";
@@ -34,8 +33,8 @@ export interface UndoSelection extends Selection {
   readonly commandFor: (revision: number) => string;
 }
 
-/** The number of keys for each action. */
-type Counts = Record<Step["action"], number>;
+/** The number of keys for each action. `locks` is a part of `skip`. */
+type Counts = Record<Step["action"] | "locks", number>;
 
 interface Undo {
   readonly session: Session;
@@ -54,6 +53,7 @@ const PREVIEW_KEYS = 20;
 const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   changed: "it has changed meanwhile",
   lease_ended: "its lease or TTL has ended",
+  lock: "it belongs to a lock or an election",
   too_large: "its value is too large for this cluster",
 };
 
@@ -75,12 +75,16 @@ export async function undo(
   if (flags.dryRun === true) {
     const counts = await preview(stepsOf(job), output, Number.POSITIVE_INFINITY);
     output.print(planText(job, counts), { ...summaryOf(job, counts), dry_run: true });
+    await requireRoom(job, stepsOf(job));
     return EXIT.done;
   }
   const saved = await saveSteps(stepsOf(job));
   try {
-    if (flags.yes !== true) await confirm(job, saved ?? stepsOf(job));
-    return await interruptible((signal) => write(job, saved ?? stepsOf(job), signal));
+    const readSteps = () => saved ?? stepsOf(job);
+    if (flags.yes !== true) await confirm(job, readSteps);
+    // Checked after the question too, as other clients may have used the space meanwhile.
+    await requireRoom(job, readSteps());
+    return await interruptible((signal) => write(job, readSteps, signal));
   } finally {
     saved?.close();
   }
@@ -96,17 +100,13 @@ function targetsOf({ prefixes, keys }: Selection): readonly Target[] {
 
 async function* stepsOf({ send, targets, source, before }: Undo): AsyncIterable<Step> {
   for (const target of targets) {
-    const earlier = source.keys(nameOf(target));
-    yield* stepsBetween(
-      "key" in target ? only(target.key, earlier) : earlier,
-      keysAt(send, { ...target, revision: before }),
-    );
+    yield* stepsBetween(source.keys(target), keysAt(send, { ...target, revision: before }));
   }
 }
 
-async function* only(key: string, keys: AsyncIterator<KeyState, void>) {
-  const { value: first } = await keys.next();
-  if (first?.key === key) yield first;
+async function requireRoom({ send, targets }: Undo, steps: Steps): Promise<void> {
+  const problem = await quotaProblem(send, targets, steps);
+  if (problem !== null) throw new CommandError(`${problem}: nothing was changed`, EXIT.failed);
 }
 
 type Steps = AsyncIterable<Step> | Iterable<Step>;
@@ -116,24 +116,25 @@ async function preview(steps: Steps, output: Output, limit: number): Promise<Cou
   const counts = noCounts();
   let total = 0;
   for await (const step of steps) {
-    counts[step.action]++;
-    if (++total <= limit) printStep(output, step, step.action === "skip" ? "lease_ended" : "done");
+    count(counts, step, step.reason ?? "done");
+    if (++total <= limit) printStep(output, step, step.reason ?? "done");
   }
   if (total > limit) output.print(`… and ${total - limit} more, which --dry-run lists`, {});
   return counts;
 }
 
 /** Rejects with CommandError unless the user says yes, or there is nothing to write. */
-async function confirm(job: Undo, steps: Steps): Promise<void> {
+async function confirm(job: Undo, readSteps: () => Steps): Promise<void> {
   const screen = new Output(process.stderr, "table");
-  const counts = await preview(steps, screen, PREVIEW_KEYS);
+  const counts = await preview(readSteps(), screen, PREVIEW_KEYS);
   if (writesOf(counts) === 0) return;
   screen.print(planText(job, counts), {});
+  await requireRoom(job, readSteps());
   if (await isConfirmed("Continue?", { input: process.stdin, output: process.stderr })) return;
   throw new CommandError("nothing was changed", EXIT.failed);
 }
 
-async function write(job: Undo, steps: Steps, signal: AbortSignal): Promise<number> {
+async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Promise<number> {
   const { output, warn } = job.session;
   const progress = new Progress(new Output(process.stderr));
   const counts = noCounts();
@@ -144,8 +145,8 @@ async function write(job: Undo, steps: Steps, signal: AbortSignal): Promise<numb
     return job.send(...request);
   };
   try {
-    for await (const { step, result } of applySteps(send, steps)) {
-      counts[result === "done" ? step.action : "skip"]++;
+    for await (const { step, result } of applySteps(send, readSteps)) {
+      count(counts, step, result);
       isPartial ||= result === "changed" || result === "too_large";
       if (result === "done") progress.show(pluralize(writesOf(counts), "key"));
       else {
@@ -163,8 +164,11 @@ async function write(job: Undo, steps: Steps, signal: AbortSignal): Promise<numb
     throw new CommandError(error.message, EXIT.partly);
   }
   progress.end();
-  const revert = writesOf(counts) === 0 ? null : revertCommand(job);
-  output.print(resultText(job, counts), { ...summaryOf(job, counts), revert });
+  const hasWritten = writesOf(counts) > 0;
+  const revert = hasWritten && (await canRevert(job)) ? revertCommand(job) : null;
+  if (hasWritten && revert === null)
+    warn(`revision ${job.before} is compacted, so only a backup can revert this undo`);
+  output.print(resultText(job, counts, revert), { ...summaryOf(job, counts), revert });
   return isPartial ? EXIT.partly : EXIT.done;
 }
 
@@ -182,14 +186,27 @@ function printStep(output: Output, { key, action }: Step, result: StepResult): v
 function planText({ source }: Undo, counts: Counts): string {
   const { create, update, skip } = counts;
   const plan = `create ${create}, update ${update}, delete ${counts.delete} and skip ${skip} keys`;
-  return `To return to ${source.label}: ${plan}.`;
+  return `To return to ${source.label}: ${plan}.${locksText(counts)}`;
 }
 
-function resultText(job: Undo, counts: Counts): string {
+function resultText(job: Undo, counts: Counts, revert: string | null): string {
   const { create, update, skip } = counts;
   const done = `${create} created, ${update} updated, ${counts.delete} deleted, ${skip} skipped`;
-  const text = `Undo to ${job.source.label}: ${done}.`;
-  return writesOf(counts) === 0 ? text : `${text}\nTo revert it: ${revertCommand(job)}`;
+  const text = `Undo to ${job.source.label}: ${done}.${locksText(counts)}`;
+  return revert === null ? text : `${text}\nTo revert it: ${revert}`;
+}
+
+function locksText({ locks }: Counts): string {
+  const keys = pluralize(locks, "skipped key belongs", "skipped keys belong");
+  return locks === 0 ? "" : `\n${keys} to locks or elections.`;
+}
+
+/** The undo's own writes may have needed the space of the history. */
+function canRevert({ session, before }: Undo): Promise<boolean> {
+  return historyAt(session.caller, { revision: before }).then(
+    () => true,
+    (error: unknown) => !(error instanceof QuorateError && error.code === "REVISION_COMPACTED"),
+  );
 }
 
 function revertCommand({ selection, before }: Undo): string {
@@ -201,11 +218,16 @@ function summaryOf({ selection: { prefixes, keys }, source, before }: Undo, coun
   const revisions = { to_revision: source.revision, previous_revision: before };
   const isOnePrefix = prefixes.length === 1 && keys.length === 0;
   const prefix = isOnePrefix ? prefixes[0] : null;
-  return { prefix, ...revisions, created, updated, deleted, skipped };
+  return { prefix, ...revisions, created, updated, deleted, skipped, locks: counts.locks };
 }
 
 function noCounts(): Counts {
-  return { create: 0, update: 0, delete: 0, skip: 0 };
+  return { create: 0, update: 0, delete: 0, skip: 0, locks: 0 };
+}
+
+function count(counts: Counts, { action }: Step, result: StepResult): void {
+  counts[result === "done" ? action : "skip"]++;
+  if (result === "lock") counts.locks++;
 }
 
 function writesOf(counts: Counts): number {

@@ -1,9 +1,9 @@
 /** Where an undo reads the earlier state: the cluster's history, or a backup. */
 import { type PastState, readStore } from "../../backup/read-store.ts";
 import { QuorateError } from "../../client/error.ts";
-import { type KeyLease, type KeyState, keysAt, type Send } from "../../client/undo.ts";
+import { type KeyLease, type KeyState, keysAt, type Send, type Target } from "../../client/undo.ts";
 import { validateLeaseId } from "../../client/values.ts";
-import { type Key, prefixEnd } from "../../core/kv/mvcc/key.ts";
+import { type Key, keyAfter, prefixEnd } from "../../core/kv/mvcc/key.ts";
 import { type Page, runToCompletion } from "../../core/kv/mvcc/range.ts";
 import type { KeyValue, LeaseId } from "../../core/kv/mvcc/version.ts";
 import { byteString } from "../../lib/bytes.ts";
@@ -12,7 +12,7 @@ import { OperatorError } from "../../lib/operator-error.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import { historyAt } from "../history.ts";
 import type { Session } from "../session.ts";
-import { formatLocalTime, type PointInTime } from "../times.ts";
+import { formatLocalTime, type PointInTime, withLocalTimes } from "../times.ts";
 
 export interface SourceFlags {
   readonly to?: PointInTime;
@@ -27,8 +27,7 @@ export interface Source {
   readonly time: string | null;
   /** For the user, such as "revision 7 (2026-05-04T14:05:00Z)". */
   readonly label: string;
-  /** The keys with a prefix, which is a byte string. */
-  keys(prefix: string): AsyncIterator<KeyState, void>;
+  keys(target: Target): AsyncIterator<KeyState, void>;
 }
 
 /** The number of leases whose existence is cached. */
@@ -45,7 +44,7 @@ export async function openSource(
   if (from === undefined) {
     const { revision, time } = await historyAt(caller, to).catch(suggestBackup);
     const label = labelOf(revision, time === null ? null : Date.parse(time));
-    return { revision, time, label, keys: (prefix) => keysAt(send, { prefix, revision }) };
+    return { revision, time, label, keys: (target) => keysAt(send, { ...target, revision }) };
   }
   try {
     // A location may have the backups of several clusters.
@@ -54,16 +53,17 @@ export async function openSource(
     const { revision, time, file } = past;
     const label = `${labelOf(revision, time)} from ${file}`;
     const written = time === null ? null : formatTime(time);
-    return { revision, time: written, label, keys: (prefix) => keysOf(past, prefix, send) };
+    return { revision, time: written, label, keys: (target) => keysOf(past, target, send) };
   } catch (error) {
-    throw error instanceof OperatorError ? new CommandError(error.message, EXIT.failed) : error;
+    if (!(error instanceof OperatorError)) throw error;
+    throw new CommandError(withLocalTimes(error.message), EXIT.failed);
   }
 }
 
 function suggestBackup(error: unknown): never {
   if (!(error instanceof QuorateError) || error.code !== "REVISION_COMPACTED") throw error;
   throw new CommandError(
-    `${error.message}; choose a later --to, or use a backup with --from`,
+    `${withLocalTimes(error.message)}; choose a later --to, or use a backup with --from`,
     EXIT.failed,
   );
 }
@@ -74,7 +74,7 @@ function labelOf(revision: number, time: number | null): string {
 
 async function* keysOf(
   past: PastState,
-  prefix: string,
+  target: Target,
   send: Send,
 ): AsyncGenerator<KeyState, void> {
   const known = new Map<LeaseId, KeyLease>();
@@ -84,22 +84,33 @@ async function* keysOf(
     known.set(id, lease);
     return lease;
   };
-  for (const { key, value, modRevision, lease } of storedKeys(past, prefix as Key)) {
-    const now = lease === undefined ? null : await leaseOf(lease);
+  for (const { key, value, modRevision, lease } of storedKeys(past, target)) {
+    const now = lease === undefined ? null : (ttlOf(past, lease) ?? (await leaseOf(lease)));
     yield { key, value: byteString(value), modRevision, lease: now };
   }
 }
 
-function* storedKeys({ store, revision }: PastState, prefix: Key): Generator<KeyValue> {
+/** Returns null unless the lease is that of a TTL, which has kept running since the backup. */
+function ttlOf({ store: { leases, times } }: PastState, id: LeaseId): KeyLease | null {
+  const lease = leases.findIncludingHidden(id);
+  const deadline = lease?.isTtlLease ? lease.deadline : leases.ended.deadlineOf(id);
+  if (deadline === null) return null;
+  // A backup without times cannot tell how much of the TTL is left.
+  const leftMs = (times.clocks.timeAt(deadline) ?? 0) - Date.now();
+  return { id: Number(id), hasEnded: true, expiresAt: performance.now() + leftMs };
+}
+
+function* storedKeys({ store, revision }: PastState, target: Target): Generator<KeyValue> {
+  const start = ("key" in target ? target.key : target.prefix) as Key;
   const order = { by: "key", isReverse: false } as const;
   const query = {
-    end: prefixEnd(prefix),
+    end: "key" in target ? keyAfter(start) : prefixEnd(start),
     limit: PAGE_KEYS,
     keysOnly: false,
     countOnly: false,
     order,
   };
-  for (let key: Key | null = prefix; key !== null; ) {
+  for (let key: Key | null = start; key !== null; ) {
     const page: Page = runToCompletion(store.readPage({ ...query, key }, revision, PAGE_BYTES));
     yield* page.items;
     key = page.next;
@@ -107,11 +118,12 @@ function* storedKeys({ store, revision }: PastState, prefix: Key): Generator<Key
 }
 
 async function currentLease(send: Send, id: LeaseId): Promise<KeyLease> {
+  const lease = { id: validateLeaseId("a lease", String(id)), expiresAt: null };
   try {
     await send("GET", `/v1/leases/${id}`);
-    return { id: validateLeaseId("a lease", String(id)) };
+    return { ...lease, hasEnded: false };
   } catch (error) {
-    if (error instanceof QuorateError && error.code === "LEASE_NOT_FOUND") return "ended";
-    throw error;
+    if (!(error instanceof QuorateError) || error.code !== "LEASE_NOT_FOUND") throw error;
+    return { ...lease, hasEnded: true };
   }
 }

@@ -55,7 +55,8 @@ export class IdempotencyTable {
   private readonly places = new Map<string, number>();
   private next = 0;
   /** The total size of labels and results. */
-  private bytes = 0;
+  /** The estimated memory of all responses. */
+  bytes = 0;
 
   get size(): number {
     return this.tree.size;

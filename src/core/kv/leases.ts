@@ -4,6 +4,7 @@
  */
 import { assert, must } from "../../lib/assert.ts";
 import { compareUint64 } from "../../lib/bytes.ts";
+import { EndedTtls } from "./ended-ttls.ts";
 import { FIRST_KEY, type Key } from "./mvcc/key.ts";
 import { FIXED_RULES } from "./rules.ts";
 import { BTree, compareKeys } from "./mvcc/tree.ts";
@@ -42,6 +43,7 @@ function deadlineAfter(time: number, ttlMs: number): number {
 
 /** All leases, and the keys that are attached to them. Deterministic. */
 export class Leases {
+  readonly ended = new EndedTtls();
   private readonly tree: LeaseTree;
   private readonly keys: LeasedKeys;
   /** The deadline and id of each lease, earliest deadline first. */
@@ -157,7 +159,10 @@ export class Leases {
   /** Detaches a key. A TTL lease is removed with its only key. */
   detach(id: LeaseId, key: Key): void {
     this.keys.delete(id, key);
-    if (this.tree.get(id)?.isTtlLease === true) this.remove(id);
+    const lease = this.tree.get(id);
+    if (lease?.isTtlLease !== true) return;
+    this.remove(id);
+    this.ended.record(lease);
   }
 
   /** Queues deleted keys for `detachPending`, because there may be very many. */

@@ -1,4 +1,5 @@
 /** Checks the net growth of a command against the prefix quotas, and measures how full they are. */
+import { must } from "../../lib/assert.ts";
 import type { Key } from "./mvcc/key.ts";
 import type { KeyIndex } from "./mvcc/key-index.ts";
 import type { Keyspace } from "./mvcc/keyspace.ts";
@@ -38,50 +39,103 @@ export function exceededQuota(
   quotas: PrefixQuotas,
   { puts, deletes }: NetWrites,
 ): ExceededQuota | null {
-  const { index, bounds } = keyspace;
-  const addedBytes = keyspace.liveBytes + keyspace.replacedBytes;
-  let deleted: DeletedSpans | null = null;
-  for (const [quota, scopes] of growthOf(keyspace, quotas, puts)) {
-    for (const growth of scopes.values()) {
-      const { scope } = growth;
-      if (growth.keys <= 0 && growth.bytes <= 0) continue;
-      const bound = scope.isKey ? null : bounds.get(scope.prefix, addedBytes);
-      if (bound !== null && exceededUnit(quota, bound, growth) === null) continue;
-      const span = { start: scope.prefix, end: endOf(scope) };
-      const used = index.liveSumsOf(span.start, span.end);
-      if (!scope.isKey) bounds.set(scope.prefix, used, addedBytes);
-      if (exceededUnit(quota, used, growth) === null) continue;
-      deleted ??= new DeletedSpans(deletes);
-      deleted.subtract(index, span, growth);
-      const exceeded = exceededUnit(quota, used, growth);
-      if (exceeded !== null) return { prefix: scope.prefix, ...exceeded };
+  let growth: Growth | null = null;
+  const checked = new Set<PrefixQuota>();
+  for (const { key } of puts) {
+    for (let link = quotas.innermostOf(key); link !== null; link = link.outer) {
+      if (checked.has(link.quota)) break;
+      checked.add(link.quota);
+      growth ??= new Growth(keyspace, puts, deletes);
+      const exceeded = growth.check(link.quota);
+      if (exceeded !== null) return exceeded;
     }
   }
   return null;
 }
 
-type Growth = Amount & { readonly scope: Child };
+/** A prefix or key that a limit applies to, and the growth from the puts into it. */
+interface Scope extends Child, Amount {
+  /** The position of the first put after it. */
+  readonly next: number;
+  /** Both are measured when first needed. */
+  used?: { readonly count: number; readonly bytes: number };
+  net?: Amount;
+}
 
-/** The growth from the puts alone, by quota and by the prefix that its limits apply to. */
-function growthOf(keyspace: Keyspace, quotas: PrefixQuotas, puts: NetWrites["puts"]) {
-  const all = new Map<PrefixQuota, Map<Key, Growth>>();
-  for (const { key, valueBytes } of puts) {
-    const live = keyspace.get(key);
-    const bytes =
-      VERSION_BYTES + key.length + valueBytes - (live === null ? 0 : versionBytes(live));
-    if (bytes === 0) continue;
-    for (let link = quotas.innermostOf(key); link !== null; link = link.outer) {
-      const { quota } = link;
-      const { prefix, isPerChild } = quota;
-      const scope = isPerChild ? childOf(key, prefix.length) : { prefix, isKey: false };
-      const scopes = all.get(quota) ?? new Map<Key, Growth>();
-      const growth = scopes.get(scope.prefix) ?? { scope, keys: 0, bytes: 0 };
-      growth.keys += live === null ? 1 : 0;
-      growth.bytes += bytes;
-      all.set(quota, scopes.set(scope.prefix, growth));
+/**
+ * The puts of a command in key order, with running totals. The growth of a prefix then costs one
+ * search, however many puts it has, and nested quotas share the scopes that they have in common.
+ */
+class Growth {
+  readonly #keyspace: Keyspace;
+  readonly #keys: readonly Key[];
+  /** The growth from the puts before each position. */
+  readonly #before: Amount[] = [{ keys: 0, bytes: 0 }];
+  /** The last child that began at each position. */
+  readonly #children: Scope[] = [];
+  readonly #deletes: NetWrites["deletes"];
+  #deleted: DeletedSpans | null = null;
+
+  constructor(keyspace: Keyspace, puts: NetWrites["puts"], deletes: NetWrites["deletes"]) {
+    const sorted = puts.toSorted((a, b) => compareKeys(a.key, b.key));
+    this.#keyspace = keyspace;
+    this.#keys = sorted.map(({ key }) => key);
+    this.#deletes = deletes;
+    let [keys, bytes] = [0, 0];
+    for (const { key, valueBytes } of sorted) {
+      const live = keyspace.get(key);
+      keys += live === null ? 1 : 0;
+      bytes += VERSION_BYTES + key.length + valueBytes - (live === null ? 0 : versionBytes(live));
+      this.#before.push({ keys, bytes });
     }
   }
-  return all;
+
+  check(quota: PrefixQuota): ExceededQuota | null {
+    const { prefix, isPerChild } = quota;
+    const first = lowerBound(this.#keys, prefix);
+    const total = this.#scopeAt(first, { prefix, isKey: false });
+    if (!isPerChild) return this.#exceeded(quota, total);
+    for (let at = first; at < total.next; ) {
+      const child = childOf(must(this.#keys[at], "no put at this position"), prefix.length);
+      const known = this.#children[at];
+      const isKnown = known?.isKey === child.isKey && known.prefix.length === child.prefix.length;
+      const scope = isKnown ? known : this.#scopeAt(at, child);
+      const exceeded = this.#exceeded(quota, scope);
+      if (exceeded !== null) return exceeded;
+      this.#children[at] = scope;
+      at = scope.next;
+    }
+    return null;
+  }
+
+  #scopeAt(first: number, child: Child): Scope {
+    const end = endOf(child);
+    const next = end === null ? this.#keys.length : lowerBound(this.#keys, end);
+    const from = must(this.#before[first], "no put at this position");
+    const to = must(this.#before[next], "no put at this position");
+    return { ...child, next, keys: to.keys - from.keys, bytes: to.bytes - from.bytes };
+  }
+
+  #exceeded(quota: PrefixQuota, scope: Scope): ExceededQuota | null {
+    if (scope.keys <= 0 && scope.bytes <= 0) return null;
+    const { index, bounds, liveBytes, replacedBytes } = this.#keyspace;
+    const { prefix, isKey } = scope;
+    if (scope.used === undefined) {
+      const addedBytes = liveBytes + replacedBytes;
+      const bound = isKey ? null : bounds.get(prefix, addedBytes);
+      if (bound !== null && exceededUnit(quota, bound, scope) === null) return null;
+      scope.used = index.liveSumsOf(prefix, endOf(scope));
+      if (!isKey) bounds.set(prefix, scope.used, addedBytes);
+    }
+    if (exceededUnit(quota, scope.used, scope) === null) return null;
+    if (scope.net === undefined) {
+      scope.net = { keys: scope.keys, bytes: scope.bytes };
+      this.#deleted ??= new DeletedSpans(this.#deletes);
+      this.#deleted.subtract(index, { start: prefix, end: endOf(scope) }, scope.net);
+    }
+    const exceeded = exceededUnit(quota, scope.used, scope.net);
+    return exceeded && { prefix, ...exceeded };
+  }
 }
 
 function exceededUnit(

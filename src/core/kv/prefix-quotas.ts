@@ -3,7 +3,8 @@
  * quota that covers a key applies. A command is refused only if its net growth exceeds a limit.
  *
  * ```
- * change = 0 (u8) and a quota, to set it; or 1 (u8) and a prefix (sized), to delete its quotas
+ * change = 0 (u8) and a quota, to set it; or 1 (u8) and a prefix (sized), to delete its quotas;
+ *          or, from format 5 on, 2 (u8), a prefix (sized) and isPerChild (u8), to delete one
  * quota  = prefix (sized), isPerChild (u8), bytesMax, keysMax (each 0 (u8), or 1 and a varint)
  * ```
  */
@@ -13,6 +14,7 @@ import { crc32c } from "../../lib/crc32c.ts";
 import { KEY_BYTES_MAX, type Key } from "./mvcc/key.ts";
 import { compareKeys } from "./mvcc/tree.ts";
 import { lowerBound } from "./mvcc/tree-node.ts";
+import { type Child, childOf } from "./mvcc/usage.ts";
 import { FIXED_RULES } from "./rules.ts";
 
 /** The limits on the keys under a prefix. A null limit means unlimited. */
@@ -27,7 +29,9 @@ export interface PrefixQuota {
 
 export type PrefixQuotaChange =
   /** Replaces the quota with the same `prefix` and `isPerChild`. */
-  (PrefixQuota & { readonly type: "set" }) | { readonly type: "delete"; readonly prefix: Key };
+  | (PrefixQuota & { readonly type: "set" })
+  | { readonly type: "delete"; readonly prefix: Key }
+  | { readonly type: "deleteOne"; readonly prefix: Key; readonly isPerChild: boolean };
 
 /**
  * A quota, with a link to the next enclosing quota: the closest one whose prefix covers its own.
@@ -75,10 +79,11 @@ export class PrefixQuotas {
     if (change.type === "delete") {
       return new PrefixQuotas(this.all.filter(({ prefix }) => prefix !== change.prefix));
     }
-    const { type: _type, ...quota } = change;
     const others = this.all.filter(
-      ({ prefix, isPerChild }) => prefix !== quota.prefix || isPerChild !== quota.isPerChild,
+      ({ prefix, isPerChild }) => prefix !== change.prefix || isPerChild !== change.isPerChild,
     );
+    if (change.type === "deleteOne") return new PrefixQuotas(others);
+    const { type: _type, ...quota } = change;
     return others.length < FIXED_RULES.prefixQuotasMax
       ? new PrefixQuotas([...others, quota])
       : null;
@@ -88,8 +93,26 @@ export class PrefixQuotas {
 /** The first quota from `start` outwards that covers the key. */
 function covering(start: LinkedQuota | undefined, key: Key): LinkedQuota | null {
   let link = start ?? null;
-  while (link !== null && !key.startsWith(link.quota.prefix)) link = link.outer;
+  const innermost = link?.quota.prefix ?? "";
+  // Outer prefixes are prefixes of this one, so one comparison serves for all of them.
+  let shared = 0;
+  while (shared < innermost.length && innermost[shared] === key[shared]) shared++;
+  while (link !== null && link.quota.prefix.length > shared) link = link.outer;
   return link;
+}
+
+/**
+ * The quotas that limit a key, or any key with a prefix. If all those keys are in one child of a
+ * per-child quota, that quota is returned as a total quota of the child.
+ */
+export function quotasOn(quotas: readonly PrefixQuota[], { prefix, isKey }: Child): PrefixQuota[] {
+  return quotas.flatMap((quota) => {
+    if (!prefix.startsWith(quota.prefix))
+      return !isKey && quota.prefix.startsWith(prefix) ? quota : [];
+    const child = childOf(prefix, quota.prefix.length);
+    const isInChild = quota.isPerChild && !child.isKey;
+    return isInChild ? { ...quota, prefix: child.prefix, isPerChild: false } : quota;
+  });
 }
 
 /** Returns an error message if the change is invalid, otherwise null. */
@@ -116,6 +139,7 @@ export const prefixQuotaCodec: Codec<PrefixQuota, ByteWriter, ByteReader> = chec
 export const prefixQuotaChangeCodec: Codec<PrefixQuotaChange, ByteWriter, ByteReader> = variants({
   set: prefixQuotaCodec,
   delete: checked(fields({ prefix }), isValid, INVALID),
+  deleteOne: checked(fields({ prefix, isPerChild: flag }), isValid, INVALID),
 });
 
 export const NO_PREFIX_QUOTAS = new PrefixQuotas();

@@ -4,17 +4,17 @@
  *
  * The quota covers current data: keys, leases and, from format 3 on, users, roles and tokens.
  * History and cached responses may each use half of the remaining space, but at least 1/8 and 1/4
- * of the quota, respectively. With `keepsHistory`, history counts like current data.
+ * of the quota, respectively. From format 5 on, deleted data may keep all of the space that it has
+ * freed: see `trimByWeight`. With `keepsHistory`, history counts like current data.
  */
 import { hasAlarm } from "./alarms.ts";
 import { bytesAddedByAuthChange } from "./auth/change.ts";
 import type { Command, Put } from "./commands/command.ts";
 import { bytesAddedByImport } from "./commands/import.ts";
-import type { Keyspace } from "./mvcc/keyspace.ts";
 import { NO_LEASE, type Operation } from "./commands/operation.ts";
 import { TABLE_BYTES_MAX } from "./idempotency.ts";
 import { FIXED_RULES, rulesOfFormat } from "./rules.ts";
-import { VERSION_BYTES } from "./mvcc/version.ts";
+import { VERSION_BYTES, versionBytes } from "./mvcc/version.ts";
 import { type ReplicatedState, rulesOf } from "./state.ts";
 
 /** The usage that counts against the quota: memory, or etcd's file size with `countsLikeEtcd`. */
@@ -45,7 +45,7 @@ export function hasAmpleSpace(state: ReplicatedState): boolean {
   return mayGrow(state) && state.quota.bytes - usedBytes(state) >= FIXED_RULES.plentyBytes;
 }
 
-function mayGrow({ quota, alarms }: ReplicatedState): boolean {
+export function mayGrow({ quota, alarms }: Pick<ReplicatedState, "quota" | "alarms">): boolean {
   return !quota.isDiskLow && !hasAlarm(alarms, "noSpace");
 }
 
@@ -78,16 +78,39 @@ function spareBytes(state: ReplicatedState, leastShare: number): number {
 export function trimHistory(state: ReplicatedState): void {
   const { keyspace, quota } = state;
   if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED_RULES.keptQuotasMax) return;
-  const most = spareBytes(state, FIXED_RULES.historyShare);
-  if (keyspace.historyBytes <= most) return;
-  const revision = keyspace.compactionRevisionFor(most * FIXED_RULES.trimmedShare);
+  const isWeighed = rulesOf(state).keepsDeleted && !quota.keepsHistory;
+  const revision = isWeighed ? trimByWeight(state) : trimBySize(state);
   if (revision !== null && revision > keyspace.compactRevision) keyspace.compact(revision);
+}
+
+function trimBySize(state: ReplicatedState): number | null {
+  const { keyspace } = state;
+  const most = spareBytes(state, FIXED_RULES.historyShare);
+  if (keyspace.historyBytes <= most) return null;
+  return keyspace.compactionRevisionFor(most * FIXED_RULES.trimmedShare);
+}
+
+/**
+ * A delete frees as much of the quota as it adds to the weight, apart from its tombstones, so it
+ * cannot evict itself. Cached responses beyond their own share take space from the history.
+ */
+function trimByWeight(state: ReplicatedState): number | null {
+  const { keyspace, quota, responses } = state;
+  const cached = Math.max(0, responses.bytes - quota.bytes * FIXED_RULES.responsesShare);
+  const most = weightLimit(quota.bytes, usedBytes(state) + cached);
+  if (keyspace.historyWeight <= most) return null;
+  return keyspace.compactionRevisionFor(most - quota.bytes * FIXED_RULES.trimStepShare, "weight");
+}
+
+/** The weight that the history may have if `used` bytes of a quota are in use. */
+export function weightLimit(quotaBytes: number, used: number): number {
+  return Math.max(0, quotaBytes - used) + quotaBytes * FIXED_RULES.weightShare;
 }
 
 function addedBy(state: ReplicatedState, command: Command | Operation): number {
   const { type } = command;
   if (type === "once" || type === "as") return addedBy(state, command.command);
-  if (type === "put") return addedByPut(state.keyspace, command);
+  if (type === "put") return addedByPut(state, command);
   if (type === "auth" && rulesOf(state).countsUsers)
     return bytesAddedByAuthChange(state.users, command.change);
   if (type === "import") return bytesAddedByImport(state, command);
@@ -105,10 +128,10 @@ function addedBy(state: ReplicatedState, command: Command | Operation): number {
  * counts as zero.
  */
 function addedByPut(
-  keyspace: Keyspace,
+  state: ReplicatedState,
   { key, value, lease = NO_LEASE }: Pick<Put, "key" | "value" | "lease">,
 ): number {
-  const live = keyspace.get(key);
+  const live = state.keyspace.get(key);
   const isTtlLease = lease.kind === "ttl" || lease.kind === "oldTtl";
   const staysLeased = live?.lease !== undefined && (isTtlLease || lease.kind === "keep");
   const stored = live?.stored;
@@ -117,5 +140,10 @@ function addedByPut(
     (stored?.length === value.length && value.length <= FIXED_RULES.renewedValueBytesMax);
   if (staysLeased && isAsLong) return 0;
   const written = value === "keep" ? 0 : VERSION_BYTES + key.length + value.length;
-  return written + (isTtlLease ? FIXED_RULES.leaseBytes : 0);
+  const added = written + (isTtlLease ? FIXED_RULES.leaseBytes : 0);
+  const isNet = rulesOf(state).countsNetGrowth && mayGrow(state) && !state.quota.keepsHistory;
+  if (!isNet || live === null || value === "keep") return added;
+  const keepsLease = lease.kind === "keep" || lease.kind === "mustKeep";
+  const endsTtl = !keepsLease && state.leases.findIncludingHidden(live.lease ?? 0)?.isTtlLease;
+  return Math.max(0, added - versionBytes(live) - (endsTtl ? FIXED_RULES.leaseBytes : 0));
 }

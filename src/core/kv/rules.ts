@@ -30,6 +30,10 @@ export interface Rules {
   readonly countsUsers: boolean;
   /** A session lasts until it expires. Otherwise a new token may replace the oldest session. */
   readonly keepsSessions: boolean;
+  /** History is trimmed by weight, and keeps the deadlines of the TTLs that were cut short. */
+  readonly keepsDeleted: boolean;
+  /** A put needs space only for what it adds to the key, unless the history counts. */
+  readonly countsNetGrowth: boolean;
 }
 
 const FORMAT_1: Rules = {
@@ -41,6 +45,8 @@ const FORMAT_1: Rules = {
   matchesOldTtl: false,
   countsUsers: false,
   keepsSessions: false,
+  keepsDeleted: false,
+  countsNetGrowth: false,
 };
 
 const FORMAT_2: Rules = {
@@ -62,7 +68,7 @@ const FORMAT_3: Rules = {
 
 const FORMAT_4: Rules = { ...FORMAT_3 };
 
-const FORMAT_5: Rules = { ...FORMAT_4 };
+const FORMAT_5: Rules = { ...FORMAT_4, keepsDeleted: true, countsNetGrowth: true };
 
 const RULES = [FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5];
 
@@ -142,6 +148,12 @@ export const FIXED_RULES = {
   historyShare: 1 / 8,
   /** History is trimmed to this share of its limit, so that not every command compacts. */
   trimmedShare: 3 / 4,
+  /** With `keepsDeleted`: the weight of history beyond the free space, as a share of the quota. */
+  weightShare: 1 / 4,
+  /** With `keepsDeleted`: history is trimmed to this share of the quota below its limit. */
+  trimStepShare: 1 / 16,
+  /** The tombstones of one revision that have a weight. A larger delete is stored as one range. */
+  weighedTombstonesMax: 4_096,
   /**
    * With `keepsHistory`, history is still trimmed at this multiple of the quota, because lock
    * renewals bypass the quota.

@@ -39,7 +39,7 @@ import { type KeyRange, type PageQuery, type Query, spanOf } from "./mvcc/query.
 import { readUsage, type UsageQuery, type UsageReport } from "./mvcc/usage.ts";
 import { measureQuotas, type QuotaUse } from "./prefix-growth.ts";
 import { NO_PREFIX_QUOTAS, type PrefixQuota } from "./prefix-quotas.ts";
-import { type Retention, revisionBySize, smallHistoryStart, Timeline } from "./mvcc/retention.ts";
+import { compactionDue, type Retention, Timeline } from "./mvcc/retention.ts";
 import { RevisionTimes } from "./mvcc/revision-times.ts";
 import { FIXED_RULES } from "./rules.ts";
 import { TxnReader } from "./commands/txn-reader.ts";
@@ -274,7 +274,15 @@ export class KvStore {
   /** Read-only access to the leases. */
   get leases(): Pick<
     Leases,
-    "size" | "get" | "findIncludingHidden" | "from" | "keysIn" | "keyFrom" | "spanOf" | "due"
+    | "size"
+    | "get"
+    | "findIncludingHidden"
+    | "from"
+    | "keysIn"
+    | "keyFrom"
+    | "spanOf"
+    | "due"
+    | "ended"
   > {
     return this.state.leases;
   }
@@ -332,8 +340,8 @@ export class KvStore {
     return keyspace.pinned(compactRevision, slices);
   }
 
-  measureQuotas(): IncrementalRead<readonly QuotaUse[]> {
-    return measureQuotas(this.keyspace.index, this.prefixQuotas);
+  measureQuotas(quotas = this.prefixQuotas): IncrementalRead<readonly QuotaUse[]> {
+    return measureQuotas(this.keyspace.index, quotas);
   }
 
   /**
@@ -341,15 +349,7 @@ export class KvStore {
    * are approximate, and never exceed the time since the last restart.
    */
   compactionDue(now: number, retention: Retention): number | null {
-    const { ageMs, scarceBytesMax = retention.bytesMax } = retention;
-    const isScarce = this.quota.isDiskLow || this.quota === NO_QUOTA;
-    const bytesMax = isScarce ? scarceBytesMax : retention.bytesMax;
-    const byAge = this.timeline.revisionBefore(now - ageMs) ?? 0;
-    const kept = retention.keepsSmallHistory
-      ? smallHistoryStart(this.state, this.timeline, now)
-      : byAge;
-    const revision = Math.max(Math.min(byAge, kept), revisionBySize(this.keyspace, bytesMax));
-    return revision > Math.max(this.compactRevision, 1) ? revision : null;
+    return compactionDue(this.state, this.timeline, { now, retention });
   }
 
   /**
@@ -361,9 +361,11 @@ export class KvStore {
     this.time = time;
     const { revision, compactRevision, users } = this;
     const authRevision = users.revision;
-    this.state.leases.detachPending();
-    if (rulesOf(this.state).keepsSessions)
-      users.tokens.dropExpired(time, FIXED_RULES.tokensDroppedMax);
+    const { leases } = this.state;
+    leases.detachPending();
+    const { keepsDeleted, keepsSessions } = rulesOf(this.state);
+    leases.ended.command = keepsDeleted ? { revision: revision + 1, time } : null;
+    if (keepsSessions) users.tokens.dropExpired(time, FIXED_RULES.tokensDroppedMax);
     trimHistory(this.state);
     if (this.alarms.length > 0) this.state.alarms = activeAlarms(this.alarms, this, time);
     const command = decode(bytes);
@@ -375,7 +377,7 @@ export class KvStore {
       this.timeline.compact(this.compactRevision);
       this.state.times.compact(this.compactRevision);
     }
-    this.keyspace.purge(PURGE_PER_COMMAND);
+    this.purgeNow(PURGE_PER_COMMAND);
     const { liveKeys, liveBytes } = this;
     const { prefixQuotas } = this.state;
     this.hash.add({ command: bytes, time, result, liveKeys, liveBytes, prefixQuotas });
@@ -398,7 +400,7 @@ export class KvStore {
    * nothing more can be freed now. 4,096 changes take a few milliseconds.
    */
   purge(count: number): number {
-    return this.guard.critical(() => this.keyspace.purge(count));
+    return this.guard.critical(() => this.purgeNow(count));
   }
 
   onLogCompacted(): void {
@@ -440,6 +442,7 @@ export class KvStore {
       alarms: this.alarms,
       times: this.state.times.freeze(this.time),
       prefixQuotas: this.prefixQuotas,
+      endedTtls: leases.ended.freeze(view.compactRevision),
     };
     return {
       view,
@@ -473,6 +476,11 @@ export class KvStore {
 
   private get keyspace(): Keyspace {
     return this.state.keyspace;
+  }
+
+  private purgeNow(count: number): number {
+    const ended = this.state.leases.ended.purge(this.compactRevision, count);
+    return Math.max(ended, this.keyspace.purge(count));
   }
 
   private notify(change: StoreChange): void {

@@ -91,9 +91,10 @@ export function Table({ columns, rows, keyOf, kindOf = () => "" }) {
   `;
 }
 
-export function KeyLink({ name, revision, from = "" }) {
+export function KeyLink({ name, revision, from = "", isPrefix = false }) {
   const text = keyLabel(name.slice(from.length) || name);
-  return html`<a class="key" href=${keysHash({ key: name, revision })}>${text}</a>`;
+  const href = keysHash({ [isPrefix ? "prefix" : "key"]: name, revision });
+  return html`<a class="key" href=${href}>${text}</a>`;
 }
 
 export function timeLeft(expiresAt) {
@@ -103,7 +104,8 @@ export function timeLeft(expiresAt) {
 /** A button that changes the cluster. While the console is read-only, it asks to enable editing. */
 export function EditButton({ onClick, children, ...rest }) {
   const click = () => whenUnlocked(onClick);
-  return html`<button type="button" ...${rest} onClick=${click}>${children}</button>`;
+  const locked = state.isUnlocked ? {} : { class: "locked", title: "Editing is off" };
+  return html`<button type="button" ...${rest} ...${locked} onClick=${click}>${children}</button>`;
 }
 
 export function whenUnlocked(action) {

@@ -10,12 +10,10 @@ import { EditButton, Pager, Problem, Status } from "./components.js";
 import { withTime } from "./revision-times.js";
 import { keysHash } from "./routes.js";
 import { redrawSoon, refresh, state } from "./store.js";
-import { askToUndo } from "./undo-dialog.js";
+import { askToUndo, Badge } from "./undo-dialog.js";
 import { planUndo } from "./undo-plan.js";
 
 const PAGE = 20;
-/** What has happened to a key, by the action that undoes it. */
-const KINDS = { create: "deleted", update: "changed", delete: "created", skip: "skipped" };
 
 export function Differences() {
   const { prefix, revision } = state.route;
@@ -86,12 +84,11 @@ function List({ plan }) {
 
 function Difference({ step, revisions, startsOpen }) {
   const [isOpen, setOpen] = useState(startsOpen);
-  const kind = KINDS[step.action];
   return html`
     <details open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
       <summary>
         <span class="key">${keyLabel(step.key)}</span>
-        <span class="badge ${kind}">${step.action === "skip" ? "lease or TTL ended" : kind}</span>
+        <${Badge} step=${step} />
       </summary>
       ${isOpen && html`<${Values} name=${step.key} revisions=${revisions} />`}
     </details>

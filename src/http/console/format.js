@@ -1,7 +1,7 @@
 /** Formats numbers, times and messages. */
 const plain = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
-const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "long" });
 const day = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
 const date = new Intl.DateTimeFormat("en", { dateStyle: "medium" });
 
@@ -49,6 +49,7 @@ export function duration(ms) {
   return `${Math.floor(seconds / size)} ${unit}${rest > 0 ? ` ${rest} ${nextUnit}` : ""}`;
 }
 
+/** Such as `14:05:03 CET`. */
 export function timeOfDay(at) {
   return time.format(new Date(at));
 }

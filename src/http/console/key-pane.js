@@ -1,6 +1,7 @@
 /** The selected key: its value, history and actions. */
 import { html, useRef } from "./html.js";
 import { arrayOf, keyLabel } from "./bytes.js";
+import { Changes } from "./changes.js";
 import { Comparison } from "./comparison.js";
 import { openDialog } from "./dialog.js";
 import { draftOf } from "./draft.js";
@@ -17,7 +18,7 @@ import { GoToTime } from "./time-bar.js";
 import { guardedTxn } from "./transactions.js";
 import { offerUndo, planAndAsk } from "./undo-dialog.js";
 import { previewOf, useViews } from "./values.js";
-import { Changes, changes, useWatch } from "./watch.js";
+import { changes, useWatch } from "./watch.js";
 
 const HISTORY_PAGE = 8;
 
@@ -60,7 +61,7 @@ export function KeyPane() {
           ? html`<${Views} item=${item} />`
           : item === null && html`<p class="empty">This key does not exist${when}.</p>`
     }
-    ${revision === null && html`<${Changes} />`}
+    ${revision === null && html`<${Changes} target=${{ key }} />`}
   `;
 }
 

@@ -1,6 +1,7 @@
 /** The keys below the selected prefix, now or at an earlier revision. */
 import { html } from "./html.js";
 import { keyLabel } from "./bytes.js";
+import { Changes } from "./changes.js";
 import { openDialog } from "./dialog.js";
 import { newDraft } from "./draft.js";
 import { Editor } from "./editor.js";
@@ -16,7 +17,7 @@ import { change, notify, state } from "./store.js";
 import { GoToTime } from "./time-bar.js";
 import { offerUndo } from "./undo-dialog.js";
 import { previewOf } from "./values.js";
-import { Changes, useWatch } from "./watch.js";
+import { useWatch } from "./watch.js";
 
 const PAGE = 10;
 
@@ -62,7 +63,7 @@ function Listing() {
       <${Table} columns=${columns} rows=${data?.items} keyOf=${({ key }) => key} />
       <${Pager} label="keys" ...${pager} />
     </div>
-    ${revision === null && !isHidden && html`<${Changes} />`}
+    ${revision === null && !isHidden && html`<${Changes} target=${{ prefix }} />`}
   `;
 }
 

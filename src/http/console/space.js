@@ -14,7 +14,7 @@ import { state } from "./store.js";
 /** Measuring the history visits every old version, so it is repeated rarely. */
 export const SPACE_PERIOD_MS = 10_000;
 const PAGE = 8;
-/** A top-level prefix with this share of all bytes, such as `/registry/`, is split up. */
+/** A top-level prefix without a quota is split up if it has this share of all bytes. */
 const DOMINANT_SHARE = 0.9;
 /** The bars shrink by at most this factor to make room for a quota. */
 const SCALE_STRETCH_MAX = 2;
@@ -30,9 +30,12 @@ async function readChildren(prefix, signal) {
   return { ...usage, children };
 }
 
-async function readUsage(prefix, signal) {
+async function readUsage(prefix, quotas, signal) {
   const usage = await readChildren(prefix, signal);
-  const isDominant = (child) => !child.isKey && totalOf(child) >= DOMINANT_SHARE * totalOf(usage);
+  const isDominant = (child) => {
+    const canSplit = !child.isKey && quotaOf(child, quotas) === null;
+    return canSplit && totalOf(child) >= DOMINANT_SHARE * totalOf(usage);
+  };
   const dominant = prefix === "" ? usage.children.find(isDominant) : undefined;
   const inner = dominant && (await readChildren(dominant.prefix, signal));
   // A prefix that holds mostly single keys says more than a list of them.
@@ -47,8 +50,12 @@ async function readUsage(prefix, signal) {
 
 export function Space({ quotas }) {
   const prefix = state.route.prefix ?? "";
-  const read = (signal) => readUsage(prefix, signal);
-  const { data, error } = useRead(read, prefix, periodically(SPACE_PERIOD_MS));
+  const read = (signal) => readUsage(prefix, quotas, signal);
+  const { data, error } = useRead(
+    read,
+    prefix,
+    `${periodically(SPACE_PERIOD_MS)} ${quotas.length}`,
+  );
   const heading = useRef(null);
   const shownPrefix = useRef(prefix);
   // The link that had the focus is gone after a move to another prefix.

@@ -61,6 +61,7 @@ export function TimeBar({ history }) {
       <input id="time" type="datetime-local" step="1" ref=${input}
         value=${pending.time ?? (time === null ? "" : localInput(time))}
         onInput=${({ target }) => setPending({ time: target.value })} />
+      <small class="zone">${Intl.DateTimeFormat().resolvedOptions().timeZone}</small>
       <label for="revision">Revision</label>
       <input id="revision" inputmode="numeric" pattern=" *[1-9][0-9]{0,15} *" autocomplete="off"
         placeholder=${pending.time === undefined ? "Current" : ""} onInput=${onRevision}

@@ -1,24 +1,28 @@
 /** Previews an undo, asks for confirmation, and reports the keys that were left out. */
 import { html, useEffect, useState } from "./html.js";
 import { keyLabel } from "./bytes.js";
-import { Pager, Problem, whenUnlocked } from "./components.js";
+import { Pager, Problem } from "./components.js";
 import { openDialog } from "./dialog.js";
 import { count, plural, toSentence } from "./format.js";
 import { useSlice } from "./hooks.js";
 import { withTime } from "./revision-times.js";
 import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
-import { animate, notify } from "./store.js";
-import { applyPlan, planUndo } from "./undo-plan.js";
+import { animate, change, notify, state } from "./store.js";
+import { applyPlan, planUndo, problemOf } from "./undo-plan.js";
 
 const PAGE = 6;
 const ACTIONS = {
   create: (keys) => `Create ${keys} again.`,
   update: (keys) => `Write the earlier value of ${keys}.`,
   delete: (keys) => `Delete ${keys} that did not exist then.`,
-  skip: (keys) => `Leave out ${keys} whose lease or TTL has ended:`,
+  lock: (keys) => `Leave out ${keys} of locks and elections.`,
+  lease_ended: (keys) => `Leave out ${keys} whose lease or TTL has ended.`,
 };
+/** What has happened to a key, by the action that undoes it. */
+const KINDS = { create: "deleted", update: "changed", delete: "created" };
 const REASONS = {
+  lock: "lock or election",
   changed: "changed meanwhile",
   lease_ended: "lease or TTL ended",
   too_large: "value too large",
@@ -26,26 +30,30 @@ const REASONS = {
 
 /** Shows a message with a button that undoes the changes of `target` in the given revisions. */
 export function offerUndo(text, wanted) {
-  const run = () => whenUnlocked(() => planAndAsk(wanted));
-  notify(text, false, { title: "Undo", run });
+  notify(text, false, { title: "Undo", run: () => planAndAsk(wanted) });
 }
 
 /** `wanted` is `{ target, revision, present }`, as for `planUndo`. */
-export async function planAndAsk(wanted) {
+export function planAndAsk(wanted) {
+  return askToUndo(planUndo(wanted));
+}
+
+/** Opens the preview of a plan, or of the promise of one. It works while editing is off. */
+export async function askToUndo(planned) {
   try {
-    askToUndo(await planUndo(wanted));
+    const plan = await planned;
+    preview(plan, await problemOf(plan));
   } catch (error) {
     notify(toSentence(error.message), true);
   }
 }
 
-export function askToUndo(plan) {
+function preview(plan, problem) {
   const { target, revision, steps } = plan;
-  const byAction = Object.groupBy(steps, ({ action }) => action);
-  const skipped = (byAction.skip ?? []).map((step) => ({ step, result: "lease_ended" }));
+  const byAction = Object.groupBy(steps, ({ action, reason }) => reason ?? action);
   const job = { total: steps.length, done: 0, leftOut: [], isStarted: false };
   const stop = new AbortController();
-  const hasWrites = skipped.length < steps.length;
+  const hasWrites = steps.some(({ action }) => action !== "skip");
   const name = keyLabel(target.key ?? target.prefix) || "all keys";
   openDialog({
     title: `Return ${name} to revision ${withTime(revision)}?`,
@@ -58,10 +66,11 @@ export function askToUndo(plan) {
           return byAction[action] && html`<li>${text(plural(byAction[action].length, "key"))}</li>`;
         })}
       </ul>
-      <${LeftOut} outcomes=${skipped} />
+      <${Keys} outcomes=${steps.map((step) => ({ step }))} />
+      <${Problem} error=${problem && `${toSentence(problem)} Nothing can be undone.`} />
       <${Progress} job=${job} />
     `,
-    action: hasWrites && "Undo",
+    action: hasWrites && !problem && (state.isUnlocked ? "Undo" : "Enable editing and undo"),
     isDanger: true,
     onCancel: () => stop.abort(new Error("you cancelled it")),
     run: () => write(plan, job, stop.signal),
@@ -70,6 +79,10 @@ export function askToUndo(plan) {
 
 async function write(plan, job, signal) {
   let failure = null;
+  change({ isUnlocked: true });
+  // Other clients may have used the space since the preview.
+  const problem = await problemOf(plan);
+  if (problem !== null) throw new Error(`${problem}: nothing was changed`);
   job.isStarted = true;
   try {
     for await (const outcome of applyPlan(plan, signal)) {
@@ -83,29 +96,36 @@ async function write(plan, job, signal) {
   const text = `Returned ${plural(job.done, "key")} to revision ${withTime(revision)}`;
   const review = () => navigate(keysHash({ ...target, revision: present, view: "compare" }));
   if (job.done > 0) notify(text, false, { title: "Review or revert", run: review });
+  change({ isTimeBarOpen: false });
   navigate(keysHash(failure === null ? target : { ...target, revision, view: "compare" }));
   if (failure === null && job.leftOut.length === 0) return;
   const left = `${plural(job.leftOut.length, "key")} left out`;
   openDialog({
     title: failure === null ? `Undo finished, with ${left}` : "The undo has stopped",
     text: `${text}.${failure === null ? "" : " Undo again to continue."}`,
-    body: html`<${Problem} error=${failure} /><${LeftOut} outcomes=${job.leftOut} />`,
+    body: html`<${Problem} error=${failure} /><${Keys} outcomes=${job.leftOut} />`,
     cancel: "Close",
   });
 }
 
-function LeftOut({ outcomes }) {
+/** What has happened to a step's key, or why it is left out. */
+export function Badge({ step, result = step.reason }) {
+  const kind = result === undefined ? KINDS[step.action] : "skipped";
+  return html`<span class="badge ${kind}">${REASONS[result] ?? kind}</span>`;
+}
+
+function Keys({ outcomes }) {
   const { shown, pager } = useSlice(outcomes, PAGE);
   return html`
-    <ul class="left-out">
+    <ul class="undo-keys">
       ${shown.map(({ step, result }) => {
         return html`<li>
           <span class="key">${keyLabel(step.key)}</span>
-          <span class="badge skipped">${REASONS[result]}</span>
+          <${Badge} step=${step} result=${result} />
         </li>`;
       })}
     </ul>
-    <${Pager} label="keys that are left out" ...${pager} />
+    <${Pager} label="keys of the undo" ...${pager} />
   `;
 }
 

@@ -1,6 +1,7 @@
 /** Plans and writes an undo with the logic of `quorate undo`, which is served as undo.js. */
 import { request } from "./api.js";
 import { applySteps, keysAt, stepsBetween } from "./undo.js";
+import { quotaProblem } from "./undo-quotas.js";
 import { readHistory } from "./revision-times.js";
 import { refresh, state } from "./store.js";
 
@@ -11,11 +12,11 @@ import { refresh, state } from "./store.js";
 const KEPT_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Yields the keys of `{ key }` or `{ prefix }` at a revision, from the node's own state. */
-function keysOf({ key, prefix }, revision, signal) {
+function keysOf(target, revision, signal) {
   const send = (method, path, body) => {
     return request(`${path}&consistency=stale`, { method, body, signal });
   };
-  return keysAt(send, key === undefined ? { prefix, revision } : { key, revision });
+  return keysAt(send, { ...target, revision });
 }
 
 function stepsOf({ target, revision, present }, signal) {
@@ -38,6 +39,11 @@ export async function planUndo({ onStep = () => {}, ...wanted }, signal) {
   return { ...wanted, steps, hasValues: size <= KEPT_BYTES_MAX };
 }
 
+/** Resolves to the reason why the plan does not fit the quotas, or to null. */
+export function problemOf({ target, steps }) {
+  return quotaProblem((method, path) => request(path, { method }), [target], steps);
+}
+
 async function* stepsWithValues(plan, signal) {
   const keys = new Set(plan.steps.map(({ key }) => key));
   for await (const step of stepsOf(plan, signal)) if (keys.has(step.key)) yield step;
@@ -54,7 +60,7 @@ export async function* applyPlan(plan, signal) {
     return response;
   };
   try {
-    yield* applySteps(send, plan.hasValues ? plan.steps : stepsWithValues(plan, signal));
+    yield* applySteps(send, () => (plan.hasValues ? plan.steps : stepsWithValues(plan, signal)));
   } finally {
     refresh(revision);
   }

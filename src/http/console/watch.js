@@ -1,30 +1,25 @@
-/** Live changes of the selected key or prefix, from one watch. */
+/** Watches the selected key or prefix, so that its views reload when it changes. */
 import { createParser } from "./lib/parse.js";
-import { html, useLayoutEffect } from "./html.js";
+import { useLayoutEffect } from "./html.js";
 import { send } from "./api.js";
 import { decodeField, decodeUtf8 } from "./bytes.js";
 import { toSentence } from "./format.js";
-import { useSlice } from "./hooks.js";
-import { KeyLink, Pager } from "./components.js";
-import { Time, timeOfRevision } from "./revision-times.js";
-import { keysHash, apiPath } from "./routes.js";
-import { redrawSoon, state } from "./store.js";
+import { apiPath } from "./routes.js";
+import { redrawSoon } from "./store.js";
 
-const CHANGES_MAX = 200;
-const PAGE = 8;
 /** Above this many events per second, the watch pauses to limit the load on the node. */
 const EVENTS_PER_SECOND_MAX = 50;
 const PAUSE_MS = 5_000;
 const RETRY_MS = 2_000;
 
-/** `count` increases with each event and each new stream. `hasGaps`: some events were missed. */
-export const changes = { list: [], count: 0, hasGaps: false, problem: null };
+/** `count` increases with each event and each new stream. */
+export const changes = { count: 0, problem: null };
 
 /** Watches `{ key }` or `{ prefix }` while the component is shown and the page is visible. */
 export function useWatch(target) {
   const id = JSON.stringify(target);
   useLayoutEffect(() => {
-    Object.assign(changes, { list: [], hasGaps: false, problem: null });
+    changes.problem = null;
     redrawSoon();
     if (target === null) return undefined;
     const stop = new AbortController();
@@ -38,7 +33,6 @@ async function keepWatching(target, signal) {
     const pauseMs = document.hidden ? RETRY_MS : await follow(target, signal);
     if (pauseMs === null) return;
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
-    if (!signal.aborted) changes.hasGaps = true;
   }
 }
 
@@ -50,30 +44,55 @@ function queryOf({ key, prefix }) {
   return { prefix: decodeUtf8(start) };
 }
 
+/**
+ * Yields `{ key, what, revision }` for each change after `since`, or from now on if that is null.
+ * Yields `{ revision }` once it has caught up, and now and then. Throws if the stream ends.
+ */
+export async function* eventsOf(target, since, signal) {
+  const path = apiPath("/v1/watch", { ...queryOf(target), since, consistency: "stale" });
+  const response = await send(path, { signal });
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  const messages = [];
+  const parser = createParser({ onEvent: (message) => messages.push(message) });
+  try {
+    for (let part = await reader.read(); !part.done; part = await reader.read()) {
+      parser.feed(part.value);
+      yield* messages
+        .splice(0)
+        .flatMap(({ event, data }) => eventOf(target, event, JSON.parse(data)));
+    }
+  } finally {
+    reader.cancel().catch(() => {});
+  }
+  throw new Error("the watch has ended");
+}
+
+function eventOf(target, event, about) {
+  if (event === "error") throw new Error(`the watch has failed with ${about.code}`);
+  if (event === "progress") return about;
+  const key = decodeField(about.key, about.key_encoding);
+  if (target.key === undefined ? !key.startsWith(target.prefix) : key !== target.key) return [];
+  const what = event === "put" ? (about.version === 1 ? "created" : "updated") : `${event}d`;
+  return { key, what, revision: about.mod_revision };
+}
+
 /** Reads one stream. Returns the delay before reconnecting, or null after a permanent error. */
 async function follow(target, stopped) {
   const stream = new AbortController();
   const signal = AbortSignal.any([stopped, stream.signal]);
   document.addEventListener("visibilitychange", () => stream.abort(), { signal });
   try {
-    const path = apiPath("/v1/watch", { ...queryOf(target), consistency: "stale" });
-    const response = await send(path, { signal });
-    changes.problem = null;
-    changes.count += 1;
-    redrawSoon();
     const isFlooded = floodMeter();
-    const onEvent = ({ event, data }) => {
-      if (signal.aborted || event === "progress") return;
-      recordEvent(target, event, JSON.parse(data));
-      if (isFlooded()) stream.abort("flood");
-    };
-    const parser = createParser({ onEvent });
-    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-    for (let part = await reader.read(); !part.done; part = await reader.read()) {
-      parser.feed(part.value);
+    let isNew = true;
+    for await (const { key } of eventsOf(target, null, signal)) {
+      changes.problem = null;
+      if (isNew || key !== undefined) changes.count += 1;
+      isNew = false;
+      redrawSoon();
+      if (isFlooded()) return PAUSE_MS;
     }
   } catch (error) {
-    if (signal.aborted) return signal.reason === "flood" ? PAUSE_MS : 0;
+    if (signal.aborted) return 0;
     changes.problem = error.status > 0 ? toSentence(error.message) : "Reconnecting…";
     redrawSoon();
     if (error.status >= 400 && error.status < 500 && error.status !== 429) return null;
@@ -90,51 +109,4 @@ function floodMeter() {
     [second, count] = [now, now === second ? count + 1 : 1];
     return count > EVENTS_PER_SECOND_MAX;
   };
-}
-
-function recordEvent(target, event, about) {
-  if (event === "error") {
-    changes.problem = toSentence(about.error ?? "the watch has failed");
-  } else {
-    const key = decodeField(about.key, about.key_encoding);
-    if (target.key === undefined ? !key.startsWith(target.prefix) : key !== target.key) return;
-    const { version, mod_revision: revision } = about;
-    const what = event === "put" ? (version === 1 ? "created" : "updated") : `${event}d`;
-    if (changes.list.length === CHANGES_MAX) changes.hasGaps = true;
-    changes.list = [
-      { key, what, revision, at: new Date().toISOString() },
-      ...changes.list.slice(0, CHANGES_MAX - 1),
-    ];
-    changes.count += 1;
-  }
-  redrawSoon();
-}
-
-export function Changes() {
-  const { list, hasGaps, problem } = changes;
-  const { key, prefix } = state.route;
-  const { shown, pager } = useSlice(list, PAGE);
-  return html`
-    <section class="changes" aria-label="Live changes">
-      <h3>Live changes <small>${hasGaps && "some changes are not listed"}</small></h3>
-      ${problem && html`<p class="hint">${problem}</p>`}
-      ${
-        list.length === 0 && !problem && html`<p class="empty">None since you opened this view.</p>`
-      }
-      <ol>
-        ${shown.map(({ key: name, what, revision, at }) => {
-          return html`
-            <li key=${`${revision} ${name}`}>
-              <${Time} at=${timeOfRevision(revision) ?? at} />
-              <span>
-                ${key === null && html`<${KeyLink} name=${name} from=${prefix} /> `}${what}
-              </span>
-              <a href=${keysHash({ key, prefix, revision })}>revision ${revision}</a>
-            </li>
-          `;
-        })}
-      </ol>
-      <${Pager} label="changes" ...${pager} />
-    </section>
-  `;
 }

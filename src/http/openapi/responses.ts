@@ -20,7 +20,11 @@ const leaseId = z
   .describe("the id of a lease; a string from 2^53 on, because JSON parsers round such numbers");
 const expiry = {
   lease: leaseId.optional(),
-  ttl_ms: z.int().nonnegative().optional().describe("the remaining TTL"),
+  ttl_ms: z
+    .int()
+    .nonnegative()
+    .optional()
+    .describe("the remaining TTL; with lease_ended, what would remain had the key not changed"),
   lease_ended: z.literal(true).optional().describe("this past version's lease or TTL has ended"),
 };
 const cursor = z

@@ -38,6 +38,14 @@ export const top = component("Top", "The requests of the last minute, on all mem
 });
 
 export const quotas = component("Quotas", "The prefix quotas, sorted by prefix.", {
+  cluster: z
+    .strictObject({
+      free_bytes: z.int().nullable().describe("may be negative; null while no put is accepted"),
+      counts_history: z.boolean().describe("old versions and deleted keys count too"),
+      key_bytes: count.describe("what a key counts besides its name and value"),
+      lease_bytes: count.describe("what a lease or a TTL counts"),
+    })
+    .describe("the room in the quota of the whole cluster"),
   quotas: z.array(
     z.strictObject({
       ...named,

@@ -36,9 +36,14 @@ export function estimateJsonBytes(
 
 /** Serializes the lease and remaining TTL of a key that expires. */
 export function serializeExpiry({ expiry, hasLeaseEnded }: WithExpiry<object>) {
-  if (expiry === undefined) return hasLeaseEnded ? { lease_ended: true } : {};
+  const ended = hasLeaseEnded && { lease_ended: true };
+  if (expiry === undefined) return { ...ended };
   const { lease, ttlMs } = expiry;
-  return { ...(lease !== null && { lease: serializeLeaseId(lease) }), ttl_ms: Math.ceil(ttlMs) };
+  return {
+    ...ended,
+    ...(lease !== null && { lease: serializeLeaseId(lease) }),
+    ttl_ms: Math.ceil(ttlMs),
+  };
 }
 
 /** Ids from 2^53 on become strings, because JSON parsers round such numbers. */

@@ -43,7 +43,7 @@ export function encodeFailure(failure: WatchFailure): Uint8Array {
   return Buffer.from(`event: error\ndata: ${JSON.stringify(failure)}\n\n`);
 }
 
-function serializeEvent({ version, previous }: WatchEvent) {
+export function serializeEvent({ version, previous }: WatchEvent) {
   const { key, stored, modRevision } = version;
   const now =
     stored === null

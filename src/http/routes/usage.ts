@@ -5,12 +5,12 @@ import type { Key } from "../../core/kv/mvcc/key.ts";
 import type { Child, Usage } from "../../core/kv/mvcc/usage.ts";
 import type { PrefixQuotaChange } from "../../core/kv/prefix-quotas.ts";
 import { nameFromByteString } from "../../service/auth/names.ts";
+import type { Room } from "../../service/space.ts";
 import type { TopReport } from "../../service/top.ts";
-import { parsePrefix } from "../body.ts";
+import { parseKey, parsePrefix } from "../body.ts";
 import { serializeJson } from "../incremental-json.ts";
 import {
   COMMON_ERRORS,
-  component,
   json,
   NOT_SERVING_ERRORS,
   READ_ERRORS,
@@ -35,6 +35,10 @@ const QUOTAS = "/v1/quotas";
 const PREFIX_ERRORS = ["INVALID_KEY", "KEY_TOO_LONG"] as const;
 
 const limit = z.int().nonnegative().nullable().default(null);
+const hasLimit = (name: string) => ({
+  required: [name],
+  properties: { [name]: { type: "integer" } },
+});
 
 export const usageRoutes = [
   route({
@@ -94,11 +98,23 @@ export const usageRoutes = [
     id: "listQuotas",
     path: QUOTAS,
     summary: "List the prefix quotas and their use",
+    description:
+      "With key or prefix, lists only the quotas that limit those keys, and requires read " +
+      "permission for them instead of an operator. If the keys are all in one child, a quota on " +
+      "each child is listed as a quota of that child.",
+    query: {
+      ...commonParams,
+      key: z.string().optional(),
+      prefix: z.string().optional(),
+      key_encoding: encoding.optional(),
+    },
+    paramDescriptions: { key: "only this key; not with prefix" },
     successes: { 200: json(quotas) },
-    errors: [...READ_ERRORS, "NOT_ACCEPTABLE"],
-    async handle({ service, call }) {
-      const found = await service.space.quotas(call);
+    errors: [...READ_ERRORS, ...PREFIX_ERRORS, "NOT_ACCEPTABLE"],
+    async handle({ service, call, query }) {
+      const found = await service.space.quotas(call, selectedBy(query));
       const body = rowsJson(found, () => ({
+        cluster: serializeRoom(service.space.room()),
         quotas: found.map(({ prefix, isPerChild, bytesMax, keysMax, fullest, ...use }) => ({
           ...serializePrefix(prefix),
           each_child: isPerChild,
@@ -121,13 +137,19 @@ export const usageRoutes = [
     description:
       "A write that would grow the prefix beyond a limit fails with NO_SPACE. A prefix can have " +
       "one quota as a whole and one for each child. All quotas that cover a key apply.",
-    body: component("Quota", "A quota, with at least one limit.", {
-      prefix: z.string(),
-      key_encoding: encoding.optional(),
-      each_child: z.boolean().default(false).describe("limit each child instead of their total"),
-      max_bytes: limit.describe("the limit on live bytes, as GET /v1/usage counts them"),
-      max_keys: limit,
-    }),
+    body: z
+      .strictObject({
+        prefix: z.string(),
+        key_encoding: encoding.optional(),
+        each_child: z.boolean().default(false).describe("limit each child instead of their total"),
+        max_bytes: limit.describe("the limit on live bytes, as GET /v1/usage counts them"),
+        max_keys: limit,
+      })
+      .meta({
+        id: "Quota",
+        description: "A quota, with at least one limit.",
+        anyOf: [hasLimit("max_bytes"), hasLimit("max_keys")],
+      }),
     successes: { 200: json(quotaChange) },
     errors: [...WRITE_ERRORS, ...PREFIX_ERRORS],
     example: { url: QUOTAS, body: { prefix: "tenants/", max_bytes: 1_000_000, max_keys: 10_000 } },
@@ -146,15 +168,21 @@ export const usageRoutes = [
       ...commonParams,
       prefix: z.string().optional(),
       key_encoding: encoding.optional(),
+      each_child: z.enum(["true", "false"], "use true or false").optional(),
     },
-    paramDescriptions: { prefix: "the exact prefix of the quotas; required" },
+    paramDescriptions: {
+      prefix: "the exact prefix of the quotas; required",
+      each_child: "true: only the quota on each child; false: only the other; both by default",
+    },
     successes: { 200: json(quotaChange) },
     errors: [...WRITE_ERRORS, ...PREFIX_ERRORS],
     example: { url: `${QUOTAS}?prefix=tenants/` },
     handle(context) {
       if (context.query.prefix === undefined)
         throw invalidParam("specify the prefix of the quotas");
-      return changeQuotas(context, { type: "delete", prefix: prefixIn(context.query) });
+      const [prefix, { each_child: eachChild }] = [prefixIn(context.query), context.query];
+      if (eachChild === undefined) return changeQuotas(context, { type: "delete", prefix });
+      return changeQuotas(context, { type: "deleteOne", prefix, isPerChild: eachChild === "true" });
     },
   }),
 ];
@@ -172,6 +200,25 @@ function prefixIn(given: {
   readonly key_encoding?: z.output<typeof encoding> | undefined;
 }): Key {
   return parsePrefix(given.prefix ?? "", given.key_encoding);
+}
+
+function selectedBy(
+  query: Parameters<typeof prefixIn>[0] & { readonly key?: string | undefined },
+): Child | null {
+  const { key, prefix, key_encoding: keyEncoding } = query;
+  if (key === undefined)
+    return prefix === undefined ? null : { prefix: prefixIn(query), isKey: false };
+  if (prefix !== undefined) throw invalidParam("give a key or a prefix, not both");
+  return { prefix: parseKey(key, keyEncoding), isKey: true };
+}
+
+function serializeRoom({ freeBytes, countsHistory, keyBytes, leaseBytes }: Room) {
+  return {
+    free_bytes: freeBytes,
+    counts_history: countsHistory,
+    key_bytes: keyBytes,
+    lease_bytes: leaseBytes,
+  };
 }
 
 function rowsJson(rows: readonly { readonly prefix: Key }[], make: () => unknown) {

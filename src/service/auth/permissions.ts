@@ -62,6 +62,11 @@ export class Permissions {
     }
   }
 
+  /** An early check that throws for an anonymous client, and records what it has attempted. */
+  requireUser(actor: Actor, attempt: () => AuditAction): void {
+    this.#check(actor, "user", attempt);
+  }
+
   /** An early check that throws unless the client is an operator. `operate` checks again. */
   requireOperator(actor: Actor): void {
     this.#check(actor, "operator");
@@ -102,11 +107,11 @@ export class Permissions {
   }
 
   /** Checks one permission. Only a denial is recorded. */
-  #check(actor: Actor, need: AccessRequirement): void {
+  #check(actor: Actor, need: AccessRequirement, attempt = () => actionFor(need)): void {
     this.#deps.audit?.requireWritable();
     const refusal = this.refusalOf(actor, need);
     if (refusal === null) return;
-    this.#record(actor, [actionFor(need) ?? { action: "ask" }], refusal.code);
+    this.#record(actor, [attempt() ?? { action: "ask" }], refusal.code);
     throw refusal;
   }
 

@@ -55,6 +55,15 @@ test("writes far below the quota skip measuring the prefix, yet the limit stays 
   expect(store.liveKeys).toBe(1_000);
 });
 
+test("nested quotas measure each key of a transaction once, not once for each quota", () => {
+  const limits = { isPerChild: true, keysMax: 1 };
+  const store = storeAfter(...Array.from({ length: 200 }, (_, at) => set("a".repeat(at), limits)));
+  const puts = Array.from({ length: 128 }, (_, at) => write(`${"a".repeat(4_000)}${at}`));
+  const sums = vi.spyOn(store.state.keyspace.index, "liveSumsOf");
+  expect(apply(store, txn(...puts)).ok).toBe(true);
+  expect(sums.mock.calls.length).toBeLessThanOrEqual(128);
+});
+
 test("a failed condition is reported instead of an exceeded quota", () => {
   const store = storeAfter(set("", { keysMax: 0 }));
   const exists = { target: "version", relation: "=", number: 1 };

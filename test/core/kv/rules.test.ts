@@ -66,6 +66,8 @@ const FORMAT_1 = {
   userTokensMax: 1_000,
   countsUsers: false,
   keepsSessions: false,
+  keepsDeleted: false,
+  countsNetGrowth: false,
   // Only formats from 3 on use these.
   overlapsPerKey: 32,
   largeTxnPartsMax: 16_384,
@@ -89,6 +91,10 @@ const FORMAT_1 = {
   unixMsMax: 2 ** 52,
   wallClocksMax: 4_096,
   prefixQuotasMax: 1_000,
+  // Only formats from 5 on use these.
+  weightShare: 0.25,
+  trimStepShare: 0.0625,
+  weighedTombstonesMax: 4_096,
 };
 const FORMAT_2 = {
   ...FORMAT_1,
@@ -105,8 +111,9 @@ const FORMAT_3 = {
   countsUsers: true,
   keepsSessions: true,
 };
-/** Unreleased: its values may change until it is released. */
 const FORMAT_4 = { ...FORMAT_3 };
+/** Unreleased: its values may change until it is released. */
+const FORMAT_5 = { ...FORMAT_4, keepsDeleted: true, countsNetGrowth: true };
 
 /** The numeric constants in src/core/kv outside rules.ts, by the reason why they are not rules. */
 const OTHER_NUMBERS = {
@@ -146,7 +153,7 @@ test("the limits of every command format match the recorded values", () => {
     ...FIXED_RULES,
     ...rulesOfFormat(at + 1),
   }));
-  expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_4]);
+  expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5]);
 });
 
 test("every numeric constant outside rules.ts is listed as not affecting results", () => {

@@ -219,7 +219,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.requireFormat(command.kind === "import" ? FORMAT_4 : FORMAT_3);
       return alarmChangeCodec.encode(out, command);
     case "prefixQuota":
-      out.requireFormat(FORMAT_4);
+      out.requireFormat(command.change.type === "deleteOne" ? FORMAT_5 : FORMAT_4);
       return prefixQuotaChangeCodec.encode(out, command.change);
     case "as":
       encodeAuthor(out, command.author);

@@ -1,10 +1,14 @@
 /** Every change since the compaction revision, in order: for watches, compaction and snapshots. */
 import { must } from "../../../lib/assert.ts";
 import { type Change, DeletedRange } from "./deleted-range.ts";
-import { isLive, versionBytes } from "./version.ts";
+import { FIXED_RULES } from "../rules.ts";
+import { isLive, VERSION_BYTES, versionBytes } from "./version.ts";
 
 /** Changes per block. Blocks keep appending and dropping cheap at any length. */
 const BLOCK = 1024;
+
+/** A measure of the history, of which each change has a running total. */
+export type Measure = "bytes" | "versions" | "weight";
 
 interface Block {
   /** Dropped changes are set to null, so that their values can be collected. */
@@ -13,6 +17,8 @@ interface Block {
   readonly bytes: number[];
   /** The running total of versions, up to and including each change. */
   readonly versions: number[];
+  /** The running total of `weightOf`, up to and including each change. */
+  readonly weight: number[];
 }
 
 /** A queue of changes in revision order. Changes with the same revision are adjacent. */
@@ -22,35 +28,29 @@ export class History {
   /** How many changes of the first block have been dropped. */
   private dropped = 0;
   private count = 0;
-  private bytes = 0;
-  /** The part of `bytes` that belongs to dropped changes. */
-  private droppedBytes = 0;
-  private versions = 0;
-  private droppedVersions = 0;
+  /** The totals of all changes so far. They never decrease; see `totalBefore`. */
+  readonly totals: Record<Measure, number> = { bytes: 0, versions: 0, weight: 0 };
+  /** The part of `totals` that belongs to dropped changes. */
+  private readonly droppedTotals: Record<Measure, number> = { bytes: 0, versions: 0, weight: 0 };
+  /** The last revision that deleted keys, and how many of its tombstones have a weight. */
+  private deletedAt = 0;
+  private tombstones = 0;
 
   get length(): number {
     return this.count;
   }
 
-  /**
-   * The cumulative size of all replaced versions, deleted versions and tombstones. It never
-   * decreases; see `bytesBefore`.
-   */
-  get bytesTotal(): number {
-    return this.bytes;
-  }
-
   append(change: Change): void {
     let block = this.blocks.at(-1);
     if (block === undefined || block.changes.length === BLOCK) {
-      block = { changes: [], bytes: [], versions: [] };
+      block = { changes: [], bytes: [], versions: [], weight: [] };
       this.blocks.push(block);
     }
-    this.bytes += bytesOfChange(change);
-    this.versions += versionsOf(change);
+    const { totals } = this;
     block.changes.push(change);
-    block.bytes.push(this.bytes);
-    block.versions.push(this.versions);
+    block.bytes.push((totals.bytes += bytesOfChange(change)));
+    block.versions.push((totals.versions += versionsOf(change)));
+    block.weight.push((totals.weight += this.weightOf(change)));
     this.count++;
   }
 
@@ -61,8 +61,9 @@ export class History {
 
   dropFirst(): void {
     const block = must(this.blocks[0], "the history is empty");
-    this.droppedBytes = block.bytes[this.dropped] ?? 0;
-    this.droppedVersions = block.versions[this.dropped] ?? 0;
+    this.droppedTotals.bytes = block.bytes[this.dropped] ?? 0;
+    this.droppedTotals.versions = block.versions[this.dropped] ?? 0;
+    this.droppedTotals.weight = block.weight[this.dropped] ?? 0;
     block.changes[this.dropped++] = null;
     this.count--;
     if (this.dropped < BLOCK) return;
@@ -70,28 +71,23 @@ export class History {
     this.dropped = 0;
   }
 
-  /** The part of `bytesTotal` from changes before `revision`, which a compaction there frees. */
-  bytesBefore(revision: number): number {
+  /** The part of a total from changes before `revision`, which a compaction there frees. */
+  totalBefore(revision: number, measure: Measure): number {
     const position = this.search((block, at) => revisionAt(block, at) >= revision);
-    if (position === 0) return this.droppedBytes;
+    if (position === 0) return this.droppedTotals[measure];
     const { block, at } = this.locate(position - 1);
-    return must(block.bytes[at], "no change at this position");
+    return must(block[measure][at], "no change at this position");
   }
 
-  /** The number of versions and tombstones that a compaction at `revision` does not free. */
-  versionsFrom(revision: number): number {
-    const position = this.search((block, at) => revisionAt(block, at) >= revision);
-    if (position === 0) return this.versions - this.droppedVersions;
-    const { block, at } = this.locate(position - 1);
-    return this.versions - must(block.versions[at], "no change at this position");
+  /** The part of a total that a compaction at `revision` does not free. */
+  totalFrom(revision: number, measure: Measure): number {
+    return this.totals[measure] - this.totalBefore(revision, measure);
   }
 
-  /**
-   * The oldest compaction revision that leaves at most `bytesMax` bytes, or null if there is none.
-   */
-  compactionRevisionFor(bytesMax: number): number | null {
-    const enough = this.bytes - bytesMax;
-    const position = this.search((block, at) => (block.bytes[at] ?? 0) >= enough);
+  /** The oldest compaction revision that leaves at most `max`, or null if there is none. */
+  compactionRevisionFor(max: number, measure: Measure): number | null {
+    const enough = this.totals[measure] - max;
+    const position = this.search((block, at) => (block[measure][at] ?? 0) >= enough);
     if (position === this.count) return null;
     const { block, at } = this.locate(position);
     return revisionAt(block, at) + 1;
@@ -106,6 +102,24 @@ export class History {
     const blocks = this.blocks.slice(Math.floor(start / BLOCK)).map(({ changes }) => changes);
     const count = this.count + this.dropped - start;
     return { [Symbol.iterator]: () => walk(blocks, start % BLOCK, count) };
+  }
+
+  /**
+   * The size of a change for trimming the history. Deleted bytes count once, because they only keep
+   * the memory that they had. Overwritten bytes count twice, which leaves half of the free space
+   * unused under steady updates. A large delete stores no tombstones, so only the first ones of a
+   * revision count. That does not depend on how this node has recorded the delete.
+   */
+  private weightOf(change: Change): number {
+    const isRange = change instanceof DeletedRange;
+    const bytes = bytesOfChange(change);
+    if (!isRange && isLive(change)) return bytes + Math.min(bytes, versionBytes(change));
+    if (change.modRevision !== this.deletedAt) this.tombstones = 0;
+    const count = isRange ? change.count : 1;
+    const counted = Math.min(count, FIXED_RULES.weighedTombstonesMax - this.tombstones);
+    this.deletedAt = change.modRevision;
+    this.tombstones += counted;
+    return bytes - (count - counted) * VERSION_BYTES;
   }
 
   /** Binary search for the first position that satisfies `holds`. Returns `length` if none does. */

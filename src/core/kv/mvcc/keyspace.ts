@@ -1,7 +1,7 @@
 /** The multi-version key-value map, which follows etcd's revision rules. */
 import { assert } from "../../../lib/assert.ts";
 import { type Change, DeletedRange, type DeleteOptions, expandChanges } from "./deleted-range.ts";
-import { History } from "./history.ts";
+import { History, type Measure } from "./history.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import { KeyIndex } from "./key-index.ts";
 import { PrefixBounds } from "./prefix-bounds.ts";
@@ -65,6 +65,7 @@ export class Keyspace {
   private readonly history = new History();
   /** The part of the history's total bytes that is compacted. */
   private compactedBytes = 0;
+  private compactedWeight = 0;
   private readonly views: KeyspaceView[] = [];
   private readonly pins = new Set<{ readonly revision: number }>();
 
@@ -87,27 +88,32 @@ export class Keyspace {
 
   /** The memory used only for historical reads and watches. */
   get historyBytes(): number {
-    return this.history.bytesTotal - this.compactedBytes;
+    return this.history.totals.bytes - this.compactedBytes;
+  }
+
+  /** The size of the history for trimming it: see `weightOf` in history.ts. */
+  get historyWeight(): number {
+    return this.history.totals.weight - this.compactedWeight;
   }
 
   /** The part of `historyBytes` that a compaction frees: changes at `compactRevision` stay. */
   get compactableBytes(): number {
-    return this.history.bytesTotal - this.history.bytesBefore(this.compactRevision + 1);
+    return this.history.totalFrom(this.compactRevision + 1, "bytes");
   }
 
   /** The number of versions and tombstones in `compactableBytes`. */
   get compactableVersions(): number {
-    return this.history.versionsFrom(this.compactRevision + 1);
+    return this.history.totalFrom(this.compactRevision + 1, "versions");
   }
 
   /** The part of `historyBytes` that cannot be compacted until the next revision: see `purge`. */
   get lastDeletedBytes(): number {
-    return this.history.bytesTotal - this.history.bytesBefore(this.revision);
+    return this.history.totalFrom(this.revision, "bytes");
   }
 
   /** The total size of all versions ever replaced or deleted. It never decreases. */
   get replacedBytes(): number {
-    return this.history.bytesTotal;
+    return this.history.totals.bytes;
   }
 
   get(key: Key): LiveVersion | null {
@@ -201,7 +207,8 @@ export class Keyspace {
     );
     this.compactedBefore = this.compactRevision;
     this.compactRevision = revision;
-    this.compactedBytes = this.history.bytesBefore(revision);
+    this.compactedBytes = this.history.totalBefore(revision, "bytes");
+    this.compactedWeight = this.history.totalBefore(revision, "weight");
   }
 
   /** Raises the revision to at least `revision` without a change, leaving a gap in the history. */
@@ -218,11 +225,11 @@ export class Keyspace {
   }
 
   /**
-   * The oldest compaction revision that leaves at most `bytesMax` bytes of history. It is capped at
-   * the current revision, whose deleted versions cannot be freed until the next one.
+   * The oldest compaction revision that leaves at most `max` of history. It is capped at the
+   * current revision, whose deleted versions cannot be freed until the next one.
    */
-  compactionRevisionFor(bytesMax: number): number | null {
-    const revision = this.history.compactionRevisionFor(bytesMax);
+  compactionRevisionFor(max: number, measure: Measure = "bytes"): number | null {
+    const revision = this.history.compactionRevisionFor(max, measure);
     return revision === null ? null : Math.min(revision, this.revision);
   }
 

@@ -1,5 +1,6 @@
 /** Finds the revision to compact at, by the age or the size of the history. */
-import type { ReplicatedState } from "../state.ts";
+import { weightLimit } from "../quota.ts";
+import { NO_QUOTA, type ReplicatedState } from "../state.ts";
 import type { Keyspace } from "./keyspace.ts";
 
 export interface Retention {
@@ -21,11 +22,29 @@ export interface Retention {
  */
 const SMALL_HISTORY = { ageMs: 86_400_000, quotaShare: 1 / 16, bytesMax: 256 * 1024 * 1024 };
 
+/** The revision to compact at, or null if no compaction is due. `now` is cluster time. */
+export function compactionDue(
+  state: ReplicatedState,
+  timeline: Timeline,
+  { now, retention }: { readonly now: number; readonly retention: Retention },
+): number | null {
+  const { keyspace, quota } = state;
+  const { ageMs, bytesMax, scarceBytesMax = bytesMax } = retention;
+  const isScarce = quota.isDiskLow || quota === NO_QUOTA;
+  const bySize = isScarce
+    ? revisionBySize(keyspace, scarceBytesMax)
+    : revisionByDisk(keyspace, bytesMax);
+  const byAge = timeline.revisionBefore(now - ageMs) ?? 0;
+  const kept = retention.keepsSmallHistory ? smallHistoryStart(state, timeline, now) : byAge;
+  const revision = Math.max(Math.min(byAge, kept), bySize);
+  return revision > Math.max(keyspace.compactRevision, 1) ? revision : null;
+}
+
 /**
  * Returns the oldest revision within the limits of `SMALL_HISTORY`. If revision times are recorded,
  * they determine the age. Otherwise the age counts only from this node's last start.
  */
-export function smallHistoryStart(
+function smallHistoryStart(
   state: ReplicatedState,
   timeline: Timeline,
   clusterTime: number,
@@ -45,8 +64,21 @@ export function smallHistoryStart(
  * Returns the revision to compact at so that at most `bytesMax` of history remains, or 0 if the
  * history already fits.
  */
-export function revisionBySize(keyspace: Keyspace, bytesMax: number): number {
+function revisionBySize(keyspace: Keyspace, bytesMax: number): number {
   return keyspace.historyBytes > bytesMax ? (keyspace.compactionRevisionFor(bytesMax) ?? 0) : 0;
+}
+
+/**
+ * As `revisionBySize`, for the limit that the disk sets. The disk has room for live data of twice
+ * that size, so deleted data may also keep the part of that room which is free.
+ */
+function revisionByDisk(keyspace: Keyspace, bytesMax: number): number {
+  const most = weightLimit(2 * bytesMax, keyspace.liveBytes);
+  if (keyspace.historyWeight <= most) return 0;
+  return Math.min(
+    revisionBySize(keyspace, bytesMax),
+    keyspace.compactionRevisionFor(most, "weight") ?? 0,
+  );
 }
 
 /** The minimum sample interval. It can be coarse, because history is kept for minutes. */

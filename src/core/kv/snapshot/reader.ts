@@ -11,6 +11,7 @@ import { Users } from "../auth/users.ts";
 import { decodeQuota, type Quota } from "../commands/command.ts";
 import { DeletionRun } from "../mvcc/deletion-run.ts";
 import { decodeDigest } from "../digest.ts";
+import { decodeEndedTtl } from "../ended-ttls.ts";
 import {
   type ClusterIds,
   FORMAT as COMMAND_FORMAT,
@@ -33,6 +34,7 @@ import {
   CHANGES,
   DELETE,
   END,
+  ENDED_TTLS,
   FORMAT,
   FORMAT_7,
   FORMAT_8,
@@ -151,6 +153,8 @@ export class SnapshotReader {
         return this.times.loadMark(source, this.timesAs, this.header?.revision ?? 0);
       case PREFIX_QUOTAS:
         return void this.prefixQuotas.push(prefixQuotaCodec.decode(source));
+      case ENDED_TTLS:
+        return this.leases.ended.load(decodeEndedTtl(source));
       default:
         loadRecord(this.users, recordCodec.decode(source));
         this.userRecords += 1;
@@ -344,8 +348,10 @@ function mayFollow(kind: number, stage: number): boolean {
     case TIMES:
       return mayFollow(ALARMS, stage) || stage === TIMES;
     case PREFIX_QUOTAS:
-    case END:
       return mayFollow(TIMES, stage) || stage === PREFIX_QUOTAS;
+    case ENDED_TTLS:
+    case END:
+      return mayFollow(PREFIX_QUOTAS, stage) || stage === ENDED_TTLS;
     case PART:
       return stage >= HEADER && stage !== END;
     default:

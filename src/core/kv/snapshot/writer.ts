@@ -38,6 +38,9 @@
  *            cluster time before the last command, instead of the second
  * quotas   = 11 (u8), then to the end of the chunk: see prefix-quotas.ts. They follow the times,
  *            from format 7 on
+ * ttls     = 12 (u8), then to the end of the chunk, by revision and id: the lease id, the deadline
+ *            and the revision (varints) of a TTL that ended early. They follow the quotas, from
+ *            format 8 on
  * end      = 6 (u8), counts of bases, changes, leases, responses and users (varints)
  * part     = 7 (u8), then to the end of the chunk: the next part of a large value
  * value    = length (varint), then the bytes, unless it is large: that has just come in parts, and
@@ -50,6 +53,7 @@ import { recordCodec, type UsersRecord } from "../auth/codec.ts";
 import type { HashState } from "../state-hash.ts";
 import { encodeQuota, type Quota } from "../commands/command.ts";
 import { encodeDigest } from "../digest.ts";
+import { type EndedTtl, encodeEndedTtl } from "../ended-ttls.ts";
 import { type ClusterIds, CommandWriter, encodeClusterIds, FORMAT_4, FORMAT_5 } from "../format.ts";
 import { encodeClocks, encodeMark, type FrozenTimes, storedMarks } from "../mvcc/revision-times.ts";
 import type { ViewStep, KeyspaceView } from "../mvcc/keyspace.ts";
@@ -89,6 +93,8 @@ export interface FrozenFields extends StateFields {
    */
   readonly times: FrozenTimes | null;
   readonly prefixQuotas: readonly PrefixQuota[];
+  /** Written from command format 5 on. Without them, only an undo of keys with a TTL is lost. */
+  readonly endedTtls?: Iterable<EndedTtl>;
 }
 
 /** The keys and history of a snapshot: a `KeyspaceView`, or an equivalent from another source. */
@@ -123,6 +129,7 @@ export const USERS = 8;
 export const ALARMS = 9;
 export const TIMES = 10;
 export const PREFIX_QUOTAS = 11;
+export const ENDED_TTLS = 12;
 
 export const DELETE = 1;
 export const NEXT_REVISION = 2;
@@ -188,6 +195,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   yield* encodeRecords(ALARMS, fields.alarms, raisedAlarmCodec.encode);
   if (isFormat7) yield* encodeRecords(TIMES, storedMarks(fields.times, isFormat8), encodeMark);
   yield* encodeRecords(PREFIX_QUOTAS, fields.prefixQuotas, prefixQuotaCodec.encode);
+  if (isFormat8) yield* encodeRecords(ENDED_TTLS, fields.endedTtls ?? [], encodeEndedTtl);
 
   const end = new ByteWriter();
   end.u8(END);

@@ -1,0 +1,72 @@
+/** Prints the changes that `quorate history` has found, with their times. */
+import { formatTime } from "../lib/node-time.ts";
+import type { HistoryQuery, HistorySource } from "./history-sources.ts";
+import type { Output } from "./output.ts";
+import { warnIfEmpty } from "./session.ts";
+import { formatLocalTime } from "./times.ts";
+import { type Change, formatChange } from "./watch-command.ts";
+
+/** A change, or a run of deletions from `change.key` to `lastKey`. */
+interface Row {
+  readonly change: Change;
+  readonly count: number;
+  readonly lastKey: string;
+}
+
+/** In the table, more deletions than this in one revision are one row. */
+const LISTED_DELETES_MAX = 5;
+/** The number of revisions whose times one request can ask for. */
+const BATCH_ROWS = 400;
+
+export async function printHistory(
+  source: HistorySource,
+  output: Output,
+  { limit, since, prev: previous = false }: HistoryQuery & { readonly limit?: number },
+): Promise<void> {
+  const print = async (rows: readonly Row[]): Promise<void> => {
+    const times = await source.timesOf(rows.map(({ change }) => change.revision));
+    const width = formatLocalTime(Date.now()).length;
+    for (const [at, { change, count, lastKey }] of rows.entries()) {
+      const key = count === 1 ? change.key : `${count} keys, from ${change.key} to ${lastKey}`;
+      const options = { output, previous: previous && count === 1 };
+      const { text, data, raw } = formatChange({ ...change, key }, options);
+      const time = times[at] ?? null;
+      const [local, utc] = time === null ? ["-", null] : [formatLocalTime(time), formatTime(time)];
+      output.printUnescaped(`${local.padEnd(width)} ${text}`, { ...data, time: utc }, [
+        utc,
+        ...raw,
+      ]);
+    }
+  };
+  const keepsLast = limit !== undefined && since === undefined;
+  let rows: Row[] = [];
+  let total = 0;
+  for await (const row of rowsOf(source.changes, output.format === "table")) {
+    rows.push(row);
+    if (keepsLast && rows.length > 2 * limit) rows = rows.slice(-limit);
+    if (!keepsLast && ++total === limit) break;
+    if (!keepsLast && rows.length === BATCH_ROWS) await print(rows.splice(0));
+  }
+  if (keepsLast) rows = rows.slice(-limit);
+  while (rows.length > 0) await print(rows.splice(0, BATCH_ROWS));
+  warnIfEmpty(output, "there are no such changes in the history");
+}
+
+async function* rowsOf(changes: HistorySource["changes"], isTable: boolean): AsyncGenerator<Row> {
+  const single = (change: Change): Row => ({ change, count: 1, lastKey: change.key });
+  /** The first deletions of the current run. */
+  let run: Change[] = [];
+  let [count, lastKey] = [0, ""];
+  const rowsOfRun = ([change]: readonly Change[]): Row[] =>
+    change !== undefined && count > run.length ? [{ change, count, lastKey }] : run.map(single);
+  for await (const change of changes) {
+    if (change.revision !== run[0]?.revision || change.type !== run[0].type) {
+      yield* rowsOfRun(run);
+      [run, count] = [[], 0];
+    }
+    if (!isTable || change.type === "put") yield single(change);
+    else if (++count <= LISTED_DELETES_MAX) run.push(change);
+    lastKey = change.key;
+  }
+  yield* rowsOfRun(run);
+}

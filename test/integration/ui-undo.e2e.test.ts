@@ -1,0 +1,76 @@
+/** Repairs another client's mistake in the console. `SCREENSHOTS` names a folder for pictures. */
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { browserPath, launchBrowser } from "../support/browser.ts";
+import { call } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
+import { ConsolePage } from "./console-page.ts";
+
+/** Saves the view in both themes and at phone width. */
+async function capture({ page }: ConsolePage, name: string): Promise<void> {
+  const folder = process.env["SCREENSHOTS"];
+  if (folder === undefined) return;
+  for (const [colorScheme, width] of [
+    ["dark", 390],
+    ["dark", 1366],
+    ["light", 1366],
+  ]) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 768 });
+    const path = join(folder, `${name}-${colorScheme}-${width}.png`);
+    await page.screenshot({ path, fullPage: true });
+  }
+}
+
+test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps", async () => {
+  await using cluster = await Cluster.start({ size: 1 });
+  const browser = await launchBrowser(browserPath);
+  onTestFinished(() => browser.close());
+  const { url } = cluster.member("n1");
+  const api = async (method, path, body?) => (await call(url + path, { method, body })).body;
+  const count = async () => (await api("GET", "/v1/kv?prefix=app/flags/&count_only")).count;
+  const keys = Array.from({ length: 120 }, (_, at) => `app/flags/${100 + at}`);
+  await api("POST", "/v1/txn", { success: keys.map((key) => ({ put: { key, value: "on" } })) });
+  await api("PUT", "/v1/kv/app/port", { value: "8080", ttl: 600 });
+  await api("DELETE", "/v1/kv?prefix=app/flags/");
+  // The delete is further back than the first span that the console searches.
+  for (let at = 0; at < 250; at++) await api("PUT", "/v1/kv/other", { value: "v" });
+
+  const ui = await ConsolePage.open(browser, `${url}/ui#/keys?prefix=app/`);
+  const row = (text: RegExp) => ui.page.locator(".changes li", { hasText: text });
+  const deleted = row(/\d\d:\d\d:\d\d [A-Z]+.*flags\/ 120 keys deleted/);
+  await deleted.waitFor();
+  await capture(ui, "changes");
+  await deleted.getByRole("button", { name: "Undo from here" }).click();
+  await ui.shows(/Create 120 keys again.*app\/flags\/100deleted/, "dialog");
+  await capture(ui, "preview");
+  expect(await count()).toBe(0);
+  await ui.confirm("Enable editing and undo");
+  expect(await count()).toBe(120);
+  await row(/120 keys created.*revision 255/).waitFor();
+
+  await ui.go("#/keys?key=app/port");
+  await ui.shows("8080", ".view");
+  await api("DELETE", "/v1/kv/app/port");
+  await ui.shows("This key does not exist");
+  await api("PUT", "/v1/quotas", { prefix: "app/", max_keys: 120 });
+  await row(/deleted/)
+    .getByRole("button")
+    .click();
+  await ui.shows('"app/" would have 121 keys, but its quota is 120', "dialog");
+  await capture(ui, "refused");
+  expect(await ui.button("Undo", "dialog").count()).toBe(0);
+  await ui.confirm("Cancel");
+  await api("PUT", "/v1/quotas", { prefix: "app/", max_keys: 130 });
+  await row(/deleted/)
+    .getByRole("button")
+    .click();
+  await ui.confirm("Undo");
+  expect(await api("GET", "/v1/kv/app/port")).toMatchObject({ ttl_ms: expect.any(Number) });
+
+  // `app/` has nearly all bytes, but is not split into its children, as it has a quota.
+  await api("POST", "/v1/admin/compact", { revision: (await api("GET", "/v1/history")).revision });
+  await ui.go("#/usage");
+  await ui.shows(/app\/121 keys.*of 130 keys/, ".space .bar-row");
+  expect(ui.errors).toEqual([]);
+});
