@@ -14,7 +14,7 @@ PEER_PORT ?= 5001
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-usage screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim sim-archive chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-usage screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -101,6 +101,9 @@ test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model che
 sim: $(stamp) ## Simulate clusters with injected faults: make sim SECONDS=600 JOBS=2
 	@node_modules/.bin/node test/verify/sim/main.ts --seconds $(or $(SECONDS),60) --jobs $(or $(JOBS),1) \
 		--base "$(shell git rev-parse --short HEAD 2>/dev/null)-"
+
+sim-archive: $(stamp) ## Simulate backups and the log archive: make sim-archive SEEDS=500
+	@node_modules/.bin/node test/verify/sim/archive-main.ts --seeds $(or $(SEEDS),500) --from $(or $(FROM),1)
 
 fuzz: $(stamp) ## Fuzz all decoders: make fuzz SECONDS=60
 	@node_modules/.bin/node test/verify/fuzz/main.ts --seconds $(or $(SECONDS),60) --seed $(or $(SEED),1) $(if $(ONLY),--target "$(ONLY)")

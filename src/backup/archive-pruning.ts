@@ -1,27 +1,69 @@
-/** Finds the files of a log archive that no full backup needs any more. */
-import { archiveFolder, comparePoints, parseListing } from "./archive-format.ts";
-import type { BackupTarget, StoredBackup } from "./target.ts";
+/** Removes old full backups, and the files of the log archive that only they have needed. */
+import { archiveFolder, comparePoints, type Listing } from "./archive-format.ts";
+import { type ArchivePlace, isWhole, list } from "./archive-survey.ts";
+import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
+import { backupsOf, reasonOf } from "./target.ts";
 
-/**
- * Returns the paths of the archive files that can be deleted, with the labels last. `kept` lists
- * all remaining full backups of the cluster.
- */
-export async function obsoleteFiles(
-  target: BackupTarget,
-  cluster: string,
-  kept: readonly StoredBackup[],
-): Promise<readonly string[]> {
-  if (kept.length === 0) return [];
-  const folder = archiveFolder(cluster);
-  const { parts, labels } = await parseListing(await target.names(folder, ""));
-  const oldest = Math.min(...kept.map(({ at }) => at));
-  // A backup made by an earlier release has no label, so start at the closest earlier label.
-  const from = Math.max(...labels.map(({ at }) => at).filter((at) => at <= oldest));
-  const start = labels.find(({ at }) => at >= from);
-  if (start === undefined) return [];
-  const obsolete = [
-    ...parts.filter((part) => comparePoints(part, start) <= 0),
-    ...labels.filter(({ at }) => at < from),
-  ];
-  return obsolete.map(({ name }) => `${folder}/${name}`);
+export interface Retention {
+  /** How many backups to keep at least. */
+  readonly keep: number;
+  /** Extra backups must not shorten the period that can be restored, so this is kept too. */
+  readonly periodMs: number;
+}
+
+/** The oldest of the whole `backups` that is kept. A wrong date never keeps an older one. */
+function oldestKept(
+  backups: readonly PlacedBackup[],
+  { keep, periodMs }: Retention,
+): PlacedBackup | undefined {
+  const newest = backups.at(-1)?.at ?? 0;
+  const isOld = ({ at }: PlacedBackup): boolean => periodMs === 0 || at <= newest - periodMs;
+  return backups[backups.slice(0, -keep).findLastIndex(isOld) + 1];
+}
+
+/** Calls `warn` for a backup that cannot be removed. */
+export async function prune(
+  place: ArchivePlace,
+  retention: Retention,
+  { signal, warn }: { readonly signal: AbortSignal; readonly warn: (line: string) => void },
+): Promise<void> {
+  const { target, cluster } = place;
+  const listing = await list(place, "");
+  const all = inLogOrder(await backupsOf(target, cluster), listing.labels);
+  const kept = oldestKept(
+    all.filter((backup) => isWhole(backup, listing.seals)),
+    retention,
+  );
+  if (kept === undefined) return;
+  const position = all.indexOf(kept);
+  const remaining = all.slice(position);
+  for (const backup of all.slice(0, position)) {
+    await target.remove(backup.name).catch((error: unknown) => {
+      warn(`cannot remove the old backup ${target.text}/${backup.name}: ${reasonOf(error)}`);
+      remaining.push(backup);
+    });
+  }
+  for (const { name } of obsoleteFiles(listing, kept, remaining)) {
+    signal.throwIfAborted();
+    await target.remove(`${archiveFolder(cluster)}/${name}`);
+  }
+}
+
+/** Labels come last, so that an interrupted prune leaves an archive that can be continued. */
+function* obsoleteFiles(
+  { parts, labels, seals }: Listing,
+  kept: PlacedBackup,
+  remaining: readonly PlacedBackup[],
+): Generator<{ readonly name: string }> {
+  for (const part of parts) {
+    if (comparePoints(part, kept) > 0) break;
+    yield part;
+  }
+  const old = labels.filter((label) => {
+    // A backup without a label has the position of an earlier one, which must therefore stay.
+    const order = comparePoints(label, kept) || label.at - (kept.label?.at ?? 0);
+    return order < 0 && !remaining.some(({ at }) => at === label.at);
+  });
+  yield* seals.filter((seal) => old.some(({ at }) => at === seal.at));
+  yield* old;
 }

@@ -1,7 +1,7 @@
 /**
  * Holds applied entries until they are archived, because Raft may drop them from its log sooner.
  */
-import { nodeClock } from "../lib/node-clock.ts";
+import type { Clock } from "../lib/clock.ts";
 import type { Entry } from "../core/raft/entry.ts";
 import type { RaftLog } from "../core/raft/log.ts";
 import { asIndex, type SnapshotMeta } from "../core/raft/types.ts";
@@ -18,6 +18,7 @@ export interface LogSource {
 
 export class ArchiveQueue {
   readonly #bytesMax: number;
+  readonly #clock: Clock;
   #entries: Entry[] = [];
   /** The queue begins after this index. */
   #base = 0;
@@ -30,7 +31,8 @@ export class ArchiveQueue {
   bytes = 0;
 
   /** When the queue grows beyond `bytesMax`, it drops its oldest entries. */
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, clock: Clock) {
+    this.#clock = clock;
     this.#bytesMax = bytesMax;
   }
 
@@ -44,7 +46,7 @@ export class ArchiveQueue {
 
   /** For how long the oldest entry has waited. */
   get ageMs(): number {
-    return this.#waitingSince === null ? 0 : nodeClock.now() - this.#waitingSince;
+    return this.#waitingSince === null ? 0 : this.#clock.now() - this.#waitingSince;
   }
 
   /** Takes the entries that were applied since the last call. */
@@ -61,7 +63,7 @@ export class ArchiveQueue {
       this.#entries.push(entry);
       this.bytes += entry.bytes.length + ENTRY_OVERHEAD_BYTES;
     }
-    this.#lastAt = nodeClock.now();
+    this.#lastAt = this.#clock.now();
     this.#waitingSince ??= this.#firstAt();
     while (this.bytes > this.#bytesMax) this.#drop(Math.ceil(this.#entries.length / 4));
   }

@@ -1,277 +1,430 @@
 /**
- * Archives committed log entries for `--backup-log-every`. Every node queues what it applies, and
- * lists the target to find where the archive ends. As for full backups, its rank decides how long
- * it waits for another node to continue. No lock is needed: committed entries are equal on all
- * nodes, so two writers only produce parts that overlap.
+ * Runs the backups and the log archive of a node. In each tick, it lists the location, asks
+ * `nextStep` what to do, and does that. It has no clock, timer or file of its own, so that the
+ * simulator can run it.
  */
 import { Readable } from "node:stream";
-import { AssertionError } from "../lib/assert.ts";
-import { nodeClock } from "../lib/node-clock.ts";
-import type { KvStore } from "../core/kv/store.ts";
 import type { RaftNode } from "../core/driver/node.ts";
-import type { Jobs } from "../lib/node-jobs.ts";
-import type { Log } from "../lib/log.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import { asIndex } from "../core/raft/types.ts";
+import { AssertionError, assert, must } from "../lib/assert.ts";
+import type { Clock } from "../lib/clock.ts";
+import type { Log } from "../lib/log.ts";
+import { internalCall } from "../net/request/call.ts";
+import type { Backup, BackupHealth, Backups, LastBackup } from "../service/backups.ts";
 import {
   archiveFolder,
   type EntryId,
   encodePart,
   fingerprintOf,
-  type Label,
   labelName,
-  parseListing,
-  partName,
   type Point,
-  sortKeyOf,
+  partName,
+  sealName,
 } from "./archive-format.ts";
+import { prune } from "./archive-pruning.ts";
 import { ArchiveQueue, type LogSource } from "./archive-queue.ts";
-import { type BackupTarget, backupsOf, reasonOf, type StoredBackup } from "./target.ts";
+import {
+  type BackupSettings,
+  hasBase,
+  NEEDS,
+  type Need,
+  needOf,
+  nextStep,
+  partBytesOf,
+  patienceMs,
+  type Situation,
+  surveyMsOf,
+  tickMsOf,
+} from "./archive-steps.ts";
+import { type ArchivePlace, findTail, type Survey, survey, type Tail } from "./archive-survey.ts";
+import { uploadBackup } from "./backup-upload.ts";
+import { type BackupTarget, backupName, reasonOf, type StoredBackup } from "./target.ts";
 
-const MIB = 1024 * 1024;
-/** Once the queue holds this many bytes, a part is written without waiting for the interval. */
-const PART_BYTES = 16 * MIB;
-/** A full backup is due after this much log, or twice its own size, to keep replays short. */
-const REPLAY_BYTES = 512 * MIB;
-/** How many intervals a node waits for the node ranked before it to make a full backup. */
-const BACKUP_INTERVALS = 30;
+/** The longest delay before a backup is attempted again. */
+const RETRY_MS = 5 * 60_000;
+/** The timeout for the read barrier. It need not outlast an election, as a failure is retried. */
+const BEGIN_TIMEOUT_MS = 30_000;
 
 /** What the archiver needs from its node. */
-export interface ArchiveSource {
+export interface BackupSource {
   readonly core: LogSource;
   readonly node: Pick<RaftNode<unknown>, "whenReached">;
   readonly store: Pick<KvStore, "digest" | "bumpRevision">;
-  /** This node's position in the order in which nodes make backups. See `backupPriorityOf`. */
+  readonly backups: Pick<Backups, "begin">;
+  /** See `backupRankOf`. */
   rank(): number | null;
   /** The number of voters. */
   voters(): number;
   /** The cluster id, or null until the cluster's first command has set it. */
   clusterId(): string | null;
+  isQuarantined(): boolean;
+  /** Whether a majority has had this node's state digest after this many commands. */
+  isConfirmed(commands: number): boolean;
+  /** How often this node, as the leader, has seen a member diverge. */
+  divergences(): number;
 }
 
-export interface ArchiveOptions {
-  readonly everyMs: number;
-  readonly queueBytesMax: number;
-  readonly replayBytes?: number;
+export interface ArchiverDeps {
+  readonly source: BackupSource;
+  readonly target: BackupTarget;
+  readonly settings: BackupSettings;
+  readonly clock: Clock;
+  /** Returns Unix milliseconds. It only names backups, and tells their age after a restart. */
+  readonly wallClock: () => number;
   readonly log: Log;
-  readonly jobs: Jobs;
+  /** Asks for a tick before the next regular one. */
+  tickNow(): void;
+  /** Fires at shutdown. */
+  readonly signal: AbortSignal;
 }
 
-export class Archiver {
-  readonly #source: ArchiveSource;
-  readonly #target: BackupTarget;
-  readonly #options: ArchiveOptions;
+/** What a node last saw of the location. */
+interface View extends Tail {
+  readonly survey: Survey;
+  readonly surveyedAt: number;
+  /** When each backup was made, on the monotonic clock. */
+  readonly madeAt: ReadonlyMap<string, number>;
+}
+
+export class Archiver implements BackupHealth {
+  readonly #deps: ArchiverDeps;
   readonly #queue: ArchiveQueue;
-  /** The end of the newest generation; null if there is none. */
-  #end: Point | null = null;
-  /** The labels of that generation. */
-  #labels: readonly Label[] = [];
-  #backups: readonly StoredBackup[] = [];
-  /**
-   * Since when the newest generation has lacked a full backup, without which its entries cannot be
-   * restored. Null if it has one.
-   */
-  #uselessSince: number | null = null;
-  /** The reason why a full backup is needed, and the time since which no node has made one. */
-  #need: { readonly reason: string; readonly state: string; readonly since: number } | null = null;
-  #isFailing = false;
+  readonly #startedAt: number;
+  #view: View | null = null;
+  /** Why a backup is needed, and since when no node has made one or continued the archive. */
+  #need: { readonly need: Need; readonly end: Point | null; readonly since: number } | null = null;
+  #task: Situation["task"] = null;
+  #isPruneDue = false;
+  #backoff = { delayMs: 0, until: 0 };
+  /** The value of `divergences` when this node last began a backup that then succeeded. */
+  #coveredDivergences = 0;
+  /** The warnings whose cause persists, so that each is logged once. */
+  readonly #warned = new Map<string, string>();
 
-  constructor(source: ArchiveSource, target: BackupTarget, options: ArchiveOptions) {
-    this.#source = source;
-    this.#target = target;
-    this.#options = options;
-    this.#queue = new ArchiveQueue(options.queueBytesMax);
+  constructor(deps: ArchiverDeps) {
+    this.#deps = deps;
+    this.#queue = new ArchiveQueue(deps.settings.queueBytesMax, deps.clock);
+    this.#startedAt = deps.clock.now();
   }
 
-  /** `onBackupNeeded` is called in each interval in which `backupReason` is not null. */
-  start(onBackupNeeded: () => void): void {
-    const { everyMs, jobs, queueBytesMax } = this.#options;
-    const job = jobs.every("the log archive", everyMs, async () => {
-      await this.#step();
-      if (!this.#isFailing && this.backupReason !== null) onBackupNeeded();
-    });
-    const stepBytes = Math.min(PART_BYTES, queueBytesMax / 4);
+  /** Queues entries as they are applied. Asks for a tick when they fill a part. */
+  follow(): void {
+    const { source, settings, clock, signal } = this.#deps;
     const queue = this.#queue;
-    let bytesAtStep = 0;
+    let bytesAtTick = 0;
     const collect = (): void => {
-      if (jobs.signal.aborted) return;
-      queue.collect(this.#source.core);
-      this.#source.node.whenReached(asIndex(queue.lastIndex + 1), collect);
-      bytesAtStep = Math.min(bytesAtStep, queue.bytes);
-      if (queue.bytes < bytesAtStep + stepBytes) return;
-      bytesAtStep = queue.bytes;
-      nodeClock.defer(job.run);
+      if (signal.aborted) return;
+      queue.collect(source.core);
+      source.node.whenReached(asIndex(queue.lastIndex + 1), collect);
+      bytesAtTick = Math.min(bytesAtTick, queue.bytes);
+      if (queue.bytes < bytesAtTick + partBytesOf(settings)) return;
+      bytesAtTick = queue.bytes;
+      clock.defer(() => this.#deps.tickNow());
     };
-    collect();
+    if (settings.partMs > 0) collect();
   }
 
-  /** The age of the oldest applied entry that this node does not know to be restorable. */
-  get lagMs(): number {
-    const uselessMs = this.#uselessSince === null ? 0 : nodeClock.now() - this.#uselessSince;
-    return Math.max(this.#queue.ageMs, uselessMs);
+  get last(): LastBackup | null {
+    const newest = this.#view?.survey.backups.at(-1);
+    if (newest === undefined) return null;
+    return { at: newest.at, bytes: newest.bytes, to: this.#deps.target.text };
   }
 
-  /** Why this node should make a full backup now, or null. */
-  get backupReason(): string | null {
-    const rank = this.#source.rank();
-    if (this.#need === null || rank === null || this.isWaitingForPeers) return null;
-    if (this.#need.reason !== this.#findNeed()) return null;
-    const waitMs = rank * BACKUP_INTERVALS * this.#options.everyMs;
-    return nodeClock.now() - this.#need.since < waitMs ? null : this.#need.reason;
+  get lagMs(): number | null {
+    const { settings, clock } = this.#deps;
+    if (settings.partMs === 0) return null;
+    return this.restorableAgeMs ?? Math.max(1, clock.now() - this.#startedAt);
   }
 
-  /** Whether this node cannot continue the archive, but another one still may. */
-  get isWaitingForPeers(): boolean {
-    if (this.#need === null || !this.#hasGap) return false;
-    const waitMs = (this.#source.voters() + 1) * this.#options.everyMs;
-    return nodeClock.now() - this.#need.since < waitMs;
-  }
-
-  /** Finds the end of the archive. `backups` are the full backups, if they were just listed. */
-  async refresh(cluster: string, backups?: readonly StoredBackup[]): Promise<void> {
-    const known = this.#end;
-    const found = (await this.#findEnd(cluster, known)) ?? (await this.#findEnd(cluster, null));
-    // A part that was written meanwhile is newer than this listing.
-    if (found !== null && this.#end === known) {
-      // The node that began a generation lacked some entries. This one may still have them.
-      const isReplaced = known !== null && (found[0]?.generation ?? 0) > known.generation;
-      if (isReplaced && !this.#hasGap) await this.#append(cluster, known);
-      [this.#end, this.#labels] = found;
-    }
-    if (backups !== undefined) this.#backups = backups;
-    else if (!this.#hasBackup) this.#backups = await backupsOf(this.#target, cluster);
-    this.#review();
-  }
-
-  /**
-   * Writes the label that records a full backup's position in the archive, before the backup is
-   * uploaded. Call `refresh` before the backup's read barrier: if the end of the archive is still
-   * unknown here, the backup starts a new generation.
-   */
-  async label(cluster: string, backup: EntryId & Pick<Label, "at" | "revision">): Promise<void> {
-    const { index, at, revision } = backup;
-    const end = this.#end;
-    const place =
-      end === null || this.#hasGap
-        ? { generation: (end?.generation ?? 0) + 1, offset: 0 }
-        : { generation: end.generation, offset: end.offset + this.#queue.sizeUpTo(index) };
-    const name = labelName({
-      ...place,
-      index,
-      fingerprint: this.#fingerprint(backup),
-      at,
-      revision,
-    });
-    await this.#write(cluster, name, []);
-    await this.refresh(cluster);
+  get restorableAgeMs(): number | null {
+    const view = this.#view;
+    if (view === null || view.survey.base === null || view.survey.hasOtherRecipients) return null;
+    // As after the loss of the last part, or an overflow of the queue.
+    const endsEarly = this.#lacks(view.end) && (view.end?.index ?? 0) < this.#queue.lastIndex;
+    const hasArchive = this.#deps.settings.partMs > 0 && hasBase(view);
+    const isUnbroken = hasArchive && !view.survey.hasHole && !endsEarly;
+    return isUnbroken ? this.#queue.ageMs : Math.max(1, this.#ageOf(view, view.survey.base));
   }
 
   /** Archives the queue now, whatever the rank. Resolves after `timeoutMs` at the latest. */
   async flush(timeoutMs: number): Promise<void> {
+    if (this.#queue.bytes === 0) return;
     const timeout = Promise.withResolvers<void>();
-    const cancel = nodeClock.after(timeoutMs, timeout.resolve);
-    await Promise.race([this.#step({ isForced: true }), timeout.promise]).finally(cancel);
+    const cancel = this.#deps.clock.after(timeoutMs, timeout.resolve);
+    await Promise.race([this.tick({ isStopping: true }), timeout.promise]).finally(cancel);
   }
 
-  async #step({ isForced = false } = {}): Promise<void> {
-    const cluster = this.#source.clusterId();
-    const isIdle = this.#end !== null && this.#need === null && this.lagMs === 0;
-    if (cluster === null || isIdle) return;
-    const { log, jobs } = this.#options;
-    const { text } = this.#target;
+  /** Must be called every `tickMsOf`. An upload or prune continues after it has resolved. */
+  async tick({ isStopping = false } = {}): Promise<void> {
+    const { source, target, log } = this.#deps;
+    // A backup with a provisional id would never be pruned, and `quorate restore` would find
+    // backups of two clusters.
+    const cluster = source.clusterId();
+    if (cluster === null || source.isQuarantined()) return;
+    const place = { target, cluster, pause: () => this.#pause() };
     try {
-      await this.refresh(cluster);
-      const isDue = !this.#hasGap && (isForced || this.#isDue);
-      if (this.#end !== null && isDue) await this.#append(cluster, this.#end);
-      this.#review();
-      if (this.#isFailing) log.info(`the log archive in ${text} is reachable again`);
-      this.#isFailing = false;
+      if (!this.#isIdle) await this.#look(place);
+      await this.#act(place, isStopping);
+      if (this.#warned.delete("target")) log.info(`${target.text} is reachable again`);
     } catch (error) {
-      if (error instanceof AssertionError) throw error;
-      if (!this.#isFailing && !jobs.signal.aborted) {
-        log.warn(`cannot archive the log to ${text}: ${reasonOf(error)}; retrying`);
-      }
-      this.#isFailing = true;
+      if (!this.#isFailure(error)) return;
+      const text = `backup to ${target.text} failed: ${reasonOf(error)}; retrying`;
+      if (!this.#warned.has("target")) this.#warnOnce("target", text);
     }
   }
 
-  get #isDue(): boolean {
-    const { everyMs, queueBytesMax } = this.#options;
-    const { ageMs, bytes } = this.#queue;
-    // Without a leader, the last entries matter most, so any node may write them.
-    const rank = this.#source.rank() ?? this.#source.voters();
-    return rank === 0 || ageMs > (rank + 1) * everyMs || bytes > queueBytesMax / 2;
+  /** Whether a listing can be saved. */
+  get #isIdle(): boolean {
+    const { settings, clock } = this.#deps;
+    const view = this.#view;
+    if (view === null || clock.now() - view.surveyedAt >= surveyMsOf(settings)) return false;
+    return this.#queue.bytes === 0 && !this.#isPruneDue && needOf(this.#situationIn(view)) === null;
   }
 
-  async #append(cluster: string, end: Point): Promise<void> {
+  async #act(place: ArchivePlace, isStopping: boolean): Promise<void> {
+    const situation = { ...this.#situationIn(must(this.#view, "no listing")), isStopping };
+    const step = nextStep(situation, this.#noteNeed(situation));
+    switch (step.kind) {
+      case "wait":
+        return;
+      case "append":
+        return this.#append(place, step.after);
+      case "prune":
+        this.#begin("prune", () => this.#prune(place));
+        return this.#act(place, isStopping);
+      case "backUp":
+        this.#begin("backUp", () => this.#backUp(place, step.need));
+        return this.#act(place, isStopping);
+    }
+  }
+
+  #situationIn(view: View): Situation {
+    const { source, settings, clock } = this.#deps;
+    const newest = view.survey.backups.at(-1);
+    // A node that was behind the archive may have caught up since the listing.
+    this.#setView(view);
+    return {
+      settings,
+      survey: view.survey,
+      end: view.end,
+      hasGap: this.#lacks(view.end),
+      queue: this.#queue,
+      rank: source.rank(),
+      voters: source.voters(),
+      backupAgeMs: newest === undefined ? null : this.#ageOf(view, newest),
+      hasDivergence: source.divergences() > this.#coveredDivergences,
+      task: this.#task,
+      isPruneDue: this.#isPruneDue,
+      isBackingOff: clock.now() < this.#backoff.until,
+      isStopping: false,
+    };
+  }
+
+  /** Logs what is wrong, and returns for how long a backup has been needed. */
+  #noteNeed(situation: Situation): number {
+    const { clock, target } = this.#deps;
+    const { survey: found, hasGap, task } = situation;
+    const need = needOf(situation);
+    const end = hasGap ? situation.end : null;
+    const isSame = this.#need?.need === need && this.#need.end?.index === end?.index;
+    if (!isSame) this.#need = need && { need, end, since: clock.now() };
+    if (need === null && task === null) this.#backoff = { delayMs: 0, until: 0 };
+    const neededMs = clock.now() - (this.#need?.since ?? clock.now());
+    const isLeftToOthers = need !== null && need !== "gap" && need !== "divergence";
+    const isNeglected = isLeftToOthers && neededMs >= patienceMs(situation, need);
+    const isAlone = isNeglected && situation.rank !== 0 && !found.isBackupPending && task === null;
+    const other = `the newest backup in ${target.text} may be for another --backup-recipient`;
+    const alone = `no other member is making backups in ${target.text}: check their --backup-to`;
+    this.#warnOnce("damage", found.damage && `in the backups in ${target.text}, ${found.damage}`);
+    this.#warnOnce("recipients", found.hasOtherRecipients ? other : null);
+    if (isAlone) this.#warnOnce("alone", alone);
+    return neededMs;
+  }
+
+  /** Finds the end of the archive. Surveys the location if that is due, or its backups changed. */
+  async #look(place: ArchivePlace): Promise<void> {
+    const { settings, clock } = this.#deps;
+    const before = this.#view;
+    const known = before?.end ?? null;
+    const tail = await findTail(place, known);
+    // The node that began a generation lacked some entries. This one may still have them.
+    if (before !== null && known !== null && (tail.end?.generation ?? 0) > known.generation) {
+      const step = nextStep({ ...this.#situationIn(before), isStopping: true }, 0);
+      if (step.kind === "append") await this.#append(place, step.after);
+    }
+    const isCurrent =
+      before?.backupNames === tail.backupNames &&
+      clock.now() - before.surveyedAt < surveyMsOf(settings) &&
+      this.#need === null;
+    this.#setView(isCurrent ? { ...before, ...tail } : await this.#survey(place, tail));
+  }
+
+  async #survey(place: ArchivePlace, tail: Tail): Promise<View> {
+    const { clock, wallClock } = this.#deps;
+    const surveyedAt = clock.now();
+    const found = await survey(place);
+    const before = this.#view;
+    // A date can only tell an age since the last survey, as it may come from a wrong clock.
+    const earliest = before?.surveyedAt ?? Number.NEGATIVE_INFINITY;
+    const byDate = (at: number) => Math.max(earliest, clock.now() - Math.max(0, wallClock() - at));
+    const madeAt = new Map(
+      found.backups.map(({ name, at }) => [name, before?.madeAt.get(name) ?? byDate(at)]),
+    );
+    return { ...tail, survey: found, surveyedAt, madeAt };
+  }
+
+  #setView(view: View): void {
+    this.#view = view;
+    if (view.end !== null && !this.#lacks(view.end)) this.#queue.release(view.end.index);
+  }
+
+  async #append(place: ArchivePlace, after: Point): Promise<void> {
     const entries = [...this.#queue.entries];
-    const last = entries.at(-1);
-    if (last === undefined || entries[0]?.index !== end.index + 1) return;
+    const last = must(entries.at(-1), "nothing to archive");
+    assert(entries[0]?.index === after.index + 1, "a part would leave a hole");
     const part = {
-      generation: end.generation,
-      first: end.index + 1,
+      generation: after.generation,
+      first: after.index + 1,
       index: last.index,
-      offset: end.offset + this.#queue.sizeUpTo(last.index),
+      offset: after.offset + this.#queue.sizeUpTo(last.index),
       fingerprint: this.#fingerprint(last),
     };
-    await this.#write(cluster, partName(part), encodePart(entries, this.#source.store.digest));
-    if (this.#end?.generation === part.generation && this.#end.index < part.index) this.#end = part;
+    await this.#write(place, partName(part), encodePart(entries, this.#deps.source.store.digest));
+    this.#setView({ ...must(this.#view, "no listing"), end: part });
   }
 
-  #write(cluster: string, name: string, pieces: Iterable<Buffer>): Promise<void> {
+  /** Runs long work beside the ticks, so that the log is still archived. */
+  #begin(task: "backUp" | "prune", work: () => Promise<void>): void {
+    assert(this.#task === null, "two tasks of the archive at once");
+    this.#task = task;
+    void work().finally(() => {
+      this.#task = null;
+      if (this.#isPruneDue) this.#deps.tickNow();
+    });
+  }
+
+  async #backUp(place: ArchivePlace, need: Need): Promise<void> {
+    const { source, target, settings, clock, log } = this.#deps;
+    const doubledMs = Math.max(2 * this.#backoff.delayMs, tickMsOf(settings));
+    const delayMs = Math.min(doubledMs, RETRY_MS, settings.backupMs);
+    const divergences = source.divergences();
+    const level = need === "gap" || need === "divergence" ? "warn" : "info";
+    if (need !== "regular") log[level](`making a full backup, because ${NEEDS[need]}`);
+    try {
+      const { name, bytes } = await this.#upload(place);
+      [this.#coveredDivergences, this.#isPruneDue] = [divergences, true];
+      log.info(`backup to ${target.text}: ${name} has ${bytes} bytes`);
+    } catch (error) {
+      if (!this.#isFailure(error)) return;
+      const next = `retrying in ${Math.ceil(delayMs / 1_000)} s`;
+      log.warn(`backup to ${target.text} failed: ${reasonOf(error)}; ${next}`);
+    } finally {
+      this.#backoff = { delayMs, until: clock.now() + delayMs };
+    }
+  }
+
+  /** Writes a label, the backup and its seal, in that order. */
+  async #upload(place: ArchivePlace): Promise<StoredBackup> {
+    const { source, target, settings, clock, signal } = this.#deps;
+    const rank = source.rank() ?? 0;
+    const at = await this.#unusedSecond();
+    const name = backupName(place.cluster, at);
+    // The listing must precede the read barrier: only then is an unknown end a real gap.
+    const { end } = must(this.#view, "no listing");
+    const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
+    const call = { ...internalCall(BEGIN_TIMEOUT_MS, clock), ...read };
+    const backup = await source.backups.begin(call);
+    try {
+      await this.#write(place, this.#labelOf(backup, { at, end }), []);
+      const bytes = await uploadBackup({
+        ...{ backup, name, target, clock, signal, replacedBytesMax: settings.queueBytesMax },
+        isConfirmed: () => source.isConfirmed(backup.commands),
+        objection() {
+          if (source.isQuarantined()) return "this node's state has diverged";
+          return (source.rank() ?? rank) > rank ? "another node has taken over the backup" : null;
+        },
+      });
+      await this.#write(place, sealName({ at, bytes, recipients: target.recipients }), []);
+      return { name, at, bytes };
+    } finally {
+      backup.release();
+    }
+  }
+
+  /** Names have whole seconds, and a backup must not replace another one. */
+  async #unusedSecond(): Promise<number> {
+    const { clock, wallClock } = this.#deps;
+    const at = 1_000 * Math.floor(wallClock() / 1_000);
+    if (this.#view?.backupNames.includes(`-${at / 1_000}.label`) !== true) return at;
+    await new Promise<void>((resolve) => clock.after(at + 1_000 - wallClock(), resolve));
+    return this.#unusedSecond();
+  }
+
+  /** A backup starts a new generation, unless this node can continue the archive from `end`. */
+  #labelOf(backup: Backup, { at, end }: { at: number; end: Point | null }): string {
+    const position = must(backup.position, "a backup without a log position");
+    const newest = this.#view?.end ?? end;
+    const from = [newest, end].find((each) => each !== null && !this.#lacks(each));
+    const place = from
+      ? { generation: from.generation, offset: from.offset + this.#queue.sizeUpTo(position.index) }
+      : { generation: (newest?.generation ?? 0) + 1, offset: 0 };
+    const fingerprint = this.#fingerprint(position);
+    return labelName({
+      ...place,
+      index: position.index,
+      fingerprint,
+      at,
+      revision: backup.revision,
+    });
+  }
+
+  async #prune(place: ArchivePlace): Promise<void> {
+    const { settings, target, signal, log } = this.#deps;
+    const { keep, partMs, backupMs } = settings;
+    const retention = { keep, periodMs: partMs === 0 ? 0 : keep * backupMs };
+    this.#isPruneDue = false;
+    try {
+      await prune(place, retention, { signal, warn: (line) => log.warn(line) });
+    } catch (error) {
+      if (this.#isFailure(error)) log.warn(`cannot prune ${target.text}: ${reasonOf(error)}`);
+    }
+  }
+
+  #write({ target, cluster }: ArchivePlace, name: string, pieces: Iterable<Buffer>): Promise<void> {
     const source = Readable.from(pieces, { objectMode: false });
-    const path = `${archiveFolder(cluster)}/${name}`;
-    return this.#target.write(path, source, this.#options.jobs.signal);
-  }
-
-  /**
-   * Finds the end of the archive and its labels, listing only the files from `known` on. Returns
-   * null if the listing has no parts.
-   */
-  async #findEnd(cluster: string, known: Point | null): Promise<[Point | null, Label[]] | null> {
-    const after = known === null ? "" : sortKeyOf(known);
-    const listing = await parseListing(await this.#target.names(archiveFolder(cluster), after));
-    const last = listing.parts.at(-1);
-    if (known !== null && last === undefined) return null;
-    const generation = Math.max(last?.generation ?? 0, listing.labels.at(-1)?.generation ?? 0);
-    const labels = listing.labels.filter((label) => label.generation === generation);
-    return [last?.generation === generation ? last : (labels[0] ?? null), labels];
-  }
-
-  /** Releases what is archived, and notes whether a full backup is needed. */
-  #review(): void {
-    const now = nodeClock.now();
-    const end = this.#end;
-    if (this.#hasBackup) this.#uselessSince = null;
-    else this.#uselessSince ??= now - this.#queue.ageMs;
-    if (end !== null && !this.#hasGap) this.#queue.release(end.index);
-    const reason = this.#findNeed();
-    const state = `${reason} ${end?.generation} ${this.#hasGap ? end?.index : ""}`;
-    if (reason === null) this.#need = null;
-    else if (this.#need?.state !== state) this.#need = { reason, state, since: now };
-  }
-
-  #findNeed(): string | null {
-    if (this.#hasGap) return "the log archive has a gap";
-    if (!this.#hasBackup) return "the log archive needs one to begin with";
-    const { replayBytes = REPLAY_BYTES } = this.#options;
-    const bytes = (this.#end?.offset ?? 0) - (this.#labels.at(-1)?.offset ?? 0);
-    const isLong = bytes > Math.max(replayBytes, 2 * (this.#backups.at(-1)?.bytes ?? 0));
-    return isLong ? "the log archive has grown large" : null;
+    return target.write(`${archiveFolder(cluster)}/${name}`, source, this.#deps.signal);
   }
 
   /** Whether the archive ends with an entry that this node does not have. */
-  get #hasGap(): boolean {
-    if (this.#end === null) return false;
-    const own = this.#queue.idAt(this.#end.index);
-    return own === null || this.#fingerprint(own) !== this.#end.fingerprint;
-  }
-
-  get #hasBackup(): boolean {
-    const times = new Set(this.#backups.map(({ at }) => at));
-    return this.#labels.some(({ at }) => times.has(at));
+  #lacks(end: Point | null): boolean {
+    if (end === null) return false;
+    const own = this.#deps.settings.partMs === 0 ? null : this.#queue.idAt(end.index);
+    return own === null || this.#fingerprint(own) !== end.fingerprint;
   }
 
   #fingerprint(entry: EntryId): string {
-    return fingerprintOf(entry, this.#source.store.bumpRevision);
+    return fingerprintOf(entry, this.#deps.source.store.bumpRevision);
+  }
+
+  #ageOf({ madeAt }: View, { name }: StoredBackup): number {
+    return this.#deps.clock.now() - must(madeAt.get(name), "a backup without an age");
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => this.#deps.clock.defer(resolve));
+  }
+
+  /** Returns false for an error that the shutdown has caused. Rethrows a bug. */
+  #isFailure(error: unknown): boolean {
+    if (error instanceof AssertionError) throw error;
+    return !this.#deps.signal.aborted;
+  }
+
+  /** A `text` of null means that the cause has ended. */
+  #warnOnce(cause: string, text: string | null): void {
+    if (text === null) return void this.#warned.delete(cause);
+    if (this.#warned.get(cause) !== text) this.#deps.log.warn(text);
+    this.#warned.set(cause, text);
   }
 }

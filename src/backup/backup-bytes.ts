@@ -9,6 +9,10 @@ import { OperatorError } from "../lib/operator-error.ts";
 /** Files that are easily mistaken for a backup, by their first bytes in hexadecimal. */
 const MISTAKEN_FORMATS: readonly (readonly [start: RegExp, advice: string])[] = [
   [/^1f8b08/, "compressed with gzip: pipe it through zcat into `quorate restore -`"],
+  [
+    /^(efbbbf)?(0d|0a)*2d2d2d2d2d424547494e20414745/,
+    "an armored file of age: pipe `age --decrypt --identity KEY FILE` into `quorate restore -`",
+  ],
   [/^7b22/, "JSON: it may be an error response, an export, or base64 from etcd's JSON gateway"],
 ];
 

@@ -9,6 +9,9 @@ import { OperatorError } from "../lib/operator-error.ts";
 const AGE_HEADER = "age-encryption.org/";
 const AGE_ARMOR = "-----BEGIN AGE ENCRYPTED FILE-----";
 
+/** A file is encrypted, and no secret key for it was given. */
+export class MissingKeyError extends OperatorError {}
+
 export interface Plaintext {
   /** The first bytes, which tell the kind of file. */
   readonly start: Buffer;
@@ -41,7 +44,7 @@ export class Identities {
   async *#decrypt(pieces: AsyncIterable<Buffer>, file: string): AsyncGenerator<Buffer> {
     const path = this.#path;
     if (path === undefined) {
-      throw new OperatorError(`${file} is encrypted: give its secret key with --identity FILE`);
+      throw new MissingKeyError(`${file} is encrypted: give its secret key with --identity FILE`);
     }
     const decrypter = await (this.#decrypter ??= readIdentities(path));
     let readError: Error | undefined;
@@ -59,7 +62,7 @@ export class Identities {
     } catch (cause) {
       if (readError !== undefined) throw readError;
       if ((cause as Error).message.startsWith("no identity matched")) {
-        throw new OperatorError(`${file} is not encrypted to any key in ${path}`, { cause });
+        throw new MissingKeyError(`${file} is not encrypted to any key in ${path}`, { cause });
       }
       throw new MalformedError("it cannot be decrypted");
     }

@@ -25,11 +25,16 @@ export interface Replayed extends BackupContent {
   readonly earlyEnd: string | null;
 }
 
+interface ReplayOptions extends ReadBackupOptions {
+  /** The keys of `identityFile`, if it was read already. It may be a pipe. */
+  readonly identities?: Identities;
+}
+
 /** Rebuilds the state at `to`. Rejects with an OperatorError that says what can be restored. */
 export async function replay(
   location: Location,
   to: RestorePoint,
-  options: ReadBackupOptions,
+  options: ReplayOptions,
 ): Promise<Replayed> {
   const { at, revision = Number.POSITIVE_INFINITY }: { at?: Date; revision?: number } =
     to === "latest" ? {} : to;
@@ -83,11 +88,11 @@ class Replay {
   #oldest = "";
   #replayedBytes = 0;
 
-  constructor(location: Location, goal: Goal, options: ReadBackupOptions) {
+  constructor(location: Location, goal: Goal, options: ReplayOptions) {
     this.#location = location;
     this.#goal = goal;
     this.#options = options;
-    this.#identities = new Identities(options.identityFile);
+    this.#identities = options.identities ?? new Identities(options.identityFile);
   }
 
   async run(): Promise<Replayed> {

@@ -1,16 +1,17 @@
 /** Backups in a bucket of S3, or of a server with the same API. */
-import http from "node:http";
-import https from "node:https";
-import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
 import {
   DeleteObjectCommand,
   GetObjectCommand,
+  ListObjectsCommand,
+  type ListObjectsOutput,
   paginateListObjectsV2,
+  type _Object,
   S3Client,
   type S3ClientConfig,
 } from "@aws-sdk/client-s3";
 import { download } from "./s3-download.ts";
+import { s3ConnectionOf } from "./s3-connection.ts";
 import { type S3Settings, s3SettingsOf } from "./s3-settings.ts";
 import { upload } from "./s3-upload.ts";
 import { type BackupTarget, type StoredBackup, parseBackupName } from "./target.ts";
@@ -20,6 +21,10 @@ const IDLE_TIMEOUT_MS = 60_000;
 
 const REGION_DEFAULT = "us-east-1";
 
+/** Temporary credentials are fetched again this long before they expire. */
+const RENEWAL_MS = 5 * 60_000;
+
+type Credentials = Awaited<ReturnType<S3Client["config"]["credentials"]>>;
 type File = Pick<StoredBackup, "name" | "bytes">;
 
 /** Opens `s3://bucket/prefix?endpoint=url`. Throws OperatorError. */
@@ -29,8 +34,10 @@ export function openS3(text: string, idleTimeoutMs = IDLE_TIMEOUT_MS): BackupTar
 
 class S3Target implements BackupTarget {
   readonly text: string;
+  readonly recipients = "none";
   readonly #settings: S3Settings;
   readonly #idleTimeoutMs: number;
+  #credentials: Credentials | null = null;
   #region: string | null;
 
   constructor(settings: S3Settings, idleTimeoutMs: number) {
@@ -38,6 +45,10 @@ class S3Target implements BackupTarget {
     this.#settings = settings;
     this.#idleTimeoutMs = idleTimeoutMs;
     this.#region = settings.region;
+  }
+
+  storedBytes(bytes: number): number {
+    return bytes;
   }
 
   async list(): Promise<readonly StoredBackup[]> {
@@ -49,18 +60,22 @@ class S3Target implements BackupTarget {
     return (await this.#list(`${folder}/`, after)).map(({ name }) => name);
   }
 
-  write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
-    return upload(this.#client(), { ...this.#object(name), Body: source }, signal);
+  async sizes(folder: string, after: string): Promise<ReadonlyMap<string, number>> {
+    return new Map((await this.#list(`${folder}/`, after)).map(({ name, bytes }) => [name, bytes]));
+  }
+
+  async write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
+    return upload(await this.#client(), { ...this.#object(name), Body: source }, signal);
   }
 
   read(name: string): Promise<Readable> {
-    return download((range) => {
-      return this.#client().send(new GetObjectCommand({ ...this.#object(name), ...range }));
+    return download(async (range) => {
+      return (await this.#client()).send(new GetObjectCommand({ ...this.#object(name), ...range }));
     }, this.#settings.attemptsMax);
   }
 
   async remove(name: string): Promise<void> {
-    await this.#client().send(new DeleteObjectCommand(this.#object(name)));
+    await (await this.#client()).send(new DeleteObjectCommand(this.#object(name)));
   }
 
   async #list(folder: string, after: string): Promise<readonly File[]> {
@@ -77,12 +92,24 @@ class S3Target implements BackupTarget {
 
   async #listPages(folder: string, after: string): Promise<readonly File[]> {
     const { Bucket, Key: Prefix } = this.#object(folder);
-    const query = { Bucket, Prefix, Delimiter: "/", ...(after && { StartAfter: Prefix + after }) };
+    const [client, query] = [await this.#client(), { Bucket, Prefix, Delimiter: "/" }];
     const found: File[] = [];
-    for await (const page of paginateListObjectsV2({ client: this.#client() }, query)) {
-      for (const { Key = "", Size = 0 } of page.Contents ?? []) {
-        found.push({ name: Key.slice(Prefix.length), bytes: Size });
+    const add = (objects: readonly _Object[] = []): void => {
+      for (const { Key = "", Size = 0 } of objects) {
+        if (Key > Prefix + after) found.push({ name: Key.slice(Prefix.length), bytes: Size });
       }
+    };
+    let page: ListObjectsOutput = {};
+    const start = after === "" ? {} : { StartAfter: Prefix + after };
+    for await (page of paginateListObjectsV2({ client }, { ...query, ...start }))
+      add(page.Contents);
+    // Some servers know only the first version of the call, whose pages have no token.
+    for (let last = ""; page.IsTruncated === true; add(page.Contents)) {
+      const marker = page.NextMarker ?? page.Contents?.at(-1)?.Key ?? "";
+      if (marker <= last)
+        throw new Error("the server cuts off the listing, and cannot continue it");
+      last = marker;
+      page = await client.send(new ListObjectsCommand({ ...query, Marker: marker }));
     }
     return found;
   }
@@ -91,11 +118,12 @@ class S3Target implements BackupTarget {
     return { Bucket: this.#settings.bucket, Key: this.#settings.prefix + name };
   }
 
-  /** Each operation has its own client, which reads the credentials again. */
-  #client(): S3Client {
+  /** Each operation has its own client, because an upload modifies it. */
+  async #client(): Promise<S3Client> {
     const { endpoint, attemptsMax } = this.#settings;
+    const { requestHandler, isVirtualHosted } = await s3ConnectionOf(this.#idleTimeoutMs);
     const config: S3ClientConfig & { readonly ignoreCache: boolean } = {
-      ...(endpoint !== null && { endpoint, forcePathStyle: true }),
+      ...(endpoint !== null && { endpoint, forcePathStyle: !isVirtualHosted }),
       region: this.#region ?? configuredRegion,
       followRegionRedirects: true,
       maxAttempts: attemptsMax,
@@ -103,30 +131,21 @@ class S3Target implements BackupTarget {
       // Many S3-compatible servers lack the newer checksums, but all support Content-MD5.
       requestChecksumCalculation: "WHEN_REQUIRED",
       responseChecksumValidation: "WHEN_REQUIRED",
-      requestHandler: {
-        socketTimeout: this.#idleTimeoutMs,
-        httpAgent: withTimeout(new http.Agent(), this.#idleTimeoutMs),
-        httpsAgent: withTimeout(new https.Agent(), this.#idleTimeoutMs),
-      },
+      requestHandler,
     };
-    return new S3Client(config);
+    return new S3Client({ ...config, credentials: () => this.#currentCredentials(config) });
+  }
+
+  /** Credentials without an expiry are read each time, because their file may be replaced. */
+  async #currentCredentials(config: S3ClientConfig): Promise<Credentials> {
+    const expiresAt = this.#credentials?.expiration?.getTime() ?? 0;
+    if (this.#credentials === null || expiresAt < Date.now() + RENEWAL_MS)
+      this.#credentials = await new S3Client(config).config.credentials();
+    return this.#credentials;
   }
 }
 
 /** The region of the profile in `~/.aws/config` or the credentials file, as the SDK finds it. */
 function configuredRegion(): Promise<string> {
   return new S3Client().config.region().catch(() => REGION_DEFAULT);
-}
-
-/** Sets a socket timeout, because the SDK's timeouts do not cover the response body. */
-function withTimeout<Agent extends http.Agent>(agent: Agent, idleTimeoutMs: number): Agent {
-  const connect = agent.createConnection.bind(agent);
-  agent.createConnection = (...args) => {
-    const socket = connect(...args) as Socket;
-    return socket.setTimeout(idleTimeoutMs, () => {
-      const error = new Error(`the server did not respond for ${idleTimeoutMs / 1_000} s`);
-      socket.destroy(Object.assign(error, { code: "ETIMEDOUT" }));
-    });
-  };
-  return agent;
 }

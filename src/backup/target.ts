@@ -13,10 +13,16 @@ export interface StoredBackup {
 export interface BackupTarget {
   /** The location for display in messages, without secrets. */
   readonly text: string;
+  /** A hash of the recipients that files are encrypted to, or "none". */
+  readonly recipients: string;
+  /** The size of the file that `write` stores for a source of this size. */
+  storedBytes(bytes: number): number;
   /** Lists the files whose names match the backup naming scheme. */
   list(): Promise<readonly StoredBackup[]>;
   /** Lists the names in a subfolder that sort after `after`, in any order. */
   names(folder: string, after: string): Promise<readonly string[]>;
+  /** Like `names`, with the size of each file. */
+  sizes(folder: string, after: string): Promise<ReadonlyMap<string, number>>;
   /** Atomic: the backup appears under `name` only after the whole source has been written. */
   write(name: string, source: Readable, signal: AbortSignal): Promise<void>;
   read(name: string): Promise<Readable>;

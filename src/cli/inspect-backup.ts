@@ -16,7 +16,7 @@ export function isBackupFile(path: string): boolean {
   const file = openSync(path, "r");
   readSync(file, start);
   closeSync(file);
-  return ["QSNP", "age-"].includes(start.toString("latin1"));
+  return ["QSNP", "age-", "----"].includes(start.toString("latin1"));
 }
 
 export async function inspectBackup(

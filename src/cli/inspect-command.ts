@@ -1,4 +1,4 @@
-/** `quorate inspect`: shows a data directory, also while its node runs, or checks a backup. */
+/** `quorate inspect`: shows a data directory, also while its node runs, or checks backups. */
 import { type Command, Option } from "commander";
 import { EXIT } from "./exit.ts";
 import { identityOption, outputOption } from "./global-options.ts";
@@ -13,12 +13,14 @@ const ENTRIES = 20;
 const NOTES = `
 It is read-only, and safe while the node runs. The last entries may not be committed yet.
 For an etcd snapshot, it says whether this machine can convert it, and how much memory, disk and
-quota each member needs. For a backup, it verifies every byte.
+quota each member needs. For a backup, it verifies every byte. For a --backup-to location, it
+verifies every file, and lists the backups, the periods that can be restored, and the gaps.
 
 Examples:
   quorate inspect n1
   quorate inspect n1 --from 1 | grep '"key":"app/port"'
   quorate inspect etcd-snapshot.db
+  quorate inspect s3://backups/prod --identity key.txt
 
 Exit codes: 0 no damage; 1 a file is damaged, or cannot be converted; 2 usage error; 3 the path
 cannot be read.`;
@@ -36,9 +38,12 @@ export function addInspectCommand(program: Command): void {
   program
     .command("inspect")
     .description(
-      "Show the members, snapshots and log of a node, or check a backup or an etcd snapshot.",
+      "Show the members, snapshots and log of a node, or verify backups or an etcd snapshot.",
     )
-    .argument("<data-dir>", "a data directory, a backup or an etcd snapshot")
+    .argument(
+      "<data-dir>",
+      "a data directory, a --backup-to location, a backup or an etcd snapshot",
+    )
     .addOption(entry("--from", `the first entry to show (default: the last ${ENTRIES})`))
     .addOption(entry("--to", "the last entry to show"))
     .addOption(identityOption())
@@ -47,6 +52,11 @@ export function addInspectCommand(program: Command): void {
     .action((path: string, { from, to, identity, ...flags }: Flags) => {
       return runOffline(flags, async (output) => {
         // Imported here, as the other commands start faster without them.
+        const { isLocation, printLocation } = await import("./inspect-location.ts");
+        if (isLocation(path)) {
+          if (await printLocation(path, identity, output)) process.exitCode = EXIT.no;
+          return;
+        }
         const { inspectEtcdSnapshot } = await import("../server/bootstrap/swap/etcd-check.ts");
         const report = await inspectEtcdSnapshot(path);
         if (report !== null) {

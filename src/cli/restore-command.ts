@@ -9,13 +9,13 @@ import { formatSize } from "./units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../server/config/config.ts";
 import { runOffline } from "./offline-command.ts";
 import type { RestorePoint } from "../backup/backup-content.ts";
-import { formatTime } from "../lib/node-time.ts";
+import { formatExactTime, formatTime } from "../lib/node-time.ts";
 import type { RestoreOptions } from "../server/offline/restore.ts";
 
 const NOTES = `
 Given a directory or s3://bucket/prefix, as in --backup-to, it restores the newest backup there.
-With --to, it replays the log archive. If several clusters have backups there, name any backup of
-the right one.
+With --to, it replays the log archive up to the last write before that time. If several clusters
+have backups there, name any backup of the right one.
 Restore every member from the same file, with the same --initial-cluster, into its own empty data
 directory. Then start them all with the same settings.
 The file may be a snapshot of etcd 3.4 to 3.7, or its member/snap/db. Keys always keep their
@@ -23,13 +23,15 @@ revisions and versions. If the cluster was not written to after the backup, as i
 --keep-revisions keeps the history too.
 
 Examples:
+  quorate restore s3://backups/prod --to latest --dry-run
   zcat monday.backup.gz | quorate restore - --name n1 --data-dir n1
   quorate restore s3://backups/prod --to 14:05 --identity key.txt --name n1 --data-dir n1
   quorate restore etcd-snapshot.db --keep-revisions --name n1 --data-dir n1
   quorate restore monday.backup --name n1 --data-dir n1 \\
     --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
 
-type Flags = RestoreOptions & OutputFlags & { readonly identity?: string };
+type Flags = RestoreOptions &
+  OutputFlags & { readonly identity?: string; readonly dryRun?: boolean };
 
 export function addRestoreCommand(program: Command): void {
   const command = program
@@ -42,15 +44,16 @@ export function addRestoreCommand(program: Command): void {
   addSettings(command, ["name", "data-dir", "initial-cluster", "peer-url"])
     .option("--keep-revisions", "keep the backup's revision and history; restart all clients")
     .option("--to <time|revision|latest>", "replay the log archive up to there", readRestorePoint)
+    .option("--dry-run", "read and replay everything, but write nothing")
     .addOption(identityOption())
     .addOption(outputOption())
     .addHelpText("after", NOTES)
-    .action(
-      (from: string, { keepRevisions = false, to, identity, output }: Flags, self: Command) => {
-        const flags = { keepRevisions, to, identityFile: identity, output };
-        return restoreAndPrint(from, resolveOfflineConfig(self), flags);
-      },
-    );
+    .action((from: string, given: Flags, self: Command) => {
+      const { keepRevisions = false, to, identity, output, dryRun } = given;
+      const flags = { keepRevisions, to, identityFile: identity, output };
+      if (dryRun === true) return checkAndPrint(from, flags);
+      return restoreAndPrint(from, resolveOfflineConfig(self), flags);
+    });
 }
 
 function readRestorePoint(text: string): RestorePoint {
@@ -60,7 +63,48 @@ function readRestorePoint(text: string): RestorePoint {
 /** Formats `--to` as an absolute time or revision, so that members restored later agree. */
 function formatRestorePoint(to: RestorePoint): string {
   if (to === "latest") return to;
-  return "at" in to ? formatLocalTime(to.at) : String(to.revision);
+  return "at" in to ? formatExactTime(to.at.getTime()) : String(to.revision);
+}
+
+/** Runs `work` with a progress line. */
+function withProgress<Result>(
+  flags: Flags,
+  work: (options: RestoreOptions) => Promise<Result>,
+): Promise<Result> {
+  const progress = new Progress(new Output(process.stderr));
+  return work({
+    ...flags,
+    onProgress: (done, bytes) => progress.show(`${formatSize(bytes)} ${done}`),
+    onWarning(line) {
+      progress.end();
+      warn(line);
+    },
+  }).finally(() => progress.end());
+}
+
+function describeState(revision: number, keys: number, time: number | null): string {
+  const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
+  return `revision ${revision}, ${keys} keys${when}`;
+}
+
+function checkAndPrint(from: string, flags: Flags): Promise<void> {
+  return runOffline(flags, async (output) => {
+    const { readRestorable } = await import("../server/offline/restore.ts");
+    const content = await withProgress(flags, (options) => readRestorable(from, options));
+    content.close?.();
+    const { file, time = null } = content;
+    const { revision, liveKeys: keys } = content.store;
+    output.print(
+      `A restore would have ${describeState(revision, keys, time)}. Nothing was written.`,
+      {
+        file,
+        revision,
+        keys,
+        ...(time !== null && { time: formatTime(time) }),
+        dry_run: true,
+      },
+    );
+  });
 }
 
 function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<void> {
@@ -68,22 +112,13 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
     // Imported here, as the other commands start faster without it.
     const { restore } = await import("../server/offline/restore.ts");
     const { name, dataDir } = config;
-    const progress = new Progress(new Output(process.stderr));
-    const restored = await restore(from, config, {
-      ...flags,
-      onProgress: (done, bytes) => progress.show(`${formatSize(bytes)} ${done}`),
-      onWarning(line) {
-        progress.end();
-        warn(line);
-      },
-    }).finally(() => progress.end());
+    const restored = await withProgress(flags, (options) => restore(from, config, options));
     const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
-    const when = time === null ? "" : `, as of ${formatLocalTime(time)}`;
     const source =
       flags.to === undefined ? `from ${file}` : `with --to ${formatRestorePoint(flags.to)}`;
     output.print(
       `${dataDir} holds node ${name} of a new cluster: ` +
-        `revision ${revision}, ${keys} keys${when}.\n` +
+        `${describeState(revision, keys, time)}.\n` +
         `Restore every other member ${source}, then start them all. Start this one with:\n` +
         `  quorate serve --name ${name} --data-dir ${dataDir} …`,
       {

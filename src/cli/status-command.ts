@@ -5,6 +5,7 @@ import { CommandError, EXIT } from "./exit.ts";
 import type { Row } from "./output.ts";
 import { sessionAction, type Session, messageWithHint, withCommonOptions } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
+import { formatTimeLeft } from "./units.ts";
 
 export function addStatusCommand(program: Command): void {
   const command = program.command("status").description("Show the status of each endpoint.");
@@ -48,8 +49,15 @@ function rowOf({ endpoint, status: found }: EndpointStatus): Row {
     keys: found?.keys ?? null,
     space: found === null ? null : spaceOf(found.space),
     history_since: found?.historySince ? formatLocalTime(Date.parse(found.historySince)) : null,
+    ...(found?.backups && { restorable: restorableOf(found.backups.restorableAgeMs) }),
     ...(found?.alarms?.length && { alarms: found.alarms.join(",") }),
   };
+}
+
+/** How old the newest state is that the backup location can restore. */
+function restorableOf(ageMs: number | null): string {
+  if (ageMs === null) return "nothing";
+  return ageMs === 0 ? "up to date" : `${formatTimeLeft(ageMs)} ago`;
 }
 
 /** The used part of the quota. */

@@ -35,6 +35,13 @@ export interface NodeStatus {
   };
   /** The active alarms: `NOSPACE` or `CORRUPT`. Releases before 0.3.0 omit this. */
   readonly alarms?: readonly string[];
+  /** Null if the node has no backup location. Releases before 0.4.0 omit this. */
+  readonly backups?: {
+    /** How far the newest state that can be restored is behind; null if there is none. */
+    readonly restorableAgeMs: number | null;
+    /** When the newest full backup began, in RFC 3339. */
+    readonly lastBackup: string | null;
+  } | null;
   /** The state digest, which nodes compare to detect divergence. */
   readonly digest: {
     /** How many commands were applied. */

@@ -1,12 +1,11 @@
 /** Starts Raft and all recurring work of a node. */
-import { startBackups } from "../backup/schedule.ts";
 import { shouldJoin } from "./bootstrap/join.ts";
 import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "./process/idle-collector.ts";
 import { announceReady } from "./process/ready.ts";
 import { allocatedBytes, startCollection } from "./process/v8-flags.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../core/storage/scrub.ts";
-import { backupSettingsOf, backupSourceOf } from "./backup-source.ts";
+import { startBackups } from "./backups.ts";
 import type { Context } from "./context.ts";
 import { startMemberDiscovery } from "./members/moved-members.ts";
 import { publishPeerUrl } from "./members/own-membership.ts";
@@ -58,10 +57,7 @@ function startMaintenanceJobs(parts: NodeComponents, context: Context): void {
     collect: startCollection,
   });
   jobs.every("the idle collection", IDLE_CHECK_INTERVAL_MS, () => collector.step());
-  if (backupTarget !== null) {
-    const settings = backupSettingsOf(config);
-    startBackups(backupSourceOf(parts), backupTarget, { settings, log, jobs });
-  }
+  if (backupTarget !== null) startBackups(parts, backupTarget, context);
   if (config.statusSeconds > 0) {
     jobs.every("the status line", 1_000 * config.statusSeconds, () => {
       log.info(statusMessage(opened.node.status(), service.storeStatus()));

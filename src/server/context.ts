@@ -1,6 +1,7 @@
 /** The first stage of startup: everything that depends only on the settings. */
 import { openBackupTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
+import { backupWarnings } from "../backup/warnings.ts";
 import type { Config } from "./config/config.ts";
 import { maxClientConnections } from "./config/memory.ts";
 import { largeQuotaWarning } from "./config/sizing.ts";
@@ -53,6 +54,7 @@ export async function createContext(options: StartOptions): Promise<Context> {
   };
   const warnings = [
     loopbackListenerWarning(config),
+    ...backupWarnings(config.backupTo, config.backupRecipient),
     fdLimitWarning(wanted, files),
     largeQuotaWarning(config),
   ];

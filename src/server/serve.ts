@@ -128,7 +128,7 @@ async function shutDown(
   service.watches.close();
   service.locks.close();
   await ports.clients.close(DRAIN_TIMEOUT_MS);
-  await service.backups.archive?.flush(ARCHIVE_FLUSH_MS);
+  await service.backups.scheduled?.flush(ARCHIVE_FLUSH_MS);
   jobs.stop();
   await ports.peerPort.app.close();
   await transport.close();

@@ -27,6 +27,8 @@ export const BACKUPS_MAX = 3;
 export interface Backup extends ReadGuarantee {
   /** The revision of this state. */
   readonly revision: number;
+  /** The number of commands that this state has applied. */
+  readonly commands: number;
   /** The last log entry in the backup. It is absent if the backup is encoded in another format. */
   readonly position?: SnapshotMeta | undefined;
   /** The size of the versions replaced since the backup began, which the backup pins in memory. */
@@ -44,6 +46,17 @@ export interface LastBackup extends CompletedBackup {
   readonly to: string;
 }
 
+/** What a node knows about the backups in its `--backup-to` location. */
+export interface BackupHealth {
+  /** The latest backup there, from any node; null if none is known. */
+  readonly last: LastBackup | null;
+  /** How far the newest state that can be restored is behind; null if there is none. */
+  readonly restorableAgeMs: number | null;
+  /** Like `restorableAgeMs`, but it grows while nothing can be restored. Null without an archive. */
+  readonly lagMs: number | null;
+  flush(timeoutMs: number): Promise<void>;
+}
+
 export interface BackupDeps {
   readonly node: Pick<RaftNode<KvResult>, "freeze" | "saveSnapshot">;
   readonly store: KvStore;
@@ -57,10 +70,8 @@ export interface BackupDeps {
 export class Backups {
   readonly #deps: BackupDeps;
   readonly #shares = new FairShares(BACKUPS_MAX);
-  /** The latest backup at the backup target, from any node; null if none is known. */
-  last: LastBackup | null = null;
-  /** The state of the log archive, or null if the log is not archived. */
-  archive: { readonly lagMs: number; flush(timeoutMs: number): Promise<void> } | null = null;
+  /** Null if backups are not scheduled. */
+  scheduled: BackupHealth | null = null;
 
   constructor(deps: BackupDeps) {
     this.#deps = deps;
@@ -131,6 +142,7 @@ export class Backups {
       ...how,
       replacedBytes: () => store.replacedBytes - before,
       revision: store.revision,
+      commands: store.commands,
       position: frozen.meta,
       async *pieces() {
         const chunks = frozen.chunks();

@@ -1,16 +1,17 @@
 /** Nodes that archive their log while the network, the target and their ranks fail. */
-import { readdirSync } from "node:fs";
+import { readdirSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { generateIdentity, identityToRecipient } from "age-encryption";
 import { expect, onTestFinished, test } from "vitest";
 import { parseListing } from "../../src/backup/archive-format.ts";
+import { encryptedTarget } from "../../src/backup/encryption.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
-import { backupSettingsOf } from "../../src/server/backup-source.ts";
-import { startBackups } from "../../src/backup/schedule.ts";
 import { Jobs } from "../../src/lib/node-jobs.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { Lab, type LabOptions, putOf, within } from "../service/lab.ts";
+import { startArchiver } from "./scheduled-node.ts";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";
 import { eventually, until } from "../support/until.ts";
@@ -19,7 +20,12 @@ const THREE = ["n1", "n2", "n3"];
 
 async function start(
   names: readonly string[],
-  { folder = temporaryFolder(), config = {}, archiveLimits = {}, ...options }: LabOptions = {},
+  {
+    folder = temporaryFolder(),
+    settings = {},
+    recipientOf = () => null,
+    ...options
+  }: LabOptions = {},
 ) {
   const lab = await Lab.start(names, options);
   const jobs = new Jobs();
@@ -36,11 +42,13 @@ async function start(
   /** The state digest right after each revision, on the node that applied it first. */
   const digests = new Map<number, string>();
   const lines: string[] = [];
+  const archivers = new Map();
+  const divergences = new Map<string, number>();
   await lab.leader();
   for (const { id, node, core, store, service } of lab.nodes) {
     store.listen((change) => change === "applied" && digests.set(store.revision, store.digest));
     const target = new FolderTarget(folder);
-    for (const method of ["list", "names", "write", "remove"]) {
+    for (const method of ["list", "names", "sizes", "write", "remove"]) {
       const real = target[method].bind(target);
       target[method] = async (...args) => {
         while (faults.get(id) === "hanging" && !jobs.signal.aborted) await sleep(5);
@@ -60,17 +68,13 @@ async function start(
       backups: service.backups,
       rank: () => ranks.get(id),
       voters: () => names.length,
-      clusterId: () => "abcd",
+      divergences: () => divergences.get(id) ?? 0,
     };
-    const note = (line: string) => lines.push(line);
-    const all = { backupEvery: "1d", backupLogEvery: "20ms", backupKeep: 100, ...config };
-    startBackups(source, target, {
-      settings: { ...backupSettingsOf(all), ...archiveLimits },
-      log: { info: note, warn: note },
-      jobs,
-    });
+    const recipient = recipientOf(id);
+    const used = recipient === null ? target : await encryptedTarget(target, [recipient]);
+    archivers.set(id, startArchiver({ source, target: used, settings, jobs, lines }));
   }
-  const lags = () => lab.nodes.map(({ service }) => service.backups.archive.lagMs);
+  const lags = () => [...archivers.values()].map(({ lagMs }) => lagMs);
   const archived = () => until("the archive is complete", () => lags().every((ms) => ms === 0));
   let count = 0;
   const write = async (times = 1, value = "v") => {
@@ -96,9 +100,12 @@ async function start(
   const listing = () => parseListing(readdirSync(join(folder, "quorate-abcd.archive")));
   const backups = () => readdirSync(folder).filter((name) => name.endsWith(".backup"));
   await write();
-  await archived();
+  await until("there is a backup", () => lags()[0] === 0);
+  if (recipientOf("n1") === recipientOf("n2")) await archived();
   return {
     lab,
+    archivers,
+    divergences,
     folder,
     faults,
     ranks,
@@ -134,7 +141,7 @@ test.for(sized([1], [1, 2, 3, 4, 5]))(
       // An outage of the only nodes with the entries is a gap, which the next test covers.
       const others = lab.nodes.filter(({ id }) => id !== victim);
       await until("another node takes over archiving", () =>
-        others.some((one) => one.service.backups.archive.lagMs === 0),
+        others.some((one) => cluster.archivers.get(one.id).lagMs === 0),
       );
       lab.heal();
       faults.clear();
@@ -151,7 +158,7 @@ test.for(sized([1], [1, 2, 3, 4, 5]))(
 test.for(["refused", "hanging"])(
   "a failing backup target (%s) blocks no writes, and the archive queue stays bounded",
   async (fault) => {
-    const cluster = await start(["n1"], { archiveLimits: { queueBytesMax: 20_000 } });
+    const cluster = await start(["n1"], { settings: { queueBytesMax: 20_000 } });
     cluster.faults.set("n1", fault);
     const short = await cluster.write(5);
     await until("the lag grows", () => cluster.lags()[0] > 50);
@@ -176,7 +183,7 @@ test.for([false, true])(
   async (isLate) => {
     const cluster = await start(THREE, { snapshotEntries: 10 });
     const { lab, faults, ranks } = cluster;
-    const { id, core, service } = await lab.follower();
+    const { id, core } = await lab.follower();
     for (const each of THREE) ranks.set(each, each === id ? 0 : 1_000);
     const before = core.log.applied;
     lab.cut(id);
@@ -189,7 +196,7 @@ test.for([false, true])(
       faults.delete(id);
       await until(
         "the follower starts a new generation",
-        () => service.backups.archive.lagMs === 0,
+        () => cluster.archivers.get(id).lagMs === 0,
       );
       await expect(cluster.expectRestorable(missed)).rejects.toThrow("lacks the log entries");
     }
@@ -205,7 +212,7 @@ test.for([false, true])(
 
 test("at shutdown, a node flushes its archive queue out of turn, or times out", async () => {
   const cluster = await start(["n1"]);
-  const { archive } = cluster.lab.nodes[0].service.backups;
+  const archive = cluster.archivers.get("n1");
   cluster.ranks.set("n1", 1e9);
   const last = await cluster.write();
   await archive.flush(60_000);
@@ -219,12 +226,11 @@ test("at shutdown, a node flushes its archive queue out of turn, or times out", 
 
 test("a large log archive triggers an extra full backup, and older backups are kept", async () => {
   const cluster = await start(["n1"], {
-    config: { backupKeep: 1 },
-    archiveLimits: { replayBytes: 10_000 },
+    settings: { keep: 1, replayBytes: 10_000 },
   });
   const early = await cluster.write();
   await cluster.write(20, "x".repeat(1_000));
-  const made = () => cluster.lines.filter((line) => line.startsWith("backup to"));
+  const made = () => cluster.lines.filter((line) => line.endsWith(" bytes"));
   await until("there is a second backup", () => made().length === 2);
   expect(cluster.lines).toContain("making a full backup, because the log archive has grown large");
   await cluster.expectRestorable(await cluster.writeArchived());
@@ -232,7 +238,7 @@ test("a large log archive triggers an extra full backup, and older backups are k
 });
 
 test("old archive files are pruned with their backups, and the rest stays restorable", async () => {
-  const cluster = await start(["n1"], { config: { backupEvery: "1s", backupKeep: 2 } });
+  const cluster = await start(["n1"], { settings: { backupMs: 1_000, keep: 2 } });
   await cluster.writeArchived();
   const [oldest] = (await cluster.listing()).parts;
   await until("the first archive file is pruned", async () => {
@@ -257,4 +263,84 @@ test("a cluster with the same id but a different log starts a new archive genera
   expect((await later.listing()).labels.map(({ generation }) => generation)).toEqual([1, 2]);
   expect((await readStore(later.folder, "latest")).revision).toBe(last);
   await later.expectRestorable(last);
+});
+
+/** Starts a node that surveys its location often, and has archived three parts. */
+async function startSurveying(options = {}) {
+  const cluster = await start(["n1"], { settings: { surveyMs: 100 }, ...options });
+  for (let left = 3; left > 0; left--) await cluster.writeArchived();
+  const { parts } = await cluster.listing();
+  const part = join(cluster.folder, "quorate-abcd.archive", parts.at(-2).name);
+  return { cluster, part, backup: join(cluster.folder, cluster.backups()[0]) };
+}
+
+const shorten = (file: string) => truncateSync(file, statSync(file).size - 1);
+
+test.for([
+  ["a missing part", ({ part }) => rmSync(part)],
+  ["a truncated part", ({ part }) => shorten(part)],
+  ["a missing backup", ({ backup }) => rmSync(backup)],
+  ["a truncated backup", ({ backup }) => shorten(backup)],
+])("%s is logged, raises the lag, and is repaired by a full backup", async ([, harm]) => {
+  const { cluster, ...files } = await startSurveying();
+  cluster.ranks.set("n1", null);
+  harm(files);
+  await until("the lag rises", () => cluster.lags()[0] > 0);
+  await until("it is logged", () => cluster.lines.join().includes("is missing or truncated"));
+  cluster.ranks.set("n1", 0);
+  await cluster.archived();
+  await cluster.expectRestorable(await cluster.writeArchived());
+});
+
+async function newKey() {
+  const [identity, identityFile] = [await generateIdentity(), join(temporaryFolder(), "key")];
+  writeFileSync(identityFile, identity);
+  return { identityFile, recipient: await identityToRecipient(identity) };
+}
+
+test("a truncated part is noticed even if it is encrypted, and an intact one is not", async () => {
+  const { recipient } = await newKey();
+  const { cluster, part } = await startSurveying({ recipientOf: () => recipient });
+  await cluster.writeArchived(1, "x".repeat(200_000));
+  await sleep(250);
+  expect(cluster.backups()).toHaveLength(1);
+  shorten(part);
+  await until("there is a second backup", () => cluster.backups().length === 2);
+});
+
+test("when a node with a new recipient takes over, that key alone restores", async () => {
+  const keys = { n1: await newKey(), n2: await newKey() };
+  const cluster = await start(["n1", "n2"], {
+    settings: { surveyMs: 100 },
+    recipientOf: (id) => keys[id].recipient,
+  });
+  await until("n2 warns", () => cluster.lines.join().includes("another --backup-recipient"));
+  expect(cluster.archivers.get("n2").restorableAgeMs).toBe(null);
+  cluster.ranks.set("n1", 1e6).set("n2", 0);
+  await until("n2 has made a backup", () => cluster.lags()[1] === 0);
+  await until("n1 has seen it", () => cluster.archivers.get("n1").restorableAgeMs === null);
+  const last = await cluster.write();
+  await cluster.archivers.get("n1").flush(60_000);
+  await until("n2 has archived", () => cluster.lags()[1] === 0);
+  await eventually(async () => {
+    expect((await readStore(cluster.folder, "latest", keys.n2)).revision).toBe(last);
+  });
+});
+
+test("a diverged member causes one full backup", async () => {
+  const cluster = await start(["n1"]);
+  cluster.divergences.set("n1", 1);
+  await until("there is a second backup", () => cluster.backups().length === 2);
+  await cluster.writeArchived();
+  expect(cluster.lines.filter((line) => line.includes("diverged"))).toHaveLength(1);
+});
+
+test("a log that has the same indexes as the archive's is not taken for it", async () => {
+  const cluster = await start(["n1"], { settings: { surveyMs: 100 } });
+  await cluster.writeArchived();
+  const { name, fingerprint } = (await cluster.listing()).parts.at(-1);
+  const file = join(cluster.folder, "quorate-abcd.archive", name);
+  renameSync(file, file.replace(fingerprint, "00000000"));
+  await until("a new generation begins", async () => (await cluster.listing()).labels.length === 2);
+  expect((await cluster.listing()).labels.map(({ generation }) => generation)).toEqual([1, 2]);
 });

@@ -3,20 +3,20 @@ import { expect, test } from "vitest";
 import type { NodeId } from "../../src/core/raft/types.ts";
 import { clusterIdFromEtcdId } from "../../src/service/cluster/node-member-ids.ts";
 import { backupName, clusterIdOfBackup, parseBackupName } from "../../src/backup/target.ts";
-import { backupPriorityOf } from "../../src/backup/schedule.ts";
+import { backupRankOf } from "../../src/backup/archive-steps.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as NodeId[] as [NodeId, NodeId, NodeId];
 
 test("followers get backup priority in name order, and the leader comes last", () => {
-  const ranks = [n1, n2, n3].map((self) => backupPriorityOf(self, n1, [n3, n1, n2]));
+  const ranks = [n1, n2, n3].map((self) => backupRankOf(self, n1, [n3, n1, n2]));
   expect(ranks).toEqual([2, 0, 1]);
-  expect(backupPriorityOf(n3, n1, [n1, n3])).toBe(0);
-  expect(backupPriorityOf(n1, n1, [n1])).toBe(0);
+  expect(backupRankOf(n3, n1, [n1, n3])).toBe(0);
+  expect(backupRankOf(n1, n1, [n1])).toBe(0);
 });
 
 test("a node makes no backups if there is no leader or it is not a voter", () => {
-  expect(backupPriorityOf(n1, null, [n1, n2])).toBeNull();
-  expect(backupPriorityOf(n3, n1, [n1, n2])).toBeNull();
+  expect(backupRankOf(n1, null, [n1, n2])).toBeNull();
+  expect(backupRankOf(n3, n1, [n1, n2])).toBeNull();
 });
 
 test("a backup name encodes the cluster and the time, and other names are ignored", () => {

@@ -1,8 +1,16 @@
 /** Backups in a folder that several nodes use at once. */
-import { readdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { backupName } from "../../src/backup/target.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
@@ -54,3 +62,31 @@ test("a listing skips a backup that another node removes concurrently", async ()
   symlinkSync("gone", join(folder, backupName("abcd", 0)));
   expect(await new FolderTarget(folder).list()).toEqual([]);
 });
+
+test("a running backup is kept, even if the file server's clock is behind", async () => {
+  const folder = temporaryFolder();
+  const running = `${backupName("abcd", 0)}-1.tmp`;
+  writeFileSync(join(folder, running), "half");
+  const now = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 15 * 60_000);
+  onTestFinished(() => now.mockRestore());
+  const name = backupName("abcd", 1_000);
+  await new FolderTarget(folder).write(name, Readable.from(["all"]), new AbortController().signal);
+  expect(readdirSync(folder)).toContain(running);
+});
+
+test.for([
+  [0o755, 0o600],
+  [0o2770, 0o640],
+  [0o777, 0o640],
+])(
+  "files are shared with the group only if it may write the folder (%#)",
+  async ([given, mode]) => {
+    const folder = temporaryFolder();
+    chmodSync(folder, given);
+    const { signal } = new AbortController();
+    await new FolderTarget(folder).write("archive/part", Readable.from(["all"]), signal);
+    const modeOf = (name: string) => statSync(join(folder, name)).mode & 0o7777;
+    expect(modeOf("archive/part")).toBe(mode);
+    if (mode === 0o640) expect(modeOf("archive")).toBe(given);
+  },
+);

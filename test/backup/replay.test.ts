@@ -1,93 +1,18 @@
 /** Replays of log archives that are intact, damaged, incomplete or encrypted. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { Readable } from "node:stream";
 import { armor, Encrypter, generateIdentity, identityToRecipient } from "age-encryption";
 import { describe, expect, test } from "vitest";
-import { encodePart, labelName, partName } from "../../src/backup/archive-format.ts";
-import { obsoleteFiles } from "../../src/backup/archive-pruning.ts";
+import { prune } from "../../src/backup/archive-pruning.ts";
 import { encryptedTarget } from "../../src/backup/encryption.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
-import { backupName } from "../../src/backup/target.ts";
 import { restore } from "../../src/server/offline/restore.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
-import { KvStore } from "../../src/core/kv/store.ts";
-import { makeEntry } from "../../src/core/raft/entry.ts";
-import { configurationOf, encodeConfiguration } from "../../src/core/raft/membership.ts";
-import { snapshotBytes } from "../../src/core/storage/snapshot-format.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { inProcess } from "../cli/in-process.ts";
 import { put } from "../core/kv/fixtures.ts";
-
-const NOON = Date.UTC(2026, 4, 4, 12);
-const at = (second: number) => ({ at: new Date(NOON + 1_000 * second) });
-const configuration = configurationOf({ voters: ["n1"] });
-
-/**
- * Writes revision N at second 10 × N, up to revision 9. Full backups have revisions 2 and 6,
- * and parts end with revisions 3, 5, 7 and 9.
- */
-async function archive({ folder = temporaryFolder(), cluster = "abcd", recipient = "" } = {}) {
-  const plain = new FolderTarget(folder);
-  const target = recipient === "" ? plain : await encryptedTarget(plain, [recipient]);
-  const write = async (name: string, pieces: Iterable<Uint8Array>) => {
-    await target.write(name, Readable.from(pieces), new AbortController().signal);
-    return join(folder, name);
-  };
-  const store = new KvStore();
-  const entries = [];
-  const add = (time: number, kind: string, data: Uint8Array) => {
-    entries.push(makeEntry({ index: entries.length + 1, term: 1, time, kind, data }));
-    if (kind === "command") store.apply(data, time);
-  };
-  const point = () => ({
-    generation: 1,
-    index: entries.length,
-    offset: 0,
-    fingerprint: "00000000",
-  });
-  const writePart = (first: number) => {
-    const name = `quorate-${cluster}.archive/${partName({ ...point(), first })}`;
-    return write(name, encodePart(entries.slice(first - 1), store.digest));
-  };
-  const [backups, labels, parts, digests] = [{}, {}, {}, {}];
-  add(0, "command", encodeCommand({ type: "format", format: 4 }));
-  add(0, "command", encodeCommand({ type: "time", unixMs: NOON }));
-  let first = 1;
-  for (let revision = 2; revision <= 9; revision++) {
-    const time = 10_000 * revision;
-    add(time, "config", encodeConfiguration(configuration));
-    add(time, "command", encodeCommand(put("a", `${cluster} ${revision}`)));
-    digests[revision] = store.digest;
-    if (revision === 2 || revision === 6) {
-      const meta = { index: entries.length, term: 1, time, configuration };
-      const bytes = snapshotBytes(meta, store.freeze().chunks());
-      backups[revision] = await write(backupName(cluster, NOON + time), bytes);
-      const label = labelName({ ...point(), revision, at: NOON + time });
-      labels[revision] = await write(`quorate-${cluster}.archive/${label}`, []);
-    }
-    if (revision % 2 === 0) continue;
-    parts[revision] = await writePart(first);
-    first = entries.length + 1;
-  }
-  const warnings: string[] = [];
-  const revisionAt = async (to, options = {}, from = folder) => {
-    const read = await readStore(from, to, {
-      onWarning: (line) => warnings.push(line),
-      ...options,
-    });
-    expect(read.store.digest).toBe(digests[read.revision]);
-    return read.revision;
-  };
-  return { folder, target, backups, labels, parts, add, writePart, warnings, revisionAt };
-}
-
-function flip(file: string, offset: number): void {
-  const bytes = readFileSync(file);
-  bytes[(offset + bytes.length) % bytes.length] ^= 1;
-  writeFileSync(file, bytes);
-}
+import { archive, at, flip, NOON } from "./sample-archive.ts";
 
 test("every revision can be restored by revision number and by time", async () => {
   const { revisionAt, warnings } = await archive();
@@ -194,23 +119,108 @@ test("if a backup is damaged, the restore replays the archive from an older back
   await expect(revisionAt("latest")).rejects.toThrow(`${backups[6]} is damaged`);
 });
 
+const pruneTo = (target, keep: number) =>
+  prune(
+    { target, cluster: "abcd", pause: async () => {} },
+    { keep, periodMs: 0 },
+    { signal: new AbortController().signal },
+  );
+
 test("a backup from an earlier release, which has no archive label, stays restorable", async () => {
-  const { folder, target, backups, labels, revisionAt } = await archive();
-  for (const file of [labels[6], backups[2]]) rmSync(file);
-  for (const path of await obsoleteFiles(target, "abcd", await target.list())) {
-    rmSync(join(folder, path));
-  }
-  expect(await revisionAt("latest")).toBe(9);
+  const { target, backups, labels, revisionAt } = await archive();
+  rmSync(labels[6]);
+  await pruneTo(target, 1);
+  expect([existsSync(backups[2]), await revisionAt("latest")]).toEqual([false, 9]);
 });
 
 test("pruning removes only archive files that precede the oldest backup", async () => {
-  const { folder, target, backups, labels, parts, revisionAt } = await archive();
-  expect(await obsoleteFiles(target, "abcd", await target.list())).toEqual([]);
-  rmSync(backups[2]);
-  const obsolete = await obsoleteFiles(target, "abcd", await target.list());
-  expect(obsolete.map((path) => join(folder, path))).toEqual([parts[3], parts[5], labels[2]]);
-  for (const path of obsolete) await target.remove(path);
+  const { target, backups, labels, parts, revisionAt } = await archive();
+  const files = [backups, labels, parts].flatMap((each) => Object.values(each));
+  const removed = () => files.filter((file) => !existsSync(file));
+  await pruneTo(target, 2);
+  expect(removed()).toEqual([]);
+  await pruneTo(target, 1);
+  expect(removed()).toEqual([backups[2], labels[2], parts[3], parts[5]]);
   expect(await revisionAt({ revision: 7 })).toBe(7);
+});
+
+test("a backup with a date in the future keeps its place in the log", async () => {
+  const { target, backups, revisionAt } = await archive({
+    dateOf: (revision) => (revision === 2 ? 1e12 : 0),
+  });
+  expect([await revisionAt(undefined), await revisionAt("latest")]).toEqual([6, 9]);
+  expect(await revisionAt(at(45))).toBe(4);
+  await pruneTo(target, 1);
+  expect([2, 6].map((revision) => existsSync(backups[revision]))).toEqual([false, true]);
+});
+
+test("a clock that was ahead for one write is corrected, or its time is refused", async () => {
+  const { add, writePart, revisionAt, digests, store } = await archive();
+  const write = (time: number) => {
+    add(time, "command", encodeCommand(put("a", `at ${time}`)));
+    digests[store.revision] = store.digest;
+  };
+  add(91_000, "command", encodeCommand({ type: "time", unixMs: NOON + 151_000 }));
+  write(92_000);
+  add(93_000, "command", encodeCommand({ type: "time", unixMs: NOON + 93_000 }));
+  for (const time of [100_000, 110_000, 200_000]) write(time);
+  await writePart(19);
+  expect([await revisionAt(at(92.5)), await revisionAt(at(105))]).toEqual([10, 11]);
+  await expect(revisionAt(at(152.5))).rejects.toThrow("choose a revision from 10 to 12");
+});
+
+test("the wrong digest of a diverged writer is ignored once a later part matches", async () => {
+  const { parts, revisionAt } = await archive();
+  flip(parts[3], 6);
+  expect([await revisionAt({ revision: 4 }), await revisionAt(at(35))]).toEqual([4, 3]);
+  flip(parts[9], 6);
+  await expect(revisionAt("latest")).rejects.toThrow(`${parts[9]} does not lead to the state`);
+});
+
+test("a replay frees compacted history as it goes", async () => {
+  const { folder, add, writePart } = await archive();
+  const success = Array.from({ length: 128 }, (_, n) => ({
+    ...put(`k${n}`, "v"),
+    lease: { kind: "none" },
+  }));
+  for (let left = 50; left > 0; left--)
+    add(90_000, "command", encodeCommand({ type: "txn", compares: [], success, failure: [] }));
+  add(90_000, "command", encodeCommand({ type: "compact", revision: 59 }));
+  await writePart(19);
+  expect((await readStore(folder, "latest")).store.purge(1)).toBe(0);
+});
+
+test("a named backup selects its own cluster, if another one has the same id", async () => {
+  const first = await archive();
+  const twin = await archive({ folder: first.folder, generation: 2, dateOf: () => 600_000 });
+  expect(await first.revisionAt("latest", {}, first.backups[2])).toBe(9);
+  expect(await twin.revisionAt("latest", {}, twin.backups[2])).toBe(2e9 + 8);
+  expect([first.warnings, twin.warnings]).toEqual([[], []]);
+});
+
+test("an empty folder points to the other nodes", async () => {
+  await expect(readStore(temporaryFolder(), at(1))).rejects.toThrow("look on the other nodes");
+});
+
+test("restore --dry-run replays the archive, and writes nothing", async () => {
+  const { folder } = await archive();
+  const dataDir = join(temporaryFolder(), "n1");
+  const to = at(55).at.toISOString();
+  const { stdout } = await inProcess([
+    "restore",
+    folder,
+    "--to",
+    to,
+    "--dry-run",
+    "--data-dir",
+    dataDir,
+  ]);
+  expect(JSON.parse(stdout)).toMatchObject({
+    revision: 5,
+    time: "2026-05-04T12:00:50Z",
+    dry_run: true,
+  });
+  expect(existsSync(dataDir)).toBe(false);
 });
 
 test("a backup name or cluster id selects one of several clusters in a location", async () => {
@@ -272,6 +282,12 @@ describe("an encrypted backup location", () => {
     const { message } = await revisionAt("latest", { identityFile: key }).catch((error) => error);
     expect(message).toContain("needs a file");
     expect(message).not.toContain(key);
+  });
+
+  test("names an armored file as such", async () => {
+    const { identityFile, backups } = await encrypted();
+    writeFileSync(backups[6], armor.encode(readFileSync(backups[6])));
+    await expect(readStore(backups[6], undefined, { identityFile })).rejects.toThrow("armored");
   });
 
   test("can be read by quorate du", async () => {

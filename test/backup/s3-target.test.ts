@@ -277,3 +277,54 @@ test("a download that makes no progress fails after the maximum number of attemp
   await expect(target.read("b").then(buffer)).rejects.toThrow();
   expect(seen).toHaveLength(2);
 });
+
+function pageOf(isTruncated: boolean, ...keys: string[]): string {
+  const contents = keys.map((key) => `<Contents><Key>of/a/${key}</Key></Contents>`).join("");
+  return `<ListBucketResult><IsTruncated>${isTruncated}</IsTruncated>${contents}</ListBucketResult>`;
+}
+
+test("a listing without a token continues by marker, or fails", async () => {
+  const { target } = await serve(({ url }, response) => {
+    response.end(url.includes("marker=of%2Fa%2F2") ? pageOf(false, "3") : pageOf(true, "1", "2"));
+  });
+  expect(await target.names("a", "1")).toEqual(["2", "3"]);
+  const stuck = await serve((_, response) => response.end(pageOf(true, "1")));
+  await expect(stuck.target.names("a", "")).rejects.toThrow("cuts off the listing");
+});
+
+test("temporary credentials are fetched once, until they are about to expire", async () => {
+  let minutes = 1;
+  const provider = await serve((_, response) => {
+    const Expiration = new Date(Date.now() + minutes * 60_000).toISOString();
+    response.end(
+      JSON.stringify({ AccessKeyId: "id", SecretAccessKey: "s", Token: "t", Expiration }),
+    );
+  });
+  vi.stubEnv("AWS_ACCESS_KEY_ID", undefined);
+  vi.stubEnv("AWS_CONTAINER_CREDENTIALS_FULL_URI", provider.url);
+  const { target } = await serve((_, response) => response.end(EMPTY_LIST));
+  await target.list();
+  minutes = 60;
+  await target.list();
+  const fetched = provider.seen.length;
+  for (let left = 3; left > 0; left--) await target.list();
+  expect([fetched > 1, provider.seen.length]).toEqual([true, fetched]);
+});
+
+test("the proxy variables and the addressing style of the profile are used", async () => {
+  const proxy = await serve((_, response) => response.end(EMPTY_LIST));
+  for (const name of ["no_proxy", "NO_PROXY"]) vi.stubEnv(name, undefined);
+  vi.stubEnv("http_proxy", proxy.url);
+  writeFileSync(
+    `${credentialsFile}.config`,
+    "[default]\r\ns3 =\r\n  addressing_style = virtual\r\n",
+  );
+  await openS3("s3://bucket/of?endpoint=http://localhost:1").list();
+  expect(proxy.seen).toEqual([expect.stringMatching(/^GET http:\/\/bucket\.localhost:1\/\?/)]);
+});
+
+test("a CA bundle that cannot be read fails the request", async () => {
+  vi.stubEnv("AWS_CA_BUNDLE", `${credentialsFile}.pem`);
+  const { target } = await serve((_, response) => response.end(EMPTY_LIST));
+  await expect(target.list()).rejects.toThrow("credentials.pem");
+});

@@ -1,96 +1,105 @@
-/** The backup schedule, with failing targets and clock changes. */
-import { testJobs } from "../support/jobs.ts";
-import { backupSettingsOf, backupSourceOf } from "../../src/server/backup-source.ts";
+/** The schedule of full backups, without a log archive and on a fake clock. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { NodeComponents } from "../../src/server/components.ts";
-import { type BackupTarget, backupName } from "../../src/backup/target.ts";
-import { startBackups } from "../../src/backup/schedule.ts";
-import type { Config } from "../../src/server/config/config.ts";
-import type { Log } from "../../src/server/process/log.ts";
+import { backupName, parseBackupName } from "../../src/backup/target.ts";
+import { testJobs } from "../support/jobs.ts";
+import { startArchiver } from "./scheduled-node.ts";
+
+const MINUTE = 60_000;
+const NOON = Date.UTC(2026, 4, 4, 12);
 
 beforeEach(() => {
-  vi.useFakeTimers({ toFake: ["Date", "performance", "setInterval", "setImmediate"] });
+  const timers = ["setInterval", "setImmediate", "setTimeout", "clearTimeout"];
+  vi.useFakeTimers({ now: NOON, toFake: ["Date", "performance", ...timers] });
 });
 afterEach(() => void vi.useRealTimers());
 
-test("a failed backup is retried even if the wall clock is set back", async () => {
-  const list = vi.fn(() => Promise.reject(new Error("it is full")));
-  const target = { text: "there", list } as unknown as BackupTarget;
-  const log = { warn: vi.fn() } as unknown as Log;
-  const config = { backupEvery: "10m", backupLogEvery: "0s" } as Config;
-  const parts = {
-    self: { cluster: "f0f0" },
-    store: { commands: 1 },
-    service: {},
-    opened: { raft: {} },
-  } as unknown as NodeComponents;
-  startBackups(backupSourceOf(parts), target, {
-    settings: backupSettingsOf(config),
-    log,
-    jobs: testJobs(),
+function start({ source = {}, settings = {}, files = new Set<string>(), target = {} } = {}) {
+  const lines: string[] = [];
+  let index = 0;
+  const begin = async () => ({
+    position: { index: ++index, term: 1, time: 0 },
+    revision: index,
+    replacedBytes: () => 0,
+    release() {},
   });
-  await vi.advanceTimersByTimeAsync(61_000);
-  expect(list).toHaveBeenCalledTimes(1);
-  expect(log.warn).toHaveBeenCalledWith("backup to there failed: it is full; retrying in 300 s");
-  vi.setSystemTime(Date.now() - 24 * 3_600_000);
-  await vi.advanceTimersByTimeAsync(360_000);
-  expect(list).toHaveBeenCalledTimes(2);
+  const names = async (folder: string) =>
+    [...files].flatMap((path) => (path.startsWith(folder) ? [path.split("/")[1]] : []));
+  const archiver = startArchiver({
+    source: { backups: { begin }, store: { bumpRevision: 0 }, ...source },
+    target: {
+      ...{ text: "there", recipients: "none", storedBytes: () => 1, names },
+      list: async () => [...files].flatMap((name) => parseBackupName(name, 1) ?? []),
+      write: async (name: string) => void files.add(name),
+      remove: async (name: string) => void files.delete(name),
+      ...target,
+    },
+    settings: { backupMs: 10 * MINUTE, partMs: 0, keep: 2, ...settings },
+    ...{ jobs: testJobs(), lines },
+  });
+  const backups = () => [...files].filter((name) => name.endsWith(".backup"));
+  return { archiver, lines, files, backups };
+}
+
+const pass = (minutes: number) => vi.advanceTimersByTimeAsync(minutes * MINUTE + 500);
+
+test("a failed backup is retried with a backoff, even if the wall clock is set back", async () => {
+  const write = vi.fn(() => Promise.reject(new Error("it is full")));
+  const { lines } = start({ target: { write } });
+  await pass(1);
+  expect(lines).toEqual(["backup to there failed: it is full; retrying in 60 s"]);
+  vi.setSystemTime(Date.now() - 24 * 60 * MINUTE);
+  await pass(30);
+  expect(lines.at(-1)).toContain("retrying in 300 s");
+  expect(write.mock.calls.length).toBeLessThan(10);
 });
 
 test("pruning continues past an old backup that cannot be removed", async () => {
-  const stored = [0, 1_000, 2_000].map((at) => ({ name: backupName("abcd", at), at, bytes: 1 }));
-  const [locked, old] = stored.map(({ name }) => name);
-  const remove = vi.fn(async (name: string) => {
+  const [locked, old] = [0, 1_000].map((at) => backupName("abcd", at));
+  const files = new Set([locked, old]);
+  const remove = async (name: string) => {
     if (name === locked) throw new Error("it is locked");
-  });
-  const list = async () => stored;
-  const target = { text: "there", list, write: async () => {}, remove } as unknown as BackupTarget;
-  const parts = {
-    // Backups are named by the random cluster id, so those of an earlier cluster at the same
-    // addresses are kept.
-    self: { id: "n1", cluster: "f0f0" },
-    store: { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } },
-    leaders: { leader: "n1" },
-    opened: { raft: {}, node: { currentMembers: () => ({ configuration: { voters: ["n1"] } }) } },
-    service: { backups: { begin: async () => ({ release() {} }) } },
-  } as unknown as NodeComponents;
-  const warn = vi.fn();
-  const log = { warn, info() {} } as unknown as Log;
-  const config = { backupEvery: "10m", backupLogEvery: "0s", backupKeep: 1 } as Config;
-  startBackups(backupSourceOf(parts), target, {
-    settings: backupSettingsOf(config),
-    log,
-    jobs: testJobs(),
-  });
-  await vi.advanceTimersByTimeAsync(61_000);
-  expect(remove.mock.calls).toEqual([[locked], [old]]);
-  expect(warn.mock.calls).toEqual([[`cannot remove the old backup there/${locked}: it is locked`]]);
+    files.delete(name);
+  };
+  const { lines, backups } = start({ files, target: { remove }, settings: { keep: 1 } });
+  await pass(2);
+  expect(backups()).toEqual([locked, backupName("abcd", NOON + MINUTE)]);
+  expect(lines).toContain(`cannot remove the old backup there/${locked}: it is locked`);
 });
 
 test("a new cluster makes no backup until its cluster id is set", async () => {
-  const write = vi.fn(async (_name: string) => {});
-  const target = { text: "there", list: async () => [], write } as unknown as BackupTarget;
-  const store = { commands: 0, clusterIds: null };
-  const parts = {
-    self: { id: "n1", cluster: "f0f0", bootstrap: { members: [{ id: "n1" }, { id: "n2" }] } },
-    store,
-    leaders: { leader: "n1" },
-    opened: {
-      node: { currentMembers: () => ({ configuration: { voters: ["n1"] } }) },
-      raft: { core: { log: { applied: 0, lastIndex: 0 } } },
-    },
-    service: { backups: { begin: async () => ({ release() {}, replacedBytes: () => 0 }) } },
-  } as unknown as NodeComponents;
-  const log = { warn: vi.fn(), info() {} } as unknown as Log;
-  const config = { backupEvery: "10m", backupLogEvery: "0s", backupKeep: 1 } as Config;
-  startBackups(backupSourceOf(parts), target, {
-    settings: backupSettingsOf(config),
-    log,
-    jobs: testJobs(),
+  let id = null;
+  const { files, backups } = start({ source: { clusterId: () => id } });
+  await pass(1);
+  expect(files.size).toBe(0);
+  id = "abcd";
+  await pass(1);
+  expect(backups()).toEqual([expect.stringMatching(/^quorate-abcd-/)]);
+});
+
+test("a backup dated a day ahead neither stops the schedule nor stays forever", async () => {
+  const { backups, files } = start();
+  vi.setSystemTime(NOON + 24 * 60 * MINUTE);
+  await pass(1);
+  vi.setSystemTime(NOON + MINUTE);
+  await pass(25);
+  expect(backups().map((name) => name.slice(13, 21))).toEqual(["20260504", "20260504"]);
+  expect(files.size).toBe(6);
+});
+
+test("if only the leader has a location, it warns, and keeps the full schedule", async () => {
+  const { lines, backups } = start({
+    source: { rank: () => 2, voters: () => 3 },
+    settings: { backupMs: 360 * MINUTE },
   });
-  await vi.advanceTimersByTimeAsync(61_000);
-  Object.assign(store, { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } });
-  await vi.advanceTimersByTimeAsync(60_000);
-  expect(log.warn).not.toHaveBeenCalled();
-  expect(write.mock.calls.map(([name]) => name)).toEqual([expect.stringMatching(/^quorate-abcd-/)]);
+  await pass(8);
+  expect([backups().length, lines[0]]).toEqual([1, expect.stringContaining("no other member")]);
+  await pass(368);
+  expect(backups()).toHaveLength(2);
+});
+
+test("a learner makes no backup, and warns if no voter makes one", async () => {
+  const { lines, backups, archiver } = start({ source: { rank: () => null, voters: () => 3 } });
+  await pass(11);
+  expect([backups(), lines]).toEqual([[], [expect.stringContaining("no other member")]]);
+  expect(archiver.restorableAgeMs).toBe(null);
 });

@@ -50,6 +50,15 @@ export const status = component("Status", "The status of the node.", {
     disk_low: z.boolean().describe("the disk of a member is nearly full"),
   }),
   alarms: z.array(z.enum(["NOSPACE", "CORRUPT"])).describe("the active alarms of the cluster"),
+  backups: z
+    .strictObject({
+      restorable_age_ms: count
+        .nullable()
+        .describe("how far the newest restorable state is behind; null if there is none"),
+      last_backup: z.iso.datetime().nullable().describe("when the newest full backup began"),
+    })
+    .nullable()
+    .describe("null if this node has no backup location"),
   digest: z.strictObject({
     commands: count.describe("the number of commands applied to the state"),
     chain: z.string().describe("a hash of all commands and their results"),

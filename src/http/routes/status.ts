@@ -77,6 +77,15 @@ function alarmNames(alarms: readonly Alarm[]): string[] {
   return [...new Set(alarms.map(({ kind }) => (kind === "corrupt" ? "CORRUPT" : "NOSPACE")))];
 }
 
+function backupsOf({ backups: { scheduled } }: KvService) {
+  if (scheduled === null) return null;
+  const { restorableAgeMs: ageMs, last } = scheduled;
+  return {
+    restorable_age_ms: ageMs === null ? null : Math.ceil(ageMs),
+    last_backup: serializeTime(last?.at ?? null),
+  };
+}
+
 function statusOf(service: KvService, about: NodeInfo) {
   const raft = service.raftStatus();
   const store = service.storeStatus();
@@ -112,6 +121,7 @@ function statusOf(service: KvService, about: NodeInfo) {
       snapshot: raft.snapshotIndex,
       bytes: raft.logBytes,
     },
+    backups: backupsOf(service),
     scrub: service.scrubStatus(),
     voters: raft.configuration.voters,
     learners: raft.configuration.learners,

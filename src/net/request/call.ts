@@ -82,6 +82,6 @@ export function callWithTimeout(timeoutMs: number, clock: Pick<Clock, "now"> = n
 }
 
 /** An internal call, which has all permissions. */
-export function internalCall(timeoutMs: number): Call {
-  return { ...callWithTimeout(timeoutMs), author: "node" };
+export function internalCall(timeoutMs: number, clock?: Pick<Clock, "now">): Call {
+  return { ...callWithTimeout(timeoutMs, clock), author: "node" };
 }

@@ -116,11 +116,15 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
   ),
   quorate_backup_last_success_timestamp_seconds: gauge(
     "The time of the newest scheduled backup, or 0.",
-    ({ service, hasBackups }) => (hasBackups ? (service.backups.last?.at ?? 0) / 1_000 : null),
+    ({ service, hasBackups }) =>
+      hasBackups ? (service.backups.scheduled?.last?.at ?? 0) / 1_000 : null,
   ),
   quorate_backup_log_lag_seconds: gauge(
     "The age of the oldest write that the log archive cannot restore, or 0.",
-    ({ service: { backups } }) => (backups.archive === null ? null : backups.archive.lagMs / 1_000),
+    ({ service }) => {
+      const lagMs = service.backups.scheduled?.lagMs ?? null;
+      return lagMs === null ? null : lagMs / 1_000;
+    },
   ),
   quorate_disk_free_bytes: gauge(
     "The disk space still available to this node.",

@@ -2,6 +2,7 @@
 import { relative } from "node:path";
 import { encodeCommand } from "../../core/kv/commands/command.ts";
 import { downgradedChunks } from "../../core/kv/snapshot/downgrade.ts";
+import { KvStore } from "../../core/kv/store.ts";
 import { type Entry, type EntryFields, makeEntry } from "../../core/raft/entry.ts";
 import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
@@ -31,7 +32,7 @@ export interface RestoreResult {
   readonly keys: number;
   /** The log entry that the snapshot ends with. */
   readonly index: number;
-  /** If the log archive was replayed, the time of the restored state in Unix milliseconds. */
+  /** When the restored revision was written, in Unix milliseconds, if that was recorded. */
   readonly time?: number | null;
 }
 
@@ -64,22 +65,33 @@ export async function restore(
   config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster" | "initialClusterToken">,
   options: RestoreOptions = {},
 ): Promise<RestoreResult> {
-  if (options.to !== undefined) {
-    const location = await findLocation(from);
-    if (location === null) {
-      throw new OperatorError(`--to needs the location of --backup-to, and ${from} is none`);
-    }
-    const replayed = await replay(location, options.to, options);
-    if (replayed.earlyEnd !== null)
-      options.onWarning?.(`${replayed.earlyEnd}: any later write is lost`);
-    return { ...(await restoreFrom(replayed, config, options)), time: replayed.time };
-  }
-  const backup = await readBackup(from, options);
+  const content = await readRestorable(from, options);
   try {
-    return await restoreFrom(backup, config, options);
+    const restored = await restoreFrom(content, config, options);
+    return content.time === undefined ? restored : { ...restored, time: content.time };
   } finally {
-    backup.close?.();
+    content.close?.();
   }
+}
+
+/** Reads and verifies the state that a restore would write. Rejects with OperatorError. */
+export async function readRestorable(
+  from: string,
+  options: RestoreOptions,
+): Promise<BackupContent & Pick<RestoreResult, "time">> {
+  if (options.to === undefined) {
+    const content = await readBackup(from, options);
+    const { store } = content;
+    const time = store instanceof KvStore ? store.times.timeOf(store.revision) : null;
+    return time === null ? content : { ...content, time };
+  }
+  const location = await findLocation(from);
+  if (location === null)
+    throw new OperatorError(`--to needs the location of --backup-to, and ${from} is none`);
+  const replayed = await replay(location, options.to, options);
+  if (replayed.earlyEnd !== null)
+    options.onWarning?.(`${replayed.earlyEnd}: any later write is lost`);
+  return replayed;
 }
 
 async function restoreFrom(

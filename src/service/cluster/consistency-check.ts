@@ -50,6 +50,7 @@ export class ConsistencyCheck {
   #last: LastExchange | null = null;
   #agreed: number | null = null;
   #isCorrupt = false;
+  #divergences = 0;
   #onCorrupt: (where: string) => void = () => {};
 
   constructor(deps: ConsistencyCheckDeps) {
@@ -64,6 +65,15 @@ export class ConsistencyCheck {
   /** Whether this node's state is known to be corrupt. */
   get isCorrupt(): boolean {
     return this.#isCorrupt;
+  }
+
+  /** How often this node, as the leader, has found a member with a corrupt state. */
+  get divergences(): number {
+    return this.#divergences;
+  }
+
+  noteDivergence(): void {
+    this.#divergences += 1;
   }
 
   get capacity(): Capacity {
@@ -149,6 +159,6 @@ function* readPageInSlices(
 }
 
 /** A missing digest does not count as a mismatch. */
-function digestsDiffer(own: string | null, others: string | null): boolean {
+export function digestsDiffer(own: string | null, others: string | null): boolean {
   return own !== null && others !== null && own !== others;
 }

@@ -21,7 +21,7 @@ import type {
 import { PeerCallError } from "../../net/peer/peer-link.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Timeouts } from "../../lib/timeouts.ts";
-import type { ConsistencyCheck } from "./consistency-check.ts";
+import { type ConsistencyCheck, digestsDiffer } from "./consistency-check.ts";
 import { asCallError } from "./leader-calls.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { MemberCapacity } from "./quota-manager.ts";
@@ -43,6 +43,7 @@ export interface DivergenceDeps {
 /** One member's digest response. */
 export interface MemberDigests extends DigestReply {
   readonly id: NodeId;
+  readonly isUnreachable?: boolean;
 }
 
 /** The interval between rounds. A difference in the commands is detected within a few rounds. */
@@ -54,6 +55,8 @@ const IDLE_ROUND_MS = 1_000;
  * members by a few milliseconds.
  */
 const ROUNDS_PER_PAGE = 4;
+/** A member that reports no capacity in this many rounds is quarantined. */
+const CORRUPT_ROUNDS = 2;
 /** No node has this revision, so requesting it skips the page digest. */
 const NO_REVISION = Number.MAX_SAFE_INTEGER;
 
@@ -80,6 +83,8 @@ interface Comparison {
 export class DivergenceCheck {
   readonly #deps: DivergenceDeps;
   #comparison: Comparison | null = null;
+  /** For each member, the number of rounds in a row in which it seemed corrupt. */
+  readonly #suspicions = new Map<NodeId, number>();
   #isStopped = false;
   #stopTimer = () => {};
 
@@ -158,6 +163,7 @@ export class DivergenceCheck {
     const chain = majorityDigest(configuration, responses, "chain");
     const page = majorityDigest(configuration, responses, "page");
     comparison.majority = { round, chain, page };
+    for (const response of theirs) this.#noteDivergence(response, { chain, page });
     // The next page starts where the leader's own page ends. A corrupt leader may pick the wrong
     // key, but it soon detects its corruption and steps down.
     if (own.page !== null) {
@@ -169,6 +175,21 @@ export class DivergenceCheck {
       (chain === null && hasMismatch(responses, "chain")) ||
       (page === null && hasMismatch(responses, "page"));
     if (isStalemate) this.#deps.onStalemate(responses);
+  }
+
+  /**
+   * A quarantined member reports no capacity. One in a later term does the same, but only for one
+   * round, because this node then steps down.
+   */
+  #noteDivergence(response: MemberDigests, majority: Digests): void {
+    const { id, chain, page, capacity, isUnreachable } = response;
+    const differs = digestsDiffer(chain, majority.chain) || digestsDiffer(page, majority.page);
+    const before = this.#suspicions.get(id) ?? 0;
+    if (isUnreachable === true) return;
+    const rounds = differs ? before + CORRUPT_ROUNDS : capacity === null ? before + 1 : 0;
+    this.#suspicions.set(id, rounds);
+    if (before < CORRUPT_ROUNDS && rounds >= CORRUPT_ROUNDS)
+      this.#deps.consistencyCheck.noteDivergence();
   }
 }
 
@@ -185,7 +206,7 @@ async function requestDigests(
 ): Promise<MemberDigests> {
   const reply = await calls.digest(id, request, timeouts.peerMs).catch(asCallError);
   return reply instanceof PeerCallError
-    ? { id, chain: null, page: null, capacity: null }
+    ? { id, chain: null, page: null, capacity: null, isUnreachable: true }
     : { id, ...reply };
 }
 

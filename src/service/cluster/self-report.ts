@@ -34,7 +34,7 @@ export interface ReportedService {
     readonly count: number;
     readonly eventsSent: { perSecond(now: Millis): number };
   };
-  readonly backups: { readonly last: CompletedBackup | null };
+  readonly backups: { readonly scheduled: { readonly last: CompletedBackup | null } | null };
   raftStatus(): RaftStatus;
   storeStatus(): StoreTotals;
 }
@@ -69,7 +69,7 @@ export class SelfReport {
     const status = service.raftStatus();
     const now = clock.now();
     const { load, watches } = service;
-    const { last } = service.backups;
+    const last = service.backups.scheduled?.last ?? null;
     const writes = load.writes.recent(now);
     const reads = load.reads.recent(now);
     const p99s = [writes.p99Ms, reads.p99Ms].filter((ms) => ms !== null);

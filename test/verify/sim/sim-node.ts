@@ -27,6 +27,7 @@ import {
 import { HEADROOM_CHECK_INTERVAL_MS } from "../../../src/core/storage/headroom.ts";
 import { type Scrub, SCRUB_STEP_MS } from "../../../src/core/storage/scrub.ts";
 import type { Wal } from "../../../src/core/storage/wal.ts";
+import { wallClockLogger } from "../../../src/service/cluster/wall-clock.ts";
 import type { Sender } from "../../../src/net/peer/identity.ts";
 import { type DiskAge, DiskCopies } from "./disk-copies.ts";
 import { type CompleteOperation, SimDisk } from "./disk.ts";
@@ -61,6 +62,8 @@ export interface SimNodeDeps {
   readonly onChange?: (node: SimNode, now: RaftStatus) => void;
   /** Called when the process exits because a write, fsync or read failed. */
   readonly onDeath?: (node: SimNode) => void;
+  /** Returns Unix milliseconds. If omitted, revisions have no times. */
+  readonly wallClock?: (node: SimNode) => number;
   readonly sometimes?: RareStateCounter;
   readonly trace: (line: string) => void;
 }
@@ -207,6 +210,7 @@ export class SimNode {
       ),
       transport: this.watched(transport),
       machine: store,
+      beforeProposal: deps.wallClock && wallClockLogger(store, () => deps.wallClock(this)),
       onConfiguration: () => {},
       onChange: (now: RaftStatus, before: RaftStatus) => this.onChange(now, before),
       onSnapshot: (event: SnapshotEvent) => {

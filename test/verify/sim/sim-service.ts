@@ -33,6 +33,8 @@ export interface SimServicesDeps {
   readonly electionMs: number;
   /** The current storage quota of each node. */
   readonly capacity: () => Quota;
+  /** Returns Unix milliseconds. If omitted, revisions have no times. */
+  readonly wallClock?: (node: SimNode) => number;
 }
 
 interface Served {
@@ -86,6 +88,7 @@ export class SimServices {
       scrubStatus: () => life.scrub.counters(),
       capacity: this.deps.capacity,
       formatOf: () => FORMAT,
+      wallClock: this.deps.wallClock && (() => this.deps.wallClock(node)),
       audit: null,
       signedTokens: null,
     });

@@ -1,0 +1,63 @@
+/** Uploads a full backup, and aborts it if it endangers the node or has become pointless. */
+import { Readable } from "node:stream";
+import type { Clock } from "../lib/clock.ts";
+import type { Backup } from "../service/backups.ts";
+import type { BackupTarget } from "./target.ts";
+
+/** How often a backup in progress is checked. */
+const CHECK_MS = 250;
+/** A backup fails if the target accepts no data for this long. */
+const STALL_MS = 2 * 60_000;
+/** How long the end of a backup waits for the consistency check, which takes under a second. */
+const CONFIRMATION_MS = 5_000;
+
+export interface Upload {
+  readonly backup: Backup;
+  readonly name: string;
+  readonly target: BackupTarget;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** A running backup keeps overwritten values in memory, up to this size. */
+  readonly replacedBytesMax: number;
+  /** Whether a majority has confirmed the state in the backup. */
+  isConfirmed(): boolean;
+  /** Why the node should not continue, or null. */
+  objection(): string | null;
+}
+
+/** Resolves to the size of the stored file. */
+export async function uploadBackup(upload: Upload): Promise<number> {
+  const { backup, target, clock } = upload;
+  const controller = new AbortController();
+  const signal = AbortSignal.any([controller.signal, upload.signal]);
+  let [bytes, takenAt] = [0, clock.now()];
+  async function* pieces(): AsyncGenerator<Uint8Array> {
+    for await (const piece of backup.pieces()) {
+      [bytes, takenAt] = [bytes + piece.length, clock.now()];
+      yield piece;
+    }
+    // The backup of a diverged node must not appear, because no replay could tell that it is wrong.
+    while (!upload.isConfirmed() && clock.now() - takenAt < CONFIRMATION_MS && !signal.aborted)
+      await new Promise<void>((resolve) => clock.after(CHECK_MS, resolve));
+    signal.throwIfAborted();
+  }
+  function problem(): string | null {
+    if (clock.now() - takenAt > STALL_MS) return "the destination has stopped accepting data";
+    const isLarge = backup.replacedBytes() > upload.replacedBytesMax;
+    return isLarge ? "the upload is too slow for the current write rate" : upload.objection();
+  }
+  function check(): void {
+    const why = problem();
+    if (why === null) cancel = clock.after(CHECK_MS, check);
+    else controller.abort(new Error(why));
+  }
+  let cancel = clock.after(CHECK_MS, check);
+  try {
+    await target.write(upload.name, Readable.from(pieces(), { objectMode: false }), signal);
+    return target.storedBytes(bytes);
+  } catch (error) {
+    throw controller.signal.aborted ? controller.signal.reason : error;
+  } finally {
+    cancel();
+  }
+}

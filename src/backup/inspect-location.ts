@@ -1,0 +1,166 @@
+/** Verifies all files of one cluster in a `--backup-to` location, and finds what they restore. */
+import { KvStore } from "../core/kv/store.ts";
+import { OperatorError } from "../lib/operator-error.ts";
+import { comparePoints, type Part } from "./archive-format.ts";
+import { isWhole } from "./archive-survey.ts";
+import { explained, type Location, readSource } from "./backup-file.ts";
+import type { PlacedBackup } from "./backup-order.ts";
+import { type Identities, MissingKeyError } from "./decryption.ts";
+import { readParts } from "./part-reader.ts";
+import { isDamage, reachOf, replay } from "./replay.ts";
+import { backupName, reasonOf } from "./target.ts";
+
+/** A state in the location. Its fields are null if they are in files that cannot be read. */
+export interface Moment {
+  readonly revision: number | null;
+  /** Unix milliseconds. */
+  readonly time: number | null;
+}
+
+export interface CheckedBackup extends PlacedBackup, Moment {
+  readonly status: "intact" | "damaged" | "encrypted";
+}
+
+/** Every state from `from` to `to` can be restored. Between two periods, there is a gap. */
+export interface Period {
+  readonly from: Moment;
+  readonly to: Moment;
+  /** Whether the location has later entries, which this period does not reach. */
+  readonly isBeforeGap: boolean;
+}
+
+export interface LocationReport {
+  readonly backups: readonly CheckedBackup[];
+  readonly periods: readonly Period[];
+  readonly damage: readonly string[];
+  /** The number of files whose contents were not verified, for lack of a secret key. */
+  readonly encrypted: number;
+}
+
+/** Rejects with OperatorError if a file cannot be read for another reason than its contents. */
+export function inspectLocation(
+  location: Location,
+  identities: Identities,
+  onProgress: (files: number) => void,
+): Promise<LocationReport> {
+  return new Inspection(location, identities, onProgress).run();
+}
+
+class Inspection {
+  readonly #location: Location;
+  readonly #identities: Identities;
+  readonly #onProgress: (files: number) => void;
+  readonly #damage: string[] = [];
+  /** The names of the files that cannot be decrypted. */
+  readonly #encrypted = new Set<string>();
+  #files = 0;
+
+  constructor(location: Location, identities: Identities, onProgress: (files: number) => void) {
+    this.#location = location;
+    this.#identities = identities;
+    this.#onProgress = onProgress;
+  }
+
+  async run(): Promise<LocationReport> {
+    const { listing, cluster, backups: listed } = this.#location;
+    const backups: CheckedBackup[] = [];
+    for (const backup of listed) backups.push(await this.#checkBackup(backup));
+    // Whatever precedes the oldest backup is being pruned.
+    const [oldest = { generation: 0, index: 0 }] = listed;
+    for (const label of listing.labels.filter((each) => comparePoints(each, oldest) > 0)) {
+      const has = (files: readonly { at: number }[]) => files.some(({ at }) => at === label.at);
+      if (has(listing.seals) && !has(listed))
+        this.#damage.push(`${backupName(cluster, label.at)} is missing`);
+    }
+    const parts = await this.#usableParts(
+      listing.parts.filter((p) => comparePoints(p, oldest) > 0),
+    );
+    const periods: Period[] = [];
+    for (let rest = backups.filter(({ status }) => status !== "damaged"); rest[0] !== undefined; ) {
+      const chain = chainFrom(rest[0], parts);
+      periods.push(await this.#periodOf(rest[0], chain));
+      const end = chain.at(-1);
+      rest = rest.slice(1).filter((later) => end === undefined || comparePoints(later, end) > 0);
+    }
+    return { backups, periods, damage: this.#damage, encrypted: this.#encrypted.size };
+  }
+
+  async #checkBackup(backup: PlacedBackup): Promise<CheckedBackup> {
+    const { target, listing } = this.#location;
+    const file = `${target.text}/${backup.name}`;
+    const known = { ...backup, revision: backup.label?.revision ?? null, time: backup.at };
+    try {
+      const bytes = await explained(file, () => target.read(backup.name));
+      const { store } = await readSource({ file, bytes }, {}, this.#identities);
+      const time = store instanceof KvStore ? timeOfState(store) : null;
+      return { ...backup, revision: store.revision, time, status: "intact" };
+    } catch (error) {
+      const isEncrypted = error instanceof MissingKeyError;
+      if (!isEncrypted && !isDamage(error)) throw error;
+      if (isEncrypted && isWhole(backup, listing.seals)) {
+        this.#encrypted.add(backup.name);
+        return { ...known, status: "encrypted" };
+      }
+      const why = isEncrypted ? "its size has changed" : reasonOf(error.cause);
+      this.#damage.push(`${file} is damaged or incomplete (${why})`);
+      return { ...known, status: "damaged" };
+    } finally {
+      this.#onProgress(++this.#files);
+    }
+  }
+
+  async #usableParts(parts: readonly Part[]): Promise<readonly Part[]> {
+    const usable: Part[] = [];
+    for await (const { part, problem } of readParts(this.#location, parts, this.#identities)) {
+      this.#onProgress(++this.#files);
+      if (problem instanceof MissingKeyError) this.#encrypted.add(part.name);
+      else if (problem !== null && !isDamage(problem)) throw problem;
+      if (isDamage(problem)) this.#damage.push(problem.message);
+      else usable.push(part);
+    }
+    return usable;
+  }
+
+  async #periodOf(from: CheckedBackup, chain: readonly Part[]): Promise<Period> {
+    const { listing, backups } = this.#location;
+    const end = chain.at(-1) ?? from;
+    const later = listing.parts.find((part) => comparePoints(part, end) > 0);
+    if (later?.generation === end.generation && later.first > end.index + 1)
+      this.#damage.push(`the log entries ${end.index + 1} to ${later.first - 1} are missing`);
+    const isBeforeGap = later !== undefined || backups.some((each) => comparePoints(each, end) > 0);
+    const isReadable = [from, ...chain].every(({ name }) => !this.#encrypted.has(name));
+    const unknown = { revision: null, time: null };
+    const to = chain.length === 0 ? from : isReadable ? await this.#replay(from, chain) : unknown;
+    return { from, to, isBeforeGap };
+  }
+
+  /** Replays a whole period, which verifies the state digest in each of its parts. */
+  async #replay(backup: PlacedBackup, parts: readonly Part[]): Promise<Moment> {
+    const labels = backup.label === null ? [] : [backup.label];
+    const period = { ...this.#location, backups: [backup], listing: { parts, labels, seals: [] } };
+    try {
+      const { store } = await replay(period, "latest", { identities: this.#identities });
+      return { revision: store.revision, time: timeOfState(store) };
+    } catch (error) {
+      if (!(error instanceof OperatorError)) throw error;
+      this.#damage.push(error.message);
+      return { revision: null, time: null };
+    }
+  }
+}
+
+/** The parts that continue a backup without a hole. */
+function chainFrom(backup: PlacedBackup, parts: readonly Part[]): readonly Part[] {
+  const chain: Part[] = [];
+  for (const part of parts) {
+    const { index } = chain.at(-1) ?? backup;
+    const isNext = part.first <= index + 1 && part.index > index;
+    if (isNext && part.generation === backup.generation) chain.push(part);
+  }
+  return chain;
+}
+
+/** The time of the last command, which may be later than that of the last revision. */
+function timeOfState(store: KvStore): number | null {
+  return store.times.clocks.timeAt(reachOf(store));
+}

@@ -1,0 +1,90 @@
+/** `quorate inspect` for a `--backup-to` location: what it can restore, and what is damaged. */
+import { readdirSync, statSync } from "node:fs";
+import { explained, listClusters, noBackupError } from "../backup/backup-file.ts";
+import { Identities } from "../backup/decryption.ts";
+import { inspectLocation, type LocationReport, type Moment } from "../backup/inspect-location.ts";
+import { isS3, openTarget } from "../backup/open-target.ts";
+import { CLUSTER_PREFIX } from "../backup/target.ts";
+import { formatTime } from "../lib/node-time.ts";
+import { CommandError, EXIT } from "./exit.ts";
+import { Output, oneLine } from "./output.ts";
+import { Progress } from "./progress.ts";
+import { formatLocalTime } from "./times.ts";
+import { formatSize, pluralize } from "./units.ts";
+
+/** Whether the path is a bucket, or a folder that has backups and is no data directory. */
+export function isLocation(path: string): boolean {
+  if (isS3(path)) return true;
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return false;
+  const names = readdirSync(path);
+  return names.some((name) => CLUSTER_PREFIX.test(name)) && !names.includes("identity.json");
+}
+
+/** Resolves to whether there is damage. */
+export async function printLocation(
+  path: string,
+  identityFile: string | undefined,
+  output: Output,
+): Promise<boolean> {
+  const locations = await explained(path, async () => listClusters(await openTarget(path)));
+  if (locations.length === 0) throw new CommandError(noBackupError(path).message, EXIT.no);
+  const progress = new Progress(new Output(process.stderr));
+  const identities = new Identities(identityFile);
+  let hasDamage = false;
+  for (const location of locations) {
+    const { cluster, backups, listing } = location;
+    const total = pluralize(backups.length + listing.parts.length, "file");
+    const show = (files: number) => progress.show(`verifying ${cluster}: ${files} of ${total}`);
+    const report = await inspectLocation(location, identities, show).finally(() => progress.end());
+    output.print(linesOf(cluster, report).map(oneLine).join("\n"), dataOf(cluster, report));
+    hasDamage ||= report.damage.length > 0;
+  }
+  return hasDamage;
+}
+
+function linesOf(cluster: string, report: LocationReport): readonly string[] {
+  const { backups, periods, damage, encrypted } = report;
+  const unverified =
+    `The contents of ${pluralize(encrypted, "encrypted file")} were not verified: ` +
+    "give the secret key with --identity FILE.";
+  return [
+    `Cluster ${cluster}`,
+    "Backups:",
+    ...backups.map(({ name, bytes, revision, status }) => {
+      return `  ${name}  ${formatSize(bytes)}  revision ${revision ?? "unknown"}  ${status}`;
+    }),
+    periods.length === 0 ? "Nothing can be restored." : "Restorable:",
+    ...periods.flatMap(({ from, to, isBeforeGap }) => [
+      `  from ${textOf(from)} to ${textOf(to)}`,
+      ...(isBeforeGap ? ["  gap: the states that follow cannot be restored"] : []),
+    ]),
+    ...damage.map((line) => `Damage: ${line}`),
+    ...(encrypted > 0 ? [unverified] : damage.length === 0 ? ["No damage was found."] : []),
+  ];
+}
+
+function textOf({ revision, time }: Moment): string {
+  if (revision === null && time === null) return "an unverified end";
+  return `revision ${revision ?? "unknown"}${time === null ? "" : ` (${formatLocalTime(time)})`}`;
+}
+
+function dataOf(cluster: string, { backups, periods, damage, encrypted }: LocationReport) {
+  const jsonOf = ({ revision, time }: Moment) => ({
+    revision,
+    time: time === null ? null : formatTime(time),
+  });
+  return {
+    type: "location",
+    cluster,
+    backups: backups.map((each) => {
+      return { name: each.name, bytes: each.bytes, ...jsonOf(each), status: each.status };
+    }),
+    periods: periods.map(({ from, to }) => ({ from: jsonOf(from), to: jsonOf(to) })),
+    gaps: periods.flatMap(({ to, isBeforeGap }, at) => {
+      const next = periods[at + 1]?.from;
+      return isBeforeGap ? [{ after: jsonOf(to), before: next ? jsonOf(next) : null }] : [];
+    }),
+    damage,
+    unverified_files: encrypted,
+  };
+}

@@ -1,0 +1,64 @@
+/** Connects the backups and the log archive to a node. */
+import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/archive-steps.ts";
+import { Archiver, type BackupSource } from "../backup/archiver.ts";
+import type { BackupTarget } from "../backup/target.ts";
+import { nodeClock } from "../lib/node-clock.ts";
+import type { Context } from "./context.ts";
+import type { NodeId } from "../core/raft/types.ts";
+import type { Config } from "./config/config.ts";
+import { memoryAllowances } from "./config/memory.ts";
+import { durationMs } from "./config/values.ts";
+import type { NodeComponents } from "./components.ts";
+import { publicClusterId } from "./members/cluster-id.ts";
+
+export function startBackups(
+  parts: NodeComponents,
+  target: BackupTarget,
+  { config, log, jobs }: Context,
+): void {
+  const settings = backupSettingsOf(config);
+  const job = jobs.every("the backups", tickMsOf(settings), () => archiver.tick());
+  const archiver: Archiver = new Archiver({
+    source: backupSourceOf(parts),
+    target,
+    settings,
+    clock: nodeClock,
+    wallClock: () => Date.now(),
+    log,
+    tickNow: job.run,
+    signal: jobs.signal,
+  });
+  parts.service.backups.scheduled = archiver;
+  archiver.follow();
+}
+
+function backupSourceOf(parts: NodeComponents): BackupSource {
+  const { self, leaders, opened, peers, service } = parts;
+  const isRunning = (id: NodeId): boolean =>
+    id === self.id || peers.get(id)?.isResponding !== false;
+  return {
+    backups: service.backups,
+    core: opened.raft.core,
+    node: opened.node,
+    store: parts.store,
+    voters: () => opened.node.currentMembers().configuration.voters.length,
+    rank() {
+      const { voters } = opened.node.currentMembers().configuration;
+      return backupRankOf(self.id, leaders.leader, voters.filter(isRunning));
+    },
+    clusterId: () => publicClusterId(parts),
+    isQuarantined: () => service.consistencyCheck.isCorrupt,
+    isConfirmed: (commands) =>
+      peers.members.length === 0 || (service.consistencyCheck.agreed ?? 0) >= commands,
+    divergences: () => service.consistencyCheck.divergences,
+  };
+}
+
+function backupSettingsOf(config: Config): BackupSettings {
+  return {
+    backupMs: durationMs(config.backupEvery),
+    partMs: durationMs(config.backupLogEvery),
+    keep: config.backupKeep,
+    queueBytesMax: memoryAllowances().backup,
+  };
+}

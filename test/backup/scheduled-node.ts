@@ -1,0 +1,30 @@
+/** Runs an archiver as a node does, on the real clock. */
+import { tickMsOf } from "../../src/backup/archive-steps.ts";
+import { Archiver } from "../../src/backup/archiver.ts";
+import { nodeClock } from "../../src/lib/node-clock.ts";
+
+export function startArchiver({ source, target, settings, jobs, lines }): Archiver {
+  const all = { backupMs: 86_400_000, partMs: 20, keep: 100, queueBytesMax: 1e8, ...settings };
+  const job = jobs.every("the backups", tickMsOf(all), () => archiver.tick());
+  const note = (line: string) => lines.push(line);
+  const archiver = new Archiver({
+    source: {
+      rank: () => 0,
+      voters: () => 1,
+      clusterId: () => "abcd",
+      isQuarantined: () => false,
+      isConfirmed: () => true,
+      divergences: () => 0,
+      ...source,
+    },
+    target,
+    settings: all,
+    clock: nodeClock,
+    wallClock: () => Date.now(),
+    log: { info: note, warn: note },
+    tickNow: job.run,
+    signal: jobs.signal,
+  });
+  archiver.follow();
+  return archiver;
+}

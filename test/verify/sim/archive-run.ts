@@ -1,0 +1,298 @@
+/**
+ * Simulates three nodes that keep backups and a log archive, while nodes crash, clocks jump, one
+ * node diverges and the location fails. It checks two properties. A restore gives the exact state,
+ * or is refused. After the faults end, the latest state becomes restorable in bounded time.
+ */
+import { setImmediate as othersHaveRun } from "node:timers/promises";
+import { backupRankOf, surveyMsOf, tickMsOf } from "../../../src/backup/archive-steps.ts";
+import { Archiver } from "../../../src/backup/archiver.ts";
+import { listClusters } from "../../../src/backup/backup-file.ts";
+import { replay } from "../../../src/backup/replay.ts";
+import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
+import { NO_QUOTA } from "../../../src/core/kv/state.ts";
+import { assert } from "../../../src/lib/assert.ts";
+import { OperatorError } from "../../../src/lib/operator-error.ts";
+import { key, put } from "../../core/kv/fixtures.ts";
+import { Prng } from "../../support/prng.ts";
+import { SimLocation } from "./backup-location.ts";
+import { EventQueue } from "./events.ts";
+import { SimNetwork } from "./network.ts";
+import { drawOptions, ELECTION_MS } from "./options.ts";
+import { RareStateCounter } from "./rare-state-counter.ts";
+import { linksWhere } from "./schedule.ts";
+import { leaderOf, SimNode, type SimProcess } from "./sim-node.ts";
+import { SimServices } from "./sim-service.ts";
+
+const IDS = ["n1", "n2", "n3"];
+const START = Date.UTC(2026, 4, 4, 12);
+const FAULTS_MS = 10_000;
+/** The time for a repair, besides the interval between surveys. */
+const REPAIR_MS = 30_000;
+/** A logged clock may drift by 10 ms, and is rounded. */
+const TOLERANCE_MS = 12;
+const FAULTS = ["crash", "crash", "partition", "clock", "clock", "target", "file", "diverge"];
+
+/** How many restores of a run gave a state, and how many were refused. */
+export interface ArchiveResult {
+  exact: number;
+  refused: number;
+}
+
+export class ArchiveRun {
+  /** What has happened, for the report of a failure. */
+  readonly lines: string[] = [];
+  readonly #events = new EventQueue();
+  readonly #random: Prng;
+  readonly #settings;
+  readonly #network: SimNetwork;
+  readonly #services: SimServices;
+  readonly #location: SimLocation;
+  readonly #nodes: readonly SimNode[];
+  readonly #archivers = new Map<string, Archiver>();
+  readonly #clockErrors = new Map<string, number>();
+  /** The true state after each revision. It was written between `sentAt` and `appliedAt`. */
+  readonly #truth = new Map<number, { digest: string; sentAt: number; appliedAt: number }>();
+  readonly #result: ArchiveResult = { exact: 0, refused: 0 };
+  #diverged: SimNode | null = null;
+  #hasDiverged = false;
+  #isWriting = true;
+
+  constructor(seed: string) {
+    const random = new Prng(`${seed}/archive`);
+    this.#random = random;
+    this.#settings = {
+      backupMs: random.pick([3_000, 3_600_000]),
+      partMs: 200,
+      keep: random.pick([2, 10]),
+      queueBytesMax: random.pick([8_000, 1_000_000]),
+    };
+    const calm = { nodes: 3, lossPercent: 0, repeatPercent: 0, delayMaxMs: 5, slowDiskPercent: 0 };
+    const roomy = { diskMaxMs: 3, linkMessagesMax: 1_000, windowMessages: 100 };
+    const batches = { appendEntriesMax: 100, appendBytesMax: 10_000, snapshotChunkBytes: 10_000 };
+    const options = { ...drawOptions(random), ...calm, ...roomy, ...batches };
+    const [events, sometimes] = [this.#events, new RareStateCounter()];
+    const network = new SimNetwork(events, new Prng(`${seed}/network`), { options, sometimes });
+    const wallClock = (node: SimNode) => this.#wallClockOf(node);
+    this.#network = network;
+    this.#location = new SimLocation(events, new Prng(`${seed}/location`));
+    const capacity = () => NO_QUOTA;
+    this.#services = new SimServices({
+      events,
+      network,
+      electionMs: ELECTION_MS,
+      capacity,
+      wallClock,
+    });
+    this.#nodes = IDS.map((id) => {
+      return new SimNode({
+        ...{ id, ids: IDS, seed, options, events, network, wallClock },
+        onEvent: () => {},
+        onStart: (node, life) => this.#start(node, life),
+        onChange: (node, now) => this.#services.changed(node, now),
+        trace: (line) => line.includes("snapshot") || this.#trace(line),
+      });
+    });
+  }
+
+  /** Rejects if a property is violated. */
+  async run(): Promise<ArchiveResult> {
+    for (const node of this.#nodes) node.start();
+    this.#writeRepeatedly();
+    // A clock that is behind from the very start cannot be told from an outage.
+    await this.#runFor(2_000);
+    while (this.#events.now < FAULTS_MS) {
+      this.#inject(this.#random.pick(FAULTS));
+      await this.#runFor(this.#random.between(50, 900));
+      const revision = this.#random.between(2, this.#truth.size + 1);
+      await this.#checkRestore(this.#random.chance(50) ? "latest" : { revision });
+    }
+    await this.#endFaults();
+    const files = [...this.#location.files.keys()];
+    await this.#awaitRestorable();
+    for (let left = 15; left > 0; left--)
+      await this.#checkRestore({ at: new Date(START + this.#random.below(FAULTS_MS + 4_000)) });
+    await this.#checkLaterTimes();
+    const { backupMs, keep } = this.#settings;
+    if (keep * backupMs < FAULTS_MS) await this.#checkPruned(files);
+    return this.#result;
+  }
+
+  #start(node: SimNode, life: SimProcess): void {
+    const { store } = life;
+    this.#services.start(node, life);
+    const service = this.#services.serviceOf(node);
+    const { consistencyCheck: check } = service;
+    const clock = this.#services.clockOf(node);
+    store.listen((change) => {
+      if (change !== "applied" || node === this.#diverged || this.#truth.has(store.revision))
+        return;
+      const sentAt = Number(Buffer.from(store.get(key("now")).value));
+      this.#truth.set(store.revision, {
+        digest: store.digest,
+        sentAt,
+        appliedAt: this.#events.now,
+      });
+    });
+    check.onCorruption(() => {
+      assert(node === this.#diverged, "a correct state was reported as corrupt");
+      this.#trace(`${node.id} is quarantined`);
+      life.node.retire();
+    });
+    let isTicking = false;
+    const tickNow = () => {
+      if (isTicking) return;
+      isTicking = true;
+      void archiver.tick().then(() => (isTicking = false));
+    };
+    const log = (line: string) => this.#trace(`${node.id}: ${line}`);
+    const running = () => this.#nodes.filter(({ isUp }) => isUp).map(({ id }) => id);
+    const archiver = new Archiver({
+      source: {
+        ...{ core: life.raft.core, node: life.node, store, backups: service.backups },
+        rank: () => backupRankOf(node.id, life.node.status().leader, running()),
+        voters: () => IDS.length,
+        clusterId: () => "abcd",
+        isQuarantined: () => check.isCorrupt,
+        isConfirmed: (commands) => (check.agreed ?? 0) >= commands,
+        divergences: () => check.divergences,
+      },
+      target: this.#location.targetOf(node.id, clock),
+      settings: this.#settings,
+      wallClock: () => this.#wallClockOf(node),
+      log: { info: log, warn: log },
+      ...{ clock, tickNow, signal: new AbortController().signal },
+    });
+    this.#archivers.set(node.id, archiver);
+    archiver.follow();
+    const again = () => clock.after(tickMsOf(this.#settings), () => (tickNow(), again()));
+    again();
+  }
+
+  #wallClockOf({ id }: SimNode): number {
+    return START + this.#events.now + (this.#clockErrors.get(id) ?? 0);
+  }
+
+  #writeRepeatedly(): void {
+    if (this.#isWriting) this.#write();
+    const pauseMs = this.#random.chance(3) ? 1_500 : this.#random.between(1, 120);
+    this.#events.after(pauseMs, () => this.#writeRepeatedly());
+  }
+
+  #write(): void {
+    const command = encodeCommand(put("now", String(this.#events.now)));
+    leaderOf(this.#nodes)?.life.node.submit([command], () => {});
+  }
+
+  #inject(fault: string): void {
+    const random = this.#random;
+    const node = (random.chance(40) && leaderOf(this.#nodes)) || random.pick(this.#nodes);
+    const later = (run: () => void) => this.#events.after(random.between(200, 3_000), run);
+    this.#trace(`${fault} at ${node.id}`);
+    if (fault === "crash" && node.isRunning) {
+      node.stop(random.pick(["kill", "power"]));
+      later(() => node.isRunning || node.start());
+    } else if (fault === "partition") {
+      const at = IDS.indexOf(node.id);
+      this.#network.partition(linksWhere(IDS.length, (from, to) => from === at || to === at));
+      later(() => this.#network.heal());
+    } else if (fault === "clock") {
+      this.#clockErrors.set(node.id, random.pick([1, -1]) * random.between(600_000, 86_400_000));
+      later(() => this.#clockErrors.delete(node.id));
+    } else if (fault === "target") {
+      const kind = random.pick(["down", "down", "unconfirmed", "slow", "late"]);
+      for (const id of random.chance(50) ? IDS : [node.id]) this.#location.faults.set(id, kind);
+      later(() => this.#location.faults.clear());
+    } else if (fault === "file") {
+      this.#trace(this.#location.damage());
+    } else if (fault === "diverge" && node.isUp && !this.#hasDiverged) {
+      [this.#diverged, this.#hasDiverged] = [node, true];
+      const { store } = node.life;
+      store.apply(encodeCommand(put("stray", "bit")), store.clusterTime);
+    }
+  }
+
+  /** Lets the last faults end, and rebuilds the diverged node, as an operator would. */
+  async #endFaults(): Promise<void> {
+    await this.#runFor(4_000);
+    this.#isWriting = false;
+    const node = this.#diverged;
+    if (node === null) return;
+    await this.#runFor(3_000);
+    node.stop("kill");
+    node.lose("disk");
+    this.#diverged = null;
+    node.start();
+  }
+
+  async #awaitRestorable(): Promise<void> {
+    const deadline = this.#events.now + surveyMsOf(this.#settings) + REPAIR_MS;
+    for (;;) {
+      await this.#runFor(2_000);
+      const isHealthy = [...this.#archivers.values()].every(({ lagMs }) => lagMs === 0);
+      if (isHealthy && (await this.#checkRestore("latest")) === this.#truth.size + 1) return;
+      assert(this.#events.now < deadline, "the latest state has not become restorable");
+    }
+  }
+
+  /** Once all clocks are right, no time may be refused. */
+  async #checkLaterTimes(): Promise<void> {
+    const at = new Date(START + this.#events.now + 100);
+    for (let left = 3; left > 0; left--) {
+      this.#write();
+      await this.#runFor(200);
+    }
+    await this.#awaitRestorable();
+    assert((await this.#checkRestore({ at })) !== null, "a time after the faults is refused");
+  }
+
+  async #checkPruned(files: readonly string[]): Promise<void> {
+    const { backupMs, keep } = this.#settings;
+    await this.#runFor((keep + 3) * backupMs);
+    const left = files.filter(
+      (name) => /\.(backup|log)$/.test(name) && this.#location.files.has(name),
+    );
+    assert(left.length === 0, () => `old files are not pruned: ${left.join(", ")}`);
+    assert((await this.#checkRestore("latest")) === this.#truth.size + 1, "too much is pruned");
+  }
+
+  /** Returns the restored revision, or null after a refusal. */
+  async #checkRestore(to): Promise<number | null> {
+    const [location] = await listClusters(this.#location.reader);
+    const replayed = await (location && replay(location, to, {}))?.catch((error: unknown) => {
+      if (!(error instanceof OperatorError)) throw error;
+      this.#trace(`restore to ${JSON.stringify(to)}: ${error.message}`);
+    });
+    if (!replayed || replayed.earlyEnd !== null) {
+      this.#result.refused++;
+      return null;
+    }
+    const { revision, liveKeys, digest } = replayed.store;
+    const [own, next] = [this.#truth.get(revision), this.#truth.get(revision + 1)];
+    const what = `a restore to ${JSON.stringify(to)} has revision ${revision}`;
+    const value = revision === 1 ? null : Number(Buffer.from(replayed.store.get(key("now")).value));
+    const isTrue = revision === 1 ? liveKeys === 0 : liveKeys === 1 && value === own?.sentAt;
+    assert(isTrue, `${what}, in a state that the cluster never had`);
+    if (to.revision !== undefined)
+      assert(revision === to.revision && digest === own.digest, `${what}, or another digest`);
+    if (to.at instanceof Date) {
+      const time = to.at.getTime() - START;
+      assert((own?.sentAt ?? 0) <= time + TOLERANCE_MS, `${what}, which was written later`);
+      assert((next?.appliedAt ?? time) >= time - TOLERANCE_MS, `${what}, which was outdated`);
+    }
+    this.#result.exact++;
+    return revision;
+  }
+
+  async #runFor(ms: number): Promise<void> {
+    for (const end = this.#events.now + ms; this.#events.now < end; ) {
+      this.#events.step();
+      if (!this.#services.hasSettled) continue;
+      this.#services.hasSettled = false;
+      await othersHaveRun();
+    }
+  }
+
+  #trace(line: string): void {
+    this.lines.push(`${this.#events.now} ${line}`);
+  }
+}

@@ -1,0 +1,16 @@
+/** A few seeds of the archive's simulation. `make sim-archive` runs many. */
+import { expect, test } from "vitest";
+import { sized } from "../../support/sized.ts";
+import { ArchiveRun } from "./archive-run.ts";
+
+const SEEDS = Array.from({ length: sized(5, 40) }, (_, at) => String(at + 1));
+
+test.for(SEEDS)("restores are exact or refused, and the archive heals (seed %s)", async (seed) => {
+  expect((await new ArchiveRun(seed).run()).exact).toBeGreaterThan(0);
+});
+
+test("a seed always produces the same run", async () => {
+  const runs = [new ArchiveRun("1"), new ArchiveRun("1")];
+  for (const run of runs) await run.run();
+  expect(runs[0].lines).toEqual(runs[1].lines);
+});

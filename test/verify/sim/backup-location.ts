@@ -1,0 +1,83 @@
+/** A simulated `--backup-to` location, which fails, loses files and lists them late. */
+import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
+import { type BackupTarget, parseBackupName } from "../../../src/backup/target.ts";
+import type { Clock } from "../../../src/lib/clock.ts";
+import type { Prng } from "../../support/prng.ts";
+import type { EventQueue } from "./events.ts";
+
+/** An `unconfirmed` write takes effect, but its response is lost. */
+export type TargetFault = "down" | "unconfirmed" | "slow" | "late";
+
+export class SimLocation {
+  readonly files = new Map<string, { readonly bytes: Buffer; readonly listedFrom: number }>();
+  /** The fault that each node's calls meet. */
+  readonly faults = new Map<string, TargetFault>();
+  readonly #events: EventQueue;
+  readonly #random: Prng;
+
+  constructor(events: EventQueue, random: Prng) {
+    this.#events = events;
+    this.#random = random;
+  }
+
+  /** Removes or truncates a file, preferably a recent one. Returns what it has done. */
+  damage(): string {
+    const names = [...this.files.keys()];
+    if (names.length === 0) return "nothing is lost";
+    const name = this.#random.pick(this.#random.chance(60) ? names.slice(-8) : names);
+    const { bytes, listedFrom } = this.files.get(name);
+    const length = this.#random.pick([null, 0, bytes.length >> 1, bytes.length - 1]);
+    if (length === null || bytes.length === 0) this.files.delete(name);
+    else this.files.set(name, { bytes: bytes.subarray(0, length), listedFrom });
+    return `${name} is ${length === null ? "lost" : `truncated to ${length} bytes`}`;
+  }
+
+  /** The target of one process. Its calls never return once that process has exited. */
+  targetOf(id: string, clock: Clock): BackupTarget {
+    return this.#target(id, async () => {
+      const ms = this.#random.between(1, this.faults.get(id) === "slow" ? 400 : 10);
+      await new Promise<void>((resolve) => clock.after(ms, resolve));
+      if (this.faults.get(id) === "down") throw new Error("the target is down");
+    });
+  }
+
+  /** The target of a restore, which responds at once. */
+  get reader(): BackupTarget {
+    return this.#target("", async () => {});
+  }
+
+  #target(id: string, roundTrip: () => Promise<void>): BackupTarget {
+    const sizes = async (prefix: string, after: string) => {
+      await roundTrip();
+      const listed = [...this.files].flatMap(([path, { bytes, listedFrom }]) => {
+        const name = path.slice(prefix.length);
+        const isListed = path.startsWith(prefix) && name > after && listedFrom <= this.#events.now;
+        return isListed ? [[name, bytes.length] as const] : [];
+      });
+      return new Map(listed.reverse());
+    };
+    return {
+      text: "the location",
+      recipients: "none",
+      storedBytes: (bytes) => bytes,
+      list: async () =>
+        [...(await sizes("", ""))].flatMap(([name, bytes]) => parseBackupName(name, bytes) ?? []),
+      names: async (folder, after) => [...(await sizes(`${folder}/`, after)).keys()],
+      sizes: (folder, after) => sizes(`${folder}/`, after),
+      read: async (name) => Readable.from([this.files.get(name).bytes]),
+      remove: async (name) => {
+        await roundTrip();
+        this.files.delete(name);
+      },
+      write: async (name, source, signal) => {
+        const bytes = await buffer(source);
+        await roundTrip();
+        signal.throwIfAborted();
+        const delayMs = this.faults.get(id) === "late" ? this.#random.below(1_500) : 0;
+        this.files.set(name, { bytes, listedFrom: this.#events.now + delayMs });
+        if (this.faults.get(id) === "unconfirmed") throw new Error("no response");
+      },
+    };
+  }
+}
