@@ -14,7 +14,7 @@ PEER_PORT ?= 5001
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim sim-archive chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-usage screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim sim-archive chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -139,6 +139,9 @@ bench-protected: $(stamp) ## Measure the cost of TLS and authentication in Quora
 
 bench-archive: $(stamp) ## Measure what the log archive costs in write rate
 	@node_modules/.bin/node bench/archive.ts
+
+bench-location: $(stamp) ## Measure listing, pruning and inspecting a location with 60,000 parts
+	@node_modules/.bin/node bench/location.ts
 
 bench-usage: $(stamp) ## Measure what du, the traffic counters and prefix quotas cost
 	@node_modules/.bin/node bench/usage.ts

@@ -20,7 +20,7 @@ export interface ArchivePlace {
   readonly target: BackupTarget;
   readonly cluster: string;
   /** Lets other work run between slices. */
-  pause(): Promise<void>;
+  readonly pause: () => Promise<void>;
 }
 
 export interface Survey {

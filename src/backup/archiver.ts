@@ -338,7 +338,12 @@ export class Archiver implements BackupHealth {
     try {
       await this.#write(place, this.#labelOf(backup, { at, end }), []);
       const bytes = await uploadBackup({
-        ...{ backup, name, target, clock, signal, replacedBytesMax: settings.queueBytesMax },
+        backup,
+        name,
+        target,
+        clock,
+        signal,
+        replacedBytesMax: settings.queueBytesMax,
         isConfirmed: () => source.isConfirmed(backup.commands),
         objection() {
           if (source.isQuarantined()) return "this node's state has diverged";

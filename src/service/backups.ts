@@ -52,7 +52,7 @@ export interface BackupHealth {
   readonly last: LastBackup | null;
   /** How far the newest state that can be restored is behind; null if there is none. */
   readonly restorableAgeMs: number | null;
-  /** Like `restorableAgeMs`, but it grows while nothing can be restored. Null without an archive. */
+  /** Like `restorableAgeMs`, but grows while nothing can be restored. Null without an archive. */
   readonly lagMs: number | null;
   flush(timeoutMs: number): Promise<void>;
 }

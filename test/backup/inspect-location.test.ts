@@ -14,14 +14,14 @@ async function inspect(folder: string, ...flags: string[]) {
     .split("\n")
     .map((line) => JSON.parse(line));
   const periods = reports[0].periods.map(({ from, to }) => [from.revision, to.revision]);
-  return { ...reports[0], code, periods, clusters: reports.map(({ cluster }) => cluster).sort() };
+  return { ...reports[0], code, periods, clusters: new Set(reports.map(({ cluster }) => cluster)) };
 }
 
 test("an intact location has one period for each cluster", async () => {
   const { folder } = await archive();
   await archive({ folder, cluster: "ef01" });
   const intact = { code: 0, periods: [[2, 9]], gaps: [], damage: [], unverified_files: 0 };
-  expect(await inspect(folder)).toMatchObject({ ...intact, clusters: ["abcd", "ef01"] });
+  expect(await inspect(folder)).toMatchObject({ ...intact, clusters: new Set(["abcd", "ef01"]) });
   const { stdout } = await inProcess(["inspect", folder, "-o", "table"]);
   expect(stdout).toMatch(/\n {2}from revision 2 \(2026-05-0\S+\) to revision 9 .*\nNo damage/);
 });

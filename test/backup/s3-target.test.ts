@@ -280,7 +280,8 @@ test("a download that makes no progress fails after the maximum number of attemp
 
 function pageOf(isTruncated: boolean, ...keys: string[]): string {
   const contents = keys.map((key) => `<Contents><Key>of/a/${key}</Key></Contents>`).join("");
-  return `<ListBucketResult><IsTruncated>${isTruncated}</IsTruncated>${contents}</ListBucketResult>`;
+  const body = `<IsTruncated>${isTruncated}</IsTruncated>${contents}`;
+  return `<ListBucketResult>${body}</ListBucketResult>`;
 }
 
 test("a listing without a token continues by marker, or fails", async () => {

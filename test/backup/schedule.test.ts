@@ -27,14 +27,18 @@ function start({ source = {}, settings = {}, files = new Set<string>(), target =
   const archiver = startArchiver({
     source: { backups: { begin }, store: { bumpRevision: 0 }, ...source },
     target: {
-      ...{ text: "there", recipients: "none", storedBytes: () => 1, names },
+      text: "there",
+      recipients: "none",
+      storedBytes: () => 1,
+      names,
       list: async () => [...files].flatMap((name) => parseBackupName(name, 1) ?? []),
       write: async (name: string) => void files.add(name),
       remove: async (name: string) => void files.delete(name),
       ...target,
     },
     settings: { backupMs: 10 * MINUTE, partMs: 0, keep: 2, ...settings },
-    ...{ jobs: testJobs(), lines },
+    jobs: testJobs(),
+    lines,
   });
   const backups = () => [...files].filter((name) => name.endsWith(".backup"));
   return { archiver, lines, files, backups };

@@ -85,7 +85,13 @@ export class ArchiveRun {
     });
     this.#nodes = IDS.map((id) => {
       return new SimNode({
-        ...{ id, ids: IDS, seed, options, events, network, wallClock },
+        id,
+        ids: IDS,
+        seed,
+        options,
+        events,
+        network,
+        wallClock,
         onEvent: () => {},
         onStart: (node, life) => this.#start(node, life),
         onChange: (node, now) => this.#services.changed(node, now),
@@ -148,7 +154,10 @@ export class ArchiveRun {
     const running = () => this.#nodes.filter(({ isUp }) => isUp).map(({ id }) => id);
     const archiver = new Archiver({
       source: {
-        ...{ core: life.raft.core, node: life.node, store, backups: service.backups },
+        core: life.raft.core,
+        node: life.node,
+        store,
+        backups: service.backups,
         rank: () => backupRankOf(node.id, life.node.status().leader, running()),
         voters: () => IDS.length,
         clusterId: () => "abcd",
@@ -160,7 +169,9 @@ export class ArchiveRun {
       settings: this.#settings,
       wallClock: () => this.#wallClockOf(node),
       log: { info: log, warn: log },
-      ...{ clock, tickNow, signal: new AbortController().signal },
+      clock,
+      tickNow,
+      signal: new AbortController().signal,
     });
     this.#archivers.set(node.id, archiver);
     archiver.follow();
