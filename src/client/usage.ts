@@ -10,7 +10,7 @@ export interface NamedPrefix {
   readonly keyEncoding?: "base64" | undefined;
 }
 
-/** A child extends its parent up to the next slash. A key without one is a child of its own. */
+/** A child extends its parent up to the next slash, or is a single key that has no such slash. */
 export interface Child extends NamedPrefix {
   readonly isKey: boolean;
 }

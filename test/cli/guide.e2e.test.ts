@@ -8,6 +8,7 @@ import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { until } from "../support/until.ts";
 import { EXIT } from "../../src/cli/exit.ts";
+import { withoutTimes } from "../docs/manual.ts";
 import { AS_TERMINAL, PROGRAM } from "./run.ts";
 import { CliFixture } from "./fixture.ts";
 
@@ -84,8 +85,9 @@ test.skipIf(process.platform !== "linux")(
       }
       const script = `export TERMINAL=$(readlink /proc/$$/fd/1)\n${command}`;
       const { stdout } = await run("bash", ["-c", script], { env });
-      // Lease IDs are unpredictable.
-      expect(stdout.trim().replace(/^lease \d+ /gm, "lease <id> "), command).toBe(output);
+      // Lease IDs and times are unpredictable.
+      const printed = stdout.trim().replace(/^lease \d+ /gm, "lease <id> ");
+      expect(withoutTimes(printed), command).toBe(withoutTimes(output));
     }
   },
 );

@@ -33,3 +33,8 @@ export function withQuorate(folder: string, commands: string): string {
   const section = sectionOf(textOf("docs/GETTING-STARTED.md"), "Use the command line");
   return [`cd '${ROOT}'`, blocksOf(section, "sh")[0], `cd '${folder}'`, commands].join("\n");
 }
+
+/** Replaces each RFC 3339 time by a placeholder. */
+export function withoutTimes(text: string): string {
+  return text.replace(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[-+][\d:]+)/g, "<time>");
+}

@@ -42,7 +42,7 @@ test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps",
   await deleted.waitFor();
   await capture(ui, "changes");
   await deleted.getByRole("button", { name: "Undo from here" }).click();
-  await ui.shows(/Create 120 keys again.*app\/flags\/100deleted/, "dialog");
+  await ui.shows(/Create 120 keys again.*app\/flags\/100was deleted/, "dialog");
   await capture(ui, "preview");
   expect(await count()).toBe(0);
   await ui.confirm("Enable editing and undo");

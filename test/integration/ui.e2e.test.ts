@@ -196,7 +196,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows(`3 keys at revision ${revision} (${dateTime(time)})`);
     await ui.shows(dateTime(time), ".listing time");
     await page.getByRole("link", { name: "Compare and undo" }).click();
-    await ui.shows(/cfg\/achanged.*cfg\/bdeleted.*cfg\/ccreated/, ".differences");
+    await ui.shows(/cfg\/awas changed.*cfg\/bwas deleted.*cfg\/cwas created/, ".differences");
     await ui.shows("3 of 3 keys selected");
     await ui.click("Undo…");
     await putAll([["cfg/c", "newer"]]);

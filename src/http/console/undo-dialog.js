@@ -67,7 +67,7 @@ function preview(plan, problem) {
         })}
       </ul>
       <${Keys} outcomes=${steps.map((step) => ({ step }))} />
-      <${Problem} error=${problem && `${toSentence(problem)} Nothing can be undone.`} />
+      <${Problem} error=${problem && `${toSentence(problem)} Make room first.`} />
       <${Progress} job=${job} />
     `,
     action: hasWrites && !problem && (state.isUnlocked ? "Undo" : "Enable editing and undo"),
@@ -111,7 +111,7 @@ async function write(plan, job, signal) {
 /** What has happened to a step's key, or why it is left out. */
 export function Badge({ step, result = step.reason }) {
   const kind = result === undefined ? KINDS[step.action] : "skipped";
-  return html`<span class="badge ${kind}">${REASONS[result] ?? kind}</span>`;
+  return html`<span class="badge ${kind}">${REASONS[result] ?? `was ${kind}`}</span>`;
 }
 
 function Keys({ outcomes }) {
