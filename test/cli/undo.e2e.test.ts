@@ -212,6 +212,14 @@ test("undo requires read and write permission on the prefix", async () => {
   const value = async () => (await own.call(["get", "p/1", "--raw", "-u", "read:p"])).stdout;
   expect(await value()).toBe("wrong");
   expect([await as("readwrite"), await value()]).toEqual([0, "good"]);
+
+  // The preview knows the quotas on the user's own keys, though only an operator may list all.
+  await own.call(["del", "p/1", "-u", "root:p"]);
+  await own.call(["quota", "set", "p/", "--keys", "0", "-u", "root:p"]);
+  const { stderr } = await own.call(["undo", "p/", "--to", "2", "--dry-run", "-u", "read:p"]);
+  expect(stderr).toContain("its quota is 0");
+  const headers = { authorization: `Basic ${btoa("read:p")}` };
+  expect((await fetch(`${own.endpoints}/v1/quotas?prefix=`, { headers })).status).toBe(403);
 });
 
 test("revision timestamps match on all nodes, and survive restarts and restores", async () => {

@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 import { pluralize, formatSize, formatDuration } from "../../src/cli/units.ts";
 
-test("sizes are formatted in kB or MB, and never round to zero", () => {
+test("sizes are formatted in B, kB or MB, and never round to zero", () => {
   const sizes = [1, 8_097, 99_999, 100_000, 1_230_000, 150_400_000];
-  expect(sizes.map(formatSize)).toEqual(["1 kB", "9 kB", "100 kB", "0.1 MB", "1.2 MB", "150 MB"]);
+  expect(sizes.map(formatSize)).toEqual(["1 B", "9 kB", "100 kB", "0.1 MB", "1.2 MB", "150 MB"]);
 });
 
 test("nouns are plural unless the count is 1", () => {

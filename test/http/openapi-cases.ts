@@ -399,7 +399,7 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
     { url: `/v1/usage?prefix=${"a".repeat(4_097)}`, status: 414 },
   ],
   getTop: [{ url: "/v1/top?by=key", status: 400 }],
-  listQuotas: [{ url: "/v1/quotas?prefix=a", status: 400 }],
+  listQuotas: [{ url: "/v1/quotas?prefix=a&key=a", status: 400 }],
   setQuota: [
     { url: "/v1/quotas", status: 400, body: { prefix: "a/" } },
     { url: "/v1/quotas", status: 400, body: { prefix: "a/", max_keys: -1 } },

@@ -275,3 +275,19 @@ async function servedRoutes(): Promise<string[]> {
   await app.close();
   return served;
 }
+
+test("the request schemas are as strict as the server, and leave defaulted fields optional", () => {
+  const { components, paths } = openApiDocument("1");
+  const { parameters, schemas } = components;
+  expect(parameters["Quorate-Forward"].schema.enum).toEqual(["never"]);
+  expect("two words").not.toMatch(new RegExp(parameters["Idempotency-Key"].schema.pattern));
+  const timeout = paths["/v1/txn"].post.parameters.find(({ name }) => name === "timeout");
+  const isTimeout = (text: string) => new RegExp(timeout.schema.pattern).test(text);
+  expect(["2.5s", "1m30s", "soon", "5"].map(isTimeout)).toEqual([true, true, false, false]);
+  expect(schemas.Quota.anyOf.flatMap(({ required }) => required)).toEqual([
+    "max_bytes",
+    "max_keys",
+  ]);
+  // Type generators make a field with a default required.
+  expect(JSON.stringify(schemas.TxnRequest)).not.toContain('"default":');
+});

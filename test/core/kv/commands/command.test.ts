@@ -274,7 +274,7 @@ describe("limits", () => {
   const k = [1, 0x6b];
   test.each<[string, number[]]>([
     ["empty input", []],
-    ["an unknown format", [5, 3, 1]],
+    ["an unknown format", [99, 3, 1]],
     ["format 0", [0, 3, 1]],
     ["op 0", [1, 0, 1]],
     ["an unknown op", [2, 16, 1]],
