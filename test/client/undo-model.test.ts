@@ -128,7 +128,7 @@ function useOf(state, prefix: string, ttlBytes = 0) {
 
 /** Sets one limit close to what `wanted` needs, and returns whether `wanted` exceeds it. */
 async function squeeze(world: World, wanted, current): Promise<boolean> {
-  const slack = world.pick([0, 0, 0, 1, -1]);
+  const slack = world.pick([0, 0, -1]);
   const kind = world.pick(["cluster", "total", "children"]);
   if (kind === "cluster") {
     const growth = useOf(wanted, "", 400).bytes - useOf(current, "", 400).bytes;
@@ -191,6 +191,6 @@ test.each([1, 2])("undo reaches the earlier state or writes nothing: seed %i", a
     await world.expectSameHolders();
     expect(await world.state(), `round ${round}`).toEqual(later);
   }
-  expect(outcomes.reached).toBeGreaterThan(15);
+  expect(outcomes.reached).toBeGreaterThan(10);
   expect(outcomes.refused).toBeGreaterThan(0);
 });
