@@ -139,6 +139,8 @@ export async function authenticate(
   return author;
 }
 
+const AUDITED_PATH_MAX = 128;
+
 /** Describes a request that is refused before its route has parsed it, for the audit log. */
 function attemptOf(request: FastifyRequest): AuditAction {
   const url = pathAndQueryOf(urlOf(request));
@@ -148,7 +150,8 @@ function attemptOf(request: FastifyRequest): AuditAction {
   const inPath = /^\/(?:v1\/kv|keys)\/(.+?)\/?$/.exec(path)?.[1];
   const key = inPath === undefined ? query.get("key") : unescape(inPath);
   const name = key ?? query.get("prefix");
-  if (name === null) return { action: "ask", about: `${method} ${path}` };
+  if (name === null)
+    return { action: "ask", about: `${method} ${path.slice(0, AUDITED_PATH_MAX)}` };
   const bytes = keyFromBytes(
     Buffer.from(name, query.get("key_encoding") === "base64" ? "base64" : "utf8"),
   );

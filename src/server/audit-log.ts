@@ -36,6 +36,8 @@ const UNAUTHENTICATED_RESULTS: readonly AuditRecord["result"][] = [
   "INVALID_TOKEN",
   "WRONG_PASSWORD",
 ];
+/** Their keys are cut shorter, because anybody could otherwise write very long lines. */
+const UNAUTHENTICATED_BOUND_BYTES_MAX = 128;
 /** The per-address rate limit for those results, so that such clients cannot fill the disk. */
 const LIMIT = { perSecond: 1, burst: 100 } as const;
 
@@ -135,14 +137,15 @@ function charsOf({ range }: AuditAction): number {
 
 function lineOf(node: string, record: AuditRecord) {
   const { user, client, action, range, lease, about, result, revision } = record;
+  const isUnknown = UNAUTHENTICATED_RESULTS.includes(result);
+  const bytesMax = isUnknown ? UNAUTHENTICATED_BOUND_BYTES_MAX : BOUND_BYTES_MAX;
   return {
     time: new Date().toISOString(),
     node,
     user: user && nameFromByteString(user),
     client,
     action,
-    // Omit the keys of unauthenticated clients, who could otherwise write very long lines.
-    ...(range !== undefined && !UNAUTHENTICATED_RESULTS.includes(result) && describeRange(range)),
+    ...(range !== undefined && describeRange(range, bytesMax)),
     ...(lease !== undefined && { lease: String(lease) }),
     ...(about !== undefined && { about: nameFromByteString(about) }),
     result,
@@ -151,13 +154,13 @@ function lineOf(node: string, record: AuditRecord) {
 }
 
 /** In the result, `end` is exclusive, and null for an unbounded range. */
-function describeRange(range: KeyRange) {
+function describeRange(range: KeyRange, bytesMax: number) {
   const { end } = range;
-  const { texts, encoding } = serializeKeys(boundsOf(range));
+  const { texts, encoding } = serializeKeys(boundsOf(range, bytesMax));
   const [from, to] = texts;
   return { key: from, ...(end !== undefined && { end: end === null ? null : to }), ...encoding };
 }
 
-function boundsOf({ key, end }: KeyRange): string[] {
-  return [key, end ?? ""].map((bound) => bound.slice(0, BOUND_BYTES_MAX));
+function boundsOf({ key, end }: KeyRange, bytesMax = BOUND_BYTES_MAX): string[] {
+  return [key, end ?? ""].map((bound) => bound.slice(0, bytesMax));
 }

@@ -77,8 +77,8 @@ export const capacity: readonly Mutation[] = [
     edits: [
       {
         file: quota,
-        from: "if (keyspace.historyBytes <= most) return;",
-        to: "if (most > 0) return;",
+        from: "if (keyspace.historyBytes <= most) return null;",
+        to: "if (most > 0) return null;",
       },
     ],
     tests: ["test/core/kv/quota.test.ts"],
