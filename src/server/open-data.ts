@@ -24,6 +24,7 @@ import { RECOVERING_MESSAGE } from "./damage.ts";
 import type { NodeComponents } from "./components.ts";
 import { livenessWindowMs } from "./peer-port.ts";
 import { sendHello } from "./peer-transport.ts";
+import { discardUnfinishedRestore, startFromBackups, usesBackups } from "./restore-at-start.ts";
 import { SlowDisk } from "./status-messages.ts";
 import { warnOfFullDisk } from "./space-monitor.ts";
 
@@ -96,8 +97,14 @@ export async function resolveIdentity(
     token: config.joinToken,
     joinViaPeerPort: (incarnation) => joinViaPeerPort(incarnation, { ...context, releasePeerPort }),
   });
-  const founding = { ...context, disk, path: directory.path, gate, releasePeerPort };
-  const { identity, isConfirmed = false } = await settleFounding(stored, founding);
+  const options = { ...context, disk, path: directory.path, gate, releasePeerPort };
+  if (!stored.joined) discardUnfinishedRestore(options);
+  const { identity, isConfirmed = false } = await settleFounding(stored, {
+    ...options,
+    onWaiting: (what) => void (gate.waitsFor = what),
+    usesBackups: usesBackups(config),
+    startFromBackups: () => startFromBackups(stored, options),
+  });
   gate.waitsFor = null;
   return { self: new LocalIdentity(identity, config.peerUrl), isConfirmed };
 }

@@ -12,20 +12,20 @@ import type { OriginReply } from "../../net/peer/call-schemas.ts";
 import type { HttpTransport } from "../../net/peer/http-transport.ts";
 import { PeerCallError } from "../../net/peer/peer-link.ts";
 import { asCallError } from "../../service/cluster/leader-calls.ts";
-import type { Gate } from "../../service/gate.ts";
 import { RETRY_INTERVAL_MS, waitingMessage } from "./first-start.ts";
 import { decideFounding } from "./founding-decision.ts";
 import { shouldJoin } from "./join.ts";
 import { JoinErrorLog } from "./join-errors.ts";
 import { type PeerJoinOptions, tryToJoin, withJoiningPort } from "./peer-join.ts";
-import { discardUnfinishedRestore, startFromBackups, usesBackups } from "./restore-at-start.ts";
 import { finalStatusHandler } from "./swap/status.ts";
 
 export interface FoundingOptions extends PeerJoinOptions {
   readonly disk: Disk;
-  /** The directory of `disk`. */
-  readonly path: string;
-  readonly gate: Pick<Gate, "waitsFor">;
+  readonly onWaiting: (what: string) => void;
+  /** Whether the settings ask for a restore, or for a check of the backups. */
+  readonly usesBackups: boolean;
+  /** Does that, and resolves to the identity to start with. */
+  readonly startFromBackups: () => Promise<NodeIdentity>;
 }
 
 export interface Founding {
@@ -43,15 +43,13 @@ export async function settleFounding(
   identity: NodeIdentity,
   options: FoundingOptions,
 ): Promise<Founding> {
-  const { config, disk } = options;
-  if (identity.joined) return { identity };
-  discardUnfinishedRestore(options);
+  const { config, disk, usesBackups } = options;
   const hasData = disk.list().some((name) => snapshotPosition(name) !== null);
-  if (hasData || shouldJoin(config)) return { identity };
+  if (identity.joined || hasData || shouldJoin(config)) return { identity };
   const others = identity.bootstrap.members.filter(({ id }) => id !== identity.id);
-  if (others.length === 0) return { identity: await startFromBackups(identity, options) };
+  if (others.length === 0) return { identity: await options.startFromBackups() };
   const handlers = {
-    origin: () => ({ type: "empty", usesBackups: usesBackups(config) }) as const,
+    origin: () => ({ type: "empty", usesBackups }) as const,
     swap: finalStatusHandler(disk, identity.cluster),
   };
   return withJoiningPort({ incarnation: identity.incarnation, handlers }, options, (transport) => {
@@ -65,14 +63,14 @@ async function askUntilSettled(
   transport: HttpTransport,
   options: FoundingOptions,
 ): Promise<Founding> {
-  const { config, log, signal, gate } = options;
+  const { config, log, signal, usesBackups } = options;
   const { id, cluster, incarnation } = identity;
   const founders = identity.bootstrap.voters;
-  const own = { id, cluster, founders, usesBackups: usesBackups(config) };
+  const own = { id, cluster, founders, usesBackups };
   const joining = { ...options, transport, incarnation, errors: new JoinErrorLog(log) };
   const logged = new Set<string>();
   const waitFor = (what: string, message = `waiting for ${what}`): void => {
-    gate.waitsFor = what;
+    options.onWaiting(what);
     if (!logged.has(what)) log.info(message);
     logged.add(what);
   };
@@ -81,7 +79,7 @@ async function askUntilSettled(
     const decision = decideFounding({ ...own, replies });
     if (decision.action === "found") return { identity };
     if (decision.action === "use-backups") {
-      return { identity: await startFromBackups(identity, options) };
+      return { identity: await options.startFromBackups() };
     }
     if (decision.action === "vote") {
       log.info("the cluster was restored at another member: this node gets its data from there");

@@ -1,7 +1,6 @@
 /** Parsers for the values of settings. */
 import { resolve } from "node:path";
 import { z } from "zod";
-import type { RestorePoint } from "../../backup/backup-content.ts";
 import { withScheme } from "../../client/endpoint.ts";
 import { parseTime } from "../../lib/node-time.ts";
 import { normalizeOrigin, normalizeUrl } from "../../lib/node-url.ts";
@@ -114,6 +113,8 @@ export function backupLocation() {
     .regex(/^(s3:\/\/[a-z0-9][a-z0-9.-]+(\/[^?]*)?(\?endpoint=.+)?|(?!\w+:\/\/).+)$/, must)
     .transform((text) => (text.startsWith("s3://") ? text : resolve(text)));
 }
+
+type RestorePoint = { readonly revision: number } | { readonly at: Date } | "latest";
 
 /** A setting outlives the moment at which it was written, so a time must be absolute. */
 export function restorePoint() {

@@ -1,31 +1,44 @@
 /** Applies `--restore-from` and `--ignore-backups`, once all founders are known to be empty. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { explained } from "../../backup/backup-file.ts";
-import { openTarget } from "../../backup/open-target.ts";
-import { clusterIdOfBackup, parseBackupName, type StoredBackup } from "../../backup/target.ts";
-import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../../core/driver/identity.ts";
-import { ReadOnlyNodeDisk } from "../../core/storage/node-disk.ts";
-import { must } from "../../lib/assert.ts";
-import { formatTime } from "../../lib/node-time.ts";
-import { OperatorError } from "../../lib/operator-error.ts";
-import type { Config } from "../config/config.ts";
-import { durableFiles } from "./directory/durable-files.ts";
-import { isNodeFile } from "./directory/file-names.ts";
-import { isDirectory } from "./directory/member-directory.ts";
-import type { FoundingOptions } from "./founding.ts";
+import { explained, listClusters, type Location } from "../backup/backup-file.ts";
+import { openTarget } from "../backup/open-target.ts";
+import { clusterIdOfBackup, parseBackupName } from "../backup/target.ts";
+import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../core/driver/identity.ts";
+import type { Disk } from "../core/storage/disk.ts";
+import { ReadOnlyNodeDisk } from "../core/storage/node-disk.ts";
+import { must } from "../lib/assert.ts";
+import { formatTime } from "../lib/node-time.ts";
+import { OperatorError } from "../lib/operator-error.ts";
+import type { Gate } from "../service/gate.ts";
+import type { Config } from "./config/config.ts";
+import { durableFiles } from "./bootstrap/directory/durable-files.ts";
+import { isNodeFile } from "./bootstrap/directory/file-names.ts";
+import { isDirectory } from "./bootstrap/directory/member-directory.ts";
+import type { StartOptions } from "./context.ts";
 
 /** The restore writes here first, so that an interrupted one can start over. */
 const STAGING_DIRECTORY = ".restoring";
+
+interface Options extends StartOptions {
+  readonly disk: Disk;
+  /** The directory of `disk`. */
+  readonly path: string;
+  readonly gate: Gate;
+}
 
 /** Whether the settings ask for a restore, or for a check of the backups. */
 export function usesBackups(config: Config): boolean {
   return config.restoreFrom !== null || (config.backupTo !== null && !ignoresAll(config));
 }
 
-function ignoresAll({ ignoreBackups, restoreFrom }: Config): boolean {
-  const ignored: readonly string[] = ignoreBackups;
-  return ignored.includes("all") || (ignored.length === 0 && restoreFrom === null);
+function ignoresAll(config: Config): boolean {
+  const isUnset = config.ignoreBackups.length === 0;
+  return isIgnored("all", config) || (isUnset && config.restoreFrom === null);
+}
+
+function isIgnored(cluster: string, { ignoreBackups }: Config): boolean {
+  return ignoreBackups.some((each) => each === cluster);
 }
 
 /**
@@ -34,14 +47,15 @@ function ignoresAll({ ignoreBackups, restoreFrom }: Config): boolean {
  */
 export async function startFromBackups(
   empty: NodeIdentity,
-  options: FoundingOptions,
+  options: Options,
 ): Promise<NodeIdentity> {
   const { config, gate } = options;
-  const { restoreFrom, backupTo, ignoreBackups } = config;
+  const { restoreFrom, backupTo } = config;
   const source = restoreFrom === null ? null : await chooseSource(restoreFrom, config);
-  const existing =
-    backupTo === null || ignoresAll(config) ? [] : await clustersIn(backupTo, ignoreBackups);
-  const others = existing.filter((backup) => clusterIdOfBackup(backup) !== source?.cluster);
+  const existing = backupTo === null || ignoresAll(config) ? [] : await clustersIn(backupTo);
+  const others = existing.filter(
+    ({ cluster }) => cluster !== source?.cluster && !isIgnored(cluster, config),
+  );
   if (others.length > 0) {
     throw new OperatorError(
       `no member has data, but ${backupTo} has backups of ${describe(others)}. To get that data ` +
@@ -66,46 +80,40 @@ async function chooseSource(from: string, config: Config): Promise<Source> {
   const [, place = from, query = ""] = /^(s3:[^?]+)(\?.*)$/.exec(from) ?? [];
   const named = parseBackupName(place.slice(place.lastIndexOf("/") + 1), 0);
   const mayBeLocation = named === null && (from.startsWith("s3:") || isDirectory(from));
-  const clusters = mayBeLocation ? await clustersIn(from, config.ignoreBackups) : [];
-  const [only, second] = clusters;
-  if (second !== undefined) {
+  const all = mayBeLocation ? await clustersIn(from) : [];
+  if (all.length === 0) {
+    return { from, cluster: named && clusterIdOfBackup(named), to: config.restoreTo };
+  }
+  const [only, second] = all.filter(({ cluster }) => !isIgnored(cluster, config));
+  if (only === undefined || second !== undefined) {
     throw new OperatorError(
-      `${from} has backups of ${describe(clusters)}. Add the ids of all but the one to restore ` +
-        "to --ignore-backups. The Helm chart's value is restore.ignoreBackups",
+      `${from} has backups of ${describe(all)}. In --ignore-backups, list the ids of all but the ` +
+        "one to restore. The Helm chart's value is restore.ignoreBackups",
     );
   }
-  if (only !== undefined) {
-    const file = `${place.replace(/\/+$/, "")}/${only.name}${query}`;
-    return { from: file, cluster: clusterIdOfBackup(only), to: config.restoreTo ?? "latest" };
-  }
-  if (mayBeLocation && (await clustersIn(from, [])).length > 0) {
-    throw new OperatorError(`--ignore-backups names every cluster in ${from}: remove one id`);
-  }
-  return { from, cluster: named && clusterIdOfBackup(named), to: config.restoreTo };
+  // Among several clusters, the name of a backup chooses one.
+  const file = `${place.replace(/\/+$/, "")}/${only.backups.at(-1)?.name}${query}`;
+  const to = config.restoreTo ?? "latest";
+  return { from: all.length === 1 ? from : file, cluster: only.cluster, to };
 }
 
-/** Resolves to the newest backup of each cluster that is not ignored. */
-async function clustersIn(
-  location: string,
-  ignored: readonly string[],
-): Promise<readonly StoredBackup[]> {
-  const all = await explained(location, async () => (await openTarget(location)).list());
-  const sorted = all.toSorted((one, other) => one.at - other.at);
-  const newest = new Map(sorted.map((backup) => [clusterIdOfBackup(backup), backup]));
-  return [...newest].flatMap(([id, backup]) => (ignored.includes(id) ? [] : backup));
+function clustersIn(place: string): Promise<readonly Location[]> {
+  return explained(place, async () => listClusters(await openTarget(place)));
 }
 
-function describe(newest: readonly StoredBackup[]): string {
-  const textOf = (backup: StoredBackup) =>
-    `cluster ${clusterIdOfBackup(backup)} (last full backup: ${formatTime(backup.at)})`;
-  return newest.map(textOf).join(" and ");
+function describe(clusters: readonly Location[]): string {
+  return clusters
+    .map(({ cluster, backups }) => ({ cluster, at: backups.at(-1)?.at ?? 0 }))
+    .sort((one, other) => one.at - other.at)
+    .map(({ cluster, at }) => `cluster ${cluster} (last full backup: ${formatTime(at)})`)
+    .join(" and ");
 }
 
-async function restoreInPlace(source: Source, options: FoundingOptions): Promise<NodeIdentity> {
+async function restoreInPlace(source: Source, options: Options): Promise<NodeIdentity> {
   const { config, log, signal, disk, path } = options;
   log.info(`no member has data: restoring from ${config.restoreFrom}`);
   // Imported here, as few starts need it.
-  const { restore } = await import("../offline/restore.ts");
+  const { restore } = await import("./offline/restore.ts");
   const dataDir = join(path, STAGING_DIRECTORY);
   const { revision, keys, time } = await restore(
     source.from,
@@ -130,14 +138,14 @@ async function restoreInPlace(source: Source, options: FoundingOptions): Promise
 }
 
 /** Call this only for a node that has never taken part in a cluster. */
-export function discardUnfinishedRestore(options: Pick<FoundingOptions, "disk" | "path">): void {
+export function discardUnfinishedRestore(options: Options): void {
   const staging = join(options.path, STAGING_DIRECTORY);
   if (!existsSync(staging)) return;
   removeAllButIdentity(options);
   durableFiles.remove(staging);
 }
 
-function removeAllButIdentity({ disk, path }: Pick<FoundingOptions, "disk" | "path">): void {
+function removeAllButIdentity({ disk, path }: Options): void {
   for (const name of disk.list().filter(isData)) durableFiles.remove(join(path, name));
 }
 
