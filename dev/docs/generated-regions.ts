@@ -5,13 +5,13 @@ import { errorCodes } from "./error-codes.ts";
 import { ignoredEtcdFlags, mappedEtcdFlags, refusedEtcdFlags } from "./etcd-flags.ts";
 import { exampleBlock } from "./examples.ts";
 import { metrics } from "./metrics.ts";
-import { settingsTable } from "./settings.ts";
+import { settingsTables } from "./settings.ts";
 
 export const ROOT = join(import.meta.dirname, "..", "..");
 
 export const GENERATORS: Readonly<Record<string, () => string | Promise<string>>> = {
   "error-codes": errorCodes,
-  settings: settingsTable,
+  settings: settingsTables,
   "etcd-flags-mapped": mappedEtcdFlags,
   "etcd-flags-ignored": ignoredEtcdFlags,
   "etcd-flags-refused": refusedEtcdFlags,
