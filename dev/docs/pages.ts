@@ -49,6 +49,12 @@ export function pageOf(root: string, path: string): Page {
   return { text: title, link: addressOf(path) };
 }
 
+/** The anchor of a heading, as GitHub names it. The site uses the same one. */
+export function anchorOf(heading: string): string {
+  const words = heading.toLowerCase().replace(/[^\p{L}\p{N}\s_-]/gu, "");
+  return words.replace(/\s/g, "-");
+}
+
 function addressOf(path: string): string {
   return path === "README.md" ? "/" : `/${path}`;
 }

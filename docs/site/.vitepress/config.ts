@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import type { Plugin } from "vite";
 import { defineConfig, type MarkdownRenderer } from "vitepress";
-import { isPage, pageLink, pageOf, sectionsOf } from "../../../dev/docs/pages.ts";
+import { anchorOf, isPage, pageLink, pageOf, sectionsOf } from "../../../dev/docs/pages.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
 
@@ -64,7 +64,7 @@ export default defineConfig({
   rewrites: { "README.md": "index.md" },
   outDir: "dist",
   head: [["link", { rel: "icon", href: logo }]],
-  markdown: { config: linkPages },
+  markdown: { config: linkPages, anchor: { slugify: anchorOf } },
   vite: { plugins: [vueFromHere] },
   themeConfig: {
     logo,
