@@ -92,8 +92,8 @@ Console: ${first?.url}/ui
 
 The cluster is ready; ${leader}. Its data is in ${folder}. In another terminal:
 
-  ${curl} --json '{"value":"hello"}' ${first?.url}/keys/greeting/
-  ${curl} ${(second ?? first)?.url}/keys/greeting/
+  ${curl} --json '{"value":"hello"}' ${first?.url}/v1/kv/greeting
+  ${curl} ${(second ?? first)?.url}/v1/kv/greeting
   make kill-leader${where}
   make start${where}
   make add-node${where}

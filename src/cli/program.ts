@@ -77,7 +77,7 @@ const COMMANDS = [
 
 export function createProgram(): Command {
   const program = new CommandWithHints("quorate")
-    .description("A linearizable, replicated key-value server, and its client.")
+    .description("A replicated key-value server that can replace etcd, and its client.")
     .version(about.version)
     .configureOutput({
       writeOut: printHelp,

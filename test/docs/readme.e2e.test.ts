@@ -5,12 +5,12 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { until } from "../support/until.ts";
 import { MakeRun, ROOT, toolMissing } from "../dev/make-run.ts";
-import { blocksOf, sectionOf, stepsOf, textOf, withQuorate } from "./manual.ts";
+import { blocksOf, sectionOf, stepsOf, textOf, withoutTimes, withQuorate } from "./manual.ts";
 
 /** JSON fields that depend on time or on elections. */
 const VARYING = ["request_id", "deadline_ms", "leader", "client_url", "term"];
 /** Only the first page runs on an empty cluster. */
-const AND_REVISIONS = [...VARYING, "version", "create_revision", "mod_revision"];
+const AND_REVISIONS = [...VARYING, "version", "create_revision", "mod_revision", "revision"];
 
 /** Replaces the ports and the data directory by those of this cluster. */
 function adapted(text: string, { clientPort, variables }: MakeRun): string {
@@ -24,13 +24,21 @@ async function sh(command: string, running: MakeRun): Promise<string> {
   return (await done.catch((error) => error)).stdout.trim();
 }
 
+/** Defines `quorate` as the README does. It prints text, as in a terminal, and uses the cluster. */
+function asInReadme(command: string): string {
+  if (!command.startsWith("quorate ")) return command;
+  const [, alias] = blocksOf(textOf("README.md"), "sh");
+  const setup = "shopt -s expand_aliases; export QUORATE_ENDPOINTS=http://127.0.0.1:4001";
+  return `${setup}\n${alias}\n${command} --output table`;
+}
+
 /** Runs the `console` blocks of a page, and returns what each command printed. */
 async function follow(page: string, running: MakeRun, varying: string[]): Promise<string[]> {
   const fields = new RegExp(`"(${varying.join("|")})":("[^"]*"|\\d+)`, "g");
-  const masked = (text: string) => text.replace(fields, "$1");
+  const masked = (text: string) => withoutTimes(text.replace(fields, "$1"));
   const printed = [];
   for (const { command, output } of blocksOf(page, "console").flatMap(stepsOf)) {
-    const actual = await sh(command, running);
+    const actual = await sh(asInReadme(command), running);
     expect(masked(actual), command).toBe(masked(adapted(output, running)));
     printed.push(actual);
   }
@@ -57,18 +65,28 @@ test.skipIf(toolMissing !== null)("the examples print the documented output", as
   const [put, found, ...nodes] = lines.map((line) => JSON.parse(line));
   expect(found).toMatchObject({ key: "color", value: "blue", version: put.version });
   expect(nodes.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
+  await running.end();
+});
+
+test.skipIf(toolMissing !== null)("the README undoes a delete, and kills the leader", async () => {
+  const running = await MakeRun.start();
+  await running.ready();
+  const [undo, failover] = textOf("README.md").split("and kill the leader:");
+  expect((await follow(undo, running, VARYING)).at(-1)).toContain("2 created");
 
   // The README shows n1 being killed, but its commands must work with any leader.
   for (const leader of ["n3", "n1"]) {
     await lead(leader, running);
-    const readme = textOf("README.md").replace(/\bn1\b/g, leader);
-    const printed = (await follow(readme, running, AND_REVISIONS)).join("\n");
+    const steps = failover.replace(/\bn1\b/g, leader);
+    const printed = (await follow(steps, running, VARYING)).join("\n");
     const elected = [...printed.matchAll(/"leader":"(\w+)"/g)].map(([, name]) => name);
     expect(elected).toEqual([elected[0], elected[0]]);
     expect(elected[0]).not.toBe(leader);
   }
 
   await lead("n1", running);
+  const banner = running.output.match(/^ {2}curl .*/gm).join("\n");
+  expect(await sh(banner, running)).toContain('{"key":"greeting","value":"hello"');
   const members = sectionOf(textOf("docs/MEMBERS.md"), "Add and remove nodes");
   expect(await follow(members, running, AND_REVISIONS)).not.toEqual([]);
 });
