@@ -51,7 +51,10 @@ export class ArchiveRun {
   readonly #archivers = new Map<string, Archiver>();
   readonly #clockErrors = new Map<string, number>();
   /** The true state after each revision. It was written between `sentAt` and `appliedAt`. */
-  readonly #truth = new Map<number, { digest: string; sentAt: number; appliedAt: number }>();
+  readonly #truth = new Map<
+    number,
+    { digest: string; commands: number; sentAt: number; appliedAt: number }
+  >();
   readonly #result: ArchiveResult = { exact: 0, refused: 0 };
   #diverged: SimNode | null = null;
   #hasDiverged = false;
@@ -135,6 +138,7 @@ export class ArchiveRun {
       const sentAt = Number(Buffer.from(store.get(key("now")).value));
       this.#truth.set(store.revision, {
         digest: store.digest,
+        commands: store.commands,
         sentAt,
         appliedAt: this.#events.now,
       });
@@ -277,14 +281,15 @@ export class ArchiveRun {
       this.#result.refused++;
       return null;
     }
-    const { revision, liveKeys, digest } = replayed.store;
+    const { revision, liveKeys, digest, commands } = replayed.store;
     const [own, next] = [this.#truth.get(revision), this.#truth.get(revision + 1)];
     const what = `a restore to ${JSON.stringify(to)} has revision ${revision}`;
     const value = revision === 1 ? null : Number(Buffer.from(replayed.store.get(key("now")).value));
     const isTrue = revision === 1 ? liveKeys === 0 : liveKeys === 1 && value === own?.sentAt;
     assert(isTrue, `${what}, in a state that the cluster never had`);
-    if (to.revision !== undefined)
-      assert(revision === to.revision && digest === own.digest, `${what}, or another digest`);
+    assert(revision === (to.revision ?? revision), what);
+    // A backup may have further commands that have not changed the revision.
+    if (commands === own?.commands) assert(digest === own.digest, `${what}, with another digest`);
     if (to.at instanceof Date) {
       const time = to.at.getTime() - START;
       assert((own?.sentAt ?? 0) <= time + TOLERANCE_MS, `${what}, which was written later`);
