@@ -191,6 +191,7 @@ function assemble<Result>(
         runtime.labelWork("a received snapshot");
         guard.critical(run);
       }),
+    after: (ms, run) => void runtime.after(ms, () => guard.critical(run)),
     wal,
     onEvent: options.onSnapshot,
     onSendFailed: (name) => scrub.suspect(name),

@@ -1,4 +1,7 @@
-/** Decides when a snapshot is worth writing, and how much of the log stays in memory after it. */
+/**
+ * Decides when a snapshot is worth writing, how fast it is written, and how much of the log stays
+ * in memory after it.
+ */
 import type { RaftLog } from "../raft/log.ts";
 import { asIndex, type Index } from "../raft/types.ts";
 
@@ -25,6 +28,8 @@ export interface SnapshotInputs {
   /** The memory of the state now, and at the last snapshot. */
   readonly stateBytes: number;
   readonly savedStateBytes: number;
+  /** For how long the log has hardly grown. See `LogGrowth`. */
+  readonly quietMs: number;
 }
 
 /** The change since the last snapshot must reach this share of its size. */
@@ -36,13 +41,24 @@ const CHANGE_SHARE = 1 / 4;
 const GAIN_FACTOR = 1.5;
 /** Replaying an entry takes at least as long as loading this many bytes of a snapshot. */
 const ENTRY_COST_BYTES = 2 * 1024;
+/** Replaying a byte of the log takes about twice as long as loading one of a snapshot. */
+const REPLAY_FACTOR = 2;
+/** A log is quiet if it has grown by less than this size in this time. */
+const QUIET = { bytes: 1024 * 1024, ms: 10_000 };
+/** A quiet node takes a snapshot if a restart would take this many times longer without it. */
+const QUIET_GAIN_FACTOR = 1.25;
+/** While clients write, a snapshot pauses for this long after each slice of 4 ms. */
+export const REST_MS = 30;
+/** It pauses only while it is written this many times faster than the log grows. */
+const LEAD_FACTOR = 8;
 /** The trailing entries may take this share of `logBytes`. */
 const TRAILING_SHARE = 1 / 4;
 
 /**
- * Whether to take a snapshot now. A log that is mostly live data needs none, because it is as small
- * as a snapshot and about as quick to read. At the latest, a snapshot is due when the log is half
- * full, which leaves room for writes while it is saved.
+ * Whether to take a snapshot now. A log that is mostly live data is as small as a snapshot, so a
+ * growing store takes none. That log is slower to replay, so one follows when the writes subside.
+ * At the latest, a snapshot is due when the log is half full, which leaves room for writes while it
+ * is saved.
  */
 export function isSnapshotDue(limits: SnapshotThresholds, inputs: SnapshotInputs): boolean {
   const { logBytes, entries, stateBytes, savedStateBytes } = inputs;
@@ -53,7 +69,45 @@ export function isSnapshotDue(limits: SnapshotThresholds, inputs: SnapshotInputs
   if (limits.isAdaptive !== true) return hasGrown;
   const hasShrunk = savedStateBytes - stateBytes >= Math.max(limits.logBytes, changeMin);
   const logCost = logBytes - inputs.unappliedBytes + entries * ENTRY_COST_BYTES;
-  return (hasGrown || hasShrunk) && savedStateBytes + logCost >= stateBytes * GAIN_FACTOR;
+  if ((hasGrown || hasShrunk) && savedStateBytes + logCost >= stateBytes * GAIN_FACTOR) return true;
+  const isQuiet = inputs.quietMs >= QUIET.ms && inputs.unappliedBytes < QUIET.bytes;
+  const restartCost = savedStateBytes + logCost + (REPLAY_FACTOR - 1) * logBytes;
+  return (
+    isQuiet && isLong && logCost >= limits.logBytes && restartCost >= stateBytes * QUIET_GAIN_FACTOR
+  );
+}
+
+/** Follows how much clients write, from the size of the log. */
+export class LogGrowth {
+  /** The bytes that were appended since the node started. */
+  totalBytes = 0;
+  private logBytes = 0;
+  private grewAt = Number.NEGATIVE_INFINITY;
+  private quiet = { since: 0, totalBytes: Number.NEGATIVE_INFINITY };
+
+  note(logBytes: number, now: number): void {
+    if (logBytes > this.logBytes) this.grewAt = now;
+    this.totalBytes += Math.max(0, logBytes - this.logBytes);
+    this.logBytes = logBytes;
+    if (this.totalBytes - this.quiet.totalBytes >= QUIET.bytes)
+      this.quiet = { since: now, totalBytes: this.totalBytes };
+  }
+
+  quietMs(now: number): number {
+    return now - this.quiet.since;
+  }
+
+  /**
+   * Whether a snapshot should leave the next moment to clients. It began at `fromBytes` of growth.
+   * Under full load it never pauses, so that it ends before the log is full.
+   */
+  shouldRest(
+    snapshot: { readonly fromBytes: number; readonly writtenBytes: number },
+    now: number,
+  ): boolean {
+    const isAhead = snapshot.writtenBytes >= LEAD_FACTOR * (this.totalBytes - snapshot.fromBytes);
+    return isAhead && now - this.grewAt < 2 * REST_MS;
+  }
 }
 
 /** The last entry that the log in memory may drop once the snapshot at `index` is saved. */

@@ -16,7 +16,13 @@ import type { SnapshotStore } from "../storage/snapshots.ts";
 import type { Wal } from "../storage/wal.ts";
 import { IncomingSnapshot, type SnapshotChunk } from "./incoming-snapshot.ts";
 import type { FrozenState, Restorer, StateMachine, Transport } from "./interfaces.ts";
-import { compactionIndex, isSnapshotDue, type SnapshotThresholds } from "./snapshot-policy.ts";
+import {
+  compactionIndex,
+  isSnapshotDue,
+  LogGrowth,
+  REST_MS,
+  type SnapshotThresholds,
+} from "./snapshot-policy.ts";
 
 export interface SnapshotLimits extends SnapshotThresholds {
   /**
@@ -67,6 +73,7 @@ export interface SnapshotDeps {
   readonly now: () => Millis;
   /** Calls `run` in the next iteration of the event loop. */
   readonly defer: (run: () => void) => void;
+  readonly after: (ms: number, run: () => void) => void;
   readonly wal: Pick<Wal, "release" | "write">;
   readonly onEvent: (event: SnapshotEvent) => void;
   /** A peer did not accept the whole snapshot, so its file may be damaged. */
@@ -106,6 +113,7 @@ export class Snapshots {
   /** The memory of the state at the newest snapshot. */
   private savedStateBytes: number;
   private logBase: Index | null = null;
+  private readonly growth = new LogGrowth();
 
   /** The state machine must hold the state of the newest snapshot. */
   constructor(deps: SnapshotDeps) {
@@ -122,6 +130,7 @@ export class Snapshots {
 
   /** Called after every turn of the node. Begins a snapshot if one is due. */
   afterTurn(raft: Raft): void {
+    this.growth.note(raft.core.log.bytes, raft.core.now);
     // Raft has installed the snapshot in this turn, or will never install it.
     this.prepared = [];
     const { base } = raft.core.log;
@@ -217,6 +226,8 @@ export class Snapshots {
       snapshotBytes: store.newest?.bytes ?? 0,
       stateBytes: machine.heldBytes,
       savedStateBytes: this.savedStateBytes,
+      // A snapshot that only shortens restarts is not attempted again on a full disk.
+      quietMs: this.pausedUntil > 0 ? 0 : this.growth.quietMs(core.now),
     });
     return isDue && !this.isRetainedForFollower(core);
   }
@@ -349,7 +360,8 @@ export class Snapshots {
       frozen?.release();
       frozen = null;
     };
-    const writer = store.save({ meta, chunks: frozen.chunks(), now }, (file) => {
+    const source = { meta, chunks: frozen.chunks(), now, pace: this.pacer() };
+    const writer = store.save(source, (file) => {
       const isWanted = this.saving === saving;
       if (isWanted) this.saving = null;
       thaw();
@@ -358,6 +370,7 @@ export class Snapshots {
         return onEvent({ type: "no space", index: meta.index });
       }
       const { bytes } = file;
+      this.pausedUntil = 0;
       if (isWanted) this.savedStateBytes = heldBytes;
       wal.release(store.releasable);
       onEvent({ type: "saved", index: meta.index, bytes, ms: now() - startedAt });
@@ -371,6 +384,18 @@ export class Snapshots {
       },
     };
     this.saving = saving;
+  }
+
+  /** Lets a snapshot yield to clients, unless someone waits for it or the disk needs it. */
+  private pacer(): (writtenBytes: number, next: () => void) => void {
+    const { headroom, now, after } = this.deps;
+    const fromBytes = this.growth.totalBytes;
+    return (writtenBytes, next) => {
+      const isUrgent = this.healing !== null || this.requests.length > 0 || headroom.shouldSave;
+      if (!isUrgent && this.growth.shouldRest({ fromBytes, writtenBytes }, now()))
+        after(REST_MS, next);
+      else next();
+    };
   }
 
   /**

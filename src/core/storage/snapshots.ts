@@ -15,6 +15,8 @@ export interface SnapshotSource {
   readonly chunks: Iterator<Uint8Array>;
   /** A clock in milliseconds. If given, slices grow while chunks are quick to encode. */
   readonly now?: () => number;
+  /** Called after each slice. It may delay the next one. */
+  readonly pace?: (writtenBytes: number, next: () => void) => void;
 }
 
 /** Limits the chunks of a slice, as even a small one takes time to encode. */
@@ -36,17 +38,19 @@ export class SnapshotWriter {
   private readonly disk: Disk;
   private readonly name: string;
   private readonly now: (() => number) | undefined;
+  private readonly pace: NonNullable<SnapshotSource["pace"]>;
   private chunks: Iterator<Uint8Array>;
   private readonly encoder: SnapshotEncoder;
   private bytes = 0;
   private aborted = false;
 
   /** The file `name` must not exist. */
-  constructor(disk: Disk, name: string, { meta, chunks, now }: SnapshotSource) {
+  constructor(disk: Disk, name: string, { meta, chunks, now, pace }: SnapshotSource) {
     this.disk = disk;
     this.name = name;
     this.chunks = chunks;
     this.now = now;
+    this.pace = pace ?? ((_, next) => next());
     this.encoder = new SnapshotEncoder(meta);
   }
 
@@ -73,7 +77,10 @@ export class SnapshotWriter {
       if (this.aborted) return;
       if (!isWritten) done(null);
       else if (isLast) done(this.bytes);
-      else this.writeSlice([], done);
+      else
+        this.pace(this.bytes, () =>
+          this.aborted ? this.disk.remove(this.name) : this.writeSlice([], done),
+        );
     });
   }
 

@@ -1,6 +1,10 @@
 /** Snapshots are written when they save space or restart time, and the log stays bounded. */
 import { expect, test } from "vitest";
-import { compactionIndex, isSnapshotDue } from "../../../src/core/driver/snapshot-policy.ts";
+import {
+  compactionIndex,
+  isSnapshotDue,
+  LogGrowth,
+} from "../../../src/core/driver/snapshot-policy.ts";
 import { RaftLog } from "../../../src/core/raft/log.ts";
 import { emptySavedState } from "../raft/defaults.ts";
 import { entry } from "../storage/fixtures.ts";
@@ -18,7 +22,7 @@ class Node {
   inputs;
 
   constructor(limits = DEFAULTS, logBytesMax = 6 * GIB) {
-    const empty = { logBytes: 0, unappliedBytes: 0, entries: 0, snapshotBytes: 0 };
+    const empty = { logBytes: 0, unappliedBytes: 0, entries: 0, snapshotBytes: 0, quietMs: 0 };
     this.limits = limits;
     this.inputs = { ...empty, stateBytes: 0, savedStateBytes: 0, logBytesMax };
   }
@@ -101,4 +105,37 @@ test("entries kept in memory after a snapshot are limited by count and by size",
   expect(compactionIndex(log, 90, limits)).toBe(40);
   expect(compactionIndex(log, 20, limits)).toBe(0);
   expect(compactionIndex(log, 90, { ...limits, logBytes: 40_000 })).toBe(80);
+});
+
+test("a long log of live data is replaced by a snapshot once it has been quiet", () => {
+  const { inputs } = filled();
+  const isDueAfter = (quietMs: number, more = {}) =>
+    isSnapshotDue(DEFAULTS, { ...inputs, quietMs, ...more });
+  expect([isDueAfter(9_000), isDueAfter(10_000)]).toEqual([false, true]);
+  // A log that is short beside its snapshot saves too little.
+  const short = { savedStateBytes: inputs.stateBytes, logBytes: 100 * MIB, entries: 7_000 };
+  expect(isDueAfter(60_000, short)).toBe(false);
+  expect(
+    isSnapshotDue(DEFAULTS, { ...new Node().apply(100, 1_000, 1_000).inputs, quietMs: 60_000 }),
+  ).toBe(false);
+});
+
+test("a trickle of writes counts as quiet, and a burst does not", () => {
+  const growth = new LogGrowth();
+  for (let second = 0; second <= 12; second++) growth.note(50_000 * second, 1_000 * second);
+  expect(growth.quietMs(12_000)).toBe(12_000);
+  growth.note(2 * MIB, 13_000);
+  expect(growth.quietMs(14_000)).toBe(1_000);
+});
+
+test("a snapshot pauses for a light writer, but not on an idle or a fully loaded node", () => {
+  const growth = new LogGrowth();
+  const snapshot = { fromBytes: 0, writtenBytes: 10 * MIB };
+  growth.note(10_000, 1_000);
+  expect([growth.shouldRest(snapshot, 1_005), growth.shouldRest(snapshot, 2_000)]).toEqual([
+    true,
+    false,
+  ]);
+  growth.note(5 * MIB, 2_000);
+  expect(growth.shouldRest(snapshot, 2_005)).toBe(false);
 });

@@ -96,6 +96,7 @@ beforeEach(() => {
     transport: { send: () => {}, sendSnapshot: () => {} },
     limits: LIMITS,
     now: () => 0 as Millis,
+    after: (_ms, run) => run(),
     defer: (run) => deferred.push(run),
     wal: rig.storage.wal,
     onEvent: () => {},
