@@ -7,6 +7,11 @@ export function percentile(values: readonly number[], percent: number): number {
   return sorted[at] ?? Number.NaN;
 }
 
+/** For an even number of values, the mean of the middle two. */
 export function median(values: readonly number[]): number {
-  return percentile(values, 50);
+  const sorted = values.toSorted((a, b) => a - b);
+  const middle = (sorted.length - 1) / 2;
+  return (
+    ((sorted[Math.floor(middle)] ?? Number.NaN) + (sorted[Math.ceil(middle)] ?? Number.NaN)) / 2
+  );
 }

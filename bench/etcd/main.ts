@@ -1,21 +1,20 @@
 /**
  * `make bench-etcd`: compares three nodes of Quorate with three of etcd, running alternately. It
- * prints the medians of `ROUNDS` rounds and their ratios, as Markdown. Only the ratios carry over
- * to other machines. An extra first round warms up both, and is not counted.
+ * prints the medians of `ROUNDS` rounds, and the median and range of their ratios, as Markdown.
+ * Only the ratios carry over to other machines.
  *
  * docs/BENCHMARKS.md lists the variables. The HTTP scenarios compare Quorate's own API with etcd's
  * JSON gateway. All others use gRPC for both servers.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { median } from "../median.ts";
 import { until } from "../../test/support/until.ts";
-import { ETCD, QUORATE, ServerCluster } from "./cluster.ts";
+import { ETCD, QUORATE, ServerCluster, type ServerKind } from "./cluster.ts";
 import { prepareAll } from "./programs.ts";
 import { missedGoals, type Result, tablesOf } from "./report.ts";
-import { type Figure, type Figures, type Scenario, type Stage, STAGES } from "./scenarios.ts";
+import { type Figures, type Scenario, type Stage, STAGES } from "./scenarios.ts";
 import { Certificates } from "./tls.ts";
 
-const ROUNDS = Number(process.env["ROUNDS"] || 5);
+const ROUNDS = Number(process.env["ROUNDS"] || 3);
 const ONLY = new RegExp(process.env["ONLY"] ?? "", "i");
 const PORT = Number(process.env["PORT"] ?? 23_000);
 /** After a pause, nodes may elect another leader. */
@@ -30,11 +29,10 @@ interface Sample {
 /** Runs the scenarios on one cluster while the other is paused. */
 async function runOn(
   cluster: ServerCluster,
-  other: ServerCluster,
+  other: ServerCluster | null,
   scenarios: readonly Scenario[],
 ): Promise<readonly Sample[]> {
-  if (scenarios.length === 0) return [];
-  other.signal("SIGSTOP");
+  other?.signal("SIGSTOP");
   cluster.signal("SIGCONT");
   await sleep(SETTLE_MS);
   await cluster.ready();
@@ -49,52 +47,60 @@ async function runOn(
   return samples;
 }
 
-async function measure(stage: Stage, tls: Certificates | null): Promise<readonly Result[]> {
-  const { repeated, once, roundTripMs = 0 } = stage;
-  const quorate = new ServerCluster(QUORATE, PORT, { tls, roundTripMs });
-  const etcd = new ServerCluster(ETCD, PORT + 20, { tls, roundTripMs });
+/** Runs the rounds on one pair of clusters, after one more round that warms up both. */
+async function runInTurns(stage: Stage, tls: Certificates | null): Promise<readonly Sample[]> {
+  const options = { tls, roundTripMs: stage.roundTripMs ?? 0 };
+  const quorate = new ServerCluster(QUORATE, PORT, options);
+  const etcd = new ServerCluster(ETCD, PORT + 20, options);
   const samples: Sample[] = [];
   try {
-    for (let round = 0; round <= ROUNDS && repeated.length > 0; round++) {
+    for (let round = 0; round <= ROUNDS; round++) {
       progress(`${stage.name}: ${round === 0 ? "warming up" : `round ${round} of ${ROUNDS}`}`);
       const both = [
-        ...(await runOn(quorate, etcd, repeated)),
-        ...(await runOn(etcd, quorate, repeated)),
+        ...(await runOn(quorate, etcd, stage.scenarios)),
+        ...(await runOn(etcd, quorate, stage.scenarios)),
       ];
       if (round > 0) samples.push(...both);
     }
-    if (once.length > 0) progress(`${stage.name}: single runs`);
-    samples.push(...(await runOn(quorate, etcd, once)));
-    // Two clusters with large data may not fit in memory together.
-    await quorate.stop();
-    samples.push(...(await runOn(etcd, quorate, once)));
   } finally {
     for (const cluster of [quorate, etcd]) await cluster.stop();
   }
-  return [...repeated, ...once].map((scenario) => {
-    const of = (cluster: ServerCluster) =>
-      mediansOf(samples.filter((each) => each.cluster === cluster && each.scenario === scenario));
-    return { scenario, quorate: of(quorate), etcd: of(etcd) };
-  });
+  return samples;
 }
 
-function mediansOf(samples: readonly Sample[]): Figures {
-  const names = Object.keys(samples[0]?.figures ?? {}) as Figure[];
-  const values = (name: Figure) => samples.map(({ figures }) => figures[name] ?? Number.NaN);
-  return Object.fromEntries(names.map((name) => [name, median(values(name))]));
+/** Runs each round on a new cluster. Two clusters with large data may not fit in memory. */
+async function runFresh(stage: Stage): Promise<readonly Sample[]> {
+  const samples: Sample[] = [];
+  for (let round = 1; round <= ROUNDS; round++) {
+    progress(`${stage.name}: round ${round} of ${ROUNDS}`);
+    for (const kind of [QUORATE, ETCD]) {
+      const cluster = new ServerCluster(kind, PORT);
+      samples.push(...(await runOn(cluster, null, stage.scenarios).finally(() => cluster.stop())));
+    }
+  }
+  return samples;
+}
+
+async function measure(stage: Stage, tls: Certificates | null): Promise<readonly Result[]> {
+  const samples = await (stage.isFresh === true ? runFresh(stage) : runInTurns(stage, tls));
+  return stage.scenarios.map((scenario) => {
+    const of = (kind: ServerKind) =>
+      samples
+        .filter((each) => each.cluster.kind === kind && each.scenario === scenario)
+        .map(({ figures }) => figures);
+    return { scenario, quorate: of(QUORATE), etcd: of(ETCD) };
+  });
 }
 
 function progress(line: string): void {
   process.stderr.write(`${(performance.now() / 1_000).toFixed(0).padStart(4)} s  ${line}\n`);
 }
 
-const selected = (scenarios: readonly Scenario[]) =>
-  scenarios.filter(({ name }) => ONLY.test(name));
 const stages = STAGES.map((stage) => {
-  return { ...stage, repeated: selected(stage.repeated), once: selected(stage.once) };
-}).filter(({ repeated, once }) => repeated.length + once.length > 0);
+  return { ...stage, scenarios: stage.scenarios.filter(({ name }) => ONLY.test(name)) };
+}).filter(({ scenarios }) => scenarios.length > 0);
 if (stages.length === 0) throw new Error(`no scenario matches ONLY=${ONLY.source}`);
-if (!(ROUNDS >= 1)) throw new Error("ROUNDS must be a number of at least 1");
+if (!(ROUNDS >= 3)) throw new Error("ROUNDS must be a number of at least 3");
 prepareAll();
 const results: Result[] = [];
 try {

@@ -1,11 +1,12 @@
 /** Formats the results of `make bench-etcd` as the tables of docs/BENCHMARKS.md. */
+import { median } from "../median.ts";
 import type { Figure, Figures, Scenario } from "./scenarios.ts";
 
-/** The medians of a scenario. */
+/** The figures of a scenario in each round. */
 export interface Result {
   readonly scenario: Scenario;
-  readonly quorate: Figures;
-  readonly etcd: Figures;
+  readonly quorate: readonly Figures[];
+  readonly etcd: readonly Figures[];
 }
 
 /** The figures of the second table. The label follows the scenario's name. */
@@ -18,12 +19,26 @@ const FORMATS = {
   idle: { label: "", unit: "%" },
 } as const;
 
-const text = (value = Number.NaN) => value.toLocaleString("en", { maximumSignificantDigits: 3 });
+/** Rounds differ by a tenth or more, so a third digit would be noise. */
+const text = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: 2 });
 const row = (...cells: readonly string[]) => `|${cells.join("|")}|`;
 const figuresOf = ({ scenario }: Result) => Object.keys(scenario.goals) as Figure[];
+const valuesOf = (rounds: readonly Figures[], figure: Figure) =>
+  rounds.map((figures) => figures[figure] ?? Number.NaN);
 
-function ratioOf({ quorate, etcd }: Result, figure: Figure): number {
-  return (quorate[figure] ?? Number.NaN) / (etcd[figure] ?? Number.NaN);
+/** Each round has its own ratio, because both servers met the same conditions in it. */
+function ratiosOf({ quorate, etcd }: Result, figure: Figure): readonly number[] {
+  const theirs = valuesOf(etcd, figure);
+  return valuesOf(quorate, figure).map((own, round) => own / (theirs[round] ?? Number.NaN));
+}
+
+/** The median and the range. */
+function ratioText(result: Result, figure: Figure): string {
+  const ratios = ratiosOf(result, figure);
+  const [middle, least, most] = [median(ratios), Math.min(...ratios), Math.max(...ratios)];
+  // A second decimal is shown only if the rounds agree that closely, or the ratio is small.
+  const digits = most - least < 0.1 || middle < 0.3 ? 2 : 1;
+  return `${middle.toFixed(digits)} (${least.toFixed(digits)} to ${most.toFixed(digits)})`;
 }
 
 export function tablesOf(results: readonly Result[]): string {
@@ -31,10 +46,10 @@ export function tablesOf(results: readonly Result[]): string {
   const others = [row("Figure", "Quorate", "etcd", "Ratio")];
   for (const result of results) {
     const { scenario, quorate, etcd } = result;
-    const ratio = (figure: Figure) => ratioOf(result, figure).toFixed(2);
+    const ratio = (figure: Figure) => ratioText(result, figure);
     for (const figure of figuresOf(result)) {
       if (figure === "cpu") continue;
-      const numbers = [text(quorate[figure]), text(etcd[figure])];
+      const numbers = [quorate, etcd].map((rounds) => text(median(valuesOf(rounds, figure))));
       if (figure === "rate")
         rates.push(row(scenario.name, ...numbers, ratio("rate"), ratio("cpu")));
       else {
@@ -56,7 +71,7 @@ export function missedGoals(results: readonly Result[]): readonly string[] {
   return results.flatMap((result) => {
     return figuresOf(result).flatMap((figure) => {
       const { name, goals } = result.scenario;
-      const [ratio, goal] = [ratioOf(result, figure), goals[figure] ?? null];
+      const [ratio, goal] = [median(ratiosOf(result, figure)), goals[figure] ?? null];
       if (goal === null || (figure === "rate" ? ratio >= goal : ratio <= goal)) return [];
       return [`missed: ${name}: ${figure} is ${ratio.toFixed(2)} times etcd's, goal ${goal}`];
     });

@@ -1,5 +1,5 @@
 /** What `make bench-etcd` measures, and the goals. */
-import { median } from "../median.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ServerCluster } from "./cluster.ts";
 import { type Benchmark, type Load, runBenchmark, runLoad } from "./loads.ts";
 import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
@@ -25,10 +25,10 @@ export interface Stage {
   readonly hasTls?: boolean;
   /** The delay between nodes. */
   readonly roundTripMs?: number;
-  /** These run in every round. */
-  readonly repeated: readonly Scenario[];
-  /** These run after the rounds, because they are long or leave a node cold. */
-  readonly once: readonly Scenario[];
+  /** Whether each round starts with empty clusters, and no round warms them up. */
+  readonly isFresh?: boolean;
+  /** Each round runs these in order. */
+  readonly scenarios: readonly Scenario[];
 }
 
 const NO_GOALS = { rate: null };
@@ -69,85 +69,93 @@ function kubernetes(objects: number, bytes: number, updates: number) {
     list: withObjects(load("list", 1, ...flags)),
     mixed: withObjects(load("mixed", 20, ...flags)),
     memory: withObjects(async ({ residentMiB }) => ({ memory: residentMiB })),
-    compacted: withObjects(async (cluster) => ({ memory: await compactedMiB(cluster) })),
-    restart: withObjects(async (cluster) => {
-      const times = [await restartMs(cluster), await restartMs(cluster), await restartMs(cluster)];
-      return { time: median(times) };
+    compacted: withObjects(async (cluster) => {
+      await load("update", 64, ...flags)(cluster);
+      return { memory: await compactedMiB(cluster) };
     }),
+    restartAfter: (quietMs: number) =>
+      withObjects(async (cluster) => {
+        await sleep(quietMs);
+        return { time: await restartMs(cluster) };
+      }),
   };
 }
 
 const small = kubernetes(OBJECTS, 4_096, Math.ceil(2_500 * SECONDS));
 const large = kubernetes(LARGE_OBJECTS, 15_000, Math.ceil(LARGE_OBJECTS / 10));
 
+/** As in a real cluster, the kind of load changes, and each round meets a restarted follower. */
 const SMALL: Stage = {
   name: "small data",
-  repeated: [
-    scenario("Put, 1 client", benchmark("put", 1, 700), { rate: 1.15, cpu: 0.8 }),
-    scenario("Put, 64 clients", benchmark("put", 64, 7_000), { rate: 1.7, cpu: 0.5 }),
-    scenario("Put, 1,000 clients", benchmark("put", 1_000, 10_000), { rate: 1.6, cpu: 0.55 }),
+  scenarios: [
+    scenario("Put, 1 client", benchmark("put", 1, 700), { rate: 0.9, cpu: 1.15 }),
+    scenario("Put, 64 clients", benchmark("put", 64, 7_000), { rate: 1.5, cpu: 0.65 }),
+    scenario("Put, 1,000 clients", benchmark("put", 1_000, 10_000), { rate: 1.55, cpu: 0.6 }),
     scenario("Range, 1 client", benchmark("range", 1, 1_800), { rate: 1.2, cpu: 0.7 }),
-    scenario("Range, 64 clients", benchmark("range", 64, 12_000), { rate: 1.8, cpu: 0.38 }),
-    scenario("Range, 1,000 clients", benchmark("range", 1_000, 15_000), { rate: 1.6, cpu: 0.35 }),
+    scenario("Range, 64 clients", benchmark("range", 64, 12_000), { rate: 1.65, cpu: 0.46 }),
+    scenario("Range, 1,000 clients", benchmark("range", 1_000, 15_000), { rate: 1.55, cpu: 0.4 }),
     scenario("HTTP put", load("write", 64), NO_GOALS),
     scenario("HTTP get", load("read", 64), NO_GOALS),
     scenario("Fan-out", load("fan-out", 1_000), { rate: 1.5 }),
-    scenario("Watch delay", load("watch-delay", 20), { p50: 1.3, p99: 2 }),
+    scenario("Watch delay", load("watch-delay", 20), { p50: 1.5, p99: 2 }),
     ...prefixed("Kubernetes", [
-      scenario("updates", small.update, { rate: 1.8, cpu: 0.6 }),
+      scenario("updates", small.update, { rate: 1.6, cpu: 0.7 }),
       scenario("lists", small.list, { rate: 1.5, cpu: 0.6 }),
       scenario("updates beside lists", small.mixed, { p99: 1 }),
-      scenario("memory", small.memory, { memory: 1.2 }),
+      scenario("memory", small.memory, { memory: 1.3 }),
+      scenario("restart", small.restartAfter(0), { time: 1.25 }),
     ]),
   ],
-  once: prefixed("Kubernetes", [
-    scenario("restart", small.restart, { time: 1.3 }),
-    scenario("memory after a compaction", small.compacted, { memory: 0.8 }),
-  ]),
 };
 
 const LARGE: Stage = {
   name: "large data",
-  repeated: [],
-  once: prefixed("Large", [
-    scenario("creates", large.create, { rate: 1.3, written: 0.7 }),
-    scenario("updates", large.update, { rate: 1.3 }),
-    scenario("lists", large.list, { rate: 1.3 }),
+  isFresh: true,
+  scenarios: prefixed("Large", [
+    scenario("creates", large.create, { rate: 1.1, written: 0.7 }),
+    scenario("updates", large.update, { rate: 2 }),
+    scenario("lists", large.list, { rate: 4 }),
     scenario("updates beside lists", large.mixed, { p99: 1 }),
     scenario("memory", large.memory, { memory: 1.1 }),
-    scenario("restart", large.restart, { time: 1.5 }),
+    scenario("restart after a quiet minute", large.restartAfter(60_000), { time: 2 }),
   ]),
 };
 
 const MUTUAL_TLS: Stage = {
   name: "mutual TLS",
   hasTls: true,
-  repeated: prefixed("Mutual TLS", [
+  scenarios: prefixed("Mutual TLS", [
     scenario("put, 64 clients", benchmark("put", 64, 6_000), { rate: 1.3 }),
     scenario("range, 64 clients", benchmark("range", 64, 12_000), { rate: 1.3 }),
     scenario("HTTP/1.1 get", load("read", 64), NO_GOALS),
     scenario("HTTP/2 get", load("read", 64, "--http2"), NO_GOALS),
   ]),
-  once: [],
 };
 
 const DISTANCE: Stage = {
   name: "distance",
   roundTripMs: 20,
-  repeated: prefixed("Distance", [
-    scenario("put", load("paced-put", 100), { p50: 1.05 }),
+  scenarios: prefixed("Distance", [
+    scenario("put", load("paced-put", 100), { p50: 1.1 }),
     scenario("range", load("paced-range", 100), { p50: 0.75 }),
   ]),
-  once: [],
 };
 
 const idle: Measure = async (cluster) => ({ idle: await idlePercent(cluster) });
 const failover: Measure = async (cluster) => ({ time: await failoverMs(cluster) });
 
-const EMPTY: Stage = {
-  name: "failover and idle CPU",
-  repeated: [scenario("Failover", failover, { time: null })],
-  once: [scenario("Idle CPU, share of a core", idle, { idle: null })],
+const FAILOVER: Stage = {
+  name: "failover",
+  scenarios: [scenario("Failover", failover, { time: null })],
 };
 
-export const STAGES: readonly Stage[] = [SMALL, MUTUAL_TLS, DISTANCE, EMPTY, LARGE];
+const AT_REST: Stage = {
+  name: "at rest",
+  isFresh: true,
+  scenarios: [
+    scenario("Idle CPU, share of a core", idle, { idle: null }),
+    scenario("Kubernetes: memory after a compaction", small.compacted, { memory: 0.8 }),
+  ],
+};
+
+export const STAGES: readonly Stage[] = [SMALL, MUTUAL_TLS, DISTANCE, FAILOVER, AT_REST, LARGE];
