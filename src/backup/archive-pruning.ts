@@ -1,6 +1,6 @@
 /** Removes old full backups, and the files of the log archive that only they have needed. */
 import { archiveFolder, comparePoints, type Listing } from "./archive-format.ts";
-import { type ArchivePlace, isWhole, list } from "./archive-survey.ts";
+import { type ArchivePlace, list, soundBackups } from "./archive-survey.ts";
 import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
 import { backupsOf, reasonOf } from "./target.ts";
 
@@ -30,10 +30,7 @@ export async function prune(
   const { target, cluster } = place;
   const listing = await list(place, "");
   const all = inLogOrder(await backupsOf(target, cluster), listing.labels);
-  const kept = oldestKept(
-    all.filter((backup) => isWhole(backup, listing.seals)),
-    retention,
-  );
+  const kept = oldestKept(soundBackups(all, listing.seals), retention);
   if (kept === undefined) return;
   const position = all.indexOf(kept);
   const remaining = all.slice(position);

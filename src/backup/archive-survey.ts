@@ -64,10 +64,13 @@ export async function survey(place: ArchivePlace): Promise<Survey> {
   // A seal is written after its backup, so it is listed first.
   const { labels, seals } = await list(place, AFTER_PARTS);
   const all = inLogOrder(await backupsOf(target, cluster), labels);
-  const backups = all.filter((backup) => isWhole(backup, seals));
+  const backups = soundBackups(all, seals);
   const sealsOf = ({ at }: Pick<Label, "at">) => seals.filter((seal) => seal.at === at);
   // A backup lacks its seal for a moment, or if an earlier release made it.
-  const base = backups.findLast((each) => sealsOf(each).length > 0) ?? backups.at(-1) ?? null;
+  const base =
+    backups.findLast((each) => each.label !== null && sealsOf(each).length > 0) ??
+    backups.at(-1) ??
+    null;
   const later = labels.filter((label) => isAfter(label, base));
   const lost = later.findLast((label) => sealsOf(label).length > 0);
   const hole = base?.label ? await findHole(place, base.label) : null;
@@ -80,6 +83,19 @@ export async function survey(place: ArchivePlace): Promise<Survey> {
     damage: lost === undefined ? hole : `${backupName(cluster, lost.at)} is missing or truncated`,
     isBackupPending: later.some(({ at }) => !all.some((backup) => backup.at === at)),
   };
+}
+
+/**
+ * The backups that count for the schedule and for pruning. One that follows all labels only by its
+ * date does not, because a wrong date would make it the newest for a long time.
+ */
+export function soundBackups(
+  all: readonly PlacedBackup[],
+  seals: readonly Seal[],
+): readonly PlacedBackup[] {
+  const whole = all.filter((backup) => isWhole(backup, seals));
+  const last = whole.findLastIndex(({ label }) => label !== null);
+  return last < 0 ? whole : whole.slice(0, last + 1);
 }
 
 export function isWhole({ at, bytes }: PlacedBackup, seals: readonly Seal[]): boolean {

@@ -130,6 +130,8 @@ class Replay {
   async #replayFrom(backup: PlacedBackup): Promise<Replayed | null> {
     const state = await this.#load(backup);
     if (state === null || !this.#isOwnCluster(state)) return null;
+    // A wrong date has placed a backup without a label after a newer one.
+    if (backup.label === null && state.meta.index < backup.index) return null;
     const { store } = state;
     const range = await this.#rangeOfGoal(state);
     if (store.revision > this.#goal.revision || reachOf(store) >= range.from) {

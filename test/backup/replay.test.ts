@@ -154,6 +154,15 @@ test("a backup with a date in the future keeps its place in the log", async () =
   expect([2, 6].map((revision) => existsSync(backups[revision]))).toEqual([false, true]);
 });
 
+test("a misdated backup that has lost its label does not displace the newest one", async () => {
+  const { target, backups, labels } = await archive({
+    dateOf: (revision) => (revision === 2 ? 1e12 : 0),
+  });
+  rmSync(labels[2]);
+  await pruneTo(target, 1);
+  expect(existsSync(backups[6])).toBe(true);
+});
+
 test("a clock that was ahead for one write is corrected, or its time is refused", async () => {
   const { add, writePart, revisionAt, digests, store } = await archive();
   const write = (time: number) => {

@@ -1,10 +1,12 @@
 /** Logs the leader's wall clock, from which the store derives the times of revisions. */
 import { encodeCommand } from "../../core/kv/commands/command.ts";
-import { FORMAT_4 } from "../../core/kv/format.ts";
+import { FORMAT_4, formatOf } from "../../core/kv/format.ts";
 import { CLOCK_SKEW_MS } from "../../core/kv/mvcc/wall-clocks.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Millis } from "../../lib/clock.ts";
+import type { RaftLog } from "../../core/raft/log.ts";
+import { asIndex } from "../../core/raft/types.ts";
 import type { Raft } from "../../core/raft/raft.ts";
 
 /**
@@ -27,9 +29,14 @@ export function wallClockLogger(
   wallClockAt: (now: Millis) => number,
 ): (raft: Raft, now: Millis) => void {
   let logged = { term: -1, offset: 0 };
+  let checked = { term: -1, hasTimes: false };
   return (raft, now) => {
     const { core } = raft;
-    if (core.role.kind !== "leader" || store.format < FORMAT_4) return;
+    if (core.role.kind !== "leader") return;
+    // A leader that has just restarted may not have applied the raise of the format yet.
+    if (store.format < FORMAT_4 && checked.term !== core.term)
+      checked = { term: core.term, hasTimes: hasUnappliedFormat4(core.log) };
+    if (store.format < FORMAT_4 && !checked.hasTimes) return;
     core.now = now;
     const unixMs = wallClockAt(now);
     const offset = unixMs - core.clusterTime();
@@ -37,6 +44,14 @@ export function wallClockLogger(
     const position = raft.propose([timeCommand(unixMs)], now);
     if (typeof position !== "string") logged = { term: core.term, offset };
   };
+}
+
+function hasUnappliedFormat4(log: RaftLog): boolean {
+  for (let index = log.applied + 1; index <= log.lastIndex; index++) {
+    const { kind, data } = log.entryAt(asIndex(index));
+    if (kind === "command" && formatOf(data) >= FORMAT_4) return true;
+  }
+  return false;
 }
 
 /**

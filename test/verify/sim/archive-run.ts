@@ -57,7 +57,7 @@ export class ArchiveRun {
   >();
   readonly #result: ArchiveResult = { exact: 0, refused: 0 };
   #diverged: SimNode | null = null;
-  #hasDiverged = false;
+  #mayDiverge: boolean;
   #isWriting = true;
 
   constructor(seed: string) {
@@ -72,7 +72,10 @@ export class ArchiveRun {
     const calm = { nodes: 3, lossPercent: 0, repeatPercent: 0, delayMaxMs: 5, slowDiskPercent: 0 };
     const roomy = { diskMaxMs: 3, linkMessagesMax: 1_000, windowMessages: 100 };
     const batches = { appendEntriesMax: 100, appendBytesMax: 10_000, snapshotChunkBytes: 10_000 };
-    const options = { ...drawOptions(random), ...calm, ...roomy, ...batches };
+    // A diverged leader would spread its state with a snapshot, and then outvote the correct node.
+    this.#mayDiverge = random.chance(50);
+    const snapshotEntries = this.#mayDiverge ? 10_000 : random.pick([10, 50]);
+    const options = { ...drawOptions(random), ...calm, ...roomy, ...batches, snapshotEntries };
     const [events, sometimes] = [this.#events, new RareStateCounter()];
     const network = new SimNetwork(events, new Prng(`${seed}/network`), { options, sometimes });
     const wallClock = (node: SimNode) => this.#wallClockOf(node);
@@ -219,8 +222,8 @@ export class ArchiveRun {
       later(() => this.#location.faults.clear());
     } else if (fault === "file") {
       this.#trace(this.#location.damage());
-    } else if (fault === "diverge" && node.isUp && !this.#hasDiverged) {
-      [this.#diverged, this.#hasDiverged] = [node, true];
+    } else if (fault === "diverge" && node.isUp && this.#mayDiverge) {
+      [this.#diverged, this.#mayDiverge] = [node, false];
       const { store } = node.life;
       store.apply(encodeCommand(put("stray", "bit")), store.clusterTime);
     }

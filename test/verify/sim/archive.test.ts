@@ -3,7 +3,12 @@ import { expect, test } from "vitest";
 import { sized } from "../../support/sized.ts";
 import { ArchiveRun } from "./archive-run.ts";
 
-const SEEDS = Array.from({ length: sized(5, 40) }, (_, at) => String(at + 1));
+/**
+ * A leader wrote before it had applied the format. Two misdated backups lost their labels. A clock
+ * was wrong twice in a row.
+ */
+const REGRESSIONS = ["31", "62", "81", "306"];
+const SEEDS = [...Array.from({ length: sized(2, 30) }, (_, at) => String(at + 1)), ...REGRESSIONS];
 
 test.for(SEEDS)("restores are exact or refused, and the archive heals (seed %s)", async (seed) => {
   expect((await new ArchiveRun(seed).run()).exact).toBeGreaterThan(0);

@@ -92,9 +92,11 @@ function judge(logged: readonly WallClock[]): readonly JudgedClock[] {
     const { offset } = clock;
     const error = offset - trusted;
     // A clock that was wrong for a while has a predecessor that agrees with the trusted clock.
-    const agreeing = logged
+    const distance = (other: WallClock): number => Math.abs(other.offset - trusted);
+    const [agreeing] = logged
       .slice(Math.max(0, at - LOOK_BACK), at)
-      .findLast((earlier) => Math.abs(earlier.offset - trusted) < Math.abs(error) / 4);
+      .filter((earlier) => distance(earlier) < Math.abs(error) / 4)
+      .sort((one, other) => distance(one) - distance(other));
     const isWrong = Math.abs(error) > CLOCK_SKEW_MS && (error > 0 || agreeing !== undefined);
     if (!isWrong) trusted = offset;
     const low = isWrong ? Math.min(agreeing?.offset ?? trusted, trusted) : offset;
