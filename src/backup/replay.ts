@@ -83,6 +83,8 @@ class Replay {
   #bumpRevision: number | null = null;
   /** The generations of such other clusters. */
   readonly #foreign = new Set<number>();
+  /** Backups without a label whose contents are older than their date says. */
+  readonly #misdated = new Set<PlacedBackup>();
   /** Why the newest backup that was tried could not be used, or null. */
   #failure: OperatorError | null = null;
   #oldest = "";
@@ -131,7 +133,10 @@ class Replay {
     const state = await this.#load(backup);
     if (state === null || !this.#isOwnCluster(state)) return null;
     // A wrong date has placed a backup without a label after a newer one.
-    if (backup.label === null && state.meta.index < backup.index) return null;
+    if (backup.label === null && state.meta.index < backup.index) {
+      this.#misdated.add(backup);
+      return null;
+    }
     const { store } = state;
     const range = await this.#rangeOfGoal(state);
     if (store.revision > this.#goal.revision || reachOf(store) >= range.from) {
@@ -314,7 +319,8 @@ class Replay {
       .sort(comparePoints);
     // Without a label, only its date tells where a backup is.
     const time = Math.max(store.times.clocks.timeAt(store.clusterTime) ?? 0, backup.at);
-    const { name } = next ?? backups.find(({ at, label }) => at > time && label === null) ?? {};
+    const unlabeled = backups.filter((each) => each.label === null && !this.#misdated.has(each));
+    const { name } = next ?? unlabeled.find(({ at }) => at > time) ?? {};
     if (name === undefined) return null;
     const last = next?.index ?? 0;
     const entries = last > here.index ? `${here.index + 1} to ${last}` : `after ${here.index}`;

@@ -266,9 +266,13 @@ export class ArchiveRun {
   async #checkPruned(files: readonly string[]): Promise<void> {
     const { backupMs, keep } = this.#settings;
     await this.#runFor((keep + 3) * backupMs);
-    const left = files.filter(
-      (name) => /\.(backup|log)$/.test(name) && this.#location.files.has(name),
-    );
+    // A backup that has lost its label may be the newest one until its date has passed.
+    const [location] = await listClusters(this.#location.reader);
+    const now = START + this.#events.now;
+    const unplaced = location?.backups.filter(({ label, at }) => label === null && at > now) ?? [];
+    const left = files
+      .filter((name) => /\.(backup|log)$/.test(name) && this.#location.files.has(name))
+      .filter((name) => !unplaced.some((backup) => backup.name === name));
     assert(left.length === 0, () => `old files are not pruned: ${left.join(", ")}`);
     assert((await this.#checkRestore("latest")) === this.#truth.size + 1, "too much is pruned");
   }
