@@ -5,8 +5,9 @@
  * ```
  * "about"                 version of this bucket (1), revision, bumpRevision (varints)
  * "expiry/" revision (8)  nothing: the keys of this revision were deleted as their lease expired
- * "lease/" id (8)         the lease, as in kv/result.ts
- * "state/" number (8)     a chunk of a snapshot without keys and leases: kv/snapshot.ts
+ * "lease/" id (8)         the lease, as in src/core/kv/commands/result.ts
+ * "state/" number (8)     a chunk of a snapshot without keys and leases, as in
+ *                         src/core/kv/snapshot/writer.ts
  * ```
  */
 import { type Lease, Leases } from "../../core/kv/leases.ts";

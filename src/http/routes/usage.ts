@@ -46,8 +46,8 @@ export const usageRoutes = [
     path: "/v1/usage",
     summary: "Measure the children of a prefix",
     description:
-      "A child extends the prefix by at least one byte, up to the next slash. A key without " +
-      "such a slash is a child of its own. Requires read permission for the prefix.",
+      "A child extends the prefix by at least one byte, up to the next slash. A key that has " +
+      "no further slash is listed alone. Requires read permission for the prefix.",
     query: {
       ...readParams,
       prefix: z.string().optional(),
