@@ -40,7 +40,20 @@ test("undo --from loads an etcd snapshot into an etcd-mode node, and is reversib
   expect(created + skipped).toBe(storeFrom(snapshot).liveKeys);
   expect(created).toBeGreaterThan(0);
   expect(await client.count()).toBe(created);
-  expect(await undo("--from", file)).toMatchObject({ created: 0, updated: 0, deleted: 0 });
+  const unchanged = { created: 0, updated: 0, deleted: 0 };
+  expect(await undo("--from", file)).toMatchObject({ ...unchanged, to_time: null });
+  const { stdout } = await inProcess([
+    "undo",
+    "",
+    "--from",
+    file,
+    "--dry-run",
+    "-o",
+    "table",
+    "-e",
+    url,
+  ]);
+  expect(stdout).toMatch(/^To return to revision \d+ \(time unknown\) from /m);
   expect(await undo("--to", String(before))).toMatchObject({ deleted: created });
 });
 

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { formatLocalTime } from "../../src/cli/times.ts";
 import { QuorateClient } from "../../src/client/index.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
@@ -75,6 +76,29 @@ test("undo reverts a prefix to a point in time, and is itself reversible", async
   expect(await contents("")).toEqual(["a/1=good", "a/2=good", "a/3=good", "b=wrong"]);
   await undo("a/", "--to", String(summary.previous_revision), "--yes");
   expect(await contents("a/")).toEqual(wrong);
+});
+
+test("undo prints the revision and the true time of the state that it took", async () => {
+  const good = (await client.put("t/1", "good")).revision;
+  const { time } = await (await fetch(`${cli.endpoints}/v1/history?revision=${good}`)).json();
+  await sleep(1_000);
+  const asked = (await quietTime()).toISOString();
+  const wrong = (await client.put("t/1", "wrong")).revision;
+  const file = join(folder, "times");
+  await cli.call(["backup", file]);
+  for (const source of [[], ["--from", file]]) {
+    for (const mode of ["--dry-run", "--yes"]) {
+      const args = ["t/", "--to", asked, mode, ...source];
+      const summary = linesOf(await undo(...args)).at(-1);
+      expect(summary).toMatchObject({ to_revision: good, to_time: time });
+      const { stdout } = await cli.call(["undo", ...args], { terminal: true });
+      expect(stdout).toContain(`revision ${good} (${formatLocalTime(Date.parse(time))})`);
+    }
+  }
+  // The first eight columns are those of version 0.3.0.
+  const { stdout } = await undo("t/", "--to", String(good), "--dry-run", "-o", "raw");
+  expect(stdout).toBe(`t/\t${good}\t${wrong + 1}\t0\t0\t0\t0\ttrue\t0\t${time}\n`);
+  await client.delete("t/1");
 });
 
 test("undo takes several prefixes and keys, and its revert matches only those", async () => {

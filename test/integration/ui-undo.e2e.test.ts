@@ -12,6 +12,7 @@ async function capture({ page }: ConsolePage, name: string): Promise<void> {
   if (folder === undefined) return;
   for (const [colorScheme, width] of [
     ["dark", 390],
+    ["light", 390],
     ["dark", 1366],
     ["light", 1366],
   ]) {
@@ -38,7 +39,7 @@ test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps",
 
   const ui = await ConsolePage.open(browser, `${url}/ui#/keys?prefix=app/`);
   const row = (text: RegExp) => ui.page.locator(".changes li", { hasText: text });
-  const deleted = row(/\d\d:\d\d:\d\d [A-Z]+.*flags\/ 120 keys deleted/);
+  const deleted = row(/\d\d:\d\d:\d\d\s[A-Z]+.*flags\/ 120 keys deleted/);
   await deleted.waitFor();
   await capture(ui, "changes");
   await deleted.getByRole("button", { name: "Undo from here" }).click();
@@ -48,6 +49,7 @@ test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps",
   await ui.confirm("Enable editing and undo");
   expect(await count()).toBe(120);
   await row(/120 keys created.*revision 255/).waitFor();
+  await capture(ui, "repaired");
 
   await ui.go("#/keys?key=app/port");
   await ui.shows("8080", ".view");

@@ -74,7 +74,7 @@ export async function undo(
   const job = { session, send, selection, targets: targetsOf(selection), source, before, again };
   if (flags.dryRun === true) {
     const counts = await preview(stepsOf(job), output, Number.POSITIVE_INFINITY);
-    output.print(planText(job, counts), { ...summaryOf(job, counts), dry_run: true });
+    output.print(planText(job, counts), summaryOf(job, counts, { dry_run: true }));
     await requireRoom(job, stepsOf(job));
     return EXIT.done;
   }
@@ -159,7 +159,8 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
     const isUnknown = error instanceof QuorateError && error.outcome === "unknown";
     if (writesOf(counts) === 0 && !isUnknown) throw error;
     const written = pluralize(writesOf(counts), "key");
-    warn(`stopped after ${written}: run it again${job.again}, or revert it: ${revertCommand(job)}`);
+    const advice = `run it again${job.again}, or revert it: ${revertCommand(job)}`;
+    warn(`the undo to ${job.source.label} stopped after ${written}: ${advice}`);
     if (!(error instanceof QuorateError) || isUnknown) throw error;
     throw new CommandError(error.message, EXIT.partly);
   }
@@ -168,7 +169,7 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   const revert = hasWritten && (await canRevert(job)) ? revertCommand(job) : null;
   if (hasWritten && revert === null)
     warn(`revision ${job.before} is compacted, so only a backup can revert this undo`);
-  output.print(resultText(job, counts, revert), { ...summaryOf(job, counts), revert });
+  output.print(resultText(job, counts, revert), summaryOf(job, counts, { revert }));
   return isPartial ? EXIT.partly : EXIT.done;
 }
 
@@ -213,12 +214,25 @@ function revertCommand({ selection, before }: Undo): string {
   return selection.commandFor(before);
 }
 
-function summaryOf({ selection: { prefixes, keys }, source, before }: Undo, counts: Counts) {
+/** The order of the fields is that of the raw format's columns, so new ones go last. */
+function summaryOf(
+  { selection: { prefixes, keys }, source, before }: Undo,
+  counts: Counts,
+  outcome: { readonly dry_run: true } | { readonly revert: string | null },
+) {
   const { create: created, update: updated, delete: deleted, skip: skipped } = counts;
   const revisions = { to_revision: source.revision, previous_revision: before };
   const isOnePrefix = prefixes.length === 1 && keys.length === 0;
   const prefix = isOnePrefix ? prefixes[0] : null;
-  return { prefix, ...revisions, created, updated, deleted, skipped, locks: counts.locks };
+  const changes = { created, updated, deleted, skipped };
+  return {
+    prefix,
+    ...revisions,
+    ...changes,
+    ...outcome,
+    locks: counts.locks,
+    to_time: source.time,
+  };
 }
 
 function noCounts(): Counts {

@@ -69,7 +69,7 @@ function suggestBackup(error: unknown): never {
 }
 
 function labelOf(revision: number, time: number | null): string {
-  return `revision ${revision}${time === null ? "" : ` (${formatLocalTime(time)})`}`;
+  return `revision ${revision} (${time === null ? "time unknown" : formatLocalTime(time)})`;
 }
 
 async function* keysOf(

@@ -49,9 +49,9 @@ export function duration(ms) {
   return `${Math.floor(seconds / size)} ${unit}${rest > 0 ? ` ${rest} ${nextUnit}` : ""}`;
 }
 
-/** Such as `14:05:03 CET`. */
+/** Such as `14:05:03 CET`, with a space at which no line breaks. */
 export function timeOfDay(at) {
-  return time.format(new Date(at));
+  return time.format(new Date(at)).replace(" ", "\u00a0");
 }
 
 /** Formats a local time, with as much of its date as differs from today's. */
