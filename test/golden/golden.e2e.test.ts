@@ -74,8 +74,8 @@ function hashOf(store: KvStore): string {
   return hash.finish();
 }
 
-test("golden directories exist for v0.1 and v0.2", () => {
-  expect(versions).toEqual(expect.arrayContaining(["v0.1", "v0.2"]));
+test("golden directories exist for every released version", () => {
+  expect(versions).toEqual(expect.arrayContaining(["v0.1", "v0.2", "v0.3"]));
 });
 
 describe.each(versions)("the data directories written by %s", (version) => {

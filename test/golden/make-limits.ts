@@ -3,7 +3,7 @@
  * The commit is one of releases.ts, and the checkout has its sources and packages.
  */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import type { KvStore } from "../../src/core/kv/store.ts";
@@ -61,7 +61,9 @@ try {
     const flags = ["--quota-bytes", `${QUOTA_BYTES}`];
     directory = await serve(flags, () => quotaLimits(node, QUOTA_BYTES));
   }
-  const { KvStore: Store } = (await import(resolve(checkout, "src/core/kv/store.ts"))) as {
+  // The store was outside src/core up to version 0.3.0.
+  const kv = existsSync(join(checkout, "src/core")) ? "src/core/kv" : "src/kv";
+  const { KvStore: Store } = (await import(resolve(checkout, kv, "store.ts"))) as {
     readonly KvStore: typeof KvStore;
   };
   const generated = Object.entries(logsOf(release.format)).map(

@@ -11,6 +11,8 @@ import { ByteWriter, byteStringToBytes, NewerFormatError } from "../../src/lib/b
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { Prng } from "../support/prng.ts";
 import { decodeCommand } from "../../src/core/kv/commands/command.ts";
+import { FORMAT } from "../../src/core/kv/format.ts";
+import { FORMAT_8 } from "../../src/core/kv/snapshot/writer.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import {
   type NodeIdentity,
@@ -80,17 +82,17 @@ function configurationOfFormat4(): Uint8Array {
 }
 
 /** The header of a state in the next format. */
-const STATE_OF_FORMAT_8 = Uint8Array.of(1, 8, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0);
+const NEWER_STATE = Uint8Array.of(1, FORMAT_8 + 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0);
 
 describe("decoding data from a newer version", () => {
   test.each<[string, () => unknown]>([
-    ["a command in a newer format", () => decodeCommand(Uint8Array.of(5, 3, 1))],
+    ["a command in a newer format", () => decodeCommand(Uint8Array.of(FORMAT + 1, 3, 1))],
     ["a command with an unknown op", () => decodeCommand(Uint8Array.of(2, 99))],
     ["a command with unknown flags", () => decodeCommand(Uint8Array.of(1, 2, 2, 0, 1, 0x6b))],
     ["an unknown condition", () => decodeCommand(Uint8Array.of(1, 2, 0, 1, 6, 1, 0x6b))],
     ["an unknown operation in a transaction", () => decodeCommand(Uint8Array.of(1, 4, 0, 1, 6, 0))],
     ["a configuration in a newer format", () => decodeConfiguration(configurationOfFormat4())],
-    ["a state in a newer format", () => new KvStore().restorer().feed(STATE_OF_FORMAT_8)],
+    ["a state in a newer format", () => new KvStore().restorer().feed(NEWER_STATE)],
     [
       "an entry of an unknown kind, from a peer",
       () => {
@@ -177,12 +179,12 @@ function append(entry: Entry) {
 }
 
 /** Writes a snapshot with a newer state format, and a log that starts after it. */
-async function stateOfFormat8(disk: Disk): Promise<void> {
+async function newerState(disk: Disk): Promise<void> {
   const { snapshots, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
   const place = { index: asIndex(1), term: asTerm(1) };
   const meta = { ...place, time: 0 as ClusterTime, configuration };
   await waitUntilDurable((done) => {
-    snapshots.save({ meta, chunks: [STATE_OF_FORMAT_8].values() }, () => done());
+    snapshots.save({ meta, chunks: [NEWER_STATE].values() }, () => done());
   });
   const hardState = { term: asTerm(1), vote: null };
   await waitUntilDurable((done) => {
@@ -246,7 +248,7 @@ describe("a data directory from a newer version is rejected and left unchanged",
       append(entryOf("config", configurationOfFormat4())),
       nothing,
     ],
-    ["a snapshot whose state has a newer format", stateOfFormat8, nothing],
+    ["a snapshot whose state has a newer format", newerState, nothing],
   ])("if it has %s", async (_what, write, change) => {
     const folder = temporaryFolder();
     await memberIn(folder, write);

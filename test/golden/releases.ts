@@ -9,6 +9,7 @@ export const RELEASES = [
   { commit: "9d620b3", format: 1, readBytesMax: 8 * MIB },
   { commit: "1bccba5", format: 2, readBytesMax: 2 * MIB },
   { commit: "b3da91c", format: 3, readBytesMax: 16 * MIB },
+  { commit: "8ca786a", format: 4, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
