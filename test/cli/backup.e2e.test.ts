@@ -44,7 +44,7 @@ describe("backup", () => {
     for (let at = 0; at < 5; at++) await put(`b/large/${at}`, "x".repeat(100_000));
     const { code, stdout, stderr } = await fixture.run(["backup", file], { terminal: true });
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
-    expect(stdout).toMatch(/^\r\S+\d \wB received/);
+    expect(stdout).toMatch(/^\r\S+\d [kM]?B received/);
     const last = stdout.trimEnd().split("\u001b[K").at(-1);
     expect(last).toMatch(/^\S+ has revision \d+, from n1: 0\.5 MB$/);
   });

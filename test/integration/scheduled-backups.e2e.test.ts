@@ -64,7 +64,7 @@ test("a failed scheduled backup is logged and retried", async () => {
   writeFileSync(place, "this is a file");
   const cluster = await start({ "backup-to": place, "backup-every": "1s" }, { size: 1 });
   const { process } = cluster.member("n1");
-  const line = /^backup to \S+later failed: EEXIST.*; retrying in 1 s$/;
+  const line = /^backup to \S+later failed: ENOTDIR.*; retrying$/;
   await until("the failure is logged", () =>
     process.messages("warn").some((each) => line.test(each)),
   );

@@ -12,7 +12,7 @@ test("low disk space is logged immediately, even right after a cluster-wide warn
   const headroom = { isLow: false, needed: 9, space: { free: 1, total: 10 }, check() {} };
   const storeStatus = () => ({ usedBytes: 1, quota: { bytes: 10, isDiskLow: true } });
   watchSpace(
-    { opened: { headroom }, service: { storeStatus } } as never,
+    { opened: { headroom }, service: { storeStatus, space: { lastRefusal: null } } } as never,
     {
       log: { warn: (line: string) => void lines.push(line) },
       jobs: testJobs(),

@@ -220,7 +220,9 @@ test("a missing backup file causes a clear error", async () => {
 test("a directory without a backup causes a clear error", async () => {
   const refused = restore(folder, configOf("n1"));
   await expect(refused).rejects.toThrow(OperatorError);
-  await expect(refused).rejects.toThrow(/^there is no backup in \S+$/);
+  await expect(refused).rejects.toThrow(
+    /^there is no backup in \S+: if this folder is not shared, look on the other nodes$/,
+  );
 });
 
 test("a directory with backups of several clusters is refused as ambiguous", async () => {

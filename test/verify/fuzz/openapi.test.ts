@@ -119,14 +119,21 @@ test("no parameter or property value crashes the node", async () => {
     .filter(([path, method]) => !SKIPPED_ROUTES.test(`${method} ${path}`));
   // These have the most parameters and properties.
   const rich = routes.filter(([path]) => /^\/v1\/(txn|kv|locks)/.test(path));
-  for (let round = 0; round < ROUNDS; round++) {
-    const calls = [...routes, ...rich, ...rich].map(([path, method, operation]) => {
+  const send = async (chosen: typeof routes, when: string) => {
+    const calls = chosen.map(([path, method, operation]) => {
       const { url, headers, body } = requestOf(random, path, operation);
       const verb = method === "get" && random.chance(15) ? "head" : method;
       return site.request(verb, url, headers).end(body);
     });
     await finishOrCancel(calls, site);
-    expect(site.fatal.mock.calls.splice(0), `round ${round}`).toEqual([]);
+    expect(site.fatal.mock.calls.splice(0), when).toEqual([]);
+  };
+  // The lock of an import makes the node refuse all later writes, so its routes come last.
+  const locking = routes.filter(([path]) => path === "/v1/admin/import/lock");
+  const others = routes.filter((route) => !locking.includes(route));
+  for (let round = 0; round < ROUNDS; round++) {
+    await send([...others, ...rich, ...rich], `round ${round}`);
   }
   expect(site.service.revision).toBeGreaterThan(ROUNDS);
+  await send([...Array.from({ length: ROUNDS }, () => locking).flat(), ...rich], "import lock");
 });

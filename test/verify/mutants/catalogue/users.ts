@@ -150,9 +150,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B11-lines-of-any-length",
     breaks: "A range with a very long bound cannot be audited, and blocks a node in strict mode.",
-    edits: [
-      { file: "src/server/audit-log.ts", from: "bound.slice(0, bytesMax)", to: "bound" },
-    ],
+    edits: [{ file: "src/server/audit-log.ts", from: "bound.slice(0, bytesMax)", to: "bound" }],
     tests: ["test/integration/audit.e2e.test.ts"],
   },
   {
