@@ -7,9 +7,10 @@ import { warn } from "./session.ts";
 import { formatLocalTime, readPoint } from "./times.ts";
 import { formatSize } from "./units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../server/config/config.ts";
+import { formatRestorePoint } from "../server/config/values.ts";
 import { runOffline } from "./offline-command.ts";
 import type { RestorePoint } from "../backup/backup-content.ts";
-import { formatExactTime, formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/node-time.ts";
 import type { RestoreOptions } from "../server/offline/restore.ts";
 
 const NOTES = `
@@ -58,12 +59,6 @@ export function addRestoreCommand(program: Command): void {
 
 function readRestorePoint(text: string): RestorePoint {
   return text === "latest" ? text : readPoint(text);
-}
-
-/** Formats `--to` as an absolute time or revision, so that members restored later agree. */
-function formatRestorePoint(to: RestorePoint): string {
-  if (to === "latest") return to;
-  return "at" in to ? formatExactTime(to.at.getTime()) : String(to.revision);
 }
 
 /** Runs `work` with a progress line. */

@@ -12,6 +12,7 @@ import { formatTime } from "../lib/node-time.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config/config.ts";
+import { newClusterId } from "./bootstrap/cluster-ids.ts";
 import { durableFiles } from "./bootstrap/directory/durable-files.ts";
 import { isNodeFile } from "./bootstrap/directory/file-names.ts";
 import { isDirectory } from "./bootstrap/directory/member-directory.ts";
@@ -117,7 +118,9 @@ async function restoreInPlace(source: Source, options: Options): Promise<NodeIde
   const dataDir = join(path, STAGING_DIRECTORY);
   const { revision, keys, time } = await restore(
     source.from,
-    { ...config, dataDir },
+    // The other members adopt this one's cluster id, so it can be random. Two restores of one state
+    // then differ, and --ignore-backups can tell their backups apart.
+    { ...config, dataDir, initialClusterToken: newClusterId() },
     {
       to: source.to ?? undefined,
       identityFile: config.restoreIdentity ?? undefined,

@@ -86,6 +86,13 @@ test("a cluster restores only if all members are empty, and skips no backups una
   n1.start({ ...restoring, "ignore-backups": old });
   await cluster.ready();
   expect(await get(n3, "k")).toBe("second");
+
+  // If this cluster had the id of the first restore, ignoring that id would hide its backups too.
+  await lose(n1, n2, n3);
+  const file = readdirSync(folder).find((name) => name.includes(old) && name.endsWith(".backup"));
+  await startAll(cluster, { "restore-from": join(folder, file), "restore-to": "latest" });
+  expect(await get(n3, "k")).toBe("first");
+  expect((await call(`${n1.url}/v1/cluster`)).body["cluster_id"]).not.toBe(restored);
 }, 300_000);
 
 test("a single node restores a named backup, also after an interruption", async () => {

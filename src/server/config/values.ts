@@ -2,7 +2,7 @@
 import { resolve } from "node:path";
 import { z } from "zod";
 import { withScheme } from "../../client/endpoint.ts";
-import { parseTime } from "../../lib/node-time.ts";
+import { formatExactTime, parseTime } from "../../lib/node-time.ts";
 import { normalizeOrigin, normalizeUrl } from "../../lib/node-url.ts";
 import {
   parseBoolean,
@@ -127,8 +127,10 @@ export function restorePoint() {
   return parsedBy(parse, "use a time such as 2026-05-04T14:05:00Z, a revision, or latest");
 }
 
+/** Formats a time as an absolute one, so that members that are restored later agree. */
 export function formatRestorePoint(to: RestorePoint): string {
-  return to === "latest" ? to : "at" in to ? to.at.toISOString() : String(to.revision);
+  if (to === "latest") return to;
+  return "at" in to ? formatExactTime(to.at.getTime()) : String(to.revision);
 }
 
 export function clusterIds() {
