@@ -319,8 +319,12 @@ test("when a node with a new recipient takes over, that key alone restores", asy
   cluster.ranks.set("n1", 1e6).set("n2", 0);
   await until("n2 has made a backup", () => cluster.lags()[1] === 0);
   await until("n1 has seen it", () => cluster.archivers.get("n1").restorableAgeMs === null);
+  cluster.ranks.set("n2", 1e6);
+  const { parts } = await cluster.listing();
   const last = await cluster.write();
   await cluster.archivers.get("n1").flush(60_000);
+  expect((await cluster.listing()).parts).toEqual(parts);
+  cluster.ranks.set("n2", 0);
   await until("n2 has archived", () => cluster.lags()[1] === 0);
   await eventually(async () => {
     expect((await readStore(cluster.folder, "latest", keys.n2)).revision).toBe(last);
