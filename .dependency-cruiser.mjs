@@ -134,6 +134,9 @@ const allowed = {
   ],
   cli: [
     ...core,
+    // `history --from` converts a backup's changes as a watch would.
+    "core/watch",
+    "http",
     "client",
     "service/cluster",
     "etcd",

@@ -75,7 +75,11 @@ async function runFresh(stage: Stage): Promise<readonly Sample[]> {
     progress(`${stage.name}: round ${round} of ${ROUNDS}`);
     for (const kind of [QUORATE, ETCD]) {
       const cluster = new ServerCluster(kind, PORT);
-      samples.push(...(await runOn(cluster, null, stage.scenarios).finally(() => cluster.stop())));
+      try {
+        samples.push(...(await runOn(cluster, null, stage.scenarios)));
+      } finally {
+        await cluster.stop();
+      }
     }
   }
   return samples;
