@@ -36,7 +36,7 @@ async function fillRegistry(url: string): Promise<void> {
     await call(`${url}/v1/txn`, { method: "POST", body: { success: puts.splice(0, 100) } });
   }
   for (const body of [
-    { prefix: "/registry/", each_child: true, max_bytes: 5_000_000 },
+    { prefix: "/registry/configmaps/", each_child: true, max_bytes: 5_000_000 },
     { prefix: "/registry/events/", max_keys: 4_000 },
     { prefix: "/registry/pods/", each_child: true, max_bytes: 1_500_000 },
   ]) {

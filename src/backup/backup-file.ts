@@ -87,6 +87,8 @@ export interface Location {
   /** In the order of the log. */
   readonly backups: readonly PlacedBackup[];
   readonly listing: Listing;
+  /** Whether the target has backups of other clusters too. */
+  readonly isShared: boolean;
   /** The backup by which the user has chosen the cluster. */
   readonly named?: PlacedBackup;
 }
@@ -97,6 +99,7 @@ export interface Location {
  */
 export function findLocation(from: string, cluster?: string): Promise<Location | null> {
   return explained(from, async () => {
+    const mayBeLocation = from !== "-" && (isS3(from) || statSync(from).isDirectory());
     const [folder, name] = isS3(from) ? splitObject(from) : [dirname(from), basename(from)];
     const backup = parseBackupName(name, 0);
     if (backup !== null) {
@@ -104,7 +107,7 @@ export function findLocation(from: string, cluster?: string): Promise<Location |
       const named = found?.backups.find((each) => each.name === name);
       return found === null || named === undefined ? null : { ...found, named };
     }
-    if (from === "-" || !(isS3(from) || statSync(from).isDirectory())) return null;
+    if (!mayBeLocation) return null;
     const found = await listLocation(from, cluster);
     if (found === null && !isS3(from)) throw noBackupError(from);
     return found;
@@ -143,7 +146,7 @@ async function listLocation(
   const [location] = all;
   if (location === undefined) return null;
   if (all.length > 1) {
-    const names = all.map(({ backups }) => backups.at(-1)?.name);
+    const names = all.map(({ target, backups }) => `${target.text}/${backups.at(-1)?.name}`);
     throw new OperatorError(
       `${from} has backups of ${all.length} clusters: name one file. ` +
         `The newest of each cluster: ${names.join(", ")}`,
@@ -170,7 +173,8 @@ export async function listClusters(
   for (const [cluster, backups] of clusters) {
     if (cluster !== preferred && clusters.has(preferred ?? "")) continue;
     const listing = await parseListing(await target.names(archiveFolder(cluster), ""));
-    locations.push({ target, cluster, backups: inLogOrder(backups, listing.labels), listing });
+    const ordered = inLogOrder(backups, listing.labels);
+    locations.push({ target, cluster, backups: ordered, listing, isShared: clusters.size > 1 });
   }
   return locations;
 }

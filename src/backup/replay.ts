@@ -98,17 +98,18 @@ class Replay {
   }
 
   async run(): Promise<Replayed> {
-    const { target, backups, named } = this.#location;
+    const { target, backups, named, isShared } = this.#location;
     if (named !== undefined && backups[0]?.generation !== backups.at(-1)?.generation)
       this.#bumpRevision = await this.#bumpRevisionOf(named);
     for (const backup of backups.filter((_, at) => this.#mayFit(at)).reverse()) {
       const replayed = await this.#replayFrom(backup);
       if (replayed !== null) return replayed;
     }
+    const others = isShared ? ". To use another cluster's backups there, name one of them" : "";
     throw (
       this.#failure ??
       new OperatorError(
-        `${target.text} does not reach back that far: it begins with ${this.#oldest}`,
+        `${target.text} does not reach back that far: it begins with ${this.#oldest}${others}`,
       )
     );
   }

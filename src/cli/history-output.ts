@@ -21,7 +21,7 @@ const BATCH_ROWS = 400;
 export async function printHistory(
   source: HistorySource,
   output: Output,
-  { limit, since, prev: previous = false }: HistoryQuery & { readonly limit?: number },
+  { key: only, limit, since, prev: previous = false }: HistoryQuery & { readonly limit?: number },
 ): Promise<void> {
   const print = async (rows: readonly Row[]): Promise<void> => {
     const times = await source.timesOf(rows.map(({ change }) => change.revision));
@@ -49,7 +49,8 @@ export async function printHistory(
   }
   if (keepsLast) rows = rows.slice(-limit);
   while (rows.length > 0) await print(rows.splice(0, BATCH_ROWS));
-  warnIfEmpty(output, "there are no such changes in the history");
+  const advice = only === undefined ? "" : ": for all keys that start with it, use --prefix";
+  warnIfEmpty(output, `there are no such changes in the history${advice}`);
 }
 
 async function* rowsOf(changes: HistorySource["changes"], isTable: boolean): AsyncGenerator<Row> {

@@ -22,8 +22,8 @@ Examples:
   quorate inspect etcd-snapshot.db
   quorate inspect s3://backups/prod --identity key.txt
 
-Exit codes: 0 no damage; 1 a file is damaged, or cannot be converted; 2 usage error; 3 the path
-cannot be read.`;
+Exit codes: 0 no damage; 1 a file is damaged or cannot be converted, or --identity does not open a
+location's newest backup; 2 usage error; 3 the path cannot be read.`;
 
 type Flags = OutputFlags & {
   readonly from?: number;

@@ -9,6 +9,7 @@ import { formatTime } from "../lib/node-time.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { Output, oneLine } from "./output.ts";
 import { Progress } from "./progress.ts";
+import { warn } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
 import { formatSize, pluralize } from "./units.ts";
 
@@ -20,7 +21,7 @@ export function isLocation(path: string): boolean {
   return names.some((name) => CLUSTER_PREFIX.test(name)) && !names.includes("identity.json");
 }
 
-/** Resolves to whether there is damage. */
+/** Resolves to whether there is damage, or the given key opens none of the newest backups. */
 export async function printLocation(
   path: string,
   identityFile: string | undefined,
@@ -31,22 +32,32 @@ export async function printLocation(
   const progress = new Progress(new Output(process.stderr));
   const identities = new Identities(identityFile);
   let hasDamage = false;
+  let isWrongKey = identityFile !== undefined;
   for (const location of locations) {
     const { cluster, backups, listing } = location;
     const total = pluralize(backups.length + listing.parts.length, "file");
     const show = (files: number) => progress.show(`verifying ${cluster}: ${files} of ${total}`);
     const report = await inspectLocation(location, identities, show).finally(() => progress.end());
-    output.print(linesOf(cluster, report).map(oneLine).join("\n"), dataOf(cluster, report));
+    const lines = linesOf(cluster, report, identityFile);
+    output.print(lines.map(oneLine).join("\n"), dataOf(cluster, report));
     hasDamage ||= report.damage.length > 0;
+    isWrongKey &&= report.backups.at(-1)?.status === "encrypted";
   }
-  return hasDamage;
+  if (isWrongKey) warn(`the newest backup is not encrypted to any key in ${identityFile}`);
+  return hasDamage || isWrongKey;
 }
 
-function linesOf(cluster: string, report: LocationReport): readonly string[] {
+function linesOf(
+  cluster: string,
+  report: LocationReport,
+  identityFile?: string,
+): readonly string[] {
   const { backups, periods, damage, encrypted } = report;
   const unverified =
-    `The contents of ${pluralize(encrypted, "encrypted file")} were not verified: ` +
-    "give the secret key with --identity FILE.";
+    `Not verified: the contents of ${pluralize(encrypted, "encrypted file")}. ` +
+    (identityFile === undefined
+      ? "Give the secret key with --identity FILE."
+      : `The secret key is not in ${identityFile}.`);
   return [
     `Cluster ${cluster}`,
     "Backups:",

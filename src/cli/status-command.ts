@@ -29,7 +29,10 @@ async function status({ client, output, warn }: Session): Promise<number> {
   // If every node rejected the request, as for a wrong password, reports that error only once.
   if (refusals[0] !== undefined && refusals.length === all.length) throw refusals[0];
   output.table(all.map(rowOf));
-  for (const { error } of all) if (error !== null) warn(messageWithHint(error));
+  for (const { endpoint, error } of all) {
+    // A connection error names its endpoint already.
+    if (error !== null) warn(`${error.status > 0 ? `${endpoint}: ` : ""}${messageWithHint(error)}`);
+  }
   const failedCount = all.filter(({ error }) => error !== null).length;
   if (failedCount === 0) return EXIT.done;
   if (failedCount < all.length) return EXIT.partly;

@@ -1,5 +1,4 @@
 /** Starts Raft and all recurring work of a node. */
-import { shouldJoin } from "./bootstrap/join.ts";
 import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "./process/idle-collector.ts";
 import { announceReady } from "./process/ready.ts";
 import { allocatedBytes, startCollection } from "./process/v8-flags.ts";
@@ -42,7 +41,7 @@ function startMembershipJobs(parts: NodeComponents, context: Context): void {
   publishProfile(parts, context);
   if (!config.keepsRecordedPeerUrl) publishPeerUrl(parts, context);
   watchMembers(parts, context);
-  if (shouldJoin(config)) warnIfNoLeader(parts, context);
+  warnIfNoLeader(parts, context);
 }
 
 function startMaintenanceJobs(parts: NodeComponents, context: Context): void {

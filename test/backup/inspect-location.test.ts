@@ -78,6 +78,9 @@ test("without the secret key, it counts the files that it could not verify", asy
     periods: [[2, 9]],
     unverified_files: 0,
   });
+  const wrong = join(temporaryFolder(), "wrong");
+  writeFileSync(wrong, await generateIdentity());
+  expect(await inspect(folder, "--identity", wrong)).toMatchObject({ code: 1, damage: [] });
   flip(parts[9], -1);
   expect(await inspect(folder, "--identity", identityFile)).toMatchObject({
     code: 1,

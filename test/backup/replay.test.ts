@@ -134,6 +134,17 @@ test("a backup from an earlier release, which has no archive label, stays restor
   expect(await revisionAt("latest")).toBe(9);
 });
 
+test("the backups that an error offers can be pasted, and a missing one is named", async () => {
+  const { folder, backups, revisionAt } = await archive();
+  await archive({ folder, cluster: "ef01" });
+  await expect(revisionAt("latest")).rejects.toThrow(`cluster: ${backups[6]}, `);
+  await expect(revisionAt(at(1), { cluster: "abcd" })).rejects.toThrow("another cluster's backups");
+  const config = { name: "n1", dataDir: temporaryFolder(), peerUrl: "http://127.0.0.1:5001" };
+  await expect(restore(basename(backups[6]), config, { to: "latest" })).rejects.toThrow(
+    /no such file|does not exist/,
+  );
+});
+
 test("pruning removes only archive files that precede the oldest backup", async () => {
   const { target, backups, labels, parts, revisionAt } = await archive();
   const files = [backups, labels, parts].flatMap((each) => Object.values(each));

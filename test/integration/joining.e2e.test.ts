@@ -72,7 +72,7 @@ test("if the leader cannot reach a new member, both nodes log a warning", async 
   const toldAt = performance.now();
   await until("two more seconds have passed", () => performance.now() > toldAt + 2_000);
   expect(n2.process.warnings()).toEqual([
-    `no leader has reached this node: can the others reach ${peerUrl}?`,
+    expect.stringContaining(`no leader has reached this node: can the others reach ${peerUrl}?`),
   ]);
   expect(n1.process.warnings()).toEqual([
     `n2 has been silent for 10 s: is it running, and can it be reached from here at ${peerUrl}?`,
@@ -117,4 +117,17 @@ test("a joining node serves no data before it has replicated the user database",
     return seen.has(401);
   });
   expect([...seen].filter((status) => status !== 401 && status !== 503)).toEqual([]);
+});
+
+test("a member that restarts on another peer port than it advertises logs both", async () => {
+  const { cluster } = await alone();
+  const n2 = await cluster.createJoiner("n2");
+  n2.start();
+  await cluster.ready();
+  await n2.kill();
+  const [free] = await freePorts(1);
+  n2.start({ "peer-url": n2.peerUrl, "peer-listen": `127.0.0.1:${free}` });
+  await n2.process.waitForLog(
+    new RegExp(`^no leader has reached this node: .* It listens on 127.0.0.1:${free},`),
+  );
 });

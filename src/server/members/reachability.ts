@@ -104,16 +104,19 @@ export interface WatchMembersOptions {
   readonly monitoring: { readonly eventLog: EventLog };
 }
 
-/** Warns if no leader contacts a node that has just joined. */
+/** Warns if no leader contacts a node that has just started. */
 export function warnIfNoLeader(
   { self, leaders, service }: NodeComponents,
-  { log, jobs }: WatchMembersOptions,
+  { log, jobs, config }: WatchMembersOptions,
 ): void {
   const from = nodeClock.now();
   const job = jobs.every("the wait for a leader", CHECK_INTERVAL_MS, () => {
     if (leaders.leader !== null) return job.cancel();
     if (nodeClock.now() - from < service.timeouts.silenceMs) return;
-    log.warn(`no leader has reached this node: can the others reach ${self.peerUrl}?`);
+    log.warn(
+      `no leader has reached this node: can the others reach ${self.peerUrl}? It listens on ` +
+        `${config.peerListen.map(formatAddress).join()}, and a majority must be running`,
+    );
     job.cancel();
   });
 }
