@@ -150,14 +150,19 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
   readAt(name: string, range: Range, done: (bytes: Uint8Array) => void): void {
     const what = `read ${name}`;
     this.#queues.add(name, (next) => {
-      open(this.#pathOf(name), "r", (error, fd) => {
+      // An asynchronous open would need the event loop again before the read could begin. The read
+      // would then wait until the caller has processed the previous one.
+      let fd: number;
+      try {
+        fd = openSync(this.#pathOf(name), "r");
+      } catch (error) {
+        return void this.#hasFailed(error as Error, what);
+      }
+      readRange(fd, range, (error, bytes) => {
+        closeSync(fd);
         if (this.#hasFailed(error, what)) return;
-        readRange(fd, range, (readError, bytes) => {
-          closeSync(fd);
-          if (this.#hasFailed(readError, what)) return;
-          next();
-          done(bytes);
-        });
+        next();
+        done(bytes);
       });
     });
   }
