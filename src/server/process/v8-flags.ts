@@ -6,6 +6,9 @@
  * 128 KB. A backup allocates over a gigabyte of byte arrays, which blocked the event loop for 130
  * ms. V8 14.8 counts byte arrays toward the global limit instead. Older versions need a flag for
  * that.
+ *
+ * The compilers keep their defaults. Optimizing earlier costs a restarted node a quarter more CPU
+ * time, which competes with its requests.
  */
 import { constants, type PerformanceNodeEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, type HeapInfo, setFlagsFromString } from "node:v8";
@@ -51,22 +54,6 @@ export function gcFlags(version: string, heap: Heap): readonly string[] {
   return [growth(heapBytes / used), ACCOUNTED, externalGrowth];
 }
 
-/**
- * Optimizes hot code earlier than V8 does by default. Most code runs once per batch, so at light
- * load it would stay slow for thousands of requests. Versions before 13.6 run without Maglev.
- *
- * Earlier optimization compiles many more functions, so each inlines less. Object shapes are kept
- * longer, because collecting a shape discards the optimized code that depends on it.
- */
-export function compilerFlags(version: string): readonly string[] {
-  const turbofan = [
-    "--invocation-count-for-turbofan=1500",
-    "--max-inlined-bytecode-size-cumulative=200",
-    "--retain-maps-for-n-gc=50",
-  ];
-  return isAtLeast(version, 13, 6) ? ["--invocation-count-for-maglev=100", ...turbofan] : turbofan;
-}
-
 function isAtLeast(version: string, major: number, minor: number): boolean {
   const [ownMajor = 0, ownMinor = 0] = version.split(".").map(Number);
   return ownMajor > major || (ownMajor === major && ownMinor >= minor);
@@ -102,7 +89,6 @@ export function allocatedBytes(): number {
 
 /** Sets the flags of this process, now and after each full collection. */
 export function setV8Flags(): void {
-  for (const flag of compilerFlags(process.versions.v8)) setFlagsFromString(flag);
   const set = () => {
     for (const flag of gcFlags(process.versions.v8, getHeapStatistics())) setFlagsFromString(flag);
   };

@@ -1,7 +1,7 @@
 /** A node sets only flags that its V8 version supports. */
 import { execFileSync } from "node:child_process";
 import { describe, expect, test } from "vitest";
-import { compilerFlags, gcFlags } from "../../../src/server/process/v8-flags.ts";
+import { gcFlags } from "../../../src/server/process/v8-flags.ts";
 
 const ACCOUNTED = "--external-memory-accounted-in-global-limit";
 const MIB = 1024 * 1024;
@@ -14,7 +14,7 @@ const HEAP = heapOf(100);
 
 describe("V8 flags", () => {
   test("the running Node.js accepts all flags", () => {
-    const flags = [...gcFlags(process.versions.v8, HEAP), ...compilerFlags(process.versions.v8)];
+    const flags = gcFlags(process.versions.v8, HEAP);
     const run = () => execFileSync(process.execPath, [...flags, "--eval", "0"], { stdio: "pipe" });
     expect(run).not.toThrow();
     expect(() => execFileSync(process.execPath, ["--no-such-flag", "--eval", "0"])).toThrow();
@@ -48,10 +48,4 @@ describe("V8 flags", () => {
     expect(growth(1024)).toEqual(["--heap-growing-percent=16"]);
     expect(growth(64, 512)).toEqual(["--heap-growing-percent=25"]);
   });
-});
-
-test("all V8 versions get an early-optimization flag, and newer ones a Maglev flag too", () => {
-  const [older, newer] = ["12.4.254.21-node.33", "13.6.233.10-node.28"].map(compilerFlags);
-  expect(older).toContainEqual(expect.stringContaining("turbofan"));
-  expect(newer).toEqual([expect.stringContaining("maglev"), ...older]);
 });
