@@ -8,7 +8,7 @@ import type { Entry } from "../core/raft/entry.ts";
 import type { ReadPart } from "./part-reader.ts";
 
 /** The clock that an entry logs, or null. */
-export function clockOf({ kind, data, time }: Entry): WallClock | null {
+function clockOf({ kind, data, time }: Entry): WallClock | null {
   if (kind !== "command" || decodeType(data) !== "time") return null;
   const command = decodeCommand(data);
   return command.type === "time" ? loggedClock(command.unixMs, time) : null;

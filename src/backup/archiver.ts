@@ -174,7 +174,7 @@ export class Archiver implements BackupHealth {
     }
   }
 
-  /** Whether a listing can be saved. */
+  /** Whether this tick can skip the listing. */
   get #isIdle(): boolean {
     const { settings, clock } = this.#deps;
     const view = this.#view;
@@ -199,6 +199,7 @@ export class Archiver implements BackupHealth {
     }
   }
 
+  /** Also releases the entries that are archived. */
   #situationIn(view: View): Situation {
     const { source, settings, clock } = this.#deps;
     const newest = view.survey.backups.at(-1);

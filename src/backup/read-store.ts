@@ -67,8 +67,8 @@ function revisionIn(store: KvStore, to: RestorePoint, file: string): number {
   throw new OperatorError(`${file} has only revisions ${first} to ${store.revision}, and ${times}`);
 }
 
-/** Returns null if the time is before the file's history. */
-function revisionBefore(store: KvStore, time: number, file: string): number | null {
+/** Returns null if the time is before the file's history. Throws OperatorError. */
+export function revisionBefore(store: KvStore, time: number, file: string): number | null {
   const found = store.times.before(time, store.revision);
   if (found === null) return null;
   if (found.first !== found.last) throw new OperatorError(ambiguityMessage(time, found));

@@ -61,11 +61,10 @@ export function clusterIdOfBackup({ name }: StoredBackup): string {
   return NAME.exec(name)?.[1] ?? "";
 }
 
-/** Lists the backups of one cluster, the oldest first. */
+/** Lists the backups of one cluster. */
 export async function backupsOf(
   target: BackupTarget,
   cluster: string,
 ): Promise<readonly StoredBackup[]> {
-  const own = (await target.list()).filter(({ name, at }) => name === backupName(cluster, at));
-  return own.sort((one, other) => one.at - other.at);
+  return (await target.list()).filter(({ name, at }) => name === backupName(cluster, at));
 }

@@ -1,6 +1,6 @@
 /** Where `quorate history` reads the changes: from a watch of the cluster, or from a backup. */
 import { Buffer } from "node:buffer";
-import { readStore } from "../backup/read-store.ts";
+import { readStore, revisionBefore } from "../backup/read-store.ts";
 import { QuorateError } from "../client/error.ts";
 import { decodeEvent } from "../client/watch-stream.ts";
 import { expandChanges } from "../core/kv/mvcc/deleted-range.ts";
@@ -8,6 +8,7 @@ import type { Key } from "../core/kv/mvcc/key.ts";
 import { EVENT_KINDS, eventOf } from "../core/watch/selection.ts";
 import { serializeEvent } from "../http/routes/sse.ts";
 import { must } from "../lib/assert.ts";
+import { OperatorError } from "../lib/operator-error.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { historyAt, timesOf } from "./history.ts";
 import { type Session, warn } from "./session.ts";
@@ -65,10 +66,10 @@ export async function backupHistory(
   { key, prefix = "", since, to, prev = false }: HistoryQuery,
 ): Promise<HistorySource> {
   const options = { identityFile, onWarning: warn };
-  const { store, revision: last } = await readStore(from, to ?? "latest", options);
-  const wanted =
-    since &&
-    ("at" in since ? (store.times.before(+since.at, last)?.first ?? null) : since.revision);
+  const { file, store, revision: last } = await readStore(from, to ?? "latest", options);
+  if (since !== undefined && "at" in since && store.times.oldest === null)
+    throw new OperatorError(`${file} has no times: use a revision`);
+  const wanted = since && ("at" in since ? revisionBefore(store, +since.at, file) : since.revision);
   const start = startAfter(wanted, Math.max(store.compactRevision, 1));
   const name = Buffer.from(key ?? prefix).toString("latin1");
   const selection = { key: name as Key, kinds: new Set(EVENT_KINDS), withPrevious: prev };

@@ -1,4 +1,4 @@
-/** Parsers for the TIME and TIME|REVISION arguments. They throw InvalidArgumentError. */
+/** Times as the commands read and print them. The parsers throw InvalidArgumentError. */
 import { InvalidArgumentError, Option } from "commander";
 import { parseDuration, UNIT_MS } from "../lib/parse.ts";
 import { formatTime, parseTime } from "../lib/node-time.ts";
@@ -12,6 +12,7 @@ const FORMS = "Use a time such as 14:05, '2026-05-04 14:05', '10 minutes ago' or
 const UNIX_SECONDS = /^@(\d{1,11}(?:\.\d{1,9})?)$/;
 /** The end of a scheduled backup's name. */
 const BACKUP_NAME = /^.*-(\d{8}T\d{6}Z)\.backup(?:\.age)?$/;
+const WEEKS = /(\d+(?:\.\d+)?) ?w(?:eeks?)?\b/;
 const UNIT_NAMES = / ?(?:(s)ec(?:ond)?|(m)in(?:ute)?|(h)(?:ou)?r|(d)ay)s?\b/g;
 /** Each of these locales knows the abbreviations of its own region's time zones. */
 const ZONE_LOCALES = ["en-US", "en-GB", "en-IN", "en-AU", "en-NZ", "en-ZA", "ja-JP"];
@@ -71,7 +72,7 @@ function relativeTime(text: string, now: number): number | null {
   const duration = text
     .replace(/^(now ?)?- ?| ago$/g, "")
     .replace(/^an? /, "1 ")
-    .replace(/(\d+) ?w(?:eeks?)?\b/, (_, weeks: string) => `${7 * Number(weeks)}d`)
+    .replace(WEEKS, (_, weeks: string) => `${(7 * Number(weeks)).toFixed(9)}d`)
     .replace(UNIT_NAMES, "$1$2$3$4");
   const ago = parseDuration(duration);
   return ago === null ? null : now - ago;

@@ -51,7 +51,7 @@ export async function quotaProblem(
   let cluster: ClusterJson | undefined;
   for (const target of targets) {
     const found = await quotasOn(send, target);
-    cluster = found?.cluster;
+    cluster ??= found?.cluster;
     for (const quota of found?.quotas ?? []) {
       limited.set(JSON.stringify(quota), { quota, growths: new Map() });
     }
