@@ -146,15 +146,18 @@ export async function* applySteps(
   readSteps: () => AsyncIterable<Step> | Iterable<Step>,
 ): AsyncGenerator<Outcome, void, void> {
   const ranks = new Set([0]);
-  async function* stepsOfRank(wanted: number): AsyncGenerator<Step, void> {
-    for await (const step of readSteps()) {
-      const rank = rankOf(step);
-      ranks.add(rank);
-      if (rank === wanted) yield step;
+  async function* stepsByRank(): AsyncGenerator<Step, void> {
+    for (const wanted of [0, 1, 2, 3]) {
+      if (!ranks.has(wanted)) continue;
+      for await (const step of readSteps()) {
+        const rank = rankOf(step);
+        ranks.add(rank);
+        if (rank === wanted) yield step;
+      }
     }
   }
-  for (const rank of [0, 1, 2, 3])
-    if (ranks.has(rank)) yield* applyInOrder(send, stepsOfRank(rank));
+  // A batch spans ranks, so that a small undo is one transaction.
+  yield* applyInOrder(send, stepsByRank());
 }
 
 /** A TTL counts only for the cluster's quota, so a step can free one quota and use another. */
