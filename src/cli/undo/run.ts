@@ -74,7 +74,7 @@ export async function undo(
   const job = { session, send, selection, targets: targetsOf(selection), source, before, again };
   if (flags.dryRun === true) {
     const counts = await preview(stepsOf(job), output, Number.POSITIVE_INFINITY);
-    output.print(planText(job, counts), summaryOf(job, counts, { dry_run: true }));
+    output.print(planText(job, counts), ...summaryOf(job, counts, { dry_run: true }));
     await requireRoom(job, stepsOf(job));
     return EXIT.done;
   }
@@ -169,7 +169,7 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   const revert = hasWritten && (await canRevert(job)) ? revertCommand(job) : null;
   if (hasWritten && revert === null)
     warn(`revision ${job.before} is compacted, so only a backup can revert this undo`);
-  output.print(resultText(job, counts, revert), summaryOf(job, counts, { revert }));
+  output.print(resultText(job, counts, revert), ...summaryOf(job, counts, { revert }));
   return isPartial ? EXIT.partly : EXIT.done;
 }
 
@@ -214,7 +214,7 @@ function revertCommand({ selection, before }: Undo): string {
   return selection.commandFor(before);
 }
 
-/** The order of the fields is that of the raw format's columns, so new ones go last. */
+/** The JSON fields and the raw columns. A further column would end up in a script's last one. */
 function summaryOf(
   { selection: { prefixes, keys }, source, before }: Undo,
   counts: Counts,
@@ -225,14 +225,9 @@ function summaryOf(
   const isOnePrefix = prefixes.length === 1 && keys.length === 0;
   const prefix = isOnePrefix ? prefixes[0] : null;
   const changes = { created, updated, deleted, skipped };
-  return {
-    prefix,
-    ...revisions,
-    ...changes,
-    ...outcome,
-    locks: counts.locks,
-    to_time: source.time,
-  };
+  const columns = { prefix, ...revisions, ...changes, ...outcome };
+  const data = { ...columns, locks: counts.locks, to_time: source.time };
+  return [data, Object.values(columns)] as const;
 }
 
 function noCounts(): Counts {
