@@ -109,8 +109,12 @@ export class RaftNode<Result> {
 
   /** Starts the tick timer. Returns a function that stops it, without aborting writes in flight. */
   start(): () => void {
-    const { raft, runtime } = this.deps;
-    return runtime.every(raft.core.options.tickMs, () => this.enqueue({ type: "tick" }));
+    const { raft, runtime, snapshots } = this.deps;
+    const stopTicks = runtime.every(raft.core.options.tickMs, () => this.enqueue({ type: "tick" }));
+    return () => {
+      stopTicks();
+      snapshots.stop();
+    };
   }
 
   /**

@@ -113,6 +113,7 @@ export class Snapshots {
   /** The memory of the state at the newest snapshot. */
   private savedStateBytes: number;
   private logBase: Index | null = null;
+  private isStopped = false;
   private readonly growth = new LogGrowth();
 
   /** The state machine must hold the state of the newest snapshot. */
@@ -386,6 +387,11 @@ export class Snapshots {
     this.saving = saving;
   }
 
+  /** Abandons a snapshot at its next pause, because the disk may be closed afterwards. */
+  stop(): void {
+    this.isStopped = true;
+  }
+
   /** Lets a snapshot yield to clients, unless someone waits for it or the disk needs it. */
   private pacer(): (writtenBytes: number, next: () => void) => void {
     const { headroom, now, after } = this.deps;
@@ -393,7 +399,7 @@ export class Snapshots {
     return (writtenBytes, next) => {
       const isUrgent = this.healing !== null || this.requests.length > 0 || headroom.shouldSave;
       if (!isUrgent && this.growth.shouldRest({ fromBytes, writtenBytes }, now()))
-        after(REST_MS, next);
+        after(REST_MS, () => this.isStopped || next());
       else next();
     };
   }
