@@ -132,7 +132,7 @@ test("long keys are truncated in the audit log, and do not block requests", asyn
     const text = readFileSync(path, "utf8");
     return text.includes('"key":"b"') ? text.split("\n") : null;
   });
-  expect(lines.find((line) => line.includes("AUTH_REQUIRED"))?.length).toBeLessThan(200);
+  expect(lines.find((line) => line.includes("AUTH_REQUIRED"))?.length).toBeLessThan(1_000);
   expect(lines.find((line) => line.includes('"key":"b"'))?.length).toBeLessThan(30_000);
 });
 

@@ -187,6 +187,8 @@ export function populatedCluster(): {
     const [key, value] = [`key${i % 4}`, `value ${i}${"x".repeat((i * 37) % 120)}`];
     assert(cluster.write(key, value), () => cluster.lines.join("\n"));
     acknowledged.set(key, value);
+    // Lets a paused snapshot finish before the next write.
+    cluster.runUntil(() => false, 100);
   }
   cluster.waitFor("all nodes have converged", () => cluster.isConverged);
   return { disks: cluster.shutDown(), acknowledged };

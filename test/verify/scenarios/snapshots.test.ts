@@ -89,6 +89,8 @@ test("no command is lost when all nodes restart from snapshots (SnapshotAllCrash
 test("entries appended after a snapshot survive another restart (SnapshotInit)", () => {
   const cluster = newCluster("a");
   for (let i = 0; i < SNAPSHOT_ENTRIES + 2; i++) cluster.one(3);
+  // A snapshot pauses while clients write.
+  cluster.run(500);
   restartAll(cluster);
   // Appends to the log after the snapshot.
   const between = cluster.one(3);
