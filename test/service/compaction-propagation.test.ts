@@ -10,7 +10,6 @@ async function compacted(cutsFollower: boolean) {
   const [{ service }, follower] = [await lab.leader(), await lab.follower()];
   const { revision } = await service.write(putOf("k", "v"), within());
   if (cutsFollower) lab.cut(follower.id);
-  else lab.stopClock();
   await service.write({ type: "compact", revision }, within());
   return lab.nodes.filter(({ store }) => store.compactRevision === revision).length;
 }
