@@ -43,8 +43,8 @@ const GAIN_FACTOR = 1.5;
 const ENTRY_COST_BYTES = 2 * 1024;
 /** Replaying a byte of the log takes about twice as long as loading one of a snapshot. */
 const REPLAY_FACTOR = 2;
-/** A log is quiet if it has grown by less than this size in this time. */
-const QUIET = { bytes: 1024 * 1024, ms: 10_000 };
+/** A log is quiet if it has grown by less than this in this time, which outlasts a short lull. */
+const QUIET = { bytes: 1024 * 1024, ms: 20_000 };
 /** A quiet node takes a snapshot if a restart would take this many times longer without it. */
 const QUIET_GAIN_FACTOR = 1.25;
 /** While clients write, a snapshot pauses for this long after each slice of 4 ms. */
@@ -57,8 +57,9 @@ const TRAILING_SHARE = 1 / 4;
 /**
  * Whether to take a snapshot now. A log that is mostly live data is as small as a snapshot, so a
  * growing store takes none. That log is slower to replay, so one follows when the writes subside.
- * At the latest, a snapshot is due when the log is half full, which leaves room for writes while it
- * is saved.
+ * A quiet node does not wait for the limits, which the next burst of writes would reach. At the
+ * latest, a snapshot is due when the log is half full, which leaves room for writes while it is
+ * saved.
  */
 export function isSnapshotDue(limits: SnapshotThresholds, inputs: SnapshotInputs): boolean {
   const { logBytes, entries, stateBytes, savedStateBytes } = inputs;
@@ -72,9 +73,7 @@ export function isSnapshotDue(limits: SnapshotThresholds, inputs: SnapshotInputs
   if ((hasGrown || hasShrunk) && savedStateBytes + logCost >= stateBytes * GAIN_FACTOR) return true;
   const isQuiet = inputs.quietMs >= QUIET.ms && inputs.unappliedBytes < QUIET.bytes;
   const restartCost = savedStateBytes + logCost + (REPLAY_FACTOR - 1) * logBytes;
-  return (
-    isQuiet && isLong && logCost >= limits.logBytes && restartCost >= stateBytes * QUIET_GAIN_FACTOR
-  );
+  return isQuiet && logCost >= limits.logBytes && restartCost >= stateBytes * QUIET_GAIN_FACTOR;
 }
 
 /** Follows how much clients write, from the size of the log. */

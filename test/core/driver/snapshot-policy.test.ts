@@ -111,13 +111,21 @@ test("a long log of live data is replaced by a snapshot once it has been quiet",
   const { inputs } = filled();
   const isDueAfter = (quietMs: number, more = {}) =>
     isSnapshotDue(DEFAULTS, { ...inputs, quietMs, ...more });
-  expect([isDueAfter(9_000), isDueAfter(10_000)]).toEqual([false, true]);
+  expect([isDueAfter(19_000), isDueAfter(20_000)]).toEqual([false, true]);
   // A log that is short beside its snapshot saves too little.
   const short = { savedStateBytes: inputs.stateBytes, logBytes: 100 * MIB, entries: 7_000 };
   expect(isDueAfter(60_000, short)).toBe(false);
   expect(
     isSnapshotDue(DEFAULTS, { ...new Node().apply(100, 1_000, 1_000).inputs, quietMs: 60_000 }),
   ).toBe(false);
+});
+
+test("a quiet node takes the snapshot that the next burst of small writes would cause", () => {
+  const { inputs } = new Node().apply(60_000, 300, 300);
+  expect(inputs.entries).toBeLessThan(DEFAULTS.entries);
+  expect(inputs.logBytes).toBeLessThan(DEFAULTS.logBytes);
+  expect(isSnapshotDue(DEFAULTS, inputs)).toBe(false);
+  expect(isSnapshotDue(DEFAULTS, { ...inputs, quietMs: 60_000 })).toBe(true);
 });
 
 test("a trickle of writes counts as quiet, and a burst does not", () => {
