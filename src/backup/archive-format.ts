@@ -1,6 +1,7 @@
 /** The names and contents of the files of a log archive: see docs/STORAGE.md#log-archive. */
 import { bytesOfHex, hexOf, MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
+import { BTree } from "../core/kv/mvcc/tree.ts";
 import { decodeEntryCopy, type Entry, entryLength } from "../core/raft/entry.ts";
 
 /** A log entry, or the last entry of a snapshot. */
@@ -106,7 +107,8 @@ export async function parseListing(
   names: readonly string[],
   pause?: () => Promise<void>,
 ): Promise<Listing> {
-  const [parts, labels, seals]: [Part[], Label[], Seal[]] = [[], [], []];
+  const [parts, labels] = [sortedSet<Part>(), sortedSet<Label>()];
+  const seals: Seal[] = [];
   for (const [at, name] of names.entries()) {
     if (at % NAMES_PER_SLICE === NAMES_PER_SLICE - 1) await pause?.();
     const [, second, bytes, recipients] = SEAL.exec(name) ?? [];
@@ -117,24 +119,21 @@ export async function parseListing(
     if (fingerprint === undefined) continue;
     const [generation, index, offset] = [Number(run), Number(last), Number(size)];
     if (seconds === undefined) {
-      insert(parts, { generation, index, offset, fingerprint, name, first: Number(number) });
+      parts.set({ generation, index, offset, fingerprint, name, first: Number(number) }, null);
     } else {
       const backup = { revision: Number(number), at: 1_000 * Number(seconds) };
-      insert(labels, { generation, index, offset, fingerprint, name, ...backup });
+      labels.set({ generation, index, offset, fingerprint, name, ...backup }, null);
     }
   }
-  return { parts, labels, seals };
+  await pause?.();
+  return { parts: parts.keysArray(), labels: labels.keysArray(), seals };
 }
 
-/** Keeps the list sorted, because one sort of all parts would take much longer than a slice. */
-function insert<Item extends Place>(sorted: Item[], item: Item): void {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (comparePoints(sorted[middle] ?? item, item) > 0) high = middle;
-    else low = middle + 1;
-  }
-  sorted.splice(low, 0, item);
+/** Sorts as files are added, because one sort of all parts would take much longer than a slice. */
+function sortedSet<File extends Part | Label>(): BTree<File, null> {
+  const compare = (one: File, other: File) =>
+    comparePoints(one, other) || Number(one.name > other.name) - Number(one.name < other.name);
+  return new BTree<File, null>(undefined, compare);
 }
 
 /** Encodes the entries of a part. `digest` is the store's digest after the last entry. */
