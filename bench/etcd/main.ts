@@ -17,13 +17,24 @@ import { Certificates } from "./tls.ts";
 const ROUNDS = Number(process.env["ROUNDS"] || 3);
 const ONLY = new RegExp(process.env["ONLY"] ?? "", "i");
 const PORT = Number(process.env["PORT"] ?? 23_000);
-/** After a pause, nodes may elect another leader. */
 const SETTLE_MS = 1_000;
+/** A cluster has settled when it uses less than this share of a core. */
+const SETTLED_CPU_SHARE = 0.25;
+const SETTLE_CHECKS_MAX = 20;
 
 interface Sample {
   readonly cluster: ServerCluster;
   readonly scenario: Scenario;
   readonly figures: Figures;
+}
+
+/** Waits for the work that a pause has postponed, such as an election or a snapshot. */
+async function settle(cluster: ServerCluster): Promise<void> {
+  for (let check = 0; check < SETTLE_CHECKS_MAX; check++) {
+    const before = cluster.cpuSeconds;
+    await sleep(SETTLE_MS);
+    if (cluster.cpuSeconds - before < (SETTLED_CPU_SHARE * SETTLE_MS) / 1_000) return;
+  }
 }
 
 /** Runs the scenarios on one cluster while the other is paused. */
@@ -34,7 +45,7 @@ async function runOn(
 ): Promise<readonly Sample[]> {
   other?.signal("SIGSTOP");
   cluster.signal("SIGCONT");
-  await sleep(SETTLE_MS);
+  await settle(cluster);
   await cluster.ready();
   await until("a write is acknowledged", () => cluster.write(0));
   const samples: Sample[] = [];
