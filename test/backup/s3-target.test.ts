@@ -7,7 +7,9 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
+import { rootCertificates } from "node:tls";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { s3ConnectionOf } from "../../src/backup/s3-connection.ts";
 import { openS3 } from "../../src/backup/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
 import { OperatorError } from "../../src/lib/operator-error.ts";
@@ -328,4 +330,13 @@ test("a CA bundle that cannot be read fails the request", async () => {
   vi.stubEnv("AWS_CA_BUNDLE", `${credentialsFile}.pem`);
   const { target } = await serve((_, response) => response.end(EMPTY_LIST));
   await expect(target.list()).rejects.toThrow("credentials.pem");
+});
+
+test("a CA bundle that was saved as UTF-16 gives the same certificates", async () => {
+  const [pem] = rootCertificates;
+  const saved = `\ufeff${pem.replaceAll("\n", "\r\n")}`;
+  writeFileSync(`${credentialsFile}.pem`, Buffer.from(saved, "utf16le"));
+  vi.stubEnv("AWS_CA_BUNDLE", `${credentialsFile}.pem`);
+  const { requestHandler } = await s3ConnectionOf(1_000);
+  expect(requestHandler.httpsAgent.options.ca).toBe(pem);
 });
