@@ -1,9 +1,10 @@
 /** The connection settings that AWS's own tools read: a private CA, a proxy, and the URL style. */
+import { readFile } from "node:fs/promises";
 import http from "node:http";
 import https from "node:https";
 import type { Socket } from "node:net";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
-import { readPemFile } from "../lib/node-pem.ts";
+import { decodePem } from "../lib/node-pem.ts";
 
 interface S3Connection {
   readonly requestHandler: {
@@ -20,7 +21,9 @@ export async function s3ConnectionOf(idleTimeoutMs: number): Promise<S3Connectio
   const { env } = process;
   const profile = (await parseKnownFiles({ ignoreCache: true }))[getProfileName({})] ?? {};
   const bundle = env["AWS_CA_BUNDLE"] || profile["ca_bundle"];
-  const options = { proxyEnv: env, ...(bundle && { ca: readPemFile(bundle, "certificate") }) };
+  // A node calls this for each operation, so the read must not block Raft's thread.
+  const ca = bundle && decodePem(await readFile(bundle), bundle, "certificate");
+  const options = { proxyEnv: env, ...(ca && { ca }) };
   return {
     requestHandler: {
       socketTimeout: idleTimeoutMs,

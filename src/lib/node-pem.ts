@@ -10,8 +10,13 @@ export type PemKind = keyof typeof CONVERTERS;
  * does not start at the beginning of a line, and stops at one without an end. Throws InputError.
  */
 export function readPemFile(path: string, kind: PemKind): string {
+  return decodePem(readFileBytes(path), path, kind);
+}
+
+/** Like `readPemFile`, for the bytes of a file that was already read. */
+export function decodePem(bytes: Uint8Array, path: string, kind: PemKind): string {
   // Comments between the blocks may be in any encoding.
-  const text = uncheckedUtf8(readFileBytes(path), path)
+  const text = uncheckedUtf8(bytes, path)
     .toString()
     .replace(/\r\n?/g, "\n")
     .replace(/^[ \t\ufeff]+|[ \t]+$/gm, "")

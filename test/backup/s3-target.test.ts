@@ -1,12 +1,15 @@
 /** Backups in S3: settings, and servers that fail or differ from Amazon's. */
+import { execFileSync } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import { rootCertificates } from "node:tls";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { s3ConnectionOf } from "../../src/backup/s3-connection.ts";
@@ -330,6 +333,16 @@ test("a CA bundle that cannot be read fails the request", async () => {
   vi.stubEnv("AWS_CA_BUNDLE", `${credentialsFile}.pem`);
   const { target } = await serve((_, response) => response.end(EMPTY_LIST));
   await expect(target.list()).rejects.toThrow("credentials.pem");
+});
+
+test("a CA bundle that is slow to read does not block the event loop", async () => {
+  const [pem] = rootCertificates;
+  // A read of the pipe ends only after this thread has written to it.
+  execFileSync("mkfifo", [`${credentialsFile}.pem`]);
+  vi.stubEnv("AWS_CA_BUNDLE", `${credentialsFile}.pem`);
+  const written = sleep(300).then(() => writeFile(`${credentialsFile}.pem`, pem));
+  const [{ requestHandler }] = await Promise.all([s3ConnectionOf(1_000), written]);
+  expect(requestHandler.httpsAgent.options.ca).toBe(pem);
 });
 
 test("a CA bundle that was saved as UTF-16 gives the same certificates", async () => {
