@@ -51,6 +51,10 @@ let snapshots: Snapshots;
 let inputs: Input[];
 /** Callbacks deferred to later turns. */
 let deferred: (() => void)[];
+/** Callbacks that wait for a timer. */
+let timers: (() => void)[];
+/** The chunks of the node's own state. */
+let ownChunks: Uint8Array[];
 let headroom: { canSave: boolean; shouldSave: boolean };
 /** The state as chunks, once a snapshot was installed. */
 let state: string[];
@@ -65,6 +69,8 @@ beforeEach(() => {
   inputs = [];
   state = [];
   deferred = [];
+  timers = [];
+  ownChunks = [text("own")];
   heldBytes = 0;
   calls = [];
   headroom = { canSave: true, shouldSave: false };
@@ -79,7 +85,7 @@ beforeEach(() => {
       },
       clear: () => calls.push("clear"),
       settle: () => true,
-      freeze: () => ({ chunks: () => [text("own")].values(), release: () => {} }),
+      freeze: () => ({ chunks: () => ownChunks.values(), release: () => {} }),
       restorer: () => {
         const chunks: string[] = [];
         return {
@@ -96,7 +102,7 @@ beforeEach(() => {
     transport: { send: () => {}, sendSnapshot: () => {} },
     limits: LIMITS,
     now: () => 0 as Millis,
-    after: (_ms, run) => run(),
+    after: (_ms, run) => timers.push(run),
     defer: (run) => deferred.push(run),
     wal: rig.storage.wal,
     onEvent: () => {},
@@ -294,4 +300,27 @@ test("a repair snapshot does not reset the log if a newer snapshot was installed
   const found = openRig(rig.disk).storage.saved;
   expect(found.snapshot).toEqual(theirs);
   expect(found.base).toEqual({ index: theirs.index, term: theirs.term });
+});
+
+test.each([
+  ["continues after its pause", false],
+  ["writes nothing more once the node has stopped", true],
+])("a snapshot that yields to clients %s", (_, isStopped) => {
+  const entries = Array.from({ length: LIMITS.entries }, (_, at) => entry(at + 1, 1));
+  raft = new Raft(
+    raftOptions,
+    { ...emptySavedState, hardState: hardState(1), entries },
+    0 as Millis,
+  );
+  raft.core.log.committed = raft.core.log.applied = asIndex(entries.length);
+  ownChunks = Array.from({ length: 6 }, () => text("own"));
+  snapshots.afterTurn(raft);
+  rig.scheduler.settle();
+  expect(timers).toHaveLength(1);
+
+  if (isStopped) snapshots.stop();
+  timers[0]();
+  expect(rig.scheduler.waiting.length > 0).toBe(!isStopped);
+  rig.scheduler.settle();
+  expect(inputs.map(({ type }) => type)).toEqual(isStopped ? [] : ["snapshotSaved"]);
 });
