@@ -6,8 +6,15 @@ import { until } from "../../support/until.ts";
 import { ChaosNode } from "./chaos-node.ts";
 import { Volume } from "./volume.ts";
 
-/** Low thresholds make snapshots, new segments and segment removal frequent. */
-const SETTINGS = { "snapshot-entries": 40, "snapshot-bytes": 1024 * 1024 };
+/**
+ * Low thresholds make snapshots, new segments and segment removal frequent. The audit needs the
+ * whole history of a round, so nothing is compacted.
+ */
+const SETTINGS = {
+  "snapshot-entries": 40,
+  "snapshot-bytes": 1024 * 1024,
+  "history-seconds": 0,
+};
 /**
  * A single node waits for an election at every start, so its elections are as short as possible.
  */
