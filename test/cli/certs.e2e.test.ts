@@ -5,7 +5,7 @@ import { webcrypto, X509Certificate } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { CertsFolder } from "../../src/server/tls/certs/folder.ts";
 import { parseRevocationLists } from "../../src/server/tls/certs/revoked.ts";
 import { lockDirectory } from "../../src/core/storage/node-lock.ts";
@@ -37,9 +37,14 @@ function certs(...args: readonly string[]) {
   return inProcess(["certs", ...args, "--dir", dir]);
 }
 
-test("create issues a CA and certificates for three nodes and a user", async () => {
+let created: Awaited<ReturnType<typeof quorate>>;
+beforeAll(async () => {
   const nodes = ["n1=10.0.0.1", "n2=10.0.0.2", "n3=10.0.0.3,n3.example.com"];
-  expect(printed(await quorate(["certs", "create", ...nodes, "alice", "--dir", dir]))).toEqual({
+  created = await quorate(["certs", "create", ...nodes, "alice", "--dir", dir]);
+});
+
+test("create issues a CA and certificates for three nodes and a user", () => {
+  expect(printed(created)).toEqual({
     files: ["n1", "n2", "n3", "alice"].map((name) => join(dir, `${name}.crt`)),
   });
   const authority = certificateOf("ca");
