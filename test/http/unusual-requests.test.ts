@@ -27,8 +27,11 @@ test("releasing with token 0 and an idempotency key releases nothing", async () 
 });
 
 test("a lock accepts a sub-millisecond wait", async () => {
-  const body = { owner: "a", ttl: 30, wait: "0.5ms" };
-  expect(await json("/v1/locks/brief", { method: "POST", body })).toMatchObject({ owner: "a" });
+  const request = { method: "POST", body: { owner: "a", ttl: 30, wait: "0.5ms" } };
+  expect(await json("/v1/locks/brief", request)).toMatchObject({ owner: "a" });
+  // With an idempotency key, the wait is added to the TTL in the log entry.
+  const keyed = { ...request, headers: { "idempotency-key": "brief" } };
+  expect(await json("/v1/locks/keyed", keyed)).toMatchObject({ owner: "a" });
 });
 
 test("a lock key's large value is truncated in the lock list, and kept on renewal", async () => {
