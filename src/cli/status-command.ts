@@ -36,7 +36,7 @@ async function status({ client, output, warn }: Session): Promise<number> {
   const failedCount = all.filter(({ error }) => error !== null).length;
   if (failedCount === 0) return EXIT.done;
   if (failedCount < all.length) return EXIT.partly;
-  throw new CommandError("no endpoint responded", EXIT.failed);
+  throw new CommandError("no endpoint returned its status", EXIT.failed);
 }
 
 function rowOf({ endpoint, status: found }: EndpointStatus): Row {

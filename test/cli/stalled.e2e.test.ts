@@ -4,6 +4,7 @@ import { createServer, type ServerResponse } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
 import { freePorts } from "../support/ports.ts";
 import { inProcess } from "./in-process.ts";
+import { UNREACHABLE_URL } from "./fixture.ts";
 import { CliProcess } from "./run.ts";
 
 /** By default, the fake node accepts requests and never responds. */
@@ -66,4 +67,14 @@ test("SIGTERM ends an export whose output is not being read", async () => {
   await running.stopReading();
   running.signal("SIGTERM");
   expect(await running.ended).toMatchObject({ code: 143, stderr: "" });
+});
+
+test("status does not claim that a starting node gave no response", async () => {
+  const error = { code: "NOT_READY", error: "waiting for the other members" };
+  const { url } = await fakeNode((response) =>
+    response.writeHead(503, { "content-type": "application/json" }).end(JSON.stringify(error)),
+  );
+  const { code, stderr } = await inProcess(["status", "-e", `${url},${UNREACHABLE_URL}`]);
+  expect(code).toBe(3);
+  expect(stderr).toMatch(/waiting for the other members.*no endpoint returned its status\n$/s);
 });
