@@ -152,6 +152,15 @@ test("an unapplied auth change blocks clients at startup, except after a clean s
   expect(gates.map((gate) => gate.service !== null)).toEqual([false, false, true]);
 });
 
+test("only the types of unapplied commands are decoded, because the log can be long", async () => {
+  const { gate, core } = start();
+  // Decoding the whole command would fail at the extra byte, and miss the auth change.
+  const data = Uint8Array.of(...encodeCommand(enable), 0);
+  core.log.entryAt = () => ({ kind: "command", data });
+  await waitLong();
+  expect(gate.service).toBe(null);
+});
+
 test("a quarantined node reports its status, although it never catches up", async () => {
   const { gate } = start({ peers: "voting", commit: { index: 2, isFinal: true } });
   gate.quarantined = "its state differs";
