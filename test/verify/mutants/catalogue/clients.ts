@@ -67,7 +67,7 @@ export const clients: readonly Mutation[] = [
       {
         file: writes,
         from: "return this.#request.isWaiting ||",
-        to: "return this.#request.isWaiting || this.#isTaken ||",
+        to: "return this.#request.isWaiting || this.#isAppended ||",
       },
     ],
     tests: ["test/service"],
@@ -75,7 +75,7 @@ export const clients: readonly Mutation[] = [
   {
     id: "X3-unanswered-is-not-applied",
     breaks: "A write whose leader never responded is reported as not applied.",
-    edits: [{ file: errors, from: "FORWARD_FAILED: unknown(", to: "FORWARD_FAILED: later(" }],
+    edits: [{ file: errors, from: "FORWARD_FAILED: unknown(", to: "FORWARD_FAILED: transient(" }],
     tests: ["test/service"],
   },
   {
