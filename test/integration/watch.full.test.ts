@@ -10,12 +10,16 @@ import { WatchClient } from "../support/watch-client.ts";
 
 const WRITERS = 4;
 const MIB = 1024 * 1024;
-/** Half of the quota. More history is compacted, however recent it is. */
-const HISTORY_BYTES = 64 * MIB;
+const QUOTA_BYTES = 128 * MIB;
+/**
+ * Overwritten values may take half of the free space, plus an eighth of the quota. More history is
+ * compacted, however recent it is.
+ */
+const HISTORY_BYTES = QUOTA_BYTES / 2 + QUOTA_BYTES / 8;
 
 let cluster: Cluster;
 beforeEach(async () => {
-  const settings = { "snapshot-entries": 50, "quota-bytes": 2 * HISTORY_BYTES };
+  const settings = { "snapshot-entries": 50, "quota-bytes": QUOTA_BYTES };
   cluster = await Cluster.start({ settings });
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
