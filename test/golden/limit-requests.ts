@@ -86,7 +86,7 @@ export async function commonLimits(
 }
 
 /** The limits of a node with this small quota. */
-export async function quotaLimits(node: Requests, quota: number): Promise<void> {
+export async function quotaLimits(node: Requests, quota: number, format: number): Promise<void> {
   const space = async () => (await node.get("/v1/status"))["space"] as Record<string, number>;
   await until("the quota is set", async () => (await space())["quota"] === quota);
   // The history outgrows its share several times.
@@ -102,6 +102,8 @@ export async function quotaLimits(node: Requests, quota: number): Promise<void> 
   await node.put("fill", free + 1, "NO_SPACE");
   await node.put("fill", free);
   await node.expect("ok", "PUT /v1/kv/r4096", renewal(4_096));
-  await node.expect("NO_SPACE", "PUT /v1/kv/r4097", renewal(4_097));
+  // From format 5 on, a put needs space only for what it adds to its key.
+  await node.expect(format < 5 ? "NO_SPACE" : "ok", "PUT /v1/kv/r4097", renewal(4_097));
+  await node.expect("NO_SPACE", "PUT /v1/kv/r4097", renewal(4_098));
   await node.expect("ok", "DELETE /v1/kv/fill");
 }

@@ -59,7 +59,7 @@ try {
   let directory = await serve([], () => commonLimits(node, release));
   if (release.format > 1) {
     const flags = ["--quota-bytes", `${QUOTA_BYTES}`];
-    directory = await serve(flags, () => quotaLimits(node, QUOTA_BYTES));
+    directory = await serve(flags, () => quotaLimits(node, QUOTA_BYTES, release.format));
   }
   // The store was outside src/core up to version 0.3.0.
   const kv = existsSync(join(checkout, "src/core")) ? "src/core/kv" : "src/kv";

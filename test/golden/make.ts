@@ -100,6 +100,8 @@ async function replaceMember(nodes: GoldenNodes): Promise<void> {
   });
   await write("n1", "/v1/cluster/members/n2", { method: "DELETE" });
   await nodes.stop("n2");
+  // Followers do not talk to each other. Once n4 has led, it has a record of every peer.
+  await write("n1", "/v1/cluster/leader", { method: "POST", body: { target: "n4" } });
 }
 
 /** Waits until all remaining nodes have applied the same entries. */

@@ -10,6 +10,7 @@ export const RELEASES = [
   { commit: "1bccba5", format: 2, readBytesMax: 2 * MIB },
   { commit: "b3da91c", format: 3, readBytesMax: 16 * MIB },
   { commit: "8ca786a", format: 4, readBytesMax: 16 * MIB },
+  { commit: "df0944e", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
