@@ -14,7 +14,7 @@ PEER_PORT ?= 5001
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim sim-archive chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim sim-archive chaos drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -118,6 +118,9 @@ mutants: $(stamp) ## Run mutation tests: make mutants ONLY=E1 JOBS=2
 chaos: $(stamp) ## Inject faults into a cluster of real processes: make chaos SECONDS=600 NODES=5
 	@node_modules/.bin/node test/verify/chaos/main.ts --seconds $(or $(SECONDS),60) \
 		--nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED)) $(if $(FILL),--fill)
+
+drills: $(stamp) ## Count failed requests and pauses under faults: make drills ONLY=rolling
+	@node_modules/.bin/node bench/drills/main.ts
 
 power: $(stamp) ## Simulate power failures on real file systems: make power CYCLES=500
 	@node_modules/.bin/node test/verify/chaos/power-main.ts --cycles $(or $(CYCLES),500) \
