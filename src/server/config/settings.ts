@@ -289,7 +289,7 @@ export const settings = {
   },
   historySeconds: {
     value: "seconds",
-    help: "How long history is kept; 0: until compacted. If unset, small history is kept a day.",
+    help: "How long to keep history, or 0 until a compaction. If unset, up to a day if it fits.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
     parse: durationInUnit("s", 0, 366 * 86_400),
@@ -357,7 +357,7 @@ export const settings = {
   restoreIdentity: file("The secret keys of age with which --restore-from decrypts."),
   ignoreBackups: {
     value: "cluster,…",
-    help: "The clusters in --backup-to whose data a new cluster may lack: their ids, all or none.",
+    help: "Start a new cluster despite backups of these clusters in --backup-to: ids, all or none.",
     byDefault: "all, or none with --restore-from",
     parse: clusterIds(),
     unset: [],
