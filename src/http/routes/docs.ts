@@ -42,7 +42,7 @@ const START = `SwaggerUIBundle({
 /** The response to `/` for clients other than browsers. */
 const ROUTES = `Quorate is a key-value server. /ui is the console, and /docs lists all routes.
 
-/keys/{key}/     a value: GET, PUT, DELETE
+/keys/{key}/     a value: GET, POST, PUT, DELETE
 /v1/kv/{key}     a key with its metadata
 /v1/kv?prefix=   a list of keys
 /v1/watch        a stream of changes
