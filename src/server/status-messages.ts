@@ -11,13 +11,27 @@ export interface StoreStatus {
   readonly revision: number;
 }
 
-/**
- * Describes a change of role, term or leader. `n1@3 follower(n2)` is n1 in term 3, following n2.
- */
+/** Describes a change of role, term or leader. */
 export function roleChangeMessage(now: RaftStatus, before: RaftStatus): string {
-  const { lastIndex, lastTerm, committed } = now;
-  const log = `last=${lastIndex}@${lastTerm} commit=${committed}`;
-  return `${describeRole(now)} ${log}, was ${describeRole(before)}`;
+  const { id, role, term, leader } = now;
+  switch (role) {
+    case "precandidate":
+      return (
+        `${id} has no leader in term ${term}, and asks whether it could win an election ` +
+        `with its log, which ends at entry ${now.lastIndex} of term ${now.lastTerm}`
+      );
+    case "candidate":
+      return `${id} starts an election for term ${term}`;
+    case "leader":
+      return `${id} is elected leader for term ${term}`;
+    case "follower": {
+      const subject = before.role === "leader" ? `${id} steps down as leader, and` : id;
+      const state = leader === null ? "waits for a leader" : `follows the leader ${leader}`;
+      return `${subject} ${state} in term ${term}`;
+    }
+    default:
+      return unreachable(role);
+  }
 }
 
 /** Describes a new or committed configuration as `{voters|outgoing voters+learners}`. */
@@ -88,8 +102,4 @@ export class SlowDisk {
   onSync(ms: number): void {
     if (ms > this.#limitMs) this.#warn(ms);
   }
-}
-
-function describeRole({ id, term, role, leader }: RaftStatus): string {
-  return `${id}@${term} ${role === "follower" ? `follower(${leader ?? "-"})` : role}`;
 }

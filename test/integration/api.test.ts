@@ -71,7 +71,9 @@ test("a follower that is paused for a second does not start an election", async 
   const before = await leader.status();
   const follower = cluster.member("n1");
   const candidacies = () => {
-    return follower.process.messages("info").filter((line) => line.includes("candidate last="));
+    return follower.process
+      .messages("info")
+      .filter((line) => /(win|starts) an election/.test(line));
   };
   // If the leader stalls too, the follower is right to campaign, and the pause proves nothing.
   const campaigns = await until("a pause without a leader stall", async () => {

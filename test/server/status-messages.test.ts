@@ -22,10 +22,22 @@ const before = {
 } as unknown as RaftStatus;
 const now = { ...before, term: 4, role: "leader", leader: "n1", applied: 4 } as RaftStatus;
 
-test("a role change is logged with the old and the new state", () => {
-  expect(roleChangeMessage(now, before)).toBe(
-    "n1@4 leader last=5@3 commit=4, was n1@3 follower(n2)",
-  );
+test("each step of an election is logged as a sentence", () => {
+  const after = (change: object, from = before) => roleChangeMessage({ ...now, ...change }, from);
+  expect([
+    after({ role: "precandidate", term: 3, leader: null }),
+    after({ role: "candidate", leader: null }),
+    after({}),
+    after({ role: "follower", leader: null }, now),
+    after({ role: "follower", term: 5, leader: "n3" }),
+  ]).toEqual([
+    "n1 has no leader in term 3, and asks whether it could win an election with its log, " +
+      "which ends at entry 5 of term 3",
+    "n1 starts an election for term 4",
+    "n1 is elected leader for term 4",
+    "n1 steps down as leader, and waits for a leader in term 4",
+    "n1 follows the leader n3 in term 5",
+  ]);
 });
 
 test("the status message shows the Raft state and the size of the store", () => {
