@@ -3,6 +3,7 @@
  * with one time budget for each iteration of the loop, so heartbeats and small requests never wait
  * long.
  */
+import { AcceptBursts } from "./accept-bursts.ts";
 import type { Clock } from "./clock.ts";
 import { type Guard, UNGUARDED } from "./guard.ts";
 
@@ -15,6 +16,8 @@ const SLICES_MS = 2;
 const SLICES_MAX = 64;
 /** The time budget per iteration for work that runs immediately instead of in a slice. */
 const INLINE_MS = 20;
+/** The only kind of slice that also runs during an accept burst. */
+export const HANDSHAKE = "a TLS handshake";
 
 /**
  * Each slice has its own deferred call. So promises that a slice resolves continue before the next
@@ -24,6 +27,7 @@ export class Scheduler {
   /** The clock for requests. Exceptions in its timers are reported and do not stop the node. */
   readonly clock: Clock;
   readonly guard: RequestGuard;
+  readonly bursts: AcceptBursts;
   private readonly loop: Clock;
   /** Labels the work that starts, so that event loop stalls can be attributed to it. */
   readonly onWork: (what: string) => void;
@@ -48,6 +52,7 @@ export class Scheduler {
     guard: RequestGuard = UNGUARDED,
   ) {
     this.loop = clock;
+    this.bursts = new AcceptBursts(clock);
     this.clock = guard.containedClock("a timer", clock);
     this.guard = guard;
     this.onWork = onWork;
@@ -76,6 +81,17 @@ export class Scheduler {
     this.inlineEndsAt = now + INLINE_MS;
     this.loop.defer(this.endInline);
     return true;
+  }
+
+  /** Whether a new request may start now. If not, use `deferStart`. */
+  mayStart(): boolean {
+    return !this.bursts.isActive && this.hasTime();
+  }
+
+  /** Starts a request after the active accept burst, or else in a slice. */
+  deferStart(what: string, run: () => void): void {
+    if (this.bursts.isActive) this.bursts.hold(() => this.perform(what, run));
+    else this.defer(what, run);
   }
 
   /** A clock whose timers and deferred calls run as slices of this kind. */
@@ -124,12 +140,17 @@ export class Scheduler {
     this.slicesEndAt ??= now + SLICES_MS;
     if (now >= this.slicesEndAt) return;
     for (const [what, queue] of this.queues) {
+      if (this.bursts.isActive && what !== HANDSHAKE) continue;
       const run = queue.shift();
       this.size -= 1;
       this.queues.delete(what);
       if (queue.length > 0) this.queues.set(what, queue);
-      this.onWork(what);
-      return run && this.guard.contained(what, run);
+      return run && this.perform(what, run);
     }
+  }
+
+  private perform(what: string, run: () => void): void {
+    this.onWork(what);
+    this.guard.contained(what, run);
   }
 }

@@ -112,7 +112,7 @@ test("queued requests of several connections start in round-robin order", async 
   const app = Fastify();
   const slices: (() => void)[] = [];
   const defer = (_what, run) => void slices.push(run);
-  const scheduler = { hasTime: () => false, defer, guard: UNGUARDED };
+  const scheduler = { mayStart: () => false, deferStart: defer, guard: UNGUARDED };
   limitPipelines(
     app.server,
     { inFlightMax: 8, queuedPerConnectionMax: 9, waitingMax: 99 },

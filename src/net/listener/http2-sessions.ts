@@ -9,7 +9,7 @@ export interface SessionsOptions {
   readonly limits: Http2Limits;
   /** How much all clients together may send before memory is reserved for it. Default: 0. */
   readonly overdraftBytes?: number;
-  readonly scheduler: Pick<Scheduler, "hasTime" | "defer">;
+  readonly scheduler: Pick<Scheduler, "mayStart" | "deferStart" | "defer">;
   /** Reports an unexpected exception. The affected connection is closed. */
   readonly report: (error: unknown, what: string) => void;
 }
@@ -145,10 +145,10 @@ class Session {
     for (let at = 0; at < chunk.length; at += SLICE_BYTES) {
       if (this.#socket.destroyed) return;
       const hasTurn = mode === "deferred" && at === 0;
-      if (!hasTurn && !scheduler.hasTime()) {
+      if (!hasTurn && !scheduler.mayStart()) {
         this.#socket.pause();
         const rest = chunk.subarray(at);
-        return scheduler.defer(TASK_NAME, () =>
+        return scheduler.deferStart(TASK_NAME, () =>
           this.guarded(() => this.#receive(rest, "deferred")),
         );
       }

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import type { FastifyInstance } from "fastify";
 import { nodeClock } from "../../lib/node-clock.ts";
-import { Scheduler } from "../../lib/scheduler.ts";
+import { HANDSHAKE, Scheduler } from "../../lib/scheduler.ts";
 import { guardConnection } from "./client.ts";
 import type { ConnectionLimit } from "./connection-limits.ts";
 import { type Http2Options, Http2Server } from "./http2-server.ts";
@@ -37,6 +37,11 @@ const KEEPALIVE_DELAY_MS = 60_000;
  * trips.
  */
 const HANDSHAKE_MS = 10_000;
+/**
+ * The length of the accept queue, which the system caps at `somaxconn`. A client that finds the
+ * queue full waits a second or more before it tries again.
+ */
+const BACKLOG = 65_535;
 /** The first byte of a TLS handshake. No plaintext request starts with it. */
 const HANDSHAKE_BYTE = 0x16;
 /** The start of the HTTP/2 connection preface (RFC 9113, section 3.4). */
@@ -82,9 +87,12 @@ export class Listener {
         keepAlive: true,
         keepAliveInitialDelay: KEEPALIVE_DELAY_MS,
       },
-      (tcp) => this.#guarded(tcp, () => this.#admit(tcp, expects) && next(tcp)),
+      (tcp) => {
+        this.#scheduler.bursts.onArrival();
+        this.#guarded(tcp, () => this.#admit(tcp, expects) && next(tcp));
+      },
     );
-    await once(server.listen(binding), "listening");
+    await once(server.listen({ ...binding, backlog: BACKLOG }), "listening");
     if (this.#servers.push(server) === 1) startTimeouts(app.server);
     return (server.address() as Partial<AddressInfo>).port ?? 0;
   }
@@ -134,7 +142,7 @@ export class Listener {
         return () => {
           this.#closeAfter(tcp, HANDSHAKE_MS);
           this.#handshakes.push({ tcp, start });
-          this.#scheduler.defer("a TLS handshake", this.#startNextHandshake);
+          this.#scheduler.defer(HANDSHAKE, this.#startNextHandshake);
         };
       });
     };
@@ -146,6 +154,7 @@ export class Listener {
    */
   readonly #startNextHandshake = (): void => {
     const next = this.#handshakes.pop();
+    if (this.#handshakes.length > 0) this.#scheduler.bursts.onArrival();
     if (next?.tcp.destroyed === false) next.start(next.tcp);
   };
 
@@ -198,7 +207,9 @@ function peek(socket: Socket, decide: (head: Buffer) => (() => void) | null): vo
     const next = decide(head);
     if (next === null) return;
     socket.off("readable", onReadable).off("end", onEnd).unshift(head);
-    next();
+    // A tick after `off`, Node.js resumes any socket that has a `data` listener. That would undo a
+    // pause by the next step, and reorder its input.
+    process.nextTick(next);
   };
   socket.on("readable", onReadable).on("end", onEnd);
   onReadable();

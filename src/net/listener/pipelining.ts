@@ -14,7 +14,7 @@ import { FairShares } from "../../lib/fair-shares.ts";
 import { Client, guardConnection } from "./client.ts";
 import { stopParser } from "./node-internals.ts";
 
-type TimeBudget = Pick<Scheduler, "hasTime" | "defer" | "guard">;
+type TimeBudget = Pick<Scheduler, "hasTime" | "defer" | "mayStart" | "deferStart" | "guard">;
 
 /**
  * Pauses all client sockets when the iteration's time budget is spent. The budget is checked on
@@ -115,7 +115,7 @@ class Pipeline {
   enter(response: ServerResponse): void {
     const { scheduler, inFlightMax, queuedPerConnectionMax, waiting } = this.#context;
     const ahead = this.#waiting.length;
-    if (ahead === 0 && this.#inFlight < inFlightMax && scheduler.hasTime()) {
+    if (ahead === 0 && this.#inFlight < inFlightMax && scheduler.mayStart()) {
       return this.#begin(response);
     }
     if (ahead > queuedPerConnectionMax || (ahead > 0 && !waiting.hasRoom(this.#address))) {
@@ -158,7 +158,7 @@ class Pipeline {
       return;
     // Starts one request per slice, so that connections are served round-robin.
     this.#isNextScheduled = true;
-    scheduler.defer("a request that has waited", () => this.#beginNext());
+    scheduler.deferStart("a request that has waited", () => this.#beginNext());
   }
 
   /**

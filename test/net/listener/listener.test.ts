@@ -26,7 +26,7 @@ afterEach(async () => {
   for (const close of closers.splice(0)) await close();
 });
 
-function start({ max = 100, headersTimeout = 60_000 } = {}) {
+function start({ max = 100, headersTimeout = 60_000, clock = nodeClock } = {}) {
   const app = Fastify({ http: { headersTimeout, connectionsCheckingInterval: 10 } });
   app.get("/", ({ raw }) => tlsConnectionOf(raw.socket)?.refusal?.code ?? "served");
   const http2 = {
@@ -36,11 +36,11 @@ function start({ max = 100, headersTimeout = 60_000 } = {}) {
     report() {},
   };
   const limit = clientLimit(max, (why) => why);
-  const scheduler = new Scheduler(nodeClock);
+  const scheduler = new Scheduler(clock);
   const listener = new Listener({ app, http2, scheduler, limit, firstByteTimeoutMs: 60_000 });
   closers.push(() => listener.destroyConnections());
   closers.push(() => app.close());
-  return { app, listener };
+  return { app, listener, scheduler };
 }
 
 function exchange(socket: Socket, request: string): Promise<string> {
@@ -79,6 +79,45 @@ test("the HTTP/2 preface may arrive byte by byte", async () => {
   for (const byte of PREFACE) await setImmediate(socket.write(byte));
   await expectSettings(socket);
 });
+
+test("plain HTTP/2 on a TLS address keeps the order of its bytes at a busy node", async () => {
+  const { listener, scheduler } = start();
+  const deferred = [];
+  scheduler.hasTime = () => deferred.length > 0;
+  scheduler.defer = (_what, run) => deferred.push(run);
+  const port = await listener.listen({ host, port: 0 }, { ...tls, allowPlain: true });
+  const socket = connect(port, host).setNoDelay().setEncoding("latin1");
+  let received = "";
+  socket.on("data", (chunk) => (received += chunk)).write(PREFACE);
+  await eventually(() => expect(deferred).toHaveLength(1));
+  const [settings, ping] = ["\0\0\0\x04\0\0\0\0\0", "\0\0\x08\x06\0\0\0\0\0in order"];
+  await new Promise((done) => socket.write(settings + ping, done));
+  for (let turn = 0; turn < 5; turn++) await setImmediate();
+  deferred[0]();
+  await eventually(() => expect(received.includes("in order") || socket.closed).toBe(true));
+  expect(received).toContain("in order");
+});
+
+test.each(["plain", "TLS"])(
+  "queued %s connections are accepted before other work",
+  async (kind) => {
+    const { app, listener, scheduler } = start({ clock: { ...nodeClock, now: () => 0 } });
+    const port = await listener.listen({ host, port: 0 }, kind === "TLS" ? tls : null);
+    const open = () => (kind === "TLS" ? connectTls({ host, port, ca }) : connect(port, host));
+    const sockets = Array.from({ length: 40 }, open);
+    let accepted = 0;
+    app.server.on("connection", () => (accepted += 1));
+    let slices = 0;
+    const work = () => {
+      if (listener.connectionCount > 0) slices += 1;
+      if (Math.max(accepted, listener.connectionCount) < 40) scheduler.defer("a long list", work);
+    };
+    work();
+    const responses = await Promise.all(sockets.map((socket) => exchange(socket, GET)));
+    expect(responses.filter((each) => each.endsWith("served"))).toHaveLength(40);
+    expect(slices).toBeLessThan(20);
+  },
+);
 
 test("all addresses share the connection limit, which counts unfinished handshakes", async () => {
   const { listener } = start({ max: 1 });

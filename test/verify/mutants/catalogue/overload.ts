@@ -116,7 +116,7 @@ export const overload: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/listener/pipelining.ts",
-        from: " && scheduler.hasTime()",
+        from: " && scheduler.mayStart()",
         to: "",
       },
     ],
