@@ -2,6 +2,7 @@
 import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "./process/idle-collector.ts";
 import { announceReady } from "./process/ready.ts";
 import { allocatedBytes, startCollection } from "./process/v8-flags.ts";
+import { READ_PROBE_INTERVAL_MS } from "../service/cluster/read-probe.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../core/storage/scrub.ts";
 import { startBackups } from "./backups.ts";
@@ -25,6 +26,9 @@ export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: 
   jobs.onStop(parts.service.start());
   jobs.onStop(startDivergenceCheck(parts, log));
   jobs.onStop(announceReady(() => gate.health.isReady, log));
+  parts.service.whenCaughtUp(() => {
+    jobs.every("the read probe", READ_PROBE_INTERVAL_MS, () => parts.service.readProbe.run());
+  });
   startMembershipJobs(parts, context);
   startMaintenanceJobs(parts, context);
 }

@@ -2,6 +2,7 @@
  * Decides whether this node is healthy. The readiness checks, the responses of `/health`, `/livez`
  * and `/readyz`, and their counts all come from here. The APIs only route requests to it.
  */
+import { READS_TIME_OUT } from "./cluster/read-probe.ts";
 import { spaceWarning } from "./cluster/space-warning.ts";
 import { hasAlarm } from "../core/kv/alarms.ts";
 import type { KvStore } from "../core/kv/store.ts";
@@ -76,16 +77,27 @@ interface CheckedService {
   tryCatchUp(timeoutMs: number): Promise<boolean>;
 }
 
+interface Progress {
+  /** Whether the node has applied every write that was acknowledged before its start. */
+  readonly isCaughtUp: boolean;
+  /** Whether the node has had no leader for longer than a normal election takes. */
+  readonly isCutOff: boolean;
+  readonly servesReads: boolean;
+}
+
 /** The readiness checks of a running service. If one fails, requests would block. */
 export function serviceChecks(
   { leader, isRecovering, diskHangs }: Pick<RaftStatus, "leader" | "isRecovering" | "diskHangs">,
   store: KvStore,
-  isCaughtUp: boolean,
+  { isCaughtUp, isCutOff, servesReads }: Progress,
 ): readonly Check[] {
   const space = hasAlarm(store.alarms, "noSpace") ? NOSPACE_MESSAGE : spaceWarning(store);
+  // A node that is cut off fails only `leader`, which a probe for stale reads can exclude.
+  const isLagging = !servesReads && !isCutOff;
   return [
-    { name: "leader", ok: leader !== null },
-    { name: "caught-up", ok: isCaughtUp },
+    // Requests wait for an election, so it must not take all nodes out of a load balancer.
+    { name: "leader", ok: leader !== null || (isCaughtUp && !isCutOff) },
+    { name: "caught-up", ok: isCaughtUp && !isLagging, why: isLagging ? READS_TIME_OUT : null },
     { name: "certain", ok: !isRecovering },
     { name: "disk", ok: !diskHangs },
     // A full cluster still serves reads and deletes, so the node stays ready.
@@ -202,7 +214,7 @@ export class Health {
       return failed === undefined ? null : "etcdserver: server stopped";
     const localFailure = await this.#failureOf("serializable_read");
     if (localFailure !== null) return localFailure;
-    if (failed === "leader") return "etcdserver: no leader";
+    if (service.leadership.leader === null) return "etcdserver: no leader";
     if (failed !== undefined) return `the check "${failed}" of this node fails`;
     return linearizableReadFailure(service);
   }

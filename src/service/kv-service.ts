@@ -24,6 +24,7 @@ import type { Addresses } from "./cluster/cluster-view.ts";
 import { startCompaction, whenPurged } from "./compaction.ts";
 import { ConsistencyCheck } from "./cluster/consistency-check.ts";
 import { ReadBarrier, type ReadBarrierDeps } from "./cluster/read-barrier.ts";
+import { ReadProbe } from "./cluster/read-probe.ts";
 import { forwardCalls, readIndexCalls } from "./cluster/leader-calls.ts";
 import { LeaderLoss } from "./cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "./cluster/leader-watch.ts";
@@ -132,6 +133,7 @@ export class KvService {
   readonly users: UserAdmin;
   readonly alarms: Alarms;
   readonly leaderLoss: LeaderLoss;
+  readonly readProbe: ReadProbe;
   readonly load = new ClientRequestStats();
   readonly traffic: Traffic;
   readonly top: Top;
@@ -170,6 +172,7 @@ export class KvService {
     const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs });
     const readBarrier = new ReadBarrier({ ...deps, readIndexes, load: this.load });
     this.#readBarrier = readBarrier;
+    this.readProbe = new ReadProbe({ ...deps, readBarrier });
     const forwarding = forwardCalls({ ...deps, guard, callTimeoutMs });
     const permissions = (this.permissions = new Permissions({ store, audit }));
     const writer = new Writer({
@@ -423,7 +426,11 @@ export class KvService {
 
   checks(): readonly Check[] {
     const status = { ...this.raftStatus(), leader: this.leadership.leader };
-    return serviceChecks(status, this.#deps.store, this.#isCaughtUp);
+    return serviceChecks(status, this.#deps.store, {
+      isCaughtUp: this.#isCaughtUp,
+      isCutOff: this.leaderLoss.isCutOff,
+      servesReads: this.readProbe.isPassing,
+    });
   }
 
   /** Waits until this node has applied every write that was acknowledged before its start. */
