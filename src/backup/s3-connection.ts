@@ -2,11 +2,11 @@
 import { readFile } from "node:fs/promises";
 import http from "node:http";
 import https from "node:https";
-import type { Socket } from "node:net";
+import type { LookupFunction, Socket } from "node:net";
 import { getProfileName, parseKnownFiles } from "@smithy/core/config";
 import { decodePem } from "../lib/node-pem.ts";
 
-interface S3Connection {
+export interface S3Connection {
   readonly requestHandler: {
     readonly socketTimeout: number;
     readonly httpAgent: http.Agent;
@@ -17,13 +17,16 @@ interface S3Connection {
 }
 
 /** Rejects if the CA bundle cannot be read. */
-export async function s3ConnectionOf(idleTimeoutMs: number): Promise<S3Connection> {
+export async function s3ConnectionOf(
+  idleTimeoutMs: number,
+  lookup?: LookupFunction,
+): Promise<S3Connection> {
   const { env } = process;
   const profile = (await parseKnownFiles({ ignoreCache: true }))[getProfileName({})] ?? {};
   const bundle = env["AWS_CA_BUNDLE"] || profile["ca_bundle"];
   // A node calls this for each operation, so the read must not block Raft's thread.
   const ca = bundle && decodePem(await readFile(bundle), bundle, "certificate");
-  const options = { proxyEnv: env, ...(ca && { ca }) };
+  const options = { proxyEnv: env, lookup, ...(ca && { ca }) };
   return {
     requestHandler: {
       socketTimeout: idleTimeoutMs,

@@ -1,4 +1,5 @@
 /** Backups in a bucket of S3, or of a server with the same API. */
+import type { LookupFunction } from "node:net";
 import type { Readable } from "node:stream";
 import {
   DeleteObjectCommand,
@@ -11,7 +12,7 @@ import {
   type S3ClientConfig,
 } from "@aws-sdk/client-s3";
 import { download } from "./s3-download.ts";
-import { s3ConnectionOf } from "./s3-connection.ts";
+import { type S3Connection, s3ConnectionOf } from "./s3-connection.ts";
 import { type S3Settings, s3SettingsOf } from "./s3-settings.ts";
 import { upload } from "./s3-upload.ts";
 import { type BackupTarget, type StoredBackup, parseBackupName } from "./target.ts";
@@ -28,22 +29,26 @@ type Credentials = Awaited<ReturnType<S3Client["config"]["credentials"]>>;
 type File = Pick<StoredBackup, "name" | "bytes">;
 
 /** Opens `s3://bucket/prefix?endpoint=url`. Throws OperatorError. */
-export function openS3(text: string, idleTimeoutMs = IDLE_TIMEOUT_MS): BackupTarget {
-  return new S3Target(s3SettingsOf(text), idleTimeoutMs);
+export function openS3(
+  text: string,
+  idleTimeoutMs = IDLE_TIMEOUT_MS,
+  lookup?: LookupFunction,
+): BackupTarget {
+  return new S3Target(s3SettingsOf(text), () => s3ConnectionOf(idleTimeoutMs, lookup));
 }
 
 class S3Target implements BackupTarget {
   readonly text: string;
   readonly recipients = "none";
   readonly #settings: S3Settings;
-  readonly #idleTimeoutMs: number;
+  readonly #connection: () => Promise<S3Connection>;
   #credentials: Credentials | null = null;
   #region: string | null;
 
-  constructor(settings: S3Settings, idleTimeoutMs: number) {
+  constructor(settings: S3Settings, connection: () => Promise<S3Connection>) {
     this.text = `s3://${settings.bucket}/${settings.prefix}`.slice(0, -1);
     this.#settings = settings;
-    this.#idleTimeoutMs = idleTimeoutMs;
+    this.#connection = connection;
     this.#region = settings.region;
   }
 
@@ -121,7 +126,7 @@ class S3Target implements BackupTarget {
   /** Each operation has its own client, because an upload modifies it. */
   async #client(): Promise<S3Client> {
     const { endpoint, attemptsMax } = this.#settings;
-    const { requestHandler, isVirtualHosted } = await s3ConnectionOf(this.#idleTimeoutMs);
+    const { requestHandler, isVirtualHosted } = await this.#connection();
     const config: S3ClientConfig & { readonly ignoreCache: boolean } = {
       ...(endpoint !== null && { endpoint, forcePathStyle: !isVirtualHosted }),
       region: this.#region ?? configuredRegion,

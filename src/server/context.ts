@@ -9,6 +9,8 @@ import { clientServerLimits } from "../http/limits.ts";
 import { WorkProfiler } from "../lib/work-profiler.ts";
 import { clampToFdLimit, fdLimitWarning, openFileLimit } from "./process/descriptors.ts";
 import { cpuTimeMs } from "./process/event-loop-monitor.ts";
+import { nodeClock } from "../lib/node-clock.ts";
+import { NameResolver } from "../lib/node-resolver.ts";
 import { Jobs } from "../lib/node-jobs.ts";
 import type { Log } from "./process/log.ts";
 import type { RequestLayer } from "../net/request/scope.ts";
@@ -44,8 +46,9 @@ export interface Context extends StartOptions {
 /** Loads certificates and keys, and warns about doubtful settings. Rejects with OperatorError. */
 export async function createContext(options: StartOptions): Promise<Context> {
   const { config, log } = options;
-  const security = await openSecurity(config, log);
-  const backupTarget = await openBackupTarget(config);
+  const { lookup } = new NameResolver({ log, clock: nodeClock });
+  const security = await openSecurity(config, log, lookup);
+  const backupTarget = await openBackupTarget(config, lookup);
   const signedTokens = await openSignedTokens(config.authToken);
   const files = openFileLimit();
   const wanted = {

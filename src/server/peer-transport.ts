@@ -49,7 +49,7 @@ export function createPeerTransport(
     limits: transportLimits(config),
     random,
     readAt: (name, range, done) => disk.readAt(name, range, done),
-    ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),
+    connectorTo: security.connectorTo,
     epochOf: (peer) => peers.get(peer)?.epoch ?? null,
     knownOf: (peer) => peerRegistry.get(peer),
     onUnreachable: (peer) => peerEvents.emit("unreachable", peer),

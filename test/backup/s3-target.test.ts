@@ -12,6 +12,7 @@ import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { rootCertificates } from "node:tls";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { openBackupTarget } from "../../src/backup/open-target.ts";
 import { s3ConnectionOf } from "../../src/backup/s3-connection.ts";
 import { openS3 } from "../../src/backup/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
@@ -352,4 +353,11 @@ test("a CA bundle that was saved as UTF-16 gives the same certificates", async (
   vi.stubEnv("AWS_CA_BUNDLE", `${credentialsFile}.pem`);
   const { requestHandler } = await s3ConnectionOf(1_000);
   expect(requestHandler.httpsAgent.options.ca).toBe(pem);
+});
+
+test("a node's backups resolve the endpoint through its resolver", async () => {
+  const lookup = (host, _options, done) => setImmediate(done, new Error(`asked for ${host}`));
+  const backupTo = "s3://bucket/kv?endpoint=http://localhost:1";
+  const target = await openBackupTarget({ backupTo, backupRecipient: [] }, lookup);
+  await expect(target.list()).rejects.toThrow("asked for localhost");
 });

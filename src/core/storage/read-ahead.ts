@@ -13,7 +13,7 @@ export type ReadSegments = Map<number, Uint8Array>;
 
 /** The minimum log size for reading ahead. A smaller log is read on demand. */
 export const READ_AHEAD_BYTES_MIN = 4 * 1024 * 1024;
-/** How many segments are read at once. One of libuv's four threads is left for the snapshot. */
+/** How many segments are read at once. Even with four threads, one is left for the snapshot. */
 const PARALLEL_READS = 3;
 
 export interface SegmentToRead {

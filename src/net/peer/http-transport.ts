@@ -22,7 +22,7 @@ export interface TransportOptions {
   readonly limits: TransportLimits;
   readonly random: Random;
   readonly readAt: ReadAt;
-  /** Creates the connector for a peer. Omitted if this node needs no client certificate. */
+  /** Creates the connector for a peer. Defaults to undici's own. */
   readonly connectorTo?: (peer: NodeId, timeoutMs: number) => buildConnector.connector;
   /**
    * Returns the index of the entry that added the peer to the cluster, or null if it is unknown.

@@ -62,9 +62,7 @@ export interface PeerLinkOptions {
   /** The peer URL, such as `http://10.0.0.4:5001`. */
   readonly url: string;
   readonly connectTimeoutMs: number;
-  /**
-   * Opens TLS connections with this node's certificate. Null if no client certificate is needed.
-   */
+  /** Resolves the host, and opens a connection. Null selects undici's default. */
   readonly connector: buildConnector.connector | null;
   /**
    * Returns the index of the entry that added the peer, or null to accept any member of that name.
@@ -104,6 +102,11 @@ export class PeerLink {
   #streamIdentity: Pick<Identity, "incarnation" | "since"> | null = null;
   #refusal: RefusalCode | null = null;
   #format: number | null = null;
+  /**
+   * Whether the last response was an error. Another server may have taken over the peer's address,
+   * so connections are then not reused, and the host name is resolved again.
+   */
+  #wasRejected = false;
 
   constructor(options: PeerLinkOptions) {
     this.peer = options.peer;
@@ -203,7 +206,7 @@ export class PeerLink {
   async post(connection: Dispatcher, request: Omit<Post, "headers">): Promise<Uint8Array> {
     const reply = await this.#send(request.path, (identity) => {
       const headers = { "content-type": MEDIA_TYPE, ...identity };
-      return post(connection, { ...request, headers });
+      return post(connection, { ...request, headers, reset: this.#wasRejected });
     });
     return reply.body;
   }
@@ -231,6 +234,7 @@ export class PeerLink {
       ...knownPeerHeaders(self, this.#options.known()),
     };
     const reply = await send(identity).catch((cause) => this.#fail(cause));
+    this.#wasRejected = reply.status >= 300;
     const isOld = path === STREAM_PATH && reply.status === 404;
     if (reply.status < 300 || isOld) {
       this.#format = parseFormatHeader(reply.headers);

@@ -15,6 +15,8 @@ export interface Post {
   readonly body: Uint8Array;
   /** The deadline includes the wait for a connection, and the whole response. */
   readonly timeoutMs: number;
+  /** Whether to close the connection after the response. */
+  readonly reset?: boolean;
 }
 
 export interface Upgrade extends Omit<Post, "body"> {

@@ -24,7 +24,7 @@ export function createBootstrapTransport(
     self: { since: null, start: 0, epoch: 0, peerUrl: config.peerUrl, ...self },
     limits: transportLimits(config),
     random: new Prng(self.incarnation),
-    ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),
+    connectorTo: security.connectorTo,
     epochOf: () => null,
     readAt: nothing,
     onUnreachable: nothing,

@@ -1,7 +1,7 @@
 /**
- * Raises V8's heap limit to the memory of the machine or container.
+ * Raises V8's heap limit to the memory of the machine or container, and sizes libuv's thread pool.
  *
- * V8's default limit is at most 4 GiB, and can only be set at startup. The process therefore
+ * Both can only be set at startup, and V8's default limit is at most 4 GiB. The process therefore
  * re-executes itself with `execve`, which keeps its pid, arguments and standard streams. This file
  * imports no other project file, because everything loaded before the `execve` is loaded twice.
  */
@@ -26,6 +26,11 @@ const ALLOCATOR = {
   MALLOC_TRIM_THRESHOLD_: String(16 * MIB),
   MALLOC_ARENA_MAX: "2",
 };
+/**
+ * libuv lets DNS lookups use half of its threads. With the default of four, two slow names would
+ * delay every other lookup.
+ */
+const THREAD_POOL = { UV_THREADPOOL_SIZE: "16" };
 
 /**
  * On machines of at least this size, V8's young generation is larger than needed. Shrinking it by
@@ -62,11 +67,19 @@ export function reexecEnvironment(launch: LaunchContext): LaunchContext["env"] |
   const { names, args, execArgv, env } = launch;
   const isNamedEtcd = names.some((name) => /^etcd(\.js)?$/.test(basename(name)));
   if (!isNamedEtcd && !COMMANDS.has(commandIn(args) ?? "")) return null;
+  const texts = [...args, ...execArgv, ...Object.values(env)];
+  if (texts.some((text) => NOT_INHERITED.test(text ?? ""))) return null;
+  const raised = withLargerHeap(launch);
+  if (raised === null && "UV_THREADPOOL_SIZE" in env) return null;
+  return { ...THREAD_POOL, ...(raised ?? env) };
+}
+
+/** Returns null if the heap is large enough, or if the operator has limited it. */
+function withLargerHeap(launch: LaunchContext): LaunchContext["env"] | null {
+  const { execArgv, env } = launch;
   const options = env["NODE_OPTIONS"] ?? "";
   if ([options, ...execArgv].some((text) => HEAP_OPTION.test(text))) return null;
   if (launch.heapLimitBytes >= launch.machineBytes) return null;
-  const texts = [...args, ...execArgv, ...Object.values(env)];
-  if (texts.some((text) => NOT_INHERITED.test(text ?? ""))) return null;
   // The single executable takes options of Node.js only from the environment.
   const limit = `--max-old-space-size=${Math.floor(launch.machineBytes / MIB)}`;
   const young = launch.machineBytes >= LARGE_MACHINE_BYTES ? SMALL_YOUNG_GENERATION : "";
@@ -75,7 +88,7 @@ export function reexecEnvironment(launch: LaunchContext): LaunchContext["env"] |
 }
 
 /**
- * Re-executes this process if it needs a larger heap. Call it before anything is read or opened. If
+ * Re-executes this process if that is needed. Call it before anything is read or opened. If
  * `execve` is unavailable, the process continues, with a default quota that fits its heap.
  */
 export function ensureHeapLimit(): void {

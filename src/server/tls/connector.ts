@@ -2,6 +2,7 @@
  * Opens outgoing TLS connections, which present this node's certificate and verify the server's.
  */
 import { X509Certificate } from "node:crypto";
+import type { LookupFunction } from "node:net";
 import { type PeerCertificate, TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
 import { isPlaintextResponse, tlsProblem } from "../../client/tls-problem.ts";
@@ -22,6 +23,7 @@ export interface ConnectorOptions {
   /** The name of the remote node, which its certificate may list instead of its host. */
   readonly name?: string;
   readonly timeoutMs: number;
+  readonly lookup: LookupFunction;
   /** Called when a connection fails because of a TLS problem. */
   readonly onProblem?: (text: string) => void;
 }
@@ -43,6 +45,7 @@ export function createConnector(options: ConnectorOptions): buildConnector.conne
     const target = allowPlain ? requested : withTls(requested);
     const connect = buildConnector({
       timeout: timeoutMs,
+      lookup: options.lookup,
       allowH2: false,
       // Disable session resumption, which would skip certificate verification.
       maxCachedSessions: 0,

@@ -1,5 +1,6 @@
 /** Sets up TLS for the client port, the peer port and outgoing connections. */
-import { Agent, type buildConnector, type Dispatcher, getGlobalDispatcher } from "undici";
+import type { LookupFunction } from "node:net";
+import { Agent, buildConnector, type Dispatcher } from "undici";
 import type { TlsOptions } from "../../net/listener/tls.ts";
 import type { NodeId } from "../../core/raft/types.ts";
 import type { Config } from "../config/config.ts";
@@ -17,8 +18,8 @@ export interface Security {
   /** The TLS options of each port, or null for a port without TLS. */
   readonly clientPort: TlsOptions | null;
   readonly peerPort: TlsOptions | null;
-  /** Creates connectors for peer connections. Null if this node has no peer certificate. */
-  readonly connectorTo: ((peer: NodeId, timeoutMs: number) => buildConnector.connector) | null;
+  /** Creates connectors for peer connections. */
+  readonly connectorTo: (peer: NodeId, timeoutMs: number) => buildConnector.connector;
   /** The dispatcher for requests to the client ports of other nodes. */
   readonly dispatcher: Dispatcher;
   /** When each port's certificate expires, in milliseconds since the Unix epoch. */
@@ -29,7 +30,11 @@ export interface Security {
 const CONNECT_MS = 10_000;
 
 /** Rejects with OperatorError if a certificate, key or revocation list is invalid. */
-export async function openSecurity(config: Config, log: Log): Promise<Security> {
+export async function openSecurity(
+  config: Config,
+  log: Log,
+  lookup: LookupFunction,
+): Promise<Security> {
   const has = portsWithTls(config);
   const open = (files: TlsFiles) => LiveCredentials.open(files, log, policyOf(config));
   const clients = has.clients ? await open(await clientFiles(config)) : null;
@@ -38,7 +43,7 @@ export async function openSecurity(config: Config, log: Log): Promise<Security> 
   const own = clients ?? peers;
   const dispatcher =
     own === null
-      ? getGlobalDispatcher()
+      ? new Agent({ connect: { lookup } })
       : new Agent({
           connect: createConnector({
             credentials: own,
@@ -46,12 +51,13 @@ export async function openSecurity(config: Config, log: Log): Promise<Security> 
             check: certificateCheck(own.revocations, { commonNames: [], hosts: [] }),
             allowPlain: mayConnectPlain(config, config.clientListen),
             timeoutMs: CONNECT_MS,
+            lookup,
           }),
         });
   return {
     clientPort: clients && clientPort(clients, config, log),
     peerPort: peers && peerPort(peers, config, log),
-    connectorTo: peers === null ? null : connectorsWith(peers, config, log),
+    connectorTo: connectorsWith(peers, config, { log, lookup }),
     dispatcher,
     certificateExpiries: () => expiriesOf({ clients, peers }),
   };
@@ -130,8 +136,13 @@ async function peerFiles(config: Config): Promise<TlsFiles> {
   return { ...files, outgoing: { cert: peerClientCertFile, key: peerClientKeyFile } };
 }
 
-function connectorsWith(credentials: LiveCredentials, config: Config, log: Log) {
+function connectorsWith(
+  credentials: LiveCredentials | null,
+  config: Config,
+  { log, lookup }: { readonly log: Log; readonly lookup: LookupFunction },
+) {
   return (name: NodeId, timeoutMs: number): buildConnector.connector => {
+    if (credentials === null) return buildConnector({ timeout: timeoutMs, allowH2: false, lookup });
     const onProblem = throttled((text: string) => {
       log.error(`cannot reach ${name} at ${text}`);
     });
@@ -143,6 +154,7 @@ function connectorsWith(credentials: LiveCredentials, config: Config, log: Log) 
       allowPlain: config.peerSchemeSelectsTls || mayConnectPlain(config, config.peerListen),
       name,
       timeoutMs,
+      lookup,
       onProblem,
     });
   };

@@ -1,5 +1,6 @@
 /** Raft messages to real servers: ordering, batching, limits and failures. */
 import { once } from "node:events";
+import { buildConnector } from "undici";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Transport } from "../../../src/core/driver/interfaces.ts";
 import type { Message } from "../../../src/core/raft/message.ts";
@@ -37,6 +38,19 @@ test("all messages arrive in order, in batches", async () => {
   expect(transport.stats().get(n2)?.batches).toBeLessThan(150);
   expect(transport.stats().get(n2)).toMatchObject({ messages: 500, dropped: 0, failures: 0 });
   expect(onUnreachable).not.toHaveBeenCalled();
+});
+
+test("calls follow a peer whose old address now belongs to another node", async () => {
+  const [other, peer] = [await lab.server({ id: n3 }), await lab.server()];
+  let { port } = other;
+  const connectorTo = () => (target, done) => buildConnector({})({ ...target, port }, done);
+  const { transport } = lab.transport({ connectorTo, limits: { callConnectionsMax: 1 } });
+  transport.setPeers(new Map([[n2, other.url]]));
+  const hello = () => transport.calls.hello(n2, null, 60_000);
+  await expect(hello()).rejects.toMatchObject({ refusal: "NOT_ME" });
+  ({ port } = peer);
+  await hello().catch(() => null);
+  expect(await hello()).toMatchObject({ name: n2 });
 });
 
 test("messages sent in one event loop turn form one batch", async () => {

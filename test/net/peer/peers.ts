@@ -80,6 +80,7 @@ interface TransportPlan {
   readonly limits?: Partial<TransportLimits>;
   readonly readAt?: TransportOptions["readAt"];
   readonly random?: Random;
+  readonly connectorTo?: TransportOptions["connectorTo"];
 }
 
 /** Starts servers and transports, and closes them when the test ends. */
@@ -175,6 +176,7 @@ export class Lab {
       },
       random: plan.random ?? new Prng("transport"),
       readAt: plan.readAt ?? (() => expectNoRead()),
+      connectorTo: plan.connectorTo,
       epochOf: () => null,
       onUnreachable,
       onRefused,

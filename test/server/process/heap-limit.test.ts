@@ -27,19 +27,32 @@ test("the heap limit is also raised for `restore`, and when invoked as `etcd`", 
 });
 
 test("existing Node.js options and allocator variables are preserved", () => {
-  const env = { NODE_OPTIONS: "--use-openssl-ca", MALLOC_TRIM_THRESHOLD_: "1" };
+  const env = {
+    NODE_OPTIONS: "--use-openssl-ca",
+    MALLOC_TRIM_THRESHOLD_: "1",
+    UV_THREADPOOL_SIZE: "6",
+  };
   expect(reexecEnvironment({ ...usual, env })).toMatchObject({
     NODE_OPTIONS: "--max-semi-space-size=16 --use-openssl-ca --max-old-space-size=24576",
     MALLOC_TRIM_THRESHOLD_: "1",
+    UV_THREADPOOL_SIZE: "6",
   });
 });
 
 test.each<[string, Partial<LaunchContext>]>([
-  ["it runs a client command", { args: ["get", "serve"] }],
   ["its heap is large enough", { machineBytes: 2 * GIB }],
   ["a Node.js flag limits its heap", { execArgv: ["--max-old-space-size=128"] }],
   ["NODE_OPTIONS limits its heap", { env: { NODE_OPTIONS: "--max_old_space_size=128" } }],
   ["a percentage flag limits its heap", { execArgv: ["--max-old-space-size-percentage=50"] }],
+])("only the thread pool is sized if %s", (_why, given) => {
+  const launch = { ...usual, ...given };
+  const env = reexecEnvironment(launch);
+  expect(env).toEqual({ ...launch.env, UV_THREADPOOL_SIZE: "16" });
+  expect(reexecEnvironment({ ...launch, env })).toBeNull();
+});
+
+test.each<[string, Partial<LaunchContext>]>([
+  ["it runs a client command", { args: ["get", "serve"] }],
   ["a debugger is enabled", { execArgv: ["--inspect-brk"] }],
   ["it reads an inherited file descriptor", { args: ["serve", "--config", "/dev/fd/3"] }],
 ])("the process does not re-execute itself if %s", (_why, launch) => {
