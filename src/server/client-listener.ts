@@ -1,4 +1,5 @@
 /** The port for clients: Quorate's own HTTP API, and the API of etcd. */
+import { setTimeout as sleep } from "node:timers/promises";
 import packageJson from "../../package.json" with { type: "json" };
 import { CallAccess } from "../etcd/api/access.ts";
 import { etcdApi } from "../etcd/api/api.ts";
@@ -107,6 +108,17 @@ export class ClientListener {
   /** Closes all connections at once. */
   closeConnections(): void {
     this.#http.listener.destroyConnections();
+  }
+
+  /**
+   * Stops listening, asks clients to leave, and serves them until they have, or for `timeoutMs`.
+   * A client cannot retry a write that was on its way when the node closed the connection.
+   */
+  async announceStop(timeoutMs: number): Promise<void> {
+    this.#http.app.server.prependListener("request", (_request, response) => {
+      response.shouldKeepAlive = false;
+    });
+    await Promise.race([this.#http.listener.close(), sleep(timeoutMs)]);
   }
 
   /** Stops accepting requests, and closes all connections once in-flight requests finish. */

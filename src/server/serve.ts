@@ -14,7 +14,7 @@
 import { prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
-import { DRAIN_TIMEOUT_MS } from "./config/sizing.ts";
+import { DRAIN_TIMEOUT_MS, STOP_NOTICE_MS } from "./config/sizing.ts";
 import type { RunningServer } from "./process/lifetime.ts";
 import type { Log } from "./process/log.ts";
 import { Gate } from "../service/gate.ts";
@@ -124,6 +124,7 @@ async function shutDown(
 ): Promise<void> {
   const { service, transport, opened } = parts;
   await resignLeadership(parts, log);
+  await ports.clients.announceStop(STOP_NOTICE_MS);
   ports.gate.stop();
   service.watches.close();
   service.locks.close();

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
+import { Client } from "undici";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { RpcClient } from "../etcd/api/rpc-client.ts";
@@ -140,4 +141,31 @@ test("a gRPC put that returns an error during shutdown is never applied", async 
   await until("the node is ready", () => node.isReady());
   const found = refused.map(async (key) => (await call(`${node.url}/v1/kv/${key}`)).status);
   expect((await Promise.all(found)).filter((status) => status !== 404)).toEqual([]);
+});
+
+test("a stopping node serves a keep-alive connection until it announces the close", async () => {
+  node.start();
+  await until("the node is ready", () => node.isReady());
+  const client = new Client(node.url);
+  onTestFinished(() => client.destroy());
+  let stopping: Promise<unknown> | undefined;
+  for (let isOpen = true; isOpen; stopping ??= node.stop()) {
+    const response = await client.request({ method: "POST", path: "/v1/kv/k/increment" });
+    await response.body.dump();
+    expect(response.statusCode).toBeLessThan(300);
+    isOpen = response.headers["connection"] !== "close";
+  }
+  expect(await stopping).toEqual({ code: 0, signal: null });
+});
+
+test("a stopping node serves a gRPC put that crosses its GOAWAY", async () => {
+  node.start();
+  await until("the node is ready", () => node.isReady());
+  const client = new RpcClient(node.url);
+  onTestFinished(() => client.close());
+  const late = client.open(KV.method.put);
+  await client.call(KV.method.range, { key: Buffer.from("k") });
+  client.session.once("goaway", () => late.send({ key: Buffer.from("k") }).stream.end());
+  await node.stop();
+  expect(await until("the put ends", () => late.status)).toMatchObject({ code: 0 });
 });
