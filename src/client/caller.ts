@@ -58,6 +58,17 @@ export const WRITE_RETRY_MAX_MS = 30_000;
 /** The maximum timeout of one write attempt, which leaves time for a retry. */
 const WRITE_ATTEMPT_MAX_MS = WRITE_RETRY_MAX_MS / 2;
 
+/** While a node has not responded to a request for this long, new requests go to the next one. */
+const SILENCE_MS = 500;
+/** Errors that hit all requests to a failed node at once. The first retry needs no budget. */
+const NODE_FAILURES = new Set([
+  "NO_ANSWER",
+  "NO_LEADER",
+  "FORWARD_FAILED",
+  "SHUTTING_DOWN",
+  "NOT_READY",
+]);
+
 /** A call that has no response yet. */
 interface PendingCall {
   readonly call: Call;
@@ -76,8 +87,8 @@ export class Caller {
   readonly #http: HttpClient;
   readonly #budget = new RetryBudget();
   readonly #closing = new AbortController();
-  /** Incremented on failover. Modulo the number of endpoints, it selects the current one. */
-  #failovers = 0;
+  /** The index of the endpoint that gets the next request. */
+  #turn = 0;
 
   /** Throws TypeError if an option is invalid. */
   constructor({ endpoints, headers, timeoutMs, ...options }: CallerOptions) {
@@ -121,7 +132,7 @@ export class Caller {
     };
     this.#budget.earn();
     for (;;) {
-      const turn = this.#failovers;
+      const turn = this.#turn;
       const startedAt = performance.now();
       try {
         return parseJsonBody<Body>(await this.#attempt(pending));
@@ -157,7 +168,7 @@ export class Caller {
     if (this.#closing.signal.aborted) throw closedError("not_applied");
     const ms = checkedTimeout(timeoutMs ?? this.#timeoutMs);
     for (let left = this.#endpoints.length; ; left--) {
-      const turn = this.#failovers;
+      const turn = this.#turn;
       const endpoint = this.#current;
       const open = (combined: AbortSignal) => this.#http.open(endpoint, request, combined);
       try {
@@ -177,7 +188,7 @@ export class Caller {
   }
 
   get #current(): Endpoint {
-    const endpoint = this.#endpoints[this.#failovers % this.#endpoints.length];
+    const endpoint = this.#endpoints[this.#turn];
     if (endpoint === undefined) throw new TypeError("at least one endpoint is required");
     return endpoint;
   }
@@ -201,7 +212,7 @@ export class Caller {
 
   /** Switches to the next endpoint. Concurrent calls that saw the same failure switch only once. */
   #failOver(turn: number): void {
-    if (this.#failovers === turn) this.#failovers += 1;
+    if (this.#turn === turn) this.#turn = (turn + 1) % this.#endpoints.length;
   }
 
   /**
@@ -228,9 +239,23 @@ export class Caller {
     // The server's timeout is slightly shorter, so that its error arrives before the client's.
     const serverMs = Math.max(1, Math.min(Math.floor(ms * 0.9), SERVER_TIMEOUT_MAX_MS));
     const headers = { ...call.headers, "quorate-timeout-ms": String(serverMs) };
-    return this.#withTimeout(ms, { endpoint, signal }, (combined) => {
+    const response = this.#withTimeout(ms, { endpoint, signal }, (combined) => {
       return this.#http.request(endpoint, { ...request, headers }, combined);
     });
+    return waitMs > 0 ? response : this.#avoidWhileSilent(response);
+  }
+
+  /** Leaves the current endpoint if its response is late, and returns to it if it was only slow. */
+  async #avoidWhileSilent(pending: Promise<HttpResponse>): Promise<HttpResponse> {
+    const turn = this.#turn;
+    let hasLeft = false;
+    const timer = setTimeout(() => {
+      hasLeft = this.#turn === turn;
+      this.#failOver(turn);
+    }, SILENCE_MS);
+    const response = await pending.finally(() => clearTimeout(timer));
+    if (hasLeft) this.#turn = turn;
+    return response;
   }
 
   /** Runs `work` with a signal that aborts after `ms`, on the caller's signal, or on close. */
@@ -263,7 +288,9 @@ export class Caller {
     if (isUnsent) return; // An unsent request adds no load, so it needs no backoff.
     const ms = backoffMs(failures.length);
     const isLate = performance.now() + ms + retryMinMs >= endsAt;
-    if (isLate || !this.#budget.spend()) throw combineFailures(failures, call);
+    const isFirst = failures.find(({ code }) => code !== "UNREACHABLE") === error;
+    const isFree = isFirst && NODE_FAILURES.has(error.code);
+    if (isLate || !(isFree || this.#budget.spend())) throw combineFailures(failures, call);
     await pause(ms, signal);
   }
 }

@@ -1,0 +1,59 @@
+/** A client with many requests in progress, whose node fails. The nodes are scripted servers. */
+import { once } from "node:events";
+import { createServer, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { expect, onTestFinished, test } from "vitest";
+import { Caller } from "../../src/client/caller.ts";
+import { until } from "../support/until.ts";
+
+const READ = { kind: "read", method: "GET", path: "/" } as const;
+/** More than the retry budget allows in a burst. */
+const CALLS = 150;
+
+function respond(response: ServerResponse, body: unknown, status = 200): void {
+  response.writeHead(status, { "quorate-node": "n1" }).end(JSON.stringify(body));
+}
+
+async function serve(handle: (response: ServerResponse) => void): Promise<string> {
+  const server = createServer((_, response) => handle(response)).listen(0, "127.0.0.1");
+  onTestFinished(() => void server.close());
+  await once(server, "listening");
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** The first node holds its requests until the test ends them. The second responds at once. */
+async function twoNodes(): Promise<{ caller: Caller; held: ServerResponse[] }> {
+  const held: ServerResponse[] = [];
+  const first = await serve((response) => held.push(response));
+  const second = await serve((response) => respond(response, "second"));
+  const caller = new Caller({ endpoints: [first, second], timeoutMs: 300_000 });
+  onTestFinished(() => caller.close());
+  return { caller, held };
+}
+
+test.each([
+  ["a reset", CALLS],
+  ["NO_LEADER", CALLS],
+  ["SHUTTING_DOWN", CALLS],
+  ["OVERLOADED", 100],
+])("after %s, %i requests move to the next node", async (code, moved) => {
+  const { caller, held } = await twoNodes();
+  const calls = Promise.allSettled(Array.from({ length: CALLS }, () => caller.call(READ)));
+  await until("the node has all requests", () => held.length === CALLS);
+  for (const response of held) {
+    if (code === "a reset") response.destroy();
+    else respond(response, { code, error: "no", outcome: "not_applied" }, 503);
+  }
+  expect((await calls).filter(({ status }) => status === "fulfilled")).toHaveLength(moved);
+});
+
+test("new requests avoid a silent node until it responds", async () => {
+  const { caller, held } = await twoNodes();
+  const slow = caller.call(READ);
+  await until("the node has the request", () => held.length === 1);
+  const probe = () => caller.call(READ, { signal: AbortSignal.timeout(400) }).catch(() => null);
+  expect(await until("a request gets a response", probe, 30_000)).toBe("second");
+  respond(held.splice(0)[0] as ServerResponse, "first");
+  expect(await slow).toBe("first");
+  expect(await probe()).toBeNull();
+});
