@@ -10,8 +10,6 @@ export interface BenchCluster {
   /** Client URLs, the leader's first. */
   readonly urls: readonly string[];
   readonly pids: readonly number[];
-  /** Kills the leader with SIGKILL, and waits for its exit. */
-  killLeader(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -27,7 +25,6 @@ export async function startCluster({ size = 3, settings = {} } = {}): Promise<Be
   return {
     urls: members.map(({ url }) => url),
     pids: members.map(({ process }) => process.pid),
-    killLeader: () => leader.kill(),
     stop: async () => {
       await cluster[Symbol.asyncDispose]();
       rmSync(parent, { recursive: true, force: true });

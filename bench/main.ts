@@ -8,7 +8,6 @@ import { LONG_TASK_MS } from "../src/server/process/event-loop-monitor.ts";
 import { startServer } from "./child.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";
 import { syncMs } from "./disk.ts";
-import { failover } from "./failover.ts";
 import { writeLatency } from "./latency.ts";
 import { leaseLines, leases } from "./leases.ts";
 import { fillLists, lists, type ListRun, listTable } from "./lists.ts";
@@ -20,7 +19,6 @@ import { fanOut, type FanOutRun, fanOutTable } from "./watch.ts";
 const ROUNDS = Number(process.env["ROUNDS"] ?? 3);
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const ONE_CLIENT_WRITES = 1_000;
-const FAILOVERS = 5;
 /** The baseline scenario for the column "of writes". */
 const WRITES = "writes, leader, 64";
 
@@ -125,7 +123,5 @@ try {
   echo.child.kill();
   await cluster.stop();
 }
-const { median: typical, longest } = await failover(FAILOVERS);
-console.info(`failover: median ${typical?.toFixed(0)} ms, longest ${longest?.toFixed(0)} ms`);
 for (const line of leaseLines(await leases())) console.info(line);
 await reportTargets();

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import type { Server } from "node:net";
 import { join } from "node:path";
 import { Agent, request } from "undici";
+import { PeerProxy } from "../../test/support/peer-proxy.ts";
 import { until } from "../../test/support/until.ts";
 import { cpuSeconds, writtenBytes } from "../child.ts";
 import { end, residentMiB } from "../cluster.ts";
@@ -23,8 +24,9 @@ export const KEY = "bench";
 
 interface NodeOptions {
   readonly at: number;
-  /** The node serves clients at `port + at`, and its peers connect to `port + at + 5`. */
+  /** The node serves clients at `port + at`. */
   readonly port: number;
+  readonly peerUrls: readonly string[];
   /** Where the node listens for peers, which differs from their URL if there is a proxy. */
   readonly peerPort: number;
   readonly folder: string;
@@ -40,23 +42,26 @@ export interface ClusterOptions {
   readonly tls?: Certificates | null;
   /** The delay between nodes. */
   readonly roundTripMs?: number;
+  /** Routes peer traffic through proxies that can drop it. Excludes `roundTripMs`. */
+  readonly isPartitionable?: boolean;
+  /** If set, peers have names in this domain, which must resolve to 127.0.0.1. */
+  readonly domain?: string;
 }
 
-const peersOf = (port: number) =>
-  NODES.map((at) => `n${at}=http://127.0.0.1:${port + 5 + at}`).join(",");
+const peersOf = (urls: readonly string[]) => urls.map((url, at) => `n${at}=${url}`).join(",");
 
 const flagsOf = (flags: Readonly<Record<string, string>>) =>
   Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
 
 export const QUORATE: ServerKind = {
   name: "quorate",
-  command: ({ at, port, peerPort, folder }) => {
+  command: ({ at, port, peerUrls, peerPort, folder }) => {
     const flags = {
       name: `n${at}`,
       "data-dir": folder,
       "client-listen": `127.0.0.1:${port + at}`,
       "peer-listen": `127.0.0.1:${peerPort}`,
-      "initial-cluster": peersOf(port),
+      "initial-cluster": peersOf(peerUrls),
       "log-level": "error",
     };
     return [process.execPath, QUORATE_PROGRAM, "serve", ...flagsOf(flags)];
@@ -65,17 +70,16 @@ export const QUORATE: ServerKind = {
 
 export const ETCD: ServerKind = {
   name: "etcd",
-  command: ({ at, port, peerPort, folder }) => {
+  command: ({ at, port, peerUrls, peerPort, folder }) => {
     const client = `http://127.0.0.1:${port + at}`;
-    const peer = `http://127.0.0.1:${port + 5 + at}`;
     const flags = {
       name: `n${at}`,
       "data-dir": folder,
       "listen-client-urls": client,
       "advertise-client-urls": client,
       "listen-peer-urls": `http://127.0.0.1:${peerPort}`,
-      "initial-advertise-peer-urls": peer,
-      "initial-cluster": peersOf(port),
+      "initial-advertise-peer-urls": peerUrls[at] as string,
+      "initial-cluster": peersOf(peerUrls),
       "quota-backend-bytes": String(8 * 2 ** 30),
       // Each readiness check during an election would log an error.
       "log-level": "fatal",
@@ -99,9 +103,11 @@ export class ServerCluster {
   readonly #folder = mkdtempSync(join(ROOT, ".bench-"));
   readonly #children: ChildProcess[] = [];
   readonly #proxies: readonly Server[];
+  readonly #links: readonly PeerProxy[];
+  readonly #peerUrls: readonly string[];
 
   constructor(kind: ServerKind, port: number, options: ClusterOptions = {}) {
-    const { tls = null, roundTripMs = 0 } = options;
+    const { tls = null, roundTripMs = 0, isPartitionable = false, domain } = options;
     const scheme = tls === null ? "http" : "https";
     this.#tls = tls;
     this.#agent = new Agent({ connect: tls?.clientOptions ?? {}, allowH2: false });
@@ -110,14 +116,19 @@ export class ServerCluster {
     this.urls = NODES.map((at) => `${scheme}://127.0.0.1:${port + at}`);
     const delayed = roundTripMs > 0 ? NODES : [];
     this.#proxies = delayed.map((at) => delayingProxy(port + 5 + at, port + 10 + at, roundTripMs));
+    this.#links = isPartitionable ? NODES.map((at) => new PeerProxy(port + 10 + at)) : [];
+    for (const [at, link] of this.#links.entries()) void link.listen(port + 5 + at);
+    const hostOf = (at: number) => (domain === undefined ? "127.0.0.1" : `n${at}.${domain}`);
+    this.#peerUrls = NODES.map((at) => `http://${hostOf(at)}:${port + 5 + at}`);
     for (const at of NODES) this.start(at);
   }
 
   start(at: number): void {
     const folder = join(this.#folder, `n${at}`);
     const port = this.#port;
-    const peerPort = port + at + (this.#proxies.length > 0 ? 10 : 5);
-    const [program = "", ...plain] = this.kind.command({ at, port, peerPort, folder });
+    const peerPort = port + at + (this.#proxies.length + this.#links.length > 0 ? 10 : 5);
+    const peerUrls = this.#peerUrls;
+    const [program = "", ...plain] = this.kind.command({ at, port, peerUrls, peerPort, folder });
     const secure = () => plain.map((word) => word.replaceAll("http:", "https:"));
     const args = this.#tls === null ? plain : [...secure(), ...this.#tls.serverFlags(`n${at}`)];
     this.#children[at] = spawn(program, args, { stdio: ["ignore", STDERR, STDERR] });
@@ -195,13 +206,24 @@ export class ServerCluster {
     });
   }
 
-  async kill(at: number): Promise<void> {
-    await end(this.#children[at] as ChildProcess, "SIGKILL");
+  async kill(at: number, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
+    await end(this.#children[at] as ChildProcess, signal);
+  }
+
+  /** Drops what peers send to a node, whichever side has connected. The node can still send. */
+  dropTrafficTo(at: number): void {
+    const senders = this.kind === ETCD ? this.#peerUrls : NODES.map((each) => `n${each}`);
+    for (const sender of senders) this.#links[at]?.dropRequests(sender);
+    for (const link of this.#links) link.dropResponses(senders[at] as string);
+  }
+
+  heal(): void {
+    for (const link of this.#links) link.heal();
   }
 
   /** Pauses or resumes the nodes. Paused nodes take no CPU time from the other cluster. */
-  signal(signal: "SIGSTOP" | "SIGCONT"): void {
-    for (const child of this.#children) child.kill(signal);
+  signal(signal: "SIGSTOP" | "SIGCONT", nodes: readonly number[] = NODES): void {
+    for (const at of nodes) this.#children[at]?.kill(signal);
   }
 
   /** The CPU time of all nodes since their start. */
@@ -222,7 +244,7 @@ export class ServerCluster {
   async stop(): Promise<void> {
     this.signal("SIGCONT");
     for (const at of NODES) await this.kill(at);
-    for (const proxy of this.#proxies) proxy.close();
+    for (const proxy of [...this.#proxies, ...this.#links]) proxy.close();
     await this.#agent.destroy();
     rmSync(this.#folder, { recursive: true, force: true });
   }

@@ -57,8 +57,10 @@ export function programOf(name: keyof typeof GO_PROGRAMS): string {
 }
 
 /** Builds what is missing, so that no compiler runs during a measurement. */
-export function prepareAll(): void {
-  for (const name of ["etcd", "benchmark", "load"] as const) programOf(name);
+export function prepareAll(
+  names: readonly (keyof typeof GO_PROGRAMS)[] = ["etcd", "benchmark", "load"],
+): void {
+  for (const name of names) programOf(name);
   execFileSync(process.execPath, [join(ROOT, "dev/build/main.ts")], { stdio: "inherit" });
 }
 

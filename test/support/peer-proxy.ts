@@ -17,9 +17,9 @@ interface Connection {
 }
 
 /**
- * Identifies the sender of a connection by the `quorate-from` header. The traffic of a partitioned
- * node is dropped while its connections stay open, as when a cable is pulled. `heal` closes those
- * connections.
+ * Identifies the sender of a connection by the `quorate-from` header, or by the peer URL that etcd
+ * sends. The traffic of a partitioned node is dropped while its connections stay open, as when a
+ * cable is pulled. `heal` closes those connections.
  */
 export class PeerProxy {
   readonly target: number;
@@ -113,7 +113,7 @@ export class PeerProxy {
     const toFar = this.#pipe(far, () => this.#droppingRequests.has(connection.from));
     const toNear = this.#pipe(near, () => this.#droppingResponses.has(connection.from));
     near.on("data", (chunk: Buffer) => {
-      const [, from] = /^quorate-from: (\S+)/im.exec(chunk.toString("latin1")) ?? [];
+      const [, from] = /^(?:quorate-from|x-peerurls): (\S+)/im.exec(chunk.toString("latin1")) ?? [];
       if (from !== undefined) connection.from = from;
       tap(chunk);
       toFar(chunk);

@@ -1,6 +1,6 @@
 // Load generators that etcd's benchmark tool lacks. The program runs one load, and prints the
-// results as a JSON line. It exits with 1 on a failed request or a missing event. programs.ts
-// builds it.
+// results as a JSON line. It exits with 1 on a failed request or a missing event. The loads of
+// drills.go print a line for each request instead. programs.ts builds the program.
 package main
 
 import (
@@ -30,7 +30,7 @@ var (
 var loads = map[string]func(){
 	"create": createObjects, "update": updateWatched, "list": listPages, "mixed": updateBesideLists,
 	"fan-out": fanOut, "write": writeByHTTP, "read": readByHTTP, "guess": guessPasswords,
-	"watch-delay": watchDelay,
+	"watch-delay": watchDelay, "steady": steady, "crowd": crowd,
 	"paced-put":   pacedRequests(etcd.OpPut("paced", smallValue)),
 	"paced-range": pacedRequests(etcd.OpGet("paced")),
 }

@@ -1,0 +1,78 @@
+/** Turns the outcomes of requests into the table of docs/BENCHMARKS.md, and checks the goals. */
+import { median } from "../median.ts";
+
+export const OWN_CLIENT = "Quorate's client";
+export const ETCD_CLIENT = "etcd's client";
+export const BASELINE = "etcd's client on etcd";
+
+export interface Outcome {
+  /** `lock` is the final check that the client still holds its lock. */
+  readonly kind: "read" | "write" | "lock";
+  /** When the request ended, by `Date.now()`. */
+  readonly at: number;
+  readonly error: string | null;
+}
+
+export interface Figures {
+  readonly failed: number;
+  /** The longest time without a successful read, or without a successful write. */
+  readonly pauseMs: number;
+  readonly isLockLost: boolean;
+}
+
+/** What one client saw of one fault, in one round. */
+export interface Result extends Figures {
+  readonly fault: { readonly name: string; readonly isPlanned?: boolean };
+  readonly client: string;
+}
+
+/** Pauses count between the times `from` and `to`. Failures count at any time. */
+export function figuresOf(outcomes: readonly Outcome[], from: number, to: number): Figures {
+  const successes = outcomes.filter(({ at, error }) => error === null && at > from && at < to);
+  const pauses = ["read", "write"].flatMap((kind) => {
+    const times = successes.filter((each) => each.kind === kind).map(({ at }) => at);
+    const ends = [...times.toSorted((a, b) => a - b), to];
+    return ends.map((end, index) => end - (ends[index - 1] ?? from));
+  });
+  const failures = outcomes.filter(({ error }) => error !== null);
+  return {
+    failed: failures.filter(({ kind }) => kind !== "lock").length,
+    pauseMs: Math.max(...pauses),
+    isLockLost: failures.some(({ kind }) => kind === "lock"),
+  };
+}
+
+/** Combines rounds: the most failures, and the median pause to a tenth of a second. */
+function summaryOf(results: readonly Result[], client: string): Figures {
+  const rounds = results.filter((result) => result.client === client);
+  return {
+    failed: Math.max(...rounds.map(({ failed }) => failed)),
+    pauseMs: 100 * Math.round(median(rounds.map(({ pauseMs }) => pauseMs)) / 100),
+    isLockLost: rounds.some(({ isLockLost }) => isLockLost),
+  };
+}
+
+const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+
+export function reportOf(results: readonly Result[]): { table: string; missed: string[] } {
+  const clients = [...new Set(results.map(({ client }) => client))];
+  const rows = [
+    ["Fault", ...clients],
+    ["---", ...clients.map(() => "--:")],
+  ];
+  const missed: string[] = [];
+  for (const [{ name, isPlanned = false }, ofFault] of Map.groupBy(results, ({ fault }) => fault)) {
+    const goalMs = summaryOf(ofFault, BASELINE).pauseMs;
+    const cells = clients.map((client) => {
+      const { failed, pauseMs, isLockLost } = summaryOf(ofFault, client);
+      const miss = (what: string): number => missed.push(`missed: ${name}, ${client}: ${what}`);
+      const mayFail = isPlanned ? client === BASELINE : client !== OWN_CLIENT;
+      if (failed > 0 && !mayFail) miss(`${failed} failed`);
+      if (isLockLost) miss("the lock was lost");
+      if (pauseMs > goalMs) miss(`a pause of ${seconds(pauseMs)}, etcd's is ${seconds(goalMs)}`);
+      return `${failed} / ${seconds(pauseMs)}${isLockLost ? ", lock lost" : ""}`;
+    });
+    rows.push([name, ...cells]);
+  }
+  return { table: rows.map((cells) => `|${cells.join("|")}|`).join("\n"), missed };
+}

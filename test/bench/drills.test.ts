@@ -1,0 +1,43 @@
+/** How the drills count failures and pauses, and which goals they report as missed. */
+import { expect, test } from "vitest";
+import {
+  BASELINE,
+  figuresOf,
+  type Outcome,
+  OWN_CLIENT,
+  reportOf,
+} from "../../bench/drills/report.ts";
+
+function ended(kind: Outcome["kind"], times: number[], error: string | null = null): Outcome[] {
+  return times.map((at) => ({ kind, at, error }));
+}
+
+test.each([
+  ["between two writes", [190, 110, 120], 70],
+  ["that begins with the fault", [5, 180], 80],
+  ["that never ends", [110, 900], 90],
+])("a pause %s is measured, although reads succeed", (_, writes, pauseMs) => {
+  const others = [...ended("read", [125, 150, 175]), ...ended("write", [150, 300], "timeout")];
+  const figures = figuresOf([...ended("write", writes), ...others], 100, 200);
+  expect(figures).toEqual({ failed: 2, pauseMs, isLockLost: false });
+});
+
+test("the report has a row for each fault, and names the missed goals", () => {
+  const [restart, kill] = [{ name: "Restart", isPlanned: true }, { name: "Kill" }];
+  const usual = { failed: 1, pauseMs: 1_000, isLockLost: false };
+  const { table, missed } = reportOf([
+    { fault: restart, client: OWN_CLIENT, ...figuresOf(ended("lock", [0], "lost"), 0, 2_000) },
+    ...["nginx", BASELINE].map((client) => ({ fault: restart, client, ...usual })),
+    ...[OWN_CLIENT, "nginx", BASELINE].map((client) => ({ fault: kill, client, ...usual })),
+  ]);
+  expect(table.split("\n").slice(2)).toEqual([
+    "|Restart|0 / 2.0 s, lock lost|1 / 1.0 s|1 / 1.0 s|",
+    "|Kill|1 / 1.0 s|1 / 1.0 s|1 / 1.0 s|",
+  ]);
+  expect(missed).toEqual([
+    "missed: Restart, Quorate's client: the lock was lost",
+    "missed: Restart, Quorate's client: a pause of 2.0 s, etcd's is 1.0 s",
+    "missed: Restart, nginx: 1 failed",
+    "missed: Kill, Quorate's client: 1 failed",
+  ]);
+});
