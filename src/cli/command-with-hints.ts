@@ -11,6 +11,9 @@ export class CommandWithHints extends Command {
 
   /** Commander takes any word after an option as its value, even another option. */
   override parseOptions(args: string[]): ParseOptionsResult {
+    const [first = ""] = args;
+    // Commander would read this as -V, followed by more short options.
+    if (hasOption(this, "-V") && /^-V./.test(first)) this.error(`error: unknown option '${first}'`);
     for (let at = 0; at < args.length && args[at] !== "--"; at++) {
       const option = optionNamed(this, args[at] ?? "");
       if (option?.required === true) this.#checkValue(option, args[++at] ?? "");
@@ -30,6 +33,9 @@ export class CommandWithHints extends Command {
 
   override error(message: string, options?: ErrorOptions): never {
     const code = options?.code ?? "";
+    // A command without arguments, such as `serve --version`, prints the version and exits.
+    const wantsVersion = code.includes("Option") && /^(-V|--version)$/.test(this.args.join(" "));
+    if (wantsVersion) programOf(this).emit("option:version");
     const hint = this.#hint(message, code);
     // The hint replaces commander's "Did you mean" suggestion, which is on the second line.
     const text =
@@ -61,6 +67,10 @@ export class CommandWithHints extends Command {
         const text = this.args.slice(last).join(" ");
         return isText ? ` Put quotes around the value: "${text}"` : ` Usage: ${this.#usage}`;
       }
+      case "commander.unknownOption": {
+        const mayBeArgument = this.registeredArguments.length > 0 && /'-[^-]{2}/.test(message);
+        return mayBeArgument ? "; if it is an argument, put -- before it" : "";
+      }
       // In etcdctl, --prefix takes no value.
       case "commander.optionMissingArgument":
         return message.includes("--prefix") ? "; it takes the prefix, as in --prefix app/" : "";
@@ -88,6 +98,10 @@ function optionNamed({ options }: Command, flag: string): Option | undefined {
 
 function hasOption(command: Command, flag: string): boolean {
   return optionNamed(command, flag) !== undefined;
+}
+
+function programOf(command: Command): Command {
+  return command.parent === null ? command : programOf(command.parent);
 }
 
 function namesOf(command: Command): readonly string[] {

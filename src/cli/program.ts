@@ -87,7 +87,8 @@ export function createProgram(): Command {
     .showSuggestionAfterError()
     .exitOverride();
   for (const add of COMMANDS) add(program);
-  return program;
+  // Otherwise --version and -V would match anywhere, even in a value such as -Verbose.
+  return program.enablePositionalOptions();
 }
 
 /** Runs the command in `process.argv`, and sets `process.exitCode`. */

@@ -36,6 +36,36 @@ test.each([
   expect(await call(line)).toEqual({ code: 0, stdout: "", stderr: "" });
 });
 
+describe("the version option", () => {
+  test.each([
+    "put k -Verbose",
+    "put k -V",
+    "put k v --version 3",
+    "del k --version",
+    "lock k node --version",
+    "role add -Viewers",
+    "-Verbose put k v",
+    "put -- -V",
+  ])("does not make %s succeed without doing anything", async (line) => {
+    expect(await call(line)).toMatchObject({ code: 2, stdout: "" });
+  });
+
+  test.each(["-V", "serve --version", "restore -V", "member list -V"])(
+    "works in %s",
+    async (line) => {
+      const stdout = expect.stringMatching(/^\d+\.\d+\.\d+\n$/);
+      expect(await inProcess(line.split(" "))).toMatchObject({ code: 0, stdout });
+    },
+  );
+
+  test("is a value after --, as the error says", async () => {
+    expect((await call("put dash -Verbose")).stderr).toContain("put -- before it");
+    await call("put dash -- -Verbose");
+    expect((await call("get dash --raw")).stdout).toBe("-Verbose");
+    await call("del dash");
+  });
+});
+
 describe("an option without its value", () => {
   test("never takes the next option as its value, in any command", async () => {
     const check = async (command: Command, path: readonly string[]) => {
