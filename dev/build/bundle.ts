@@ -50,7 +50,7 @@ const common: BuildOptions = {
 export async function bundle(folder: string): Promise<string> {
   await build({
     ...common,
-    input: { quorate: "src/bin.ts", client: "src/client/index.ts" },
+    input: { quorate: "src/bin.ts" },
     output: {
       dir: folder,
       format: "esm",
@@ -59,7 +59,21 @@ export async function bundle(folder: string): Promise<string> {
       strictExecutionOrder: true,
     },
   });
+  await bundleClient(join(folder, "client.js"));
   return join(folder, "quorate.js");
+}
+
+/**
+ * Applications bundle the client again, often as CommonJS, where `import.meta.url` is undefined.
+ * Rolldown's own `require` needs that URL. The client requires only modules of Node.js.
+ */
+async function bundleClient(file: string): Promise<void> {
+  const intro = "const require = (name) => process.getBuiltinModule(name);";
+  await build({
+    ...common,
+    input: "src/client/index.ts",
+    output: { file, format: "esm", polyfillRequire: false, intro, strictExecutionOrder: true },
+  });
 }
 
 /** Writes the whole program into one self-contained file. */
