@@ -2,6 +2,8 @@
  * The packages that are bundled into the program. package.json lists them under `builtIn`, and
  * installs them as development dependencies: the installed program needs no other package.
  */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import lock from "../../package-lock.json" with { type: "json" };
 import about from "../../package.json" with { type: "json" };
 
@@ -28,6 +30,11 @@ export function bundledPackages(): readonly (readonly [path: string, LockfileEnt
     for (const name of names) paths.add(resolved(name, path));
   }
   return [...locked].filter(([path]) => paths.has(path));
+}
+
+/** Optional packages of other platforms are not installed, and so not built in. */
+export function installedPackages(): ReturnType<typeof bundledPackages> {
+  return bundledPackages().filter(([path]) => existsSync(join(import.meta.dirname, "../..", path)));
 }
 
 export function packageNameFromPath(path: string): string {

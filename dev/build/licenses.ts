@@ -1,7 +1,6 @@
 /** Collects the licenses of the bundled packages, which must ship with the program. */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { bundledPackages } from "./bundled-packages.ts";
+import { installedPackages } from "./bundled-packages.ts";
 import { type Notice, noticeOf } from "./license-text.ts";
 import { swaggerUi } from "./swagger-ui.ts";
 
@@ -9,10 +8,10 @@ const ROOT = join(import.meta.dirname, "..", "..");
 
 export function packageLicenses(): string {
   const swagger = swaggerUi();
-  // Optional packages of other platforms are not installed, and so not built in.
-  const installed = bundledPackages().filter(([path]) => existsSync(join(ROOT, path)));
   return [
-    ...installed.map(([path, { version = "" }]) => section(noticeOf(join(ROOT, path)), version)),
+    ...installedPackages().map(([path, { version = "" }]) =>
+      section(noticeOf(join(ROOT, path)), version),
+    ),
     section(swagger, swagger.version),
     ...swagger.packages.map((notice) => section(notice, "in Swagger UI")),
   ].join("\n");

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import about from "../../package.json" with { type: "json" };
 import { bundle } from "./bundle.ts";
 import { packageLicenses } from "./licenses.ts";
+import { writeManifests } from "./manifests.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const DIST = join(ROOT, "dist");
@@ -35,3 +36,4 @@ const manifest = {
 writeFileSync(join(DIST, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
 for (const file of ["README.md", "LICENSE"]) copyFileSync(join(ROOT, file), join(DIST, file));
 writeFileSync(join(DIST, "LICENSES"), packageLicenses());
+writeManifests(join(DIST, "bundled"));

@@ -88,11 +88,15 @@ describe.skipIf(registryMissing !== null)(
       for (const path of [folder, clientFolder]) rmSync(path, { recursive: true, force: true });
     });
 
-    test("contains only the program, the client and its types", () => {
+    test("contains only the program, the client, its types and the manifests", () => {
       const types = files.filter((path) => /^client\/[\w-]+\.d\.ts$/.test(path));
       expect(types).toContain("client/index.d.ts");
       const parts = files.filter((path) => /^lib\/[\w-]+\.js$/.test(path));
-      const rest = files.filter((path) => !types.includes(path) && !parts.includes(path));
+      const manifests = files.filter((path) => /^bundled\/.*\/package\.json$/.test(path));
+      for (const name of about.builtIn) {
+        expect(manifests).toContain(`bundled/${name}@${about.devDependencies[name]}/package.json`);
+      }
+      const rest = files.filter((path) => ![...types, ...parts, ...manifests].includes(path));
       const fixed = ["LICENSE", "LICENSES", "README.md", "client.js", "etcd.js", "package.json"];
       expect(rest.sort()).toEqual([...fixed, "quorate.js", "src/client/index.js", "src/main.js"]);
       const installed = readdirSync(join(folder, "node_modules"), { withFileTypes: true });
