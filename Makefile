@@ -1,20 +1,33 @@
-# Everything goes through npm scripts, so that the pinned Node of node_modules/.bin runs it.
+# Recipes run the pinned Node.js in node_modules/.bin, directly or through an npm script.
 stamp := node_modules/.package-lock.json
-# The plugin of today, or the program that it replaces.
-compose = $(ports) $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
-compose += --project-name quorate
-# Compose cannot count: the client ports of its nodes, from CLIENT_PORT on.
-ports = CLIENT_PORT=$(CLIENT_PORT) $(shell for n in 2 3 4 5; do echo CLIENT_PORT_$$n=$$(($(CLIENT_PORT) + n - 1)); done)
-# Where `make run` keeps its data, and the first of the ports, should others be wanted.
+# Puts that Node.js first for a program that starts other tools.
+pinned = PATH="$$PWD/node_modules/.bin:$$PATH"
+
+# The data directory of `make run`, and the ports of the first node.
 DIR ?= .quorate
 CLIENT_PORT ?= 4001
 PEER_PORT ?= 5001
 
-# Called by another make, it would announce its directory in the middle of the output.
+# Use the Compose plugin if it is installed, or else the standalone program.
+compose = $(ports) $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
+compose += --project-name $(project)
+project = $(or $(COMPOSE_PROJECT_NAME),$(shell sed -n 's/^COMPOSE_PROJECT_NAME=//p' .env | tail -n 1),quorate)
+# Compose files have no arithmetic, so each node's port is computed here.
+ports = CLIENT_PORT=$(CLIENT_PORT) $(shell for n in 2 3 4 5; do echo CLIENT_PORT_$$n=$$(($(CLIENT_PORT) + n - 1)); done)
+five_nodes = --file docker-compose.yml --file docker-compose.grow.yml
+is_grown = $(shell docker volume inspect $(project)_n5 >/dev/null 2>&1 && echo yes)
+
+# kill-leader and start control `make run` if it is running or DIR is set, or else the containers.
+processes = node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR)
+containers = sh dev/local-cluster/containers.sh $(project)
+is_dir_set = $(filter-out file,$(origin DIR))
+cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && echo yes)),$(processes),$(containers))
+
+# Keep a nested make from printing its directory.
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim sim-archive chaos drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-full format build release audit clean sim sim-archive chaos drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -36,44 +49,45 @@ npm:
 run: $(stamp) ## Run three nodes on ports 4001 to 4003 until Ctrl-C, keeping their data. For TLS: CERTS=certs
 	@node_modules/.bin/node dev/local-cluster/run.ts $(DIR) $(CLIENT_PORT) $(PEER_PORT) $(CERTS)
 
-kill-leader: $(stamp) ## Kill the leader of `make run` with kill -9
-	@node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR) kill-leader
+kill-leader: ## Kill the leader of `make run` or `make up` with kill -9
+	@$(cluster) kill-leader
 
 # npm sets NODE to the path of Node.js, which is not the name of a node.
-start: $(stamp) ## Restart the stopped nodes of `make run`, or one node: make start NODE=n1
-	@node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR) start "$(if $(findstring /,$(value NODE)),,$$NODE)"
+start: ## Restart the stopped nodes of `make run` or `make up`, or one node: make start NODE=n1
+	@$(cluster) start "$(if $(findstring /,$(value NODE)),,$$NODE)"
 
 add-node: $(stamp) ## Add a node to the cluster of `make run`
-	@node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR) add-node
+	@$(processes) add-node
 
 remove-node: $(stamp) ## Remove a node from the cluster of `make run`: make remove-node NODE=n3
-	@node_modules/.bin/node dev/local-cluster/send-command.ts $(DIR) remove-node "$$NODE"
+	@$(processes) remove-node "$$NODE"
 
 ##@ Cluster in containers
 
 up: docker ## Run three nodes in containers on ports 4001 to 4003
-	$(compose) up --build --detach
-	@for _ in $$(seq 120); do curl -fs http://127.0.0.1:$(CLIENT_PORT)/readyz && exit; sleep 0.5; done; \
-	echo "not ready within a minute: see docker ps, and docker logs"; exit 1
+	@$(containers) note-old-volumes
+	@$(compose) $(if $(is_grown),$(five_nodes)) up --build --detach || \
+	{ echo "If a port is in use, stop make run, or choose others: make up CLIENT_PORT=6001"; exit 1; }
+	@$(containers) await-ready
 
-down: docker ## Stop the containers of `make up`, keeping their volumes
-	$(compose) down
+down: docker ## Stop the containers of `make up` and `make grow`, keeping their volumes
+	$(compose) down --remove-orphans
 
 grow: docker ## Add two containers to the cluster of `make up`, on ports 4004 and 4005
-	$(compose) --file docker-compose.yml --file docker-compose.grow.yml up --build --detach n4 n5
-	@for _ in $$(seq 120); do curl -fs http://127.0.0.1:$$(($(CLIENT_PORT) + 4))/readyz && exit; sleep 0.5; done; \
-	echo "not ready within a minute: see docker ps, and docker logs"; exit 1
+	@$(containers) await-leader
+	$(compose) $(five_nodes) up --build --detach n4 n5
+	@$(containers) await-ready "n4 n5"
 
 shrink: docker ## Remove the two nodes of `make grow`, and delete their data
-	@for node in n4 n5; do \
-	said=$$(curl -sS --fail-with-body -X DELETE \
-	http://127.0.0.1:$(CLIENT_PORT)/v1/cluster/members/$$node 2>&1) && continue; \
-	case "$$said" in *MEMBER_NOT_FOUND*) ;; *) echo "$$said"; exit 1;; esac; done
-	$(compose) --file docker-compose.yml --file docker-compose.grow.yml rm --stop --force -v n4 n5
-	@docker volume rm --force quorate_n4 quorate_n5 >/dev/null
+	@$(containers) remove-member n4
+	@$(containers) remove-member n5
+	$(compose) $(five_nodes) rm --stop --force -v n4 n5
+	@docker volume rm --force $(project)_n4 $(project)_n5 >/dev/null
 
 docker:
-	@docker info >/dev/null 2>&1 || { echo "cannot reach Docker: install or start it"; exit 1; }
+	@command -v docker >/dev/null || { echo "cannot reach Docker: it is not installed"; exit 1; }
+	@docker ps >/dev/null || { echo "cannot reach Docker: start it, or get access to it"; exit 1; }
+	@$(compose) version >/dev/null 2>&1 || { echo "Docker Compose is missing: install it"; exit 1; }
 
 ##@ Checks and tests
 
@@ -81,13 +95,16 @@ format: $(stamp) ## Format the sources in place
 	npm run format
 
 quick: $(stamp) ## Check types, lint and unit tests of changed files: make quick SINCE=main
-	@node_modules/.bin/node dev/quick.ts $(SINCE)
+	@$(pinned) node dev/quick.ts $(SINCE)
 
 check: $(stamp) ## Check format, types, lint and imports, then run `make test`
 	npm run check
 
 test: $(stamp) ## Run the in-process tests and a smoke set of real processes
 	npm test
+
+test-docker: docker $(stamp) ## Kill, partition and replace the containers of a cluster
+	TEST_NEEDS_DOCKER=true npm run test:docker
 
 test-e2e: $(stamp) ## Test real processes, the command line, the browser and containers
 	npm run test:e2e
@@ -179,7 +196,7 @@ build: $(stamp) ## Compile to dist/
 
 release: $(stamp) ## Build all release packages, with checksums, in release/
 	@echo "building all packages, for about a minute…"
-	@PATH="$$PWD/node_modules/.bin:$$PATH" node dev/release/main.ts
+	@$(pinned) node dev/release/main.ts
 
 audit: $(stamp) ## Check the packages in the program for known vulnerabilities
 	@node_modules/.bin/node dev/build/audit.ts

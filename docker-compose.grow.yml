@@ -1,10 +1,8 @@
 # Two more nodes, which join the cluster of docker-compose.yml and become voters once they have
 # caught up. Run make up, then make grow; make shrink removes them.
-version: "3.4"
 
 x-node: &node
   build: .
-  image: quorate
   restart: unless-stopped
   stop_grace_period: 15s
 

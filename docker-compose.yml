@@ -1,10 +1,10 @@
 # Three nodes, published only on 127.0.0.1, ports 4001 to 4003. To use other ports, run
 # make up CLIENT_PORT=6001.
-version: "3.4"
 
 x-node: &node
+  # Without `image`, each service gets its own tag, which is never pulled. Parallel builds of one
+  # tag can fail.
   build: .
-  image: quorate
   restart: unless-stopped
   stop_grace_period: 15s
 

@@ -1,6 +1,5 @@
 # One node of a cluster that spans several hosts: see docs/GETTING-STARTED.md. Every host uses this
 # file, with its own .env based on n1.env.
-version: "3.4"
 
 services:
   quorate:

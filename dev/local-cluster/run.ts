@@ -92,8 +92,8 @@ Console: ${first?.url}/ui
 
 The cluster is ready; ${leader}. Its data is in ${folder}. In another terminal:
 
-  ${curl} --json '{"value":"hello"}' ${first?.url}/v1/kv/greeting
-  ${curl} ${(second ?? first)?.url}/v1/kv/greeting
+  ${curl} --json '{"value":"hello"}' ${first?.url}/keys/greeting/
+  ${curl} ${(second ?? first)?.url}/keys/greeting/
   make kill-leader${where}
   make start${where}
   make add-node${where}
@@ -118,6 +118,8 @@ async function describeLeader(): Promise<string | null> {
 async function handleCommand(line: string): Promise<string> {
   const [command = "", name = ""] = line.split(" ");
   switch (command) {
+    case "hello":
+      return "the cluster is running";
     case "kill-leader":
       return cluster.killLeader();
     case "start":

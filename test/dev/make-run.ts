@@ -108,7 +108,7 @@ export class MakeRun {
 }
 
 /** Returns the first of three consecutive free ports. */
-async function threeFreePorts(): Promise<number> {
+export async function threeFreePorts(): Promise<number> {
   for (;;) {
     // Reserves two extra ports for nodes that join.
     const [first = 0, ...rest] = await freePorts(5);

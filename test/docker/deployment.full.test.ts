@@ -44,7 +44,8 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     expect((await container.inspect()).State.ExitCode).toBe(0);
   });
 
-  test.skipIf(compose === null)("three hosts form a TLS cluster with Docker Compose", async () => {
+  test("three hosts form a TLS cluster with Docker Compose", async ({ skip }) => {
+    skip(compose === null, "Docker Compose is missing");
     const hosts = new Hosts();
     onTestFinished(() => hosts.remove());
     await hosts.start(IMAGE);

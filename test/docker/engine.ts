@@ -9,3 +9,10 @@ export const engineMissing: string | null = await getContainerRuntimeClient().th
     return `no Docker engine answers: ${why}`;
   },
 );
+
+if (engineMissing !== null) {
+  // `make test-docker` must not pass without running anything.
+  if (process.env["TEST_NEEDS_DOCKER"] === "true") throw new Error(engineMissing);
+  // The default reporter does not print the titles of skipped tests.
+  process.stderr.write(`Skipping container tests: ${engineMissing}\n`);
+}

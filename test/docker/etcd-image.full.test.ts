@@ -33,7 +33,9 @@ async function buildWith(programs: string[]): Promise<void> {
 
 const run = (script: string) => docker("run", "--rm", "--network=none", IMAGE, "sh", "-c", script);
 
-describe.skipIf(engineMissing !== null)("the Docker target `etcd`", { timeout: 900_000 }, () => {
+const title = engineMissing ?? "the Docker target `etcd`";
+
+describe.skipIf(engineMissing !== null)(title, { timeout: 900_000 }, () => {
   test("builds without an upstream etcd image", async () => {
     await build(IMAGE, "--target=etcd", ROOT);
     expect(await run("cd /usr/local/bin; echo etcd*")).toBe("etcd");

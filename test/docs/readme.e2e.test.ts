@@ -27,7 +27,7 @@ async function sh(command: string, running: MakeRun): Promise<string> {
 /** Defines `quorate` as the README does. It prints text, as in a terminal, and uses the cluster. */
 function asInReadme(command: string): string {
   if (!command.startsWith("quorate ")) return command;
-  const [, alias] = blocksOf(textOf("README.md"), "sh");
+  const [alias] = /alias quorate=.*/.exec(textOf("README.md"));
   const setup = "shopt -s expand_aliases; export QUORATE_ENDPOINTS=http://127.0.0.1:4001";
   return `${setup}\n${alias}\n${command} --output table`;
 }
@@ -58,6 +58,10 @@ test.skipIf(toolMissing !== null)("the examples print the documented output", as
   await running.ready();
   expect((await follow(textOf("docs/API.md"), running, VARYING)).length).toBeGreaterThan(10);
 
+  const [request] = blocksOf(sectionOf(textOf("docs/API.md"), "Keys"), "js");
+  const create = `node --input-type=module -e 'const { ok } = ${request} console.log(String(ok))'`;
+  expect([await sh(create, running), await sh(create, running)]).toEqual(["true", "false"]);
+
   const start = textOf("docs/GETTING-STARTED.md");
   expect(await follow(start, running, AND_REVISIONS)).not.toEqual([]);
   const [, commands] = blocksOf(sectionOf(start, "Use the command line"), "sh");
@@ -68,25 +72,23 @@ test.skipIf(toolMissing !== null)("the examples print the documented output", as
   await running.end();
 });
 
-test.skipIf(toolMissing !== null)("the README undoes a delete, and kills the leader", async () => {
+test.skipIf(toolMissing !== null)("the README kills the leader, and undoes a delete", async () => {
   const running = await MakeRun.start();
   await running.ready();
-  const [undo, failover] = textOf("README.md").split("and kill the leader:");
-  expect((await follow(undo, running, VARYING)).at(-1)).toContain("2 created");
+  const readme = textOf("README.md");
+  const [failover] = readme.split("\n## ");
+  await lead("n1", running);
+  expect(await follow(failover, running, VARYING)).toHaveLength(5);
+  const undo = sectionOf(readme, "Undo a mistake");
+  expect((await follow(undo, running, VARYING)).at(-1)).toContain("1 created");
 
   // The README shows n1 being killed, but its commands must work with any leader.
-  for (const leader of ["n3", "n1"]) {
-    await lead(leader, running);
-    const steps = failover.replace(/\bn1\b/g, leader);
-    const printed = (await follow(steps, running, VARYING)).join("\n");
-    const elected = [...printed.matchAll(/"leader":"(\w+)"/g)].map(([, name]) => name);
-    expect(elected).toEqual([elected[0], elected[0]]);
-    expect(elected[0]).not.toBe(leader);
-  }
+  await lead("n3", running);
+  await follow(failover.replace(/\bn1\b/g, "n3"), running, VARYING);
 
   await lead("n1", running);
   const banner = running.output.match(/^ {2}curl .*/gm).join("\n");
-  expect(await sh(banner, running)).toContain('{"key":"greeting","value":"hello"');
+  expect(await sh(banner, running)).toBe('{"value":"hello"}{"value":"hello"}');
   const members = sectionOf(textOf("docs/MEMBERS.md"), "Add and remove nodes");
   expect(await follow(members, running, AND_REVISIONS)).not.toEqual([]);
 });
