@@ -135,7 +135,9 @@ function onStatus(
   { now, before }: { readonly now: RaftStatus; readonly before: RaftStatus },
   { log, monitoring }: Context,
 ): void {
-  log.info(roleChangeMessage(now, before));
+  const isSame =
+    now.role === before.role && now.term === before.term && now.leader === before.leader;
+  if (!isSame) log.info(roleChangeMessage(now, before));
   monitoring.eventLog.onChange(now, before);
   parts.leaders.update(now);
   if (now.isRolledBack && !before.isRolledBack) beginRecovery(parts, log);
