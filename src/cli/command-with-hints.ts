@@ -35,7 +35,7 @@ export class CommandWithHints extends Command {
     const code = options?.code ?? "";
     // A command without arguments, such as `serve --version`, prints the version and exits.
     const wantsVersion = code.includes("Option") && /^(-V|--version)$/.test(this.args.join(" "));
-    if (wantsVersion) programOf(this).emit("option:version");
+    if (wantsVersion) programOf(this).parseOptions(["--version"]);
     const hint = this.#hint(message, code);
     // The hint replaces commander's "Did you mean" suggestion, which is on the second line.
     const text =
