@@ -27,9 +27,8 @@ async function sh(command: string, running: MakeRun): Promise<string> {
 /** Defines `quorate` as the README does. It prints text, as in a terminal, and uses the cluster. */
 function asInReadme(command: string): string {
   if (!command.startsWith("quorate ")) return command;
-  const [alias] = /alias quorate=.*/.exec(textOf("README.md"));
-  const setup = "shopt -s expand_aliases; export QUORATE_ENDPOINTS=http://127.0.0.1:4001";
-  return `${setup}\n${alias}\n${command} --output table`;
+  const setup = textOf("README.md").match(/(?<=^\$ )(alias|export) .*/gm);
+  return ["shopt -s expand_aliases", ...setup, `${command} --output table`].join("\n");
 }
 
 /** Runs the `console` blocks of a page, and returns what each command printed. */
