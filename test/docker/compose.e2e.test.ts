@@ -25,7 +25,7 @@ describe.skipIf(missing !== null)(missing ?? "Docker Compose", { timeout: 900_00
   const running = async () => {
     const filter = `--filter label=com.docker.compose.project=${checkout.project}`;
     const names = await checkout.run(`docker ps ${filter} --format '{{.Names}}'`);
-    return (names.match(/n\d/g) ?? []).sort();
+    return ["n1", "n2", "n3", "n4", "n5"].filter((name) => names.includes(name));
   };
 
   test.for(["kill-leader", "start", "grow", "shrink"])("make %s needs a cluster", async (name) => {
@@ -81,6 +81,7 @@ describe.skipIf(missing !== null)(missing ?? "Docker Compose", { timeout: 900_00
     await checkout.run("make down; docker compose up --detach");
     await expect.poll(() => colorAt(4001)).toBe(BLUE);
     const [killed] = (await checkout.run("make kill-leader")).split(" ");
-    expect([...(await running()), killed].sort()).toEqual(["n1", "n2", "n3"]);
+    expect(await running()).toEqual(["n1", "n2", "n3"].filter((name) => name !== killed));
+    expect(killed).toMatch(/^n[123]$/);
   });
 });
