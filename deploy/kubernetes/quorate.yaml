@@ -68,9 +68,8 @@ spec:
   serviceName: quorate-nodes
   # A node is not ready without a quorum, so the pods must start in parallel.
   podManagementPolicy: Parallel
-  # A rolling update would restart a healthy pod even while another is down. After a change, evict
-  # the pods: see docs/KUBERNETES.md#upgrades.
-  updateStrategy: { type: OnDelete }
+  # Check that all pods are ready before a change: see docs/KUBERNETES.md#upgrades.
+  updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: 0 } }
   selector:
     matchLabels: *labels
   template:
@@ -80,7 +79,7 @@ spec:
       # Kubernetes would add service variables that look like settings: QUORATE_…
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 15
+      terminationGracePeriodSeconds: 20
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -100,6 +99,10 @@ spec:
           image: quorate
           imagePullPolicy: IfNotPresent
           args: [serve]
+          # Keep serving until the service has stopped sending new connections to this pod.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, "5"] }
           env:
             - name: QUORATE_NAME
               valueFrom:

@@ -1,7 +1,7 @@
 /** The Helm chart, rendered by Helm and read with the server's own settings parser. */
 import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
-import { cpSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
@@ -78,8 +78,64 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect([clientListen, peerListen, metricsListen].flat()).toMatchObject(
       [2379, 2380, 2381].map((port) => ({ host: "::", port })),
     );
-    expect(find("StatefulSet").spec.updateStrategy).toEqual({ type: "OnDelete" });
     expect(find("Service").spec.ports).toMatchObject([{ port: 2379 }]);
+  });
+
+  test.each([
+    [{}, { type: "RollingUpdate", rollingUpdate: { partition: 0 } }],
+    [
+      { rollingUpdate: { partition: 2 } },
+      { type: "RollingUpdate", rollingUpdate: { partition: 2 } },
+    ],
+    [{ type: "OnDelete" }, { type: "OnDelete" }],
+  ])("completes the update strategy %j", (updateStrategy, expected) => {
+    expect(render({ updateStrategy })("StatefulSet").spec.updateStrategy).toEqual(expected);
+  });
+
+  test.each([
+    [undefined, ["sleep", "5"], 20],
+    [30, ["sleep", "30"], 45],
+    [0, undefined, 15],
+  ])("adds the shutdown delay %s to the grace period", (shutdownDelaySeconds, command, grace) => {
+    const pod = render({ shutdownDelaySeconds })("StatefulSet").spec.template.spec;
+    expect(pod.containers[0].lifecycle?.preStop.exec.command).toEqual(command);
+    expect(pod.terminationGracePeriodSeconds).toBe(grace);
+  });
+
+  test("sets the priority class, the topology spread and the image digest", () => {
+    const digest = `sha256:${"ab".repeat(32)}`;
+    const zone = { maxSkew: 1, topologyKey: "zone", whenUnsatisfiable: "DoNotSchedule" };
+    const rack = { ...zone, topologyKey: "rack", labelSelector: { matchLabels: { a: "b" } } };
+    const { selector, template } = render({
+      image: { tag: "old", digest },
+      priorityClassName: "high",
+      topologySpreadConstraints: [zone, rack],
+    })("StatefulSet").spec;
+    expect(template.spec.containers[0].image).toBe(`quorate@${digest}`);
+    expect(template.spec.priorityClassName).toBe("high");
+    expect(template.spec.topologySpreadConstraints).toEqual([
+      { ...zone, labelSelector: selector },
+      rack,
+    ]);
+  });
+
+  const since05 = ["shutdownDelaySeconds", "priorityClassName", "topologySpreadConstraints"];
+  const since04 = "enabled restore updateStrategy serviceAccount podSecurityContext podLabels";
+  test.each([
+    ["0.4.0", since05],
+    ["0.3.0", [...since05, ...since04.split(" "), "extraEnv", "extraVolumes", "extraVolumeMounts"]],
+  ])("renders the same pods with the values that --reuse-values keeps from %s", (_, missing) => {
+    const folder = temporaryDirectory();
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    cpSync(CHART, folder, { recursive: true });
+    const defaults = parse(readFileSync(join(CHART, "values.yaml"), "utf8"));
+    for (const key of missing) delete defaults[key];
+    delete defaults.image.digest;
+    writeFileSync(join(folder, "values.yaml"), JSON.stringify(defaults));
+    for (const values of [{}, EVERYTHING]) {
+      const reused = render(values, [folder, "--is-upgrade"]);
+      expect(reused("StatefulSet")).toEqual(render(values)("StatefulSet"));
+    }
   });
 
   test("passes every value to the server, with a certificate for every address", () => {
@@ -157,8 +213,9 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect(selectorOf("kv-locks")).not.toEqual(selectorOf("kv-quorate"));
   });
 
-  test("uses no hooks and no scripts", () => {
-    expect(template(EVERYTHING).stdout).not.toMatch(/helm\.sh\/hook|command:|initContainers|exec:/);
+  test("uses no hooks and no scripts, apart from the shutdown delay", () => {
+    const { stdout } = template({ ...EVERYTHING, shutdownDelaySeconds: 0 });
+    expect(stdout).not.toMatch(/helm\.sh\/hook|command:|initContainers|exec:/);
   });
 
   test.each([{ replicaCount: 5 }, { tls: { enabled: true } }])(

@@ -12,6 +12,8 @@ image:
   repository: quorate
   # The default is the version of the chart.
   tag: ""
+  # Such as sha256:0123…, which takes precedence over the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   # Names of secrets.
   pullSecrets: []
@@ -75,11 +77,13 @@ serviceMonitor:
 # Further settings of `quorate serve`, such as { quota-bytes: 512MiB, log-level: debug }.
 settings: {}
 
-# With OnDelete, `helm upgrade` restarts no pod, and prints the commands that do so safely.
-# RollingUpdate restarts a healthy pod even while another is down, which can take the quorum,
-# unless the Kubernetes cluster has the feature gate MaxUnavailableStatefulSet.
+# RollingUpdate restarts one pod at a time, even if another is down: check first that all are ready.
+# With OnDelete, `helm upgrade` restarts no pod, and prints the commands that evict them.
 updateStrategy:
-  type: OnDelete
+  type: RollingUpdate
+
+# How long a terminating pod keeps serving, while the service stops sending it new connections.
+shutdownDelaySeconds: 5
 
 serviceAccount:
   create: false
@@ -107,3 +111,7 @@ podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
+priorityClassName: ""
+# A constraint without a labelSelector applies to this release's pods.
+topologySpreadConstraints:
+  - { maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway }

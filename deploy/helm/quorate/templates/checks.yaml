@@ -1,4 +1,5 @@
 {{- /* Refuses values that contradict each other, and changes that would lose data. */ -}}
+{{- include "quorate.addMissingValues" . -}}
 {{- $name := include "quorate.name" . -}}
 
 {{- if and .Values.tls.existingSecret (not .Values.tls.enabled) -}}

@@ -1,3 +1,4 @@
+{{- include "quorate.addMissingValues" . -}}
 {{- $name := include "quorate.name" . -}}
 {{- $settings := include "quorate.settings" . | fromYaml -}}
 {{- /* Names that end with .svc or .local are always allowed. */ -}}
@@ -7,6 +8,15 @@
 {{- $security := .Values.podSecurityContext | default dict -}}
 {{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
 {{- $security = omit $security "runAsUser" "runAsGroup" "fsGroup" -}}
+{{- end -}}
+{{- $strategy := deepCopy .Values.updateStrategy -}}
+{{- /* Without a partition, a pod that is deleted during an update can return with old values. */ -}}
+{{- if ne $strategy.type "OnDelete" -}}
+{{- $strategy = merge $strategy (dict "rollingUpdate" (dict "partition" 0)) -}}
+{{- end -}}
+{{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
+{{- with .Values.image.digest -}}
+{{- $image = print $.Values.image.repository "@" . -}}
 {{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -19,7 +29,7 @@ spec:
   serviceName: {{ $name }}-nodes
   # A node is not ready without a quorum, so the pods must start in parallel.
   podManagementPolicy: Parallel
-  updateStrategy: {{ toJson .Values.updateStrategy }}
+  updateStrategy: {{ toJson $strategy }}
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
@@ -33,7 +43,10 @@ spec:
       serviceAccountName: {{ quote . }}
       {{- end }}
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 15
+      terminationGracePeriodSeconds: {{ add 15 .Values.shutdownDelaySeconds }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
       affinity: {{ toJson .Values.affinity }}
@@ -43,18 +56,24 @@ spec:
         - name: {{ quote . }}
         {{- end }}
       {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{- include "quorate.selector" . | nindent 14 }}
+        {{- range . }}
+        {{- $selector := .labelSelector | default (dict "matchLabels" (include "quorate.selector" $ | fromYaml)) }}
+        - {{ set (deepCopy .) "labelSelector" $selector | toJson }}
+        {{- end }}
+      {{- end }}
       securityContext: {{ toJson $security }}
       containers:
         - name: quorate
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          image: {{ quote $image }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [serve]
+          {{- with int .Values.shutdownDelaySeconds }}
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, {{ quote . }}] }
+          {{- end }}
           {{- with .Values.backup.existingSecret }}
           envFrom:
             - secretRef: { name: {{ quote . }} }
