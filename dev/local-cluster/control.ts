@@ -1,8 +1,10 @@
 /** The control socket of `make run`. Another terminal sends one command line and gets a reply. */
-import { rmSync } from "node:fs";
+import { once } from "node:events";
+import { existsSync, rmSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { withSocketAddress } from "../../src/lib/node-unix-socket.ts";
 
 /**
  * Responds to each line, with `error: …` if the handler rejects. Throws if another process already
@@ -24,16 +26,19 @@ export async function serveControl(
         .then((response) => socket.end(`${response}\n`));
     });
   });
-  return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen(socketIn(folder), () => resolve(server));
-  });
+  await withSocketAddress(socketIn(folder), (address) => once(server.listen(address), "listening"));
+  return server;
 }
 
 /** Sends a command and returns the response, or null if no server is listening. */
-export function sendCommand(folder: string, line: string): Promise<string | null> {
+export async function sendCommand(folder: string, line: string): Promise<string | null> {
+  const path = socketIn(folder);
+  return existsSync(path) ? withSocketAddress(path, (address) => exchange(address, line)) : null;
+}
+
+function exchange(address: string, line: string): Promise<string | null> {
   return new Promise((resolve) => {
-    const socket = connect(socketIn(folder));
+    const socket = connect(address);
     let response = "";
     socket.setEncoding("utf8");
     socket.on("data", (text: string) => {
@@ -45,7 +50,6 @@ export function sendCommand(folder: string, line: string): Promise<string | null
   });
 }
 
-/** Unix socket paths must be short, so `folder` should be a relative path. */
 function socketIn(folder: string): string {
   return join(folder, "run.sock");
 }

@@ -25,6 +25,7 @@ import { type Context, createContext, type StartOptions } from "./context.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 import { applyInitialCluster } from "./members/moved-members.ts";
 import { resignLeadership, retireOnRemoval } from "./members/own-membership.ts";
+import { holdLock } from "./hold-lock.ts";
 import { confirmFirstStart, openDisk, prepareData, resolveIdentity } from "./open-data.ts";
 import { openGate } from "./open-gate.ts";
 import type { NodeComponents } from "./components.ts";
@@ -67,6 +68,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const stage = { directory, disk, gate, releasePeerPort };
   const { self, isConfirmed } = await resolveIdentity(stage, context);
   const { parts, peerEvents } = await openNode({ disk, self }, context);
+  const removeLock = holdLock(parts, context);
   const finished = retireOnRemoval({ parts, gate, peerEvents }, context);
   clients.reportClusterId(() => publicClusterId(parts));
   await options.confirmOpenPorts(parts, log);
@@ -79,7 +81,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
 
   const ports = { gate, clients, peerPort };
   startServing(parts, ports, context);
-  return { finished, stop: () => shutDown(parts, ports, context) };
+  return { finished, stop: () => shutDown(parts, ports, context).then(removeLock) };
 }
 
 async function openClientPort(context: Context): Promise<ClientPort> {

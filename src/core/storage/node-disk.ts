@@ -121,7 +121,7 @@ export class ReadOnlyNodeDisk implements ReadableDisk {
 
 export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
   readonly #options: NodeDiskOptions;
-  readonly #lock: DirectoryLock;
+  readonly lock: DirectoryLock;
   readonly #lockTimer: NodeJS.Timeout;
   readonly #directory: number;
   readonly #queues = new FileQueues();
@@ -132,7 +132,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
   constructor(options: NodeDiskOptions, lock: DirectoryLock) {
     super(options.path);
     this.#options = options;
-    this.#lock = lock;
+    this.lock = lock;
     this.#directory = openSync(options.path, "r");
     this.#files = new OpenFiles(options.path, fstatSync(this.#directory));
     const check = () => this.#hasFailed(lock.lost(), `continue in ${options.path}`);
@@ -247,7 +247,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     this.#files.closeAll();
     clearInterval(this.#lockTimer);
     closeSync(this.#directory);
-    await this.#lock.unlock();
+    await this.lock.unlock();
   }
 
   #pathOf(name: string): string {

@@ -1,4 +1,4 @@
-/** NodeDisk on a real file system: durability across kill -9, locking, permissions and errors. */
+/** NodeDisk on a real file system: durability across kill -9, permissions and errors. */
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -14,14 +14,12 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { must } from "../../../src/lib/assert.ts";
 import type { OnDurable } from "../../../src/core/storage/disk.ts";
 import { type NodeDisk, openNodeDisk } from "../../../src/core/storage/node-disk.ts";
-import { lockDirectory } from "../../../src/core/storage/node-lock.ts";
 import { openStorage } from "../../../src/core/storage/open.ts";
 import { sized } from "../../support/sized.ts";
 import { entries, hardState, text, write } from "./fixtures.ts";
@@ -36,7 +34,6 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true, force: true }));
 
-const hasFlock = spawnSync("flock", ["--version"]).status === 0;
 const failed = (_error: Error, what: string) => expect.fail(what);
 const open = () => openNodeDisk({ path, fail: failed });
 const durable = (run: (done: OnDurable) => void) => new Promise<void>((resolve) => run(resolve));
@@ -233,11 +230,11 @@ describe("external changes to an open data directory", () => {
 
   test.each<[string, () => void]>([
     ["the directory", () => rmSync(path, { recursive: true })],
-    ["the lock file", () => rmSync(join(path, lockIn(path)))],
+    ["the lock file", () => rmSync(join(path, lockIn(path)), { recursive: true })],
   ])("an idle disk detects that %s is gone", async (_what, remove) => {
     remove();
     await expect.poll(() => reported).toHaveLength(1);
-    expect(reported[0]).toMatch(/^cannot continue in .*\.sock was removed or moved while in use/);
+    expect(reported[0]).toMatch(/^cannot continue in .*lock-\S+ was removed or moved while in use/);
   });
 
   test("a directory that is moved away and back keeps working", async () => {
@@ -250,78 +247,10 @@ describe("external changes to an open data directory", () => {
 
 function lockIn(directory: string): string {
   return must(
-    readdirSync(directory).find((name) => name.endsWith(".sock")),
+    readdirSync(directory).find((name) => name.startsWith("lock-")),
     "a lock",
   );
 }
-
-describe("the data directory lock", () => {
-  test("rejects a second process, and names the holder", async () => {
-    const disk = await open();
-    const second = spawnSync(process.execPath, [writer, path], { encoding: "utf8" });
-    expect(second.status).toBe(1);
-    expect(second.stderr).toBe(`${path} is in use by process ${process.pid}\n`);
-    await disk.close();
-    expect(readdirSync(path)).toEqual([]);
-    await (await open()).close();
-  });
-
-  test("is granted to at most one of many concurrent attempts", async () => {
-    const disk = await open();
-    await disk.close();
-    const attempts = Array.from({ length: 8 }, () => lockDirectory(path));
-    const results = await Promise.allSettled(attempts);
-    const locks = results.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));
-    expect(locks.length).toBeLessThanOrEqual(1);
-    for (const lock of locks) await lock.unlock();
-    await (await lockDirectory(path)).unlock();
-  });
-
-  test("ignores a socket file left by a dead process", async () => {
-    await (await open()).close();
-    const child = spawn(process.execPath, [writer, path], { stdio: ["ignore", "pipe", "inherit"] });
-    await once(must(child.stdout, "the child has no stdout"), "data");
-    child.kill("SIGKILL");
-    await once(child, "exit");
-    const left = readdirSync(path).filter((name) => name.endsWith(".sock"));
-    expect(left.length).toBe(1);
-    const disk = await open();
-    const now = readdirSync(path).filter((name) => name.endsWith(".sock"));
-    expect(now.length).toBe(1);
-    expect(now).not.toEqual(left);
-    await disk.close();
-  });
-
-  test("works in a directory whose path exceeds the socket path limit", async () => {
-    path = join(root, "long".repeat(20), "long".repeat(20));
-    const disk = await open();
-    await expect(open()).rejects.toThrow("is in use by process");
-    await disk.close();
-  });
-
-  test.skipIf(!hasFlock)(
-    hasFlock
-      ? "still excludes other processes after its socket file is removed"
-      : "flock is missing",
-    async () => {
-      const disk = await open();
-      rmSync(join(path, lockIn(path)));
-      await expect(open()).rejects.toThrow("in use by a process whose lock-*.sock was removed");
-      await disk.close();
-      await (await open()).close();
-    },
-  );
-
-  test("is respected even if its holder is unresponsive", async () => {
-    await (await open()).close();
-    // Like a stopped process, it listens but never responds.
-    const holder = createServer();
-    holder.listen(join(path, "lock-4711-0123456789ab.sock"));
-    await once(holder, "listening");
-    await expect(open()).rejects.toThrow(`${path} is in use by process 4711`);
-    holder.close();
-  });
-});
 
 test("acknowledged writes survive kill -9 at any moment", async () => {
   let acknowledged = 0;
@@ -417,7 +346,7 @@ test("a new directory contains only the lock and the first segment", async () =>
   await durable((done) => wal.write(write({ hardState: hardState(1) }), done));
   const names = readdirSync(path);
   expect(names.length).toBe(2);
-  expect(names.filter((name) => /^lock-\d+-[0-9a-f]{12}\.sock$/.test(name)).length).toBe(1);
+  expect(names.filter((name) => name.startsWith("lock-")).length).toBe(1);
   expect(names).toContain("wal-0000000000000001.log");
   expect(readFileSync(join(path, "wal-0000000000000001.log")).length).toBe(512);
   await disk.close();

@@ -20,7 +20,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { type EtcdPaths, etcdPathsOf } from "../../../etcd/files/data-dir.ts";
-import { isLockedByAnother } from "../../../core/storage/node-lock.ts";
+import { flock } from "../../../core/storage/node-lock.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
 import { type DurableFiles, durableFiles, replaceAtomically, unusedPath } from "./durable-files.ts";
 import { LAYOUT_VERSION } from "./startup-decision.ts";
@@ -194,7 +194,7 @@ function isLocked(path: string): boolean {
     const device = [(dev >> 8n) & 0xfffn, (dev & 0xffn) | ((dev >> 12n) & 0xfff00n)];
     const place = [...device.map((part) => part.toString(16).padStart(2, "0")), ino].join(":");
     const locks = existsSync("/proc/locks") ? readFileSync("/proc/locks", "latin1") : "";
-    return locks.includes(` ${place} `) || isLockedByAnother(fd);
+    return locks.includes(` ${place} `) || flock(fd) === "busy";
   } finally {
     closeSync(fd);
   }

@@ -287,8 +287,8 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [
       {
         file: nodeLock,
-        from: 'return status === 1 && stderr === "";',
-        to: 'return status === -1 && stderr === "";',
+        from: 'return status === 1 && stderr === ""',
+        to: 'return status === -1 && stderr === ""',
       },
     ],
   },
@@ -298,7 +298,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [
       {
         file: nodeLock,
-        from: "lost: () => checkSameInode(join(path, own), inode)",
+        from: "lost: () => checkSameInode(own, inode)",
         to: "lost: () => (inode.ino < 0 ? checkSameInode(path, inode) : null)",
       },
     ],
