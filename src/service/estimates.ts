@@ -1,6 +1,8 @@
 /** Estimates the size of a result, so that memory can be reserved before it is built. */
 import type { PlainCommand } from "../core/kv/commands/command.ts";
 import type { Operation } from "../core/kv/commands/operation.ts";
+import { isInternal } from "../core/kv/commands/traits.ts";
+import { unreachable } from "../lib/assert.ts";
 import type { KeyRange } from "../core/kv/mvcc/query.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import { FORMAT } from "../core/kv/format.ts";
@@ -31,13 +33,27 @@ export function returnedBytes(
   command: PlainCommand | Operation,
   bytesMax = TXN_BYTES_MAX,
 ): number {
-  if (command.type === "put" || command.type === "delete") {
-    return command.returnPrevious ? rangeBytes(store, command) : 0;
+  if (isInternal(command)) return 0;
+  switch (command.type) {
+    case "put":
+    case "delete":
+      return command.returnPrevious ? rangeBytes(store, command) : 0;
+    case "get":
+      return command.countOnly ? 0 : rangeBytes(store, command);
+    case "txn": {
+      const sum = (list: readonly Operation[]) => {
+        return list.reduce((bytes, each) => bytes + returnedBytes(store, each, bytesMax), 0);
+      };
+      return Math.min(bytesMax, Math.max(sum(command.success), sum(command.failure)));
+    }
+    case "increment":
+    case "grant":
+    case "revoke":
+    case "auth":
+    case "import":
+    case "prefixQuota":
+      return 0;
+    default:
+      return unreachable(command);
   }
-  if (command.type === "get") return command.countOnly ? 0 : rangeBytes(store, command);
-  if (command.type !== "txn") return 0;
-  const sum = (list: readonly Operation[]) => {
-    return list.reduce((bytes, each) => bytes + returnedBytes(store, each, bytesMax), 0);
-  };
-  return Math.min(bytesMax, Math.max(sum(command.success), sum(command.failure)));
 }

@@ -5,6 +5,8 @@
  */
 import type { PlainCommand } from "../core/kv/commands/command.ts";
 import type { Txn } from "../core/kv/commands/operation.ts";
+import { isInternal } from "../core/kv/commands/traits.ts";
+import { unreachable } from "../lib/assert.ts";
 import type { SuccessResult, KvResult, TxnResult } from "../core/kv/commands/result.ts";
 
 /** Returns the result, or a conflict if it is a replay that does not match this command. */
@@ -15,8 +17,22 @@ export function validateReplayedResult(command: PlainCommand, result: KvResult):
 
 /** Whether the result has the fields that the response to this command needs. */
 function fits(command: PlainCommand, { txn, leases }: SuccessResult): boolean {
-  if (command.type === "txn") return txn !== undefined && fitsTxn(command, txn);
-  return command.type !== "grant" || leases !== undefined;
+  if (isInternal(command)) return true;
+  switch (command.type) {
+    case "txn":
+      return txn !== undefined && fitsTxn(command, txn);
+    case "grant":
+      return leases !== undefined;
+    case "put":
+    case "delete":
+    case "revoke":
+    case "auth":
+    case "import":
+    case "prefixQuota":
+      return true;
+    default:
+      return unreachable(command);
+  }
 }
 
 function fitsTxn({ success, failure }: Txn, { succeeded, results }: TxnResult): boolean {

@@ -7,11 +7,13 @@
  * of the quota, respectively. From format 5 on, deleted data may keep all of the space that it has
  * freed: see `trimByWeight`. With `keepsHistory`, history counts like current data.
  */
+import { unreachable } from "../../lib/assert.ts";
 import { hasAlarm } from "./alarms.ts";
 import { bytesAddedByAuthChange } from "./auth/change.ts";
 import type { Command, Put } from "./commands/command.ts";
 import { bytesAddedByImport } from "./commands/import.ts";
 import { NO_LEASE, type Operation } from "./commands/operation.ts";
+import { isInternal } from "./commands/traits.ts";
 import { TABLE_BYTES_MAX } from "./idempotency.ts";
 import { FIXED_RULES, rulesOfFormat } from "./rules.ts";
 import { VERSION_BYTES, versionBytes } from "./mvcc/version.ts";
@@ -108,19 +110,36 @@ export function weightLimit(quotaBytes: number, used: number): number {
 }
 
 function addedBy(state: ReplicatedState, command: Command | Operation): number {
-  const { type } = command;
-  if (type === "once" || type === "as") return addedBy(state, command.command);
-  if (type === "put") return addedByPut(state, command);
-  if (type === "auth" && rulesOf(state).countsUsers)
-    return bytesAddedByAuthChange(state.users, command.change);
-  if (type === "import") return bytesAddedByImport(state, command);
-  if (type === "increment") return VERSION_BYTES + command.key.length + FIXED_RULES.counterBytes;
-  if (type !== "txn") return type === "grant" ? FIXED_RULES.leaseBytes : 0;
-  // Count the larger branch, because the quota is checked before the compares are evaluated.
-  const sums = [command.success, command.failure].map((list) =>
-    list.reduce((sum, each) => sum + addedBy(state, each), 0),
-  );
-  return Math.max(...sums);
+  if (isInternal(command)) return 0;
+  switch (command.type) {
+    case "once":
+    case "as":
+      return addedBy(state, command.command);
+    case "put":
+      return addedByPut(state, command);
+    case "auth":
+      return rulesOf(state).countsUsers ? bytesAddedByAuthChange(state.users, command.change) : 0;
+    case "import":
+      return bytesAddedByImport(state, command);
+    case "increment":
+      return VERSION_BYTES + command.key.length + FIXED_RULES.counterBytes;
+    case "grant":
+      return FIXED_RULES.leaseBytes;
+    case "txn": {
+      // Count the larger branch, because the quota is checked before the compares are evaluated.
+      const sums = [command.success, command.failure].map((list) =>
+        list.reduce((sum, each) => sum + addedBy(state, each), 0),
+      );
+      return Math.max(...sums);
+    }
+    case "get":
+    case "delete":
+    case "revoke":
+    case "prefixQuota":
+      return 0;
+    default:
+      return unreachable(command);
+  }
 }
 
 /**

@@ -1,6 +1,8 @@
 /** Counts this node's requests of the last minute by key prefix and by client, in fixed memory. */
 import type { PlainCommand } from "../../core/kv/commands/command.ts";
-import { type Operation, flattenTxns } from "../../core/kv/commands/operation.ts";
+import { type Operation, type Txn, flattenTxns } from "../../core/kv/commands/operation.ts";
+import { isInternal } from "../../core/kv/commands/traits.ts";
+import { unreachable } from "../../lib/assert.ts";
 import { copyOfString } from "../../lib/bytes.ts";
 import type { Call } from "../../net/request/call.ts";
 import { TRAFFIC_ROWS_MAX, type TrafficRow } from "../../net/peer/call-schemas.ts";
@@ -132,15 +134,31 @@ type Write =
 
 /** The writes of a command, in all branches. */
 function writesOf(command: PlainCommand): readonly Write[] {
-  const { type } = command;
-  if (type === "put" || type === "delete") return [command];
-  if (type === "import") {
-    const changes = command.revisions.flatMap((each) => each.changes);
-    return changes.map((each) => (each.type === "put" ? each : { ...each, key: each.range.key }));
+  if (isInternal(command)) return [];
+  switch (command.type) {
+    case "put":
+    case "delete":
+      return [command];
+    case "import": {
+      const changes = command.revisions.flatMap((each) => each.changes);
+      return changes.map((each) => (each.type === "put" ? each : { ...each, key: each.range.key }));
+    }
+    case "txn":
+      return writesOfTxn(command);
+    case "grant":
+    case "revoke":
+    case "auth":
+    case "prefixQuota":
+      return [];
+    default:
+      return unreachable(command);
   }
+}
+
+function writesOfTxn(txn: Txn): readonly Write[] {
   const writes: Write[] = [];
   const take = (each: Operation) => each.type !== "get" && each.type !== "txn" && writes.push(each);
-  for (const { success, failure } of type === "txn" ? flattenTxns(command) : []) {
+  for (const { success, failure } of flattenTxns(txn)) {
     success.forEach(take);
     failure.forEach(take);
   }

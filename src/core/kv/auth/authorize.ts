@@ -1,6 +1,7 @@
 /** Authorizes commands. All required permissions are checked before any part of a command runs. */
 import { unreachable } from "../../../lib/assert.ts";
 import type { IdempotentCommand, PlainCommand } from "../commands/command.ts";
+import { isInternal } from "../commands/traits.ts";
 import { type Key, keyAfter } from "../mvcc/key.ts";
 import { type Operation, type Txn, flattenTxns } from "../commands/operation.ts";
 import type { ReplicatedState } from "../state.ts";
@@ -36,7 +37,7 @@ export function authorizeCommand(
   author: AuthInfo | null,
 ): AccessRefusal | null {
   const { users } = state;
-  const isOfNode = author === null && !isClientCommand(command.type);
+  const isOfNode = author === null && isInternal(command);
   if (!users.isEnabled || isOfNode) return null;
   // A token cannot create tokens, because they could outlive it.
   const makesToken = command.type === "auth" && command.change.type === "addToken";
@@ -58,24 +59,6 @@ export function unmetRequirement(
     if (state.users.refusalOf(author, need) !== null) return need;
   }
   return undefined;
-}
-
-/**
- * Whether clients send this type of command. Nodes propose the other types themselves, and
- * authorize any client request behind them first.
- */
-function isClientCommand(type: (PlainCommand | IdempotentCommand)["type"]): boolean {
-  return ![
-    "compact",
-    "renew",
-    "expire",
-    "clock",
-    "bump",
-    "quota",
-    "format",
-    "alarm",
-    "time",
-  ].includes(type);
 }
 
 function* requirementsOf(

@@ -19,6 +19,7 @@ import { hasRoom, responseCacheLimit, sessionLimit } from "../quota.ts";
 import { rulesOf, type ReplicatedState } from "../state.ts";
 import type { SuccessResult, KvRefusal, KvResult } from "./result.ts";
 import { FIXED_RULES } from "../rules.ts";
+import { isInternal } from "./traits.ts";
 import { isReadOnly, runTxn } from "./txn.ts";
 import { keyValueOf, type LeaseId, type LiveVersion, metadataOf } from "../mvcc/version.ts";
 
@@ -48,9 +49,52 @@ function temporaryRefusal(state: ReplicatedState, command: PlainCommand): KvRefu
 
 /** Whether the command could consume a revision or lease id that a running import needs. */
 function conflictsWithImport(command: PlainCommand): boolean {
-  const { type } = command;
-  if (type === "txn") return !isReadOnly(command);
-  return type === "put" || type === "delete" || type === "grant" || type === "revoke";
+  if (isInternal(command)) return false;
+  switch (command.type) {
+    case "put":
+    case "delete":
+    case "grant":
+    case "revoke":
+      return true;
+    case "txn":
+      return !isReadOnly(command);
+    case "import":
+    case "auth":
+    case "prefixQuota":
+      return false;
+    default:
+      return unreachable(command);
+  }
+}
+
+/** The prefix quota that refuses the command, if any. */
+function exceededPrefixQuota(state: ReplicatedState, command: PlainCommand): ExceededQuota | null {
+  const { keyspace, prefixQuotas } = state;
+  if (prefixQuotas.size === 0 || isInternal(command)) return null;
+  switch (command.type) {
+    case "put": {
+      const { key, value, conditions, lease = NO_LEASE } = command;
+      if (value === "keep") return null;
+      const writes = { puts: [{ key, valueBytes: value.length }], deletes: [] };
+      const exceeded = exceededQuota(keyspace, prefixQuotas, writes);
+      // The put's own errors take precedence.
+      if (exceeded === null || checkPut(state, { key, value, lease }) !== null) return null;
+      return failedConditionCode(conditions, keyspace.get(key)) === null ? exceeded : null;
+    }
+    case "import":
+      return exceededQuota(keyspace, prefixQuotas, netWritesOfImport(command));
+    case "txn":
+      // `runTxn` checks the quotas once it knows which branches run.
+      return null;
+    case "delete":
+    case "grant":
+    case "revoke":
+    case "auth":
+    case "prefixQuota":
+      return null;
+    default:
+      return unreachable(command);
+  }
 }
 
 /**
@@ -87,6 +131,8 @@ function once(
 }
 
 function plain(state: ReplicatedState, command: PlainCommand, time: number): KvResult {
+  const exceeded = exceededPrefixQuota(state, command);
+  if (exceeded !== null) return overQuota(state, exceeded);
   switch (command.type) {
     case "put":
       return put(state, command, time);
@@ -142,11 +188,6 @@ function put(state: ReplicatedState, command: Of<"put">, time: number): KvResult
   const write = { key, value, lease };
   const code = failedConditionCode(conditions, live) ?? checkPut(state, write);
   if (code !== null) return refusal(state, code, live);
-  if (state.prefixQuotas.size > 0 && value !== "keep") {
-    const writes = { puts: [{ key, valueBytes: value.length }], deletes: [] };
-    const exceeded = exceededQuota(state.keyspace, state.prefixQuotas, writes);
-    if (exceeded !== null) return overQuota(state, exceeded);
-  }
   const previous = returnPrevious && live !== null ? keyValueOf(live) : null;
   const revision = state.keyspace.revision + 1;
   const current = metadataOf(putKey(state, write, { revision, time }));
@@ -201,12 +242,6 @@ function txn(state: ReplicatedState, command: Txn, time: number): KvResult {
 }
 
 function importChanges(state: ReplicatedState, command: Of<"import">, time: number): KvResult {
-  const { keyspace, prefixQuotas } = state;
-  const exceeded =
-    prefixQuotas.size === 0
-      ? null
-      : exceededQuota(keyspace, prefixQuotas, netWritesOfImport(command));
-  if (exceeded !== null) return overQuota(state, exceeded);
   const refused = applyImport(state, command, time);
   return refused === null ? done(state, {}) : refusal(state, refused, null);
 }

@@ -91,7 +91,7 @@ export type IdempotentCommand = {
   readonly type: "once";
   /** 1 to IDEMPOTENCY_KEY_MAX characters of ASCII. */
   readonly key: string;
-  /** Any type except `renew`, `expire`, `bump`, `quota`, `format`, `auth`, `alarm` and `time`. */
+  /** A type that allows an idempotency key: see traits.ts. */
   readonly command: PlainCommand;
 };
 

@@ -2,7 +2,7 @@
  * The binary encoding of commands.
  *
  * ```
- * command    = format (u8, 1 to 4: see format.ts), op (u8), then by op:
+ * command    = format (u8, 1 to 5: see format.ts), op (u8), then by op:
  *   1 put      flags (u8), [lease,] conditions, key (sized), [value (sized)]
  *   2 delete   flags (u8), conditions, key (sized)
  *   3 compact  revision (varint)
@@ -12,10 +12,11 @@
  *   7 revoke   id (varint)
  *   8 expire   count (varint), ids (varints)
  *   9 clock    no fields
- *  10 once     idempotency key (sized), then another command, its format and op included: none of
- *              renew, expire, bump, quota, format, auth, as and once
+ *  10 once     idempotency key (sized), then another command, its format and op included: one that
+ *              allows an idempotency key (see traits.ts)
  *  11 bump     revision (varint)
- *  12 quota    bytes (varint), flags (u8: 1: a disk is low; 2: history is kept; 4: inherited)
+ *  12 quota    bytes (varint), flags (u8: 1: a disk is low; 2: history is kept; 4: inherited;
+ *              8: usage is counted as in etcd)
  *  13 format   format (varint), and from format 3 on, optionally, two cluster ids (sized)
  *  14 as       user (sized), auth revision (varint), hash of the token (sized; empty: none), then a
  *              `once` or `auth` command, or one that `once` may wrap
@@ -92,7 +93,6 @@ import {
 import type { LeaseId } from "../mvcc/version.ts";
 
 export type {
-  AuthenticatedCommand,
   Command,
   Delete,
   IdempotentCommand,

@@ -22,6 +22,7 @@ import {
 import { validatePrefixQuota } from "../prefix-quotas.ts";
 import { REVISION_BOUNDS, type KeyRange } from "../mvcc/query.ts";
 import { FIXED_RULES } from "../rules.ts";
+import { COMMAND_TRAITS } from "./traits.ts";
 import { isLargeTxn, validateTxn } from "./validate-txn.ts";
 
 /** Why a command must not enter the log. The codes are those of the API. */
@@ -96,18 +97,7 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
 
 /** Whether this type may have an idempotency key. The others are internal or have large results. */
 export function allowsIdempotencyKey(type: Command["type"]): type is PlainCommand["type"] {
-  return ![
-    "once",
-    "as",
-    "renew",
-    "expire",
-    "bump",
-    "quota",
-    "format",
-    "auth",
-    "alarm",
-    "time",
-  ].includes(type);
+  return COMMAND_TRAITS[type].allowsIdempotencyKey;
 }
 
 export function allowsAuthInfo(

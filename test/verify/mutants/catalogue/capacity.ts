@@ -53,8 +53,8 @@ export const capacity: readonly Mutation[] = [
     edits: [
       {
         file: quota,
-        from: 'return type === "grant" ? FIXED_RULES.leaseBytes : 0;',
-        to: "return FIXED_RULES.leaseBytes;",
+        from: 'case "prefixQuota":\n      return 0;',
+        to: 'case "prefixQuota":\n      return FIXED_RULES.leaseBytes;',
       },
     ],
     tests: ["test/core/kv/quota.test.ts"],

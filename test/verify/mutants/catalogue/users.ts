@@ -38,7 +38,7 @@ export const userRights: readonly Mutation[] = [
     edits: [
       {
         file: needs,
-        from: "author === null && !isClientCommand(command.type)",
+        from: "author === null && isInternal(command)",
         to: "author === null",
       },
     ],
