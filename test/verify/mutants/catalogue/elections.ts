@@ -153,7 +153,7 @@ export const elections: readonly Mutation[] = [
         file: candidate,
         from: `  countPreVotes(core, votes);
 `,
-        to: "  becomeCandidate(core);\n",
+        to: "  campaign(core, false);\n",
       },
     ],
     tests: ["test/integration/partition.e2e.test.ts"],

@@ -1,0 +1,52 @@
+/** Checks that every mutant still applies to the source. */
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { stripTypeScriptTypes } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { catalogue } from "./catalogue.ts";
+import { filesOf, mutate, hazardOf } from "./mutation.ts";
+
+const root = join(import.meta.dirname, "../../..");
+const ids = catalogue.map(({ id }) => id);
+
+test("every mutant has a unique id that starts with its hazard code", () => {
+  expect(new Set(ids).size).toBe(ids.length);
+  for (const mutation of catalogue) {
+    expect(mutation.id).toMatch(/^[A-Z]\d{1,2}(-[a-z]+)+$/);
+    expect(hazardOf(mutation)).toMatch(/^[A-Z]\d+$/);
+  }
+});
+
+test("every mutant applies, parses, and uses only names that exist", () => {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-mutants-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  for (const mutation of catalogue) {
+    for (const [at, file] of filesOf(mutation).entries()) {
+      const write = () => {
+        const sound = readFileSync(join(root, file), "utf8");
+        const mutant = mutate(mutation, file, sound);
+        expect(mutant).not.toBe(sound);
+        writeFileSync(join(folder, `${mutation.id}.${at}.mjs`), stripTypeScriptTypes(mutant));
+      };
+      expect.soft(write, mutation.id).not.toThrow();
+    }
+  }
+  const config = {
+    categories: { correctness: "off" },
+    env: { builtin: true, node: true },
+    rules: { "no-undef": "error" },
+  };
+  writeFileSync(join(folder, ".oxlintrc.json"), JSON.stringify(config));
+  const linter = [join(root, "node_modules/.bin/oxlint"), "--format=json"];
+  const { stdout } = spawnSync(process.execPath, linter, { cwd: folder, encoding: "utf8" });
+  const { diagnostics, number_of_files } = JSON.parse(stdout);
+  expect(diagnostics.map(({ filename, message }) => `${filename}: ${message}`)).toEqual([]);
+  expect(number_of_files).toBeGreaterThanOrEqual(catalogue.length);
+});
+
+test("the tests that mutants name exist", () => {
+  const named = catalogue.flatMap(({ tests = [] }) => tests);
+  expect(named.filter((path) => !existsSync(join(root, path)))).toEqual([]);
+});
