@@ -1,5 +1,5 @@
-// Who may import whom. The parser is swc, as dependency-cruiser cannot use TypeScript 7; it also sees
-// the imports that vanish with the types.
+// The import rules. The parser is swc, as dependency-cruiser cannot use TypeScript 7; it also sees
+// type-only imports.
 import about from "./package.json" with { type: "json" };
 
 /** The groups of `src`, from top to bottom. Each imports only groups below it. */
@@ -20,7 +20,7 @@ const core = ["lib", "core/raft", "core/kv", "core/storage", "core/driver"];
 
 /**
  * Folder → the other folders it may import. A folder includes its subfolders, except those that
- * have a line of their own. Raft and kv never meet: Raft replicates bytes.
+ * have a line of their own. Raft replicates bytes, so it and kv are independent.
  */
 const allowed = {
   lib: [],
@@ -149,7 +149,7 @@ const allowed = {
     "server/offline",
     "server",
   ],
-  // It is what other programs import, and must stand alone.
+  // The client is also published as a package of its own.
   client: [],
   "http/console": [],
 };
@@ -160,7 +160,7 @@ function filesOf(folder) {
   return `^src/${nested.map((other) => `(?!${other}/)`).join("")}${folder}/`;
 }
 
-const arrows = Object.entries(allowed).map(([from, to]) => ({
+const folderRules = Object.entries(allowed).map(([from, to]) => ({
   name: `${from}-imports-only-${to.join("-") || "itself"}`,
   severity: "error",
   from: { path: filesOf(from) },
@@ -175,17 +175,17 @@ const order = groups.map((group, position) => ({
 }));
 
 /** The only files that may import Node's own modules or packages. */
-const shells = [
+const platformFiles = [
   "^src/(main|bin)\\.ts$",
   "^src/(cli|server|backup|etcd|client)/",
   "^src/http/(?!console/)",
   "^src/net/(grpc|listener|peer)/",
   "/node-[^/]+\\.ts$",
 ];
-/** Pure packages, each let into one place of the core. */
+/** Deterministic packages, and the only part of the core that may import each. */
 const purePackages = [
-  { home: "^src/core/kv/", name: "sorted-btree" },
-  { home: "^src/lib/crc32c\\.ts$", name: "crc-32" },
+  { importer: "^src/core/kv/", name: "sorted-btree" },
+  { importer: "^src/lib/crc32c\\.ts$", name: "crc-32" },
 ];
 const pureNames = purePackages.map(({ name }) => name).join("|");
 const anyPackage = "(^|/)node_modules/";
@@ -193,9 +193,9 @@ const anyPackage = "(^|/)node_modules/";
 export default {
   forbidden: [
     ...order,
-    ...arrows,
+    ...folderRules,
     {
-      name: "every-folder-has-arrows",
+      name: "every-folder-has-import-rules",
       comment: "A new folder under src needs a line in `allowed`.",
       severity: "error",
       from: { path: "^src/[^/]+/", pathNot: Object.keys(allowed).map(filesOf) },
@@ -236,22 +236,22 @@ export default {
       to: { path: "^(test|bench|dev)/" },
     },
     {
-      name: "only-shells-touch-the-platform",
-      comment: "Node's own modules belong in shells and node-* adapters.",
+      name: "no-node-modules-in-portable-code",
+      comment: "Import the modules of Node.js in a node-*.ts adapter.",
       severity: "error",
-      from: { path: "^src/", pathNot: shells },
+      from: { path: "^src/", pathNot: platformFiles },
       to: { dependencyTypes: ["core"] },
     },
     {
-      name: "only-shells-use-packages",
+      name: "no-packages-in-portable-code",
       severity: "error",
-      from: { path: "^src/", pathNot: shells },
+      from: { path: "^src/", pathNot: platformFiles },
       to: { path: anyPackage, pathNot: `${anyPackage}(${pureNames})/` },
     },
-    ...purePackages.map(({ home, name }) => ({
-      name: `${name}-only-at-home`,
+    ...purePackages.map(({ importer, name }) => ({
+      name: `${name}-only-where-allowed`,
       severity: "error",
-      from: { path: "^src/", pathNot: home },
+      from: { path: "^src/", pathNot: importer },
       to: { path: `${anyPackage}${name}/` },
     })),
     {
@@ -269,7 +269,7 @@ export default {
     },
     {
       name: "every-import-resolves",
-      comment: "An import that leads nowhere would slip past every other rule.",
+      comment: "The other rules cannot check an unresolved import.",
       severity: "error",
       from: {},
       to: { couldNotResolve: true },

@@ -27,7 +27,7 @@ const inKv = sources.filter((source) => source.path.startsWith("src/core/kv/"));
 const inTests = sources.filter((source) => source.path.startsWith("test/"));
 const pure = inSrc.filter(
   ({ path }) =>
-    /^src\/(lib|core\/(raft|kv|driver|storage)|net\/http2)\//.test(path) &&
+    /^src\/(lib|core\/(raft|kv|driver|storage|watch)|net\/http2)\//.test(path) &&
     !/\/node-[^/]+\.ts$/.test(path),
 );
 
