@@ -5,6 +5,7 @@ import { defineConfig } from "vitest/config";
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vitest/node";
 import { transitiveImports } from "./test/support/import-graph.ts";
 import { sized } from "./test/support/sized.ts";
+import { E2E_WORKERS, FAST_WORKERS } from "./test/support/workers.ts";
 
 const ROOT = import.meta.dirname;
 const ALL = "test/**/*.test.ts";
@@ -14,8 +15,7 @@ const CHAOS = "test/verify/chaos/*.full.test.ts";
 const report = process.env["TEST_REPORT"];
 
 const common = {
-  // Many tests wait for elections and timeouts, so there are more workers than cores.
-  maxWorkers: 3,
+  maxWorkers: FAST_WORKERS,
   // Helper threads of the garbage collector waste CPU time when all cores are busy.
   execArgv: ["--single-threaded-gc", "--min-semi-space-size=32"],
   env: {
@@ -76,8 +76,8 @@ export default defineConfig({
       // Most files share a process: starting one and importing the source costs more than a file.
       project("fast", 0, { include: [ALL], exclude: [E2E, FULL, ...isolated], isolate: false }),
       project("fast-isolated", 1, { include: isolated }),
-      project("e2e", 2, { include: [E2E], exclude: withBrowser(E2E) }),
-      project("e2e-browser", 3, { include: withBrowser(E2E) }),
+      project("e2e", 2, { include: [E2E], exclude: withBrowser(E2E), maxWorkers: E2E_WORKERS }),
+      project("e2e-browser", 3, { include: withBrowser(E2E), maxWorkers: E2E_WORKERS }),
       project("full", 4, {
         include: [FULL],
         exclude: [CHAOS, ...withBrowser(FULL)],

@@ -1,5 +1,4 @@
 /** The steps of an undo, against a real node, while other clients interfere. */
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { applySteps, keysAt, stepsBetween } from "../../src/client/undo.ts";
 import { Prng } from "../../src/lib/random.ts";
@@ -123,13 +122,14 @@ test("undo reattaches keys to live leases, and skips keys whose lease has ended"
 
 test("a TTL keeps running while its key is deleted", async () => {
   await put("e/long", "v", { ttl: 600 });
+  const good = now() + 1;
   await put("e/short", "v", { ttl: 0.3 });
-  const good = now();
   await send("DELETE", "/v1/kv?prefix=e/");
-  await sleep(500);
-  const past = await send("GET", `/v1/kv/e/long?revision=${good}`);
-  expect(past.lease_ended).toBe(true);
-  expect(past.ttl_ms).toBeLessThan(599_600);
+  const past = () => send("GET", `/v1/kv/e/long?revision=${good}`);
+  const { lease_ended, ttl_ms } = await past();
+  expect(lease_ended).toBe(true);
+  // TTLs run on cluster time, which stops while the process is paused.
+  await expect.poll(async () => (await past()).ttl_ms).toBeLessThan(ttl_ms - 400);
   expect(await apply(await plan("e/", good))).toEqual(["e/short lease_ended", "e/long done"]);
   expect((await send("GET", "/v1/kv/e/long")).ttl_ms).toBeGreaterThan(500_000);
 });

@@ -6,6 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vite
 import type { Lab, LabNode } from "../service/lab.ts";
 import { keyFor } from "../service/lab.ts";
 import { connectionsOf, parseRaw, type RawConnection, Site } from "./site.ts";
+import { hasSecondLoopback } from "../support/platform.ts";
 import { eventually } from "../support/until.ts";
 
 const SHORT_TIMEOUTS = { headersTimeoutMs: 300, requestTimeoutMs: 600, keepAliveTimeoutMs: 300 };
@@ -268,7 +269,8 @@ describe("connection limits", () => {
     expect(await connection.untilClosed()).toMatch(/200 OK/);
   });
 
-  test("connections beyond the total limit get 503 until one closes", async () => {
+  test("connections beyond the total limit get 503 until one closes", async ({ skip }) => {
+    skip(!hasSecondLoopback, "needs the address 127.0.0.2");
     const small = await Site.singleNode({ limits: { connectionsMax: 2 } });
     try {
       const kept = [await small.site.connect(), await small.site.connect("127.0.0.2")];

@@ -1,5 +1,5 @@
 /** `/openapi.json`, `/docs` and `/ui` are valid, complete and self-contained. */
-import { execFile } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
@@ -138,7 +138,8 @@ describe("the OpenAPI document", () => {
     );
   });
 
-  test("has curl examples that work against the server", async () => {
+  test("has curl examples that work against the server", async ({ skip }) => {
+    skip(spawnSync("curl", ["--json", "{}", "--version"]).status !== 0, "needs curl 7.82");
     const port = await site.listen();
     // Order by method, so that keys are written before they are read or deleted.
     const order = ["put", "post", "get", "delete"];

@@ -86,11 +86,23 @@ test("only the connection that exceeds the pipelining limit is closed", async ()
   const begun = vi.fn<() => Promise<never>>(() => new Promise(() => {}));
   app.get("/", begun);
   const port = Number(new URL(await app.listen({ host: "127.0.0.1", port: 0 })).port);
-  const dial = (localAddress: string) => connect({ port, host: "127.0.0.1", localAddress });
+  // The client's address is imitated, because macOS has only one loopback address.
+  const dial = async (address: string) => {
+    app.server.prependOnceListener("connection", (accepted) => {
+      Object.defineProperty(accepted, "remoteAddress", { value: address });
+    });
+    const socket = connect({ port, host: "127.0.0.1" });
+    await once(app.server, "connection");
+    return socket;
+  };
   for (let round = 1; round <= 2; round++) {
     const parsed = vi.fn<() => void>();
     app.server.on("request", parsed);
-    const [patient, greedy, other] = [dial("127.0.0.1"), dial("127.0.0.1"), dial("127.0.0.2")];
+    const [patient, greedy, other] = [
+      await dial("192.0.2.1"),
+      await dial("192.0.2.1"),
+      await dial("192.0.2.2"),
+    ];
     patient.write(get("/").repeat(5));
     await eventually(() => expect(parsed).toHaveBeenCalledTimes(5));
     greedy.resume().write(get("/").repeat(1_000));

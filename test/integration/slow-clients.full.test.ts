@@ -3,12 +3,13 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { connect, type Socket } from "node:net";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { clientServerLimits, WAIT_MAX_MS } from "../../src/http/limits.ts";
 import { memoryAllowances } from "../../src/server/config/memory.ts";
 import { watchLimits } from "../../src/core/watch/limits.ts";
 import { call, put } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
+import { hasSecondLoopback } from "../support/platform.ts";
 import { until } from "../support/until.ts";
 import { WatchClient } from "../support/watch-client.ts";
 
@@ -23,6 +24,7 @@ let cluster: Cluster;
 let node: Member;
 const sockets: Socket[] = [];
 
+beforeEach(({ skip }) => skip(!hasSecondLoopback, "needs the address 127.0.0.2"));
 beforeAll(async () => {
   cluster = await Cluster.start({ size: 1 });
   node = await cluster.leader();

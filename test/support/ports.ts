@@ -1,14 +1,15 @@
 /** Allocates free loopback ports outside the ephemeral range. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:net";
+import { FAST_WORKERS } from "./workers.ts";
 
 /** Below the ephemeral range, so that no outgoing connection takes the port of a stopped node. */
 const FIRST = 12_000;
-const COUNT = 5_000;
-/** The maximum number of Vitest workers. */
-const WORKERS = 4;
-/** Each worker has its own range of ports. */
-const OWN_FIRST = FIRST + (Number(process.env["VITEST_POOL_ID"] ?? 0) % WORKERS) * COUNT;
+const END = 32_000;
+/** Each worker has its own range of ports. Range 0 is for programs that run outside Vitest. */
+const RANGES = FAST_WORKERS + 1;
+const COUNT = Math.floor((END - FIRST) / RANGES);
+const OWN_FIRST = FIRST + (Number(process.env["VITEST_POOL_ID"] ?? 0) % RANGES) * COUNT;
 /** Ports are allocated round-robin, because a free port may belong to a stopped node. */
 let offset = Math.floor(Math.random() * COUNT);
 

@@ -2,12 +2,13 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { DescMessage } from "@bufbuild/protobuf";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { frameOf } from "./frames.ts";
 import { KV, Maintenance, Watch } from "../../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../../src/net/grpc/status.ts";
 import { memoryAllowances } from "../../../src/server/config/memory.ts";
 import { Cluster, type Member } from "../../support/cluster.ts";
+import { hasSecondLoopback } from "../../support/platform.ts";
 import { until } from "../../support/until.ts";
 import { callHeaders, Flag, type Frame, headerBlock, RawConnection, Type } from "./raw-http2.ts";
 import { type methodOf, RpcClient } from "../../etcd/api/rpc-client.ts";
@@ -30,6 +31,7 @@ beforeAll(async () => {
     await other.call(KV.method.put, { key: bytes(`large/${at}`), value: Buffer.alloc(MIB, "v") });
   }
 });
+beforeEach(({ skip }) => skip(!hasSecondLoopback, "needs the address 127.0.0.2"));
 afterEach(() => {
   for (const end of cleanups.splice(0)) end();
 });
@@ -42,7 +44,7 @@ const bytes = (text: string) => Buffer.from(text);
 const LARGE = { key: bytes("large/"), rangeEnd: bytes("large0") };
 
 async function flooder(): Promise<RawConnection> {
-  const connection = await RawConnection.open(node.url);
+  const connection = await RawConnection.open(node.url, "127.0.0.2");
   cleanups.push(() => connection.socket.destroy());
   return connection;
 }

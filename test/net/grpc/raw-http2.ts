@@ -71,7 +71,7 @@ export class RawConnection {
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
   }
 
-  static async open(url: string, localAddress = "127.0.0.2"): Promise<RawConnection> {
+  static async open(url: string, localAddress = "127.0.0.1"): Promise<RawConnection> {
     const { hostname: host, port } = new URL(url);
     const socket = connect({ host, port: Number(port), localAddress });
     const connection = new RawConnection(socket);

@@ -77,7 +77,7 @@ test("unknown fields are discarded during decoding", async () => {
 const ENHANCE_YOUR_CALM = 11;
 
 async function rawConnection(url: string): Promise<RawConnection> {
-  const connection = await RawConnection.open(url, "127.0.0.1");
+  const connection = await RawConnection.open(url);
   onTestFinished(() => void connection.socket.destroy());
   return connection;
 }

@@ -4,6 +4,7 @@ import { hash } from "node:crypto";
 import { closeSync, existsSync, globSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
+import { hasFlock } from "../../support/platform.ts";
 import { etcdClusterId, memberIdOf } from "../../../src/service/cluster/node-member-ids.ts";
 import { UNGUARDED } from "../../../src/lib/guard.ts";
 import { readIdentity } from "../../../src/core/driver/identity.ts";
@@ -157,7 +158,7 @@ test("a damaged log is refused", async () => {
   await expect(it.convert()).rejects.toThrow("it is damaged (the checksum of a record is wrong)");
 });
 
-test.skipIf(spawnSync("flock", ["-V"]).status !== 0)("a locked database is refused", async () => {
+test.skipIf(!hasFlock)("a locked database is refused", async () => {
   const it = directoryOf("3.7", "stopped");
   const fd = openSync(it.database, "r");
   onTestFinished(() => closeSync(fd));
