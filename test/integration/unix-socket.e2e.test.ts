@@ -1,5 +1,5 @@
 /** A node serves clients on a Unix socket. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { Agent, request } from "undici";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
@@ -13,7 +13,10 @@ let path: string;
 beforeEach(async () => {
   cluster = await Cluster.start({ size: 1, stopped: true });
   node = cluster.members[0] as Member;
-  path = join(dirname(node.dataDir), "client.sock");
+  // TMPDIR may be too long for the address of a socket.
+  const folder = mkdtempSync("/tmp/quorate-");
+  path = join(folder, "client.sock");
+  return () => rmSync(folder, { recursive: true });
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
 
