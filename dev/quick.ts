@@ -50,7 +50,7 @@ async function main(): Promise<void> {
   const incremental = ["--incremental", "--tsBuildInfoFile", TYPES];
   const tests = ["run", "--project", "fast*", "--changed", since, ...testPathsFor(changed)];
   const all = await Promise.all([
-    passes("tsc", ["-p", "tsconfig.source.json", ...incremental]),
+    passes("tsc", ["-p", "tsconfig.json", ...incremental]),
     sources.length === 0 || passes("oxlint", ["--type-aware", ...sources]),
     passes("vitest", tests),
   ]);
