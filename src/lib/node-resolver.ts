@@ -7,6 +7,7 @@
  */
 import { ADDRCONFIG, type LookupAddress, promises as dns } from "node:dns";
 import type { LookupFunction } from "node:net";
+import { callbackify } from "node:util";
 import { must } from "./assert.ts";
 import type { Clock } from "./clock.ts";
 import type { Log } from "./log.ts";
@@ -44,13 +45,11 @@ export class NameResolver {
 
   /** The `lookup` option for sockets and agents. */
   readonly lookup: LookupFunction = (host, { all }, done) => {
-    this.#resolve(host).then(
-      (addresses) => {
-        const { address, family } = must(addresses[0], "a lookup returned no address");
-        done(null, all === true ? addresses : address, family);
-      },
-      (error: NodeJS.ErrnoException) => done(error, []),
-    );
+    callbackify(() => this.#resolve(host))((error, addresses) => {
+      if (error) return done(error, []);
+      const { address, family } = must(addresses[0], "a lookup returned no address");
+      done(null, all === true ? addresses : address, family);
+    });
   };
 
   #resolve(host: string): Promise<LookupAddress[]> {

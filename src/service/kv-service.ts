@@ -162,8 +162,7 @@ export class KvService {
     this.#deps = deps;
     this.audit = audit;
     const hasLeader = () => leaders.leader !== null;
-    const { scheduler = new Scheduler(clock) } = deps;
-    this.scheduler = scheduler;
+    const scheduler = (this.scheduler = deps.scheduler ?? new Scheduler(clock));
     const sliced = scheduler.clockFor("watches");
     const watchLimits = { leaderlessMs: timeouts.silenceMs, ...limits.watches };
     this.watches = new WatchHub({ store, clock: sliced, hasLeader, limits: watchLimits });

@@ -356,7 +356,7 @@ test("a CA bundle that was saved as UTF-16 gives the same certificates", async (
 });
 
 test("a node's backups resolve the endpoint through its resolver", async () => {
-  const lookup = (host, _options, done) => setImmediate(done, new Error(`asked for ${host}`));
+  const lookup = (host, _options, done) => setImmediate(() => done(new Error(`asked for ${host}`)));
   const backupTo = "s3://bucket/kv?endpoint=http://localhost:1";
   const target = await openBackupTarget({ backupTo, backupRecipient: [] }, lookup);
   await expect(target.list()).rejects.toThrow("asked for localhost");

@@ -91,6 +91,7 @@ describe("without a leader", () => {
   });
 
   test("/readyz fails with 503 and names the check, while /livez succeeds", async () => {
+    await eventually(() => expect(follower.service.leaderLoss.isCutOff).toBe(true));
     const ready = await site.send("/readyz?verbose");
     expect(ready.status).toBe(503);
     expect(ready.text).toContain("[-] leader\n");

@@ -1,5 +1,6 @@
 /** Preloaded into a node: each `.test` name resolves to loopback once, and later lookups hang. */
 import dns from "node:dns";
+import { callbackify } from "node:util";
 
 const answered = new Set();
 const { lookup } = dns;
@@ -12,5 +13,5 @@ dns.promises.lookup = async (host) => {
 
 dns.lookup = (host, options, done) => {
   if (!host.endsWith(".test")) return lookup(host, options, done);
-  void dns.promises.lookup(host).then((addresses) => done(null, addresses));
+  callbackify(dns.promises.lookup)(host, done);
 };
