@@ -115,10 +115,12 @@ export class ClientListener {
    * A client cannot retry a write that was on its way when the node closed the connection.
    */
   async announceStop(timeoutMs: number): Promise<void> {
-    this.#http.app.server.prependListener("request", (_request, response) => {
+    const { app, listener } = this.#http;
+    await listener.stopListening(timeoutMs);
+    app.server.prependListener("request", (_request, response) => {
       response.shouldKeepAlive = false;
     });
-    await Promise.race([this.#http.listener.close(), sleep(timeoutMs)]);
+    await Promise.race([listener.whenDisconnected(), sleep(timeoutMs)]);
   }
 
   /** Stops accepting requests, and closes all connections once in-flight requests finish. */

@@ -4,6 +4,7 @@
  */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { setImmediate } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { HANDSHAKE, Scheduler } from "../../lib/scheduler.ts";
@@ -42,6 +43,8 @@ const HANDSHAKE_MS = 10_000;
  * queue full waits a second or more before it tries again.
  */
 const BACKLOG = 65_535;
+/** A connection is unlikely to arrive during an event loop iteration that is this short. */
+const SHORT_ITERATION_MS = 0.2;
 /** The first byte of a TLS handshake. No plaintext request starts with it. */
 const HANDSHAKE_BYTE = 0x16;
 /** The start of the HTTP/2 connection preface (RFC 9113, section 3.4). */
@@ -56,6 +59,7 @@ export class Listener {
   /** Connections whose protocol is not yet known, with their timeout timers. */
   readonly #pending = new Map<Socket, NodeJS.Timeout>();
   readonly #handshakes: { readonly tcp: Socket; readonly start: (tcp: Socket) => void }[] = [];
+  #acceptCount = 0;
 
   constructor(options: ListenerOptions) {
     const { http2, scheduler = new Scheduler(nodeClock) } = options;
@@ -88,6 +92,7 @@ export class Listener {
         keepAliveInitialDelay: KEEPALIVE_DELAY_MS,
       },
       (tcp) => {
+        this.#acceptCount += 1;
         this.#scheduler.bursts.onArrival();
         this.#guarded(tcp, () => this.#admit(tcp, expects) && next(tcp));
       },
@@ -98,18 +103,40 @@ export class Listener {
   }
 
   /**
-   * Stops listening, and sends GOAWAY. Resolves when the protocols have closed their connections.
+   * Closes the ports, and sends GOAWAY. The system resets connections in the accept queue, so this
+   * first waits up to `timeoutMs` for a short iteration of the event loop that finds none there.
    */
+  async stopListening(timeoutMs: number): Promise<void> {
+    const endsAt = performance.now() + timeoutMs;
+    await setImmediate();
+    for (let now = performance.now(); now < endsAt; now = performance.now()) {
+      const before = this.#acceptCount;
+      await setImmediate();
+      if (this.#acceptCount === before && performance.now() - now < SHORT_ITERATION_MS) break;
+    }
+    this.#closePorts();
+  }
+
+  /** Stops listening at once, drops connections that have sent nothing, and waits for the rest. */
   async close(): Promise<void> {
-    for (const server of this.#servers.splice(0)) server.close();
+    this.#closePorts();
     for (const tcp of this.#pending.keys()) tcp.destroy();
-    this.#http2?.shutDown();
+    await this.whenDisconnected();
+  }
+
+  /** Resolves when the connections that are open now have closed. */
+  async whenDisconnected(): Promise<void> {
     await Promise.all([...this.#open].map((tcp) => new Promise((done) => tcp.once("close", done))));
   }
 
   /** Closes all connections at once. */
   destroyConnections(): void {
     for (const tcp of this.#open) tcp.destroy();
+  }
+
+  #closePorts(): void {
+    for (const server of this.#servers.splice(0)) server.close();
+    this.#http2?.shutDown();
   }
 
   #admit(tcp: Socket, expects: "plain" | "tls"): boolean {

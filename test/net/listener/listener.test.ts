@@ -149,3 +149,12 @@ test("nextResponseOf finds the current response, and stopParser ends parsing", a
   expect(isNext).toHaveLength(2);
   expect(isNext[0]).toBe(true);
 });
+
+test("connections that are queued or still silent when listening stops are served", async () => {
+  const { listener } = start();
+  const port = await listener.listen({ host, port: 0 });
+  const sockets = Array.from({ length: 20 }, () => connect(port, host));
+  await listener.stopListening(60_000);
+  for (const socket of sockets) expect(await exchange(socket, GET)).toMatch(/served$/);
+  await expect(once(connect(port, host), "connect")).rejects.toThrow("ECONNREFUSED");
+});
