@@ -30,7 +30,7 @@ async function send(url: string, line: string, body = "{}"): Promise<number> {
 }
 
 /** A proxy for three scripted nodes. Each of `faults` handles one request. Others succeed. */
-async function scriptedNodes(name: ProxyName) {
+async function scriptedNodes(name: ProxyName, responseTimeout?: string) {
   const received: string[] = [];
   const faults: ((response: ServerResponse) => void)[] = [];
   const ports = await freePorts(3);
@@ -49,6 +49,7 @@ async function scriptedNodes(name: ProxyName) {
   const proxy = await startProxy(
     name,
     ports.map((port) => `http://127.0.0.1:${port}`),
+    responseTimeout,
   );
   onTestFinished(async () => proxy[Symbol.asyncDispose]());
   return { url: proxy.url, servers, received, faults };
@@ -85,6 +86,13 @@ for (const name of ["nginx", "haproxy"] as const) {
           expect(received).toEqual([`${line} 2`]);
         }
       }
+    });
+
+    test("does not resend a write after a timeout", async () => {
+      const { url, received, faults } = await scriptedNodes(name, "1s");
+      faults.push(() => {});
+      expect(await send(url, "PUT /keys/a/")).toBeGreaterThan(500);
+      expect(received).toEqual(["PUT /keys/a/ 2"]);
     });
 
     test("resends a write that a node has rejected with 503", async () => {

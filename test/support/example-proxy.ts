@@ -43,11 +43,16 @@ export function isProxyMissing(name: ProxyName): boolean {
 }
 
 /** Starts a proxy for the three nodes with these URLs, and waits until it responds. */
-export async function startProxy(name: ProxyName, nodes: readonly string[]): Promise<ExampleProxy> {
+export async function startProxy(
+  name: ProxyName,
+  nodes: readonly string[],
+  responseTimeout = "75s",
+): Promise<ExampleProxy> {
   const { example, args, settings } = PROXIES[name];
   const address = `127.0.0.1:${(await freePorts(1))[0]}`;
   const text = readFileSync(join(EXAMPLES, example), "utf8")
     .replace(/10\.0\.0\.(\d):4001/g, (_, number) => new URL(nodes[number - 1] ?? "").host)
+    .replace(/(?<=(read_timeout|timeout server) )75s/, responseTimeout)
     .replace("listen 443 ssl", `listen ${address}`)
     .replace(/ssl_certificate.*;/g, "")
     .replace(/bind :443.*/, `bind ${address}`);
