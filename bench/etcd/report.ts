@@ -42,26 +42,38 @@ function ratioText(result: Result, figure: Figure): string {
 }
 
 export function tablesOf(results: readonly Result[]): string {
-  const rates = [row("Load", "Quorate, per second", "etcd, per second", "Rate", "CPU")];
-  const others = [row("Figure", "Quorate", "etcd", "Ratio")];
+  const rates = [
+    row(
+      "Load",
+      "Quorate, per second",
+      "etcd, per second",
+      "Ratio",
+      "Rate, by round",
+      "CPU, by round",
+    ),
+  ];
+  const others = [row("Figure", "Quorate", "etcd", "Ratio", "By round")];
   for (const result of results) {
     const { scenario, quorate, etcd } = result;
     const ratio = (figure: Figure) => ratioText(result, figure);
     for (const figure of figuresOf(result)) {
       if (figure === "cpu") continue;
-      const numbers = [quorate, etcd].map((rounds) => text(median(valuesOf(rounds, figure))));
+      const printed = (rounds: readonly Figures[]) =>
+        Number(median(valuesOf(rounds, figure)).toPrecision(2));
+      const numbers = [quorate, etcd].map(printed).map(text);
+      const quotient = (printed(quorate) / printed(etcd)).toPrecision(2);
       if (figure === "rate")
-        rates.push(row(scenario.name, ...numbers, ratio("rate"), ratio("cpu")));
+        rates.push(row(scenario.name, ...numbers, quotient, ratio("rate"), ratio("cpu")));
       else {
         const { label, unit } = FORMATS[figure];
         const amounts = numbers.map((number) => `${number} ${unit}`);
-        others.push(row(scenario.name + label, ...amounts, ratio(figure)));
+        others.push(row(scenario.name + label, ...amounts, quotient, ratio(figure)));
       }
     }
   }
   const tables = [
-    rates.toSpliced(1, 0, "|---|--:|--:|--:|--:|"),
-    others.toSpliced(1, 0, "|---|--:|--:|--:|"),
+    rates.toSpliced(1, 0, "|---|--:|--:|--:|--:|--:|"),
+    others.toSpliced(1, 0, "|---|--:|--:|--:|--:|"),
   ];
   return tables.flatMap((rows) => (rows.length > 2 ? [rows.join("\n")] : [])).join("\n\n");
 }
