@@ -95,7 +95,7 @@ remove_member() {
   fail "error: cannot remove $1: $response"
 }
 
-# Until 0.4.0, Compose named the project after the folder, unless make started it.
+# Before 0.5.0, Compose named the project after the folder, unless make started it.
 note_old_volumes() {
   old=$(basename "$PWD" | tr '[:upper:]' '[:lower:]' | tr -cd 'a-z0-9_-')
   [ "$old" != "$project" ] && docker volume inspect "${old}_n1" >/dev/null 2>&1 || return 0

@@ -130,7 +130,8 @@ async function checkFree(port: number): Promise<void> {
   try {
     await free;
   } catch (cause) {
-    const text = `port ${port} is in use: stop its process (lsof -i :${port}), or use other ports`;
+    const stop = `stop its process (lsof -i :${port}) or container (make down)`;
+    const text = `port ${port} is in use: ${stop}, or use other ports`;
     throw new Error(`${text}: make run CLIENT_PORT=6001 PEER_PORT=7001`, { cause });
   }
   server.close();

@@ -236,6 +236,7 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     [{ tls: { existingSecret: "mine" } }, "needs tls.enabled"],
     [{ auth: { rootPassword: "a", existingSecret: "b" } }, "set either"],
     [{ restore: { to: "latest" } }, "needs restore.from"],
+    [{ updateStrategy: { type: "OnDelete", rollingUpdate: { partition: 1 } } }, "=RollingUpdate"],
     [{ restore: { from: "/backups", to: "10m" } }, "10m"],
     [{ extraEnv: [{ name: "QUORATE_JOIN", value: "a" }] }, "extraEnv cannot set QUORATE_JOIN"],
     [{ settings: { "data-dir": "/tmp" } }, "settings.data-dir cannot be set"],

@@ -83,6 +83,7 @@ updateStrategy:
   type: RollingUpdate
 
 # How long a terminating pod keeps serving, while the service stops sending it new connections.
+# Set 0 for no delay.
 shutdownDelaySeconds: 5
 
 serviceAccount:
@@ -112,6 +113,6 @@ nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
-# A constraint without a labelSelector applies to this release's pods.
+# A constraint without a labelSelector applies to this release's pods. Set [] for none.
 topologySpreadConstraints:
   - { maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway }

@@ -24,6 +24,9 @@
 {{- if and .Values.serviceAccount.annotations (not .Values.serviceAccount.create) -}}
 {{- fail "serviceAccount.annotations needs serviceAccount.create=true" -}}
 {{- end -}}
+{{- if and (eq .Values.updateStrategy.type "OnDelete") .Values.updateStrategy.rollingUpdate -}}
+{{- fail "updateStrategy.rollingUpdate needs updateStrategy.type=RollingUpdate" -}}
+{{- end -}}
 {{- $managed := keys (include "quorate.settings" . | fromYaml) -}}
 {{- $managed = concat $managed (list "name" "join" "peer-url" "initial-cluster-token" "root-password" "restore-from" "restore-to" "restore-identity") -}}
 {{- range $flag, $_ := .Values.settings -}}
