@@ -4,13 +4,13 @@
  * libuv accepts one connection per iteration, and an iteration of a busy node takes tens of
  * milliseconds. So while connections are queued, a *burst* holds back other work for clients, which
  * makes iterations short. Raft is never held back. After a burst, the held work runs in its order
- * of arrival, and a cooldown passes before the next burst.
+ * of arrival. Under a steady stream of connections, a cooldown of the same length follows.
  */
 import type { Clock } from "./clock.ts";
 
-const BURST_MS_MAX = 40;
-/** The cooldown, as a share of the burst's duration. */
-const COOLDOWN_SHARE = 0.5;
+const BURST_MS_MAX = 50;
+/** After a quiet time, bursts may take this long in total before cooldowns begin. */
+const CREDIT_MS = 500;
 /** The time budget for held work per iteration. */
 const RELEASE_MS = 10;
 
@@ -20,7 +20,9 @@ export class AcceptBursts {
   /** One arrival starts `watching`. Another in the next iteration suggests a queue. */
   #phase: "idle" | "watching" | "burst" | "releasing" = "idle";
   #hasArrival = false;
-  #cooldownEndsAt = 0;
+  /** Whether the last burst ended at its time limit, with connections still queued. */
+  #hasBacklog = false;
+  #cooldownEndsAt = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Pick<Clock, "now" | "defer">) {
     this.#clock = clock;
@@ -34,7 +36,7 @@ export class AcceptBursts {
   onArrival(): void {
     this.#hasArrival = true;
     if (this.#phase !== "idle" || this.#clock.now() < this.#cooldownEndsAt) return;
-    this.#phase = "watching";
+    this.#phase = this.#hasBacklog ? "burst" : "watching";
     this.#clock.defer(() => {
       this.#hasArrival = false;
       this.#clock.defer(() => this.#continue(this.#clock.now()));
@@ -47,19 +49,25 @@ export class AcceptBursts {
   }
 
   #continue(startedAt: number): void {
-    const burstMs = Math.min(this.#clock.now() - startedAt, BURST_MS_MAX);
-    if (!this.#hasArrival || burstMs === BURST_MS_MAX) return this.#release(burstMs);
-    this.#phase = "burst";
-    this.#hasArrival = false;
-    this.#clock.defer(() => this.#continue(startedAt));
+    if (this.#hasArrival && this.#clock.now() - startedAt < BURST_MS_MAX) {
+      this.#phase = "burst";
+      this.#hasArrival = false;
+      return this.#clock.defer(() => this.#continue(startedAt));
+    }
+    this.#phase = "releasing";
+    this.#hasBacklog = this.#hasArrival;
+    this.#release(startedAt);
   }
 
-  #release(burstMs: number): void {
-    this.#phase = "releasing";
+  #release(startedAt: number): void {
     const endsAt = this.#clock.now() + RELEASE_MS;
     while (this.#held.length > 0 && this.#clock.now() < endsAt) this.#held.shift()?.();
-    if (this.#held.length > 0) return this.#clock.defer(() => this.#release(burstMs));
+    if (this.#held.length > 0) return this.#clock.defer(() => this.#release(startedAt));
     this.#phase = "idle";
-    this.#cooldownEndsAt = this.#clock.now() + burstMs * COOLDOWN_SHARE;
+    const now = this.#clock.now();
+    const creditMs = Math.min(startedAt - this.#cooldownEndsAt, CREDIT_MS);
+    // The limit keeps a pause of the process from causing an equally long cooldown.
+    const spentMs = Math.min(now - startedAt, CREDIT_MS);
+    this.#cooldownEndsAt = now + spentMs - creditMs;
   }
 }
