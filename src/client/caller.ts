@@ -89,6 +89,7 @@ export class Caller {
   readonly #closing = new AbortController();
   /** The index of the endpoint that gets the next request. */
   #turn = 0;
+  #isProbing = false;
 
   /** Throws TypeError if an option is invalid. */
   constructor({ endpoints, headers, timeoutMs, ...options }: CallerOptions) {
@@ -248,14 +249,34 @@ export class Caller {
   /** Leaves the current endpoint if its response is late, and returns to it if it was only slow. */
   async #avoidWhileSilent(pending: Promise<HttpResponse>): Promise<HttpResponse> {
     const turn = this.#turn;
+    let isSettled = false;
     let hasLeft = false;
-    const timer = setTimeout(() => {
+    const leave = async (): Promise<void> => {
+      if (this.#turn !== turn || !(await this.#isNextReady()) || isSettled) return;
       hasLeft = this.#turn === turn;
       this.#failOver(turn);
-    }, SILENCE_MS);
-    const response = await pending.finally(() => clearTimeout(timer));
+    };
+    const timer = setTimeout(() => void leave(), SILENCE_MS);
+    const response = await pending.finally(() => {
+      isSettled = true;
+      clearTimeout(timer);
+    });
     if (hasLeft) this.#turn = turn;
     return response;
+  }
+
+  /** A healthy follower is also silent while its leader is frozen, which may be the next node. */
+  async #isNextReady(): Promise<boolean> {
+    const next = this.#endpoints[(this.#turn + 1) % this.#endpoints.length];
+    if (this.#isProbing || next === undefined || next === this.#current) return false;
+    this.#isProbing = true;
+    const response = await this.#withTimeout(
+      SILENCE_MS,
+      { endpoint: next, signal: undefined },
+      (signal) => this.#http.request(next, { method: "GET", path: "/readyz" }, signal),
+    ).catch(() => null);
+    this.#isProbing = false;
+    return response !== null;
   }
 
   /** Runs `work` with a signal that aborts after `ms`, on the caller's signal, or on close. */

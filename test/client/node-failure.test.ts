@@ -57,3 +57,15 @@ test("new requests avoid a silent node until it responds", async () => {
   expect(await slow).toBe("first");
   expect(await probe()).toBeNull();
 });
+
+test("new requests stay at a slow node if the next one is frozen", async () => {
+  const [held, frozen] = [[], []];
+  const endpoints = await Promise.all([held, frozen].map((all) => serve((each) => all.push(each))));
+  const caller = new Caller({ endpoints, timeoutMs: 300_000 });
+  onTestFinished(() => caller.close());
+  await until("the client has tried the frozen node twice", () => {
+    void caller.call(READ).catch(() => null);
+    return frozen.length > 1;
+  });
+  expect(new Set(frozen.map(({ req }) => req.url))).toEqual(new Set(["/readyz"]));
+});
