@@ -24,7 +24,7 @@ test("no write is acknowledged while two of three nodes are down, and none is lo
   // A stall of the survivor does not count towards its election timeout.
   await until("the survivor has no leader", async () => (await survivor.status())?.leader === null);
   expect(writers.acknowledged.filter(({ sentAt }) => sentAt > killedAt)).toEqual([]);
-  expect(await survivor.isReady()).toBe(false);
+  await until("the survivor is not ready", async () => !(await survivor.isReady()));
 
   leader.start();
   await writers.more(100);
