@@ -5,7 +5,7 @@
  * most one lookup in flight, however often its connections are retried. While that lookup is slow,
  * or if it fails, connections use the last good addresses.
  */
-import { ADDRCONFIG, type LookupAddress, promises as dns } from "node:dns";
+import dns, { type LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";
 import { callbackify } from "node:util";
 import { must } from "./assert.ts";
@@ -111,9 +111,14 @@ export class NameResolver {
   }
 }
 
-/** Uses the same options as `net.connect`. */
+/** Makes the same call as `net.connect`, because a preloaded module may have wrapped it. */
 function querySystem(host: string): Promise<LookupAddress[]> {
-  return dns.lookup(host, { all: true, hints: ADDRCONFIG });
+  return new Promise((resolve, reject) => {
+    dns.lookup(host, { all: true, hints: dns.ADDRCONFIG }, (error, addresses) => {
+      if (error) reject(error);
+      else resolve(addresses);
+    });
+  });
 }
 
 function formatAddresses(addresses: readonly LookupAddress[]): string {
