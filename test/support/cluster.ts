@@ -245,7 +245,12 @@ export class Cluster {
   /** Waits until every running node is ready. */
   async ready(): Promise<void> {
     for (const member of this.running) {
-      await until(`${member.name} is ready`, () => member.isReady());
+      await until(`${member.name} is ready`, () => member.isReady()).catch((cause) => {
+        const logs = [...new Set([member, ...this.running])].flatMap(({ name, process }) =>
+          process.lines.slice(-20).map(({ msg }) => `${name}: ${msg}`),
+        );
+        throw new Error([cause.message, ...logs].join("\n"), { cause });
+      });
     }
   }
 
