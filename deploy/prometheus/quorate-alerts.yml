@@ -111,9 +111,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            The certificate of {{ $labels.instance }} for {{ $labels.port }} expires in
+            A certificate or CA of {{ $labels.instance }} for {{ $labels.port }} expires in
             {{ $value | humanizeDuration }}.
-          description: Replace its files. The node reloads them automatically.
+          description: Replace the file, which the node's log names. The node reloads it automatically.
 
       - alert: QuorateDamageFound
         expr: increase(quorate_disk_damages_total{job=~"quorate.*"}[1h]) > 0

@@ -18,6 +18,7 @@ import { watchSpace } from "./space-monitor.ts";
 
 /** How often the other nodes are asked for their client URLs. */
 const CLIENT_URLS_INTERVAL_MS = 5_000;
+const SELF_SIGNED_INTERVAL_MS = 5_000;
 
 export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: Context): void {
   const { log, jobs, monitoring } = context;
@@ -49,10 +50,11 @@ function startMembershipJobs(parts: NodeComponents, context: Context): void {
 }
 
 function startMaintenanceJobs(parts: NodeComponents, context: Context): void {
-  const { config, log, jobs, backupTarget } = context;
+  const { config, log, jobs, backupTarget, security } = context;
   const { opened, service } = parts;
   watchSpace(parts, context);
   jobs.every("the scrub", SCRUB_STEP_MS, () => opened.scrub.step());
+  jobs.every("the renewal of certificates", SELF_SIGNED_INTERVAL_MS, security.renewSelfSigned);
   const collector = new IdleCollector({
     activeMs: () => performance.eventLoopUtilization().active,
     allocatedBytes,

@@ -50,7 +50,7 @@ const SERVER_METRICS: MetricTable<Monitoring> = {
     ({ loopMonitor }) => loopMonitor.delay,
   ),
   quorate_certificate_end_timestamp_seconds: gauge(
-    "The time at which a port's certificate expires.",
+    "The first expiry among a port's certificates, intermediates and CAs.",
     ({ certificateExpiries }) =>
       [...certificateExpiries()].map(([port, at]) => ({ labels: { port }, value: at / 1_000 })),
   ),

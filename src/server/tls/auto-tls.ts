@@ -5,22 +5,50 @@ import { dirname, join } from "node:path";
 import { urlHostname, isValidForAnyHost } from "../../lib/node-tls.ts";
 import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
+import type { Log } from "../process/log.ts";
 import type { TlsFiles } from "./credentials.ts";
+import { DAY_MS, expiryOf } from "./validity.ts";
 
 /** The folder of the certificate files, relative to the data directory. */
 const FOLDER = "auto-tls";
-const DAY_MS = 86_400_000;
-/** A certificate that expires within this many days is replaced at the next start. */
-const RENEW_BEFORE_DAYS = 90;
+/** A replacement locks out the clients that trust the old certificate, so it comes this late. */
+const TRUSTED_MARGIN_MS = 60_000;
+/** Peers verify nothing, so a certificate for them alone is replaced before any warning is due. */
+const PEER_MARGIN_SHARE = 1 / 2;
 
 type Pair = Pick<TlsFiles, "cert" | "key">;
+type Port = "client" | "peer";
+
+interface AutoTls {
+  readonly config: Config;
+  readonly log: Pick<Log, "warn">;
+}
 
 /** The files for a port, which are created or replaced if necessary. */
-export async function autoTlsFiles(config: Config, port: "client" | "peer"): Promise<TlsFiles> {
-  const files = config.usesEtcdCertificateFiles
-    ? await etcdPair(config, port)
-    : await ownPair(config);
+export async function autoTlsFiles(auto: AutoTls, port: Port): Promise<TlsFiles> {
+  const files = auto.config.usesEtcdCertificateFiles
+    ? await etcdPair(auto, port)
+    : await ownPair(auto);
   return { ...files, ca: null, crl: null };
+}
+
+/** Replaces the files of a running node if the certificate that it serves is about to expire. */
+export async function renewAutoTls(
+  auto: AutoTls,
+  port: Port,
+  served: X509Certificate,
+): Promise<void> {
+  if (!isRenewalDue(served, auto.config)) return;
+  try {
+    await autoTlsFiles(auto, port);
+  } catch (error) {
+    auto.log.warn(`cannot replace the self-signed certificate: ${(error as Error).message}`);
+  }
+}
+
+function isRenewalDue(certificate: X509Certificate, { autoTls, autoTlsDays }: Config): boolean {
+  const marginMs = autoTls ? TRUSTED_MARGIN_MS : autoTlsDays * DAY_MS * PEER_MARGIN_SHARE;
+  return expiryOf(certificate) - Date.now() <= marginMs;
 }
 
 function ownPaths({ dataDir }: Config): Pair {
@@ -29,28 +57,30 @@ function ownPaths({ dataDir }: Config): Pair {
 
 /**
  * Returns Quorate's own certificate and key, which both ports share. They are replaced if the
- * certificate lacks an address or expires soon.
+ * certificate lacks an address or is about to expire.
  */
-async function ownPair(config: Config): Promise<Pair> {
+async function ownPair(auto: AutoTls): Promise<Pair> {
+  const { config } = auto;
   const files = ownPaths(config);
   const hosts = advertisedHosts(config);
-  const certificate = loadValidCertificate(files, RENEW_BEFORE_DAYS);
+  const certificate = loadValidCertificate(files, config);
   const isUsable =
     certificate !== null && hosts.every((host) => isValidForAnyHost(certificate, [host]));
-  if (!isUsable) await create(files, hosts, config);
+  if (!isUsable) await create(files, hosts, auto);
   return files;
 }
 
 /** Uses etcd's file paths, because probes refer to them, and clients may trust that certificate. */
-async function etcdPair(config: Config, port: "client" | "peer"): Promise<Pair> {
+async function etcdPair(auto: AutoTls, port: Port): Promise<Pair> {
+  const { config } = auto;
   const folder = join(config.dataDir, "fixtures", port);
   const files = { cert: join(folder, "cert.pem"), key: join(folder, "key.pem") };
-  if (loadValidCertificate(files, 0) === null) {
+  if (loadValidCertificate(files, config) === null) {
     const listening = config[`${port}Listen`].map((address) => asAddress(address).host);
-    await create(files, [...new Set([...advertisedHosts(config), ...listening])], config);
+    await create(files, [...new Set([...advertisedHosts(config), ...listening])], auto);
   }
   // Version 0.2.0 used Quorate's own pair in this mode too, and existing clients trust it.
-  return existsSync(ownPaths(config).cert) ? ownPair(config) : files;
+  return existsSync(ownPaths(config).cert) ? ownPair(auto) : files;
 }
 
 function advertisedHosts({ name, clientUrls, peerUrls }: Config): readonly string[] {
@@ -59,23 +89,29 @@ function advertisedHosts({ name, clientUrls, peerUrls }: Config): readonly strin
   ];
 }
 
-async function create(files: Pair, hosts: readonly string[], config: Config): Promise<void> {
+async function create(
+  files: Pair,
+  hosts: readonly string[],
+  { config, log }: AutoTls,
+): Promise<void> {
   // Imported lazily, because most nodes never need the certificate library.
   const { validityPeriod: periodOf, selfSign } = await import("./certs/authority.ts");
   const subject = { name: config.name, hosts };
   const { certificate, key } = await selfSign(subject, periodOf(config.autoTlsDays));
+  const mayBeTrusted = config.autoTls && existsSync(files.cert);
   mkdirSync(dirname(files.cert), { recursive: true, mode: 0o700 });
   rmSync(files.key, { force: true });
   writeFileSync(files.key, key, { mode: 0o600 });
   writeFileSync(files.cert, certificate);
+  if (mayBeTrusted) log.warn(`replaced ${files.cert}: clients that trust it need the new file`);
 }
 
-/** Returns null unless the files are a matching pair that is valid for `days` more days. */
-function loadValidCertificate({ cert, key }: Pair, days: number): X509Certificate | null {
+/** Returns null unless the files are a matching pair that needs no renewal. */
+function loadValidCertificate({ cert, key }: Pair, config: Config): X509Certificate | null {
   try {
     const certificate = new X509Certificate(readFileSync(cert));
     if (!certificate.checkPrivateKey(createPrivateKey(readFileSync(key)))) return null;
-    return Date.parse(certificate.validTo) - Date.now() > days * DAY_MS ? certificate : null;
+    return isRenewalDue(certificate, config) ? null : certificate;
   } catch {
     // A file is missing, or a power loss has left it incomplete.
     return null;

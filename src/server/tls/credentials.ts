@@ -11,6 +11,7 @@ import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
 import { InputError, readFileBytes } from "../../lib/node-text.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { pemBlock, trustAnchor } from "./trust.ts";
+import { type CertificateFile, validitiesOf, type Validity } from "./validity.ts";
 
 /** The files of one listener. */
 export interface TlsFiles {
@@ -31,8 +32,8 @@ export type TlsPolicy = Pick<SecureContextOptions, "minVersion" | "maxVersion" |
 /** The validated contents of the files. */
 export interface TlsCredentials {
   readonly certificate: X509Certificate;
-  /** The trusted CA that expires last, or null if there is no CA file. */
-  readonly authority: X509Certificate | null;
+  /** The periods of all certificates that connections depend on. */
+  readonly validities: readonly Validity[];
   readonly authorities: readonly X509Certificate[];
   readonly options: SecureContextOptions;
   /** The context for outgoing connections. */
@@ -45,7 +46,9 @@ export interface TlsCredentials {
 
 /** Throws OperatorError, in one line, if the files cannot be used. */
 export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCredentials {
-  const { certificate, ...own } = readPair(files);
+  const { certificates, ...own } = readPair(files);
+  const [certificate] = certificates;
+  const presented: CertificateFile[] = [{ file: files.cert, certificates }];
   const ca = files.ca === null ? null : read(files.ca);
   const authorities = ca === null ? null : certificatesIn(files.ca, ca);
   const crl = files.crl === null ? null : readList(files.crl);
@@ -66,12 +69,14 @@ export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCre
   if (outgoing !== undefined) {
     const pair = readPair(outgoing);
     context = open(outgoing.cert, pair);
-    problems.push(...problemsOf(outgoing.cert, pair.certificate, { authorities, isClient: true }));
+    presented.push({ file: outgoing.cert, certificates: pair.certificates });
+    const [leaf] = pair.certificates;
+    problems.push(...problemsOf(outgoing.cert, leaf, { authorities, isClient: true }));
   }
-  const authority = authorities && lastToExpire(authorities);
+  const trusted = files.ca === null ? null : { file: files.ca, certificates: authorities ?? [] };
   return {
     certificate,
-    authority,
+    validities: validitiesOf(presented, trusted),
     authorities: authorities ?? [],
     options,
     context,
@@ -111,14 +116,14 @@ function problemsOf(file: string, certificate: X509Certificate, use: Use): strin
 function readPair(files: Pick<TlsFiles, "cert" | "key">) {
   const cert = read(files.cert);
   const key = read(files.key, "key");
-  const [certificate] = certificatesIn(files.cert, cert);
+  const certificates = certificatesIn(files.cert, cert);
   const secret: KeyObject = parseOrThrow(files.key, "private key", () => createPrivateKey(key));
-  if (!certificate.checkPrivateKey(secret)) {
+  if (!certificates[0].checkPrivateKey(secret)) {
     throw new OperatorError(
       `the key ${files.key} does not belong to the certificate ${files.cert}`,
     );
   }
-  return { cert, key, certificate };
+  return { cert, key, certificates };
 }
 
 /** Returns PEM. The file may also be DER, which is the only form that etcd 3.6 reads. */
@@ -148,31 +153,6 @@ function parseCertificate(file: string | null, pem: string): X509Certificate {
   const { namedCurve = "" } = certificate.publicKey.asymmetricKeyDetails ?? {};
   if (!UNSUPPORTED_CURVE.test(namedCurve)) return certificate;
   throw new OperatorError(`${file} has a key on ${namedCurve}, which does not work: use P-256`);
-}
-
-/** Returns a warning if the certificate is not yet valid, has expired or expires soon. */
-export function validityWarning(
-  { validFrom, validTo }: X509Certificate,
-  file: string,
-  now: number,
-): string | null {
-  if (now < Date.parse(validFrom)) {
-    return `the certificate ${file} is not valid before ${validFrom}: check the clock`;
-  }
-  const days = Math.floor((Date.parse(validTo) - now) / DAY_MS);
-  if (days < 0) return `the certificate ${file} expired on ${validTo}: renew it`;
-  // Short-lived certificates are assumed to be renewed automatically.
-  const isLong = Date.parse(validTo) - Date.parse(validFrom) > 2 * EXPIRY_WARNING_DAYS * DAY_MS;
-  return isLong && days < EXPIRY_WARNING_DAYS
-    ? `the certificate ${file} expires in ${days} days: renew it`
-    : null;
-}
-
-const DAY_MS = 86_400_000;
-const EXPIRY_WARNING_DAYS = 30;
-
-function lastToExpire(certificates: Certificates): X509Certificate {
-  return certificates.reduce((a, b) => (Date.parse(b.validTo) > Date.parse(a.validTo) ? b : a));
 }
 
 function read(file: string, kind: PemKind = "certificate"): string {

@@ -4,7 +4,6 @@ import type { RevocationCheck } from "./certs/revoked.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import type { Log } from "../process/log.ts";
 import {
-  validityWarning,
   parseOrThrow,
   readCredentials,
   type TlsCredentials,
@@ -12,11 +11,10 @@ import {
   type TlsPolicy,
 } from "./credentials.ts";
 import { Revocations } from "./revocations.ts";
+import { DAY_MS, validityWarning } from "./validity.ts";
 
 /** The files are polled, because `fs.watch` would miss changes behind symbolic links. */
 const POLL_INTERVAL_MS = 1_000;
-/** The interval between warnings about an expiring certificate. */
-const EXPIRY_CHECK_MS = 86_400_000;
 
 type TlsLog = Pick<Log, "info" | "warn" | "error">;
 
@@ -41,6 +39,7 @@ export class LiveCredentials {
   /** The state of the files at the last reload (`#read`) and at the last poll (`#seen`). */
   #read: string;
   #seen: string;
+  #warned = { text: "", at: 0 };
 
   private constructor({ files, policy, log }: Source, loaded: Loaded, state: string) {
     this.#files = files;
@@ -52,7 +51,6 @@ export class LiveCredentials {
     this.#apply();
     process.on("SIGHUP", () => void this.#reload());
     setInterval(() => void this.#poll(), POLL_INTERVAL_MS).unref();
-    setInterval(() => this.#checkDates(), EXPIRY_CHECK_MS).unref();
   }
 
   /** Rejects with OperatorError if the files cannot be used. */
@@ -80,6 +78,7 @@ export class LiveCredentials {
     const isSettled = state === this.#seen;
     this.#seen = state;
     if (isSettled && state !== this.#read) await this.#reload();
+    this.#checkDates();
   }
 
   /** Keeps the current credentials if the new files are invalid. */
@@ -105,16 +104,17 @@ export class LiveCredentials {
     if (isRevoked !== null) this.revocations.update(isRevoked, authorities);
   }
 
+  /** Logs the warnings when they change, and repeats them daily. */
   #checkDates(): void {
-    const { certificate, authority, isRevoked } = this.#current;
-    const { cert, ca, crl } = this.#files;
+    const { validities, isRevoked } = this.#current;
+    const what = `the revocation list ${this.#files.crl}`;
+    const lists = isRevoked?.periods.map((period) => ({ what, ...period })) ?? [];
     const now = Date.now();
-    const lines = [
-      validityWarning(certificate, cert, now),
-      authority && ca && validityWarning(authority, ca, now),
-      isRevoked && isRevoked.expiresAt < now && `the revocation list ${crl} has expired: renew it`,
-    ];
-    for (const line of lines) if (line) this.#log.warn(line);
+    const lines = [...validities, ...lists].flatMap((each) => validityWarning(each, now) ?? []);
+    const text = lines.join();
+    if (text === this.#warned.text && now < this.#warned.at + DAY_MS) return;
+    this.#warned = { text, at: now };
+    for (const line of lines) this.#log.warn(line);
   }
 }
 

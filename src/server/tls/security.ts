@@ -6,7 +6,7 @@ import type { NodeId } from "../../core/raft/types.ts";
 import type { Config } from "../config/config.ts";
 import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
-import { autoTlsFiles } from "./auto-tls.ts";
+import { autoTlsFiles, renewAutoTls } from "./auto-tls.ts";
 import { opensslCiphers, TLS_1_3_SUITES } from "../config/cipher-suites.ts";
 import { createConnector } from "./connector.ts";
 import type { TlsFiles, TlsPolicy } from "./credentials.ts";
@@ -22,8 +22,10 @@ export interface Security {
   readonly connectorTo: (peer: NodeId, timeoutMs: number) => buildConnector.connector;
   /** The dispatcher for requests to the client ports of other nodes. */
   readonly dispatcher: Dispatcher;
-  /** When each port's certificate expires, in milliseconds since the Unix epoch. */
+  /** The first expiry among each port's certificates, in milliseconds since the Unix epoch. */
   readonly certificateExpiries: () => ReadonlyMap<string, number>;
+  /** Replaces self-signed certificates that are about to expire. The ports then reload them. */
+  readonly renewSelfSigned: () => Promise<void>;
 }
 
 /** Only a backstop for a TCP and TLS handshake, as each request has its own timeout. */
@@ -37,8 +39,8 @@ export async function openSecurity(
 ): Promise<Security> {
   const has = portsWithTls(config);
   const open = (files: TlsFiles) => LiveCredentials.open(files, log, policyOf(config));
-  const clients = has.clients ? await open(await clientFiles(config)) : null;
-  const peers = has.peers ? await open(await peerFiles(config)) : null;
+  const clients = has.clients ? await open(await clientFiles(config, log)) : null;
+  const peers = has.peers ? await open(await peerFiles(config, log)) : null;
   for (const line of tlsWarnings(config)) log.warn(line);
   const own = clients ?? peers;
   const dispatcher =
@@ -60,6 +62,12 @@ export async function openSecurity(
     connectorTo: connectorsWith(peers, config, { log, lookup }),
     dispatcher,
     certificateExpiries: () => expiriesOf({ clients, peers }),
+    renewSelfSigned: async () => {
+      const auto = { config, log };
+      if (clients && config.autoTls)
+        await renewAutoTls(auto, "client", clients.current.certificate);
+      if (peers && config.peerAutoTls) await renewAutoTls(auto, "peer", peers.current.certificate);
+    },
   };
 }
 
@@ -115,21 +123,21 @@ function expiriesOf(ports: Readonly<Record<string, LiveCredentials | null>>) {
   const ends = new Map<string, number>();
   for (const [port, credentials] of Object.entries(ports)) {
     if (credentials === null) continue;
-    ends.set(port, Date.parse(credentials.current.certificate.validTo));
+    ends.set(port, Math.min(...credentials.current.validities.map(({ until }) => until)));
   }
   return ends;
 }
 
-async function clientFiles(config: Config): Promise<TlsFiles> {
+async function clientFiles(config: Config, log: Log): Promise<TlsFiles> {
   const { certFile: cert, keyFile: key, trustedCaFile: ca, clientCrlFile: crl } = config;
   return cert === null || key === null
-    ? { ...(await autoTlsFiles(config, "client")), ca, crl }
+    ? { ...(await autoTlsFiles({ config, log }, "client")), ca, crl }
     : { cert, key, ca, crl };
 }
 
-async function peerFiles(config: Config): Promise<TlsFiles> {
+async function peerFiles(config: Config, log: Log): Promise<TlsFiles> {
   const { peerCertFile: cert, peerKeyFile: key, peerTrustedCaFile: ca, peerCrlFile: crl } = config;
-  if (cert === null || key === null) return autoTlsFiles(config, "peer");
+  if (cert === null || key === null) return autoTlsFiles({ config, log }, "peer");
   const { peerClientCertFile, peerClientKeyFile } = config;
   const files = { cert, key, ca, crl, isMutual: true };
   if (peerClientCertFile === null || peerClientKeyFile === null) return files;

@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CertsFolder } from "../../../src/server/tls/certs/folder.ts";
 import { LiveCredentials } from "../../../src/server/tls/live-credentials.ts";
+import { validityWarning } from "../../../src/server/tls/validity.ts";
+import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { temporaryDirectory } from "../../support/cluster.ts";
 
 const DAY_MS = 86_400_000;
@@ -32,4 +34,31 @@ test("an expiring CA causes a warning, unless the bundle also has a newer one", 
   await folder.renewAuthority();
   writeFileSync(ca, `${old}${readFileSync(ca, "utf8")}`);
   expect(await warnings()).toEqual([]);
+});
+
+test("a revocation list causes a warning before it expires, until it is rewritten", async () => {
+  const path = temporaryFolder();
+  const folder = new CertsFolder(path, 365);
+  await folder.makeAuthority();
+  for (const name of ["n1", "ann"]) await folder.certify({ name, hosts: [] });
+  const crl = await new CertsFolder(path, 365, Date.now() - 3_640 * DAY_MS).revoke("ann");
+  const files = { cert: join(path, "n1.crt"), key: join(path, "n1.key"), ca: null, crl };
+  const logged: string[] = [];
+  const log = { info() {}, error() {}, warn: (line: string) => void logged.push(line) };
+  await LiveCredentials.open(files, log);
+  await folder.revoke("ann");
+  await LiveCredentials.open(files, log);
+  expect(logged).toEqual([`the revocation list ${crl} expires in 9 days: renew it`]);
+});
+
+test("a new CA outlives the certificates that it is made for", async () => {
+  const folder = new CertsFolder(temporaryFolder(), 7_300);
+  await folder.makeAuthority();
+  expect(await folder.renewAuthority()).toBe(false);
+});
+
+test("a short-lived certificate causes a warning in the last tenth of its life", () => {
+  const onDay = (day: number) =>
+    validityWarning({ what: "it", from: 0, until: 30 * DAY_MS }, day * DAY_MS);
+  expect([onDay(26), onDay(28)]).toEqual([null, "it expires in 2 days: renew it"]);
 });

@@ -124,7 +124,7 @@ test("a revocation list may be DER, expired, and cover only one of the CAs", asy
   const { ask, warnings } = await clientPortWith(flags);
   expect([await ask(ann), await ask(bob)]).toEqual(["ann", "bob"]);
   expect(await ask(eve)).toContain("was revoked");
-  expect(warnings.join()).toMatch(/revocation list .* has expired/);
+  expect(warnings.join()).toMatch(/revocation list .* expired on/);
 });
 
 test("a revoked intermediate CA is refused, whether sent by the client or bundled", async () => {
@@ -239,4 +239,54 @@ test("a node presents its client certificate to peers, and verifies theirs", asy
   expect(await connectWith({ "peer-cert-allowed-cn": "n2" })).toContain("no allowed common name");
   expect(await connectWith({ "peer-crl-file": await listOf(ours, node) })).toContain("revoked");
   expect(await connectWith({ "peer-crl-file": await listOf(root, ours) })).toContain("revoked");
+});
+
+const DAY_MS = 86_400_000;
+
+/** A copy of a certificate, with the same name and key, that expires in `days` days. */
+async function expiring({ certificate }, issuer, days = 5): Promise<string> {
+  const { subject, publicKey, extensions } = certificate;
+  const copy = await x509.X509CertificateGenerator.create({
+    subject,
+    publicKey,
+    extensions,
+    issuer: certificate.issuer,
+    notBefore: new Date(Date.now() - 100 * DAY_MS),
+    notAfter: new Date(Date.now() + days * DAY_MS),
+    signingAlgorithm: ALGORITHM,
+    signingKey: issuer.keys.privateKey,
+  });
+  return `${copy.toString("pem")}\n`;
+}
+
+const oldRoot = await expiring(root, root);
+const trusting = (...pems: string[]) => ({ "peer-trusted-ca-file": pems.join("") });
+
+test.each([
+  [
+    "an intermediate",
+    { "peer-cert-file": node.pem + (await expiring(ours, root)) },
+    /"CN=ours" in/,
+  ],
+  ["the CA", trusting(oldRoot), /ca-file/],
+  [
+    "the CA, beside another of its name",
+    trusting((await certify("root", null, [CA])).pem, oldRoot),
+    /CN=root/,
+  ],
+  ["the other side's CA", trusting(root.pem, await expiring(theirs, root)), /CN=theirs/],
+  [
+    "the outgoing certificate",
+    { "peer-client-cert-file": await expiring(ann, ours), "peer-client-key-file": ann.key },
+    /client-cert-file/,
+  ],
+  ["no CA that was renewed", trusting(oldRoot, root.pem), null],
+  ["no unused CA that has expired", trusting(await expiring(theirs, root, -1), root.pem), null],
+])("the expiry warning and metric cover %s", async (_, flags, warning) => {
+  const own = { "peer-cert-file": node.cert, "peer-key-file": node.key, ...trusting(root.pem) };
+  const { certificateExpiries, warnings } = await securityWith({ ...own, ...flags });
+  const days = Math.round((certificateExpiries().get("peers") - Date.now()) / DAY_MS);
+  expect([days, ...warnings.filter((line) => line.includes("renew it"))]).toEqual(
+    warning === null ? [365] : [5, expect.stringMatching(warning)],
+  );
 });

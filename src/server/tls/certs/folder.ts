@@ -57,7 +57,8 @@ export class CertsFolder {
 
   async makeAuthority(oldKey: string | null = null): Promise<void> {
     mkdirSync(this.path, { recursive: true, mode: 0o700 });
-    this.#write(AUTHORITY, await makeAuthority(this.#period(AUTHORITY_DAYS), oldKey));
+    const days = Math.max(AUTHORITY_DAYS, 2 * this.#days);
+    this.#write(AUTHORITY, await makeAuthority(this.#period(days), oldKey));
   }
 
   /** Issues a certificate, replacing any existing one for that name. Throws CertsError. */

@@ -2,6 +2,7 @@
 import "reflect-metadata"; // Must be imported first, because the next module depends on it.
 import { PemConverter, X509Certificate, X509Crl } from "@peculiar/x509";
 import type { X509Certificate as NodeCertificate } from "node:crypto";
+import type { Validity } from "../validity.ts";
 
 /** The PEM label that OpenSSL uses. A file may also contain certificates. */
 const LIST_LABEL = "X509 CRL";
@@ -10,8 +11,7 @@ const ANY_SIZE = { berOptions: { maxNodes: Infinity, maxContentLength: Infinity 
 
 export interface RevocationCheck {
   (certificate: NodeCertificate): boolean;
-  /** The earliest `nextUpdate` of the lists, in milliseconds since the Unix epoch. */
-  readonly expiresAt: number;
+  readonly periods: readonly Omit<Validity, "what">[];
 }
 
 /**
@@ -30,8 +30,10 @@ export function parseRevocationLists(pem: string): RevocationCheck {
     const id = certificateId(raw);
     return id === null || revoked.has(id);
   };
-  const expiresAt = Math.min(...lists.map(({ nextUpdate }) => nextUpdate?.getTime() ?? Infinity));
-  return Object.assign(isRevoked, { expiresAt });
+  const periods = lists.map(({ thisUpdate, nextUpdate }) => {
+    return { from: thisUpdate.getTime(), until: nextUpdate?.getTime() ?? Infinity };
+  });
+  return Object.assign(isRevoked, { periods });
 }
 
 /**

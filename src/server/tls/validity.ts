@@ -1,0 +1,75 @@
+/** Finds the validity periods that a port depends on, and warns before they end. */
+import type { X509Certificate } from "node:crypto";
+
+export const DAY_MS = 86_400_000;
+const WARNING_MS = 30 * DAY_MS;
+/** Short-lived files are usually renewed automatically, before this last part of their life. */
+const SHORT_WARNING_SHARE = 1 / 10;
+
+/** Times are in milliseconds since the Unix epoch. */
+export interface Validity {
+  /** Names the certificate or revocation list in a warning. */
+  readonly what: string;
+  readonly from: number;
+  readonly until: number;
+}
+
+export interface CertificateFile {
+  readonly file: string;
+  readonly certificates: readonly X509Certificate[];
+}
+
+/** The periods of the certificates that a port presents, and of the CAs that it needs. */
+export function validitiesOf(
+  own: readonly CertificateFile[],
+  ca: CertificateFile | null,
+): readonly Validity[] {
+  const presented = own.flatMap(({ certificates }) => certificates);
+  const needed = neededCertificates(presented, ca?.certificates ?? []);
+  return (ca === null ? own : [...own, ca]).flatMap(({ file, certificates }) =>
+    certificates
+      .filter((each) => needed.has(each))
+      .map((each) => {
+        const subject = String(each.subject).replaceAll("\n", ", ");
+        const name = each.ca && certificates.length > 1 ? `"${subject}" in ${file}` : file;
+        const from = Date.parse(each.validFrom);
+        return { what: `the certificate ${name}`, from, until: expiryOf(each) };
+      }),
+  );
+}
+
+/**
+ * Adds the issuers of the presented certificates, and the CAs that the other side may depend on.
+ * The latter exclude leftovers: a CA with a successor of its name, or an expired one beside others.
+ */
+function neededCertificates(
+  presented: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): ReadonlySet<X509Certificate> {
+  const latestFirst = authorities.toSorted((a, b) => expiryOf(b) - expiryOf(a));
+  const needed = new Set(presented);
+  for (const each of presented) {
+    const issuer = latestFirst.find((ca) => each.checkIssued(ca) && each.verify(ca.publicKey));
+    if (issuer !== undefined) needed.add(issuer);
+  }
+  for (const [at, ca] of latestFirst.entries()) {
+    const hasSuccessor = latestFirst.findIndex(({ subject }) => subject === ca.subject) < at;
+    if (at === 0 || (!hasSuccessor && expiryOf(ca) > Date.now())) needed.add(ca);
+  }
+  return needed;
+}
+
+export function expiryOf({ validTo }: X509Certificate): number {
+  return Date.parse(validTo);
+}
+
+/** Returns a warning if the period has not begun, has ended or ends soon. */
+export function validityWarning({ what, from, until }: Validity, now: number): string | null {
+  const dateOf = (time: number): string => new Date(time).toISOString();
+  if (now < from) return `${what} is not valid before ${dateOf(from)}: check the clock`;
+  if (now > until) return `${what} expired on ${dateOf(until)}: renew it`;
+  const lifeMs = until - from;
+  const warningMs = lifeMs > 2 * WARNING_MS ? WARNING_MS : lifeMs * SHORT_WARNING_SHARE;
+  const days = Math.floor((until - now) / DAY_MS);
+  return until - now < warningMs ? `${what} expires in ${days} days: renew it` : null;
+}
