@@ -43,11 +43,11 @@ export interface Seal {
   readonly recipients: string;
 }
 
-/** Parts and labels are in the order of `comparePoints`. */
+/** Parts and labels are in the order of `comparePoints`. Seals are grouped `byDate`. */
 export interface Listing {
   readonly parts: readonly Part[];
   readonly labels: readonly Label[];
-  readonly seals: readonly Seal[];
+  readonly seals: ReadonlyMap<number, readonly Seal[]>;
 }
 
 const PART = /^(\d{6,})-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)\.log$/;
@@ -79,6 +79,13 @@ export type Place = Pick<Point, "generation" | "index">;
 
 export function comparePoints(one: Place, other: Place): number {
   return one.generation - other.generation || one.index - other.index;
+}
+
+/** Groups files by the date of their backup. A location may have years of them. */
+export function byDate<File extends { readonly at: number }>(
+  files: readonly File[],
+): ReadonlyMap<number, readonly File[]> {
+  return Map.groupBy(files, ({ at }) => at);
 }
 
 /** The start of a part's name. Later parts and all labels sort after it. */
@@ -126,7 +133,7 @@ export async function parseListing(
     }
   }
   await pause?.();
-  return { parts: parts.keysArray(), labels: labels.keysArray(), seals };
+  return { parts: parts.keysArray(), labels: labels.keysArray(), seals: byDate(seals) };
 }
 
 /** Sorts as files are added, because one sort of all parts would take much longer than a slice. */

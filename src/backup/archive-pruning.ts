@@ -1,8 +1,8 @@
 /** Removes old full backups, and the files of the log archive that only they have needed. */
-import { archiveFolder, comparePoints, type Listing } from "./archive-format.ts";
-import { type ArchivePlace, list, soundBackups } from "./archive-survey.ts";
-import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
-import { backupsOf, reasonOf } from "./target.ts";
+import { archiveFolder, byDate, comparePoints, type Listing } from "./archive-format.ts";
+import { type ArchivePlace, list, listBackups, soundBackups } from "./archive-survey.ts";
+import type { PlacedBackup } from "./backup-order.ts";
+import { reasonOf } from "./target.ts";
 
 export interface Retention {
   /** How many backups to keep at least. */
@@ -29,7 +29,7 @@ export async function prune(
 ): Promise<void> {
   const { target, cluster } = place;
   const listing = await list(place, "");
-  const all = inLogOrder(await backupsOf(target, cluster), listing.labels);
+  const all = await listBackups(place, listing.labels);
   const kept = oldestKept(soundBackups(all, listing.seals), retention);
   if (kept === undefined) return;
   const position = all.indexOf(kept);
@@ -56,11 +56,12 @@ function* obsoleteFiles(
     if (comparePoints(part, kept) > 0) break;
     yield part;
   }
+  const stored = byDate(remaining);
   const old = labels.filter((label) => {
     // A backup without a label has the position of an earlier one, which must therefore stay.
     const order = comparePoints(label, kept) || label.at - (kept.label?.at ?? 0);
-    return order < 0 && !remaining.some(({ at }) => at === label.at);
+    return order < 0 && !stored.has(label.at);
   });
-  yield* seals.filter((seal) => old.some(({ at }) => at === seal.at));
+  for (const { at } of old) yield* seals.get(at) ?? [];
   yield* old;
 }

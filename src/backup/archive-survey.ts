@@ -2,6 +2,7 @@
 import {
   AFTER_PARTS,
   archiveFolder,
+  byDate,
   comparePoints,
   HEADER_BYTES,
   type Label,
@@ -9,7 +10,6 @@ import {
   NAMES_PER_SLICE,
   type Point,
   parseListing,
-  type Seal,
   sortKeyOf,
 } from "./archive-format.ts";
 import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
@@ -55,17 +55,18 @@ export async function findTail(place: ArchivePlace, known: Point | null): Promis
   const end = last?.generation === generation ? last : start;
   if (known !== null && (end === null || comparePoints(end, known) < 0))
     return findTail(place, null);
-  const names = [...labels, ...seals].map(({ name }) => name);
-  return { end, backupNames: names.sort().join() };
+  await place.pause();
+  const names = labels.map(({ name, at }) => `${name} ${seals.get(at)?.length}`);
+  return { end, backupNames: names.join() };
 }
 
 export async function survey(place: ArchivePlace): Promise<Survey> {
   const { target, cluster } = place;
   // A seal is written after its backup, so it is listed first.
   const { labels, seals } = await list(place, AFTER_PARTS);
-  const all = inLogOrder(await backupsOf(target, cluster), labels);
+  const all = await listBackups(place, labels);
   const backups = soundBackups(all, seals);
-  const sealsOf = ({ at }: Pick<Label, "at">) => seals.filter((seal) => seal.at === at);
+  const sealsOf = ({ at }: Pick<Label, "at">) => seals.get(at) ?? [];
   // A backup lacks its seal for a moment, or if an earlier release made it.
   const base =
     backups.findLast((each) => each.label !== null && sealsOf(each).length > 0) ??
@@ -75,13 +76,14 @@ export async function survey(place: ArchivePlace): Promise<Survey> {
   const lost = later.findLast((label) => sealsOf(label).length > 0);
   const hole = base?.label ? await findHole(place, base.label) : null;
   const [seal] = base === null ? [] : sealsOf(base);
+  const stored = byDate(all);
   return {
     backups,
     base,
     hasOtherRecipients: base !== null && (seal?.recipients ?? "none") !== target.recipients,
     hasHole: hole !== null,
     damage: lost === undefined ? hole : `${backupName(cluster, lost.at)} is missing or truncated`,
-    isBackupPending: later.some(({ at }) => !all.some((backup) => backup.at === at)),
+    isBackupPending: later.some(({ at }) => !stored.has(at)),
   };
 }
 
@@ -91,15 +93,15 @@ export async function survey(place: ArchivePlace): Promise<Survey> {
  */
 export function soundBackups(
   all: readonly PlacedBackup[],
-  seals: readonly Seal[],
+  seals: Listing["seals"],
 ): readonly PlacedBackup[] {
   const whole = all.filter((backup) => isWhole(backup, seals));
   const last = whole.findLastIndex(({ label }) => label !== null);
   return last < 0 ? whole : whole.slice(0, last + 1);
 }
 
-export function isWhole({ at, bytes }: PlacedBackup, seals: readonly Seal[]): boolean {
-  const own = seals.filter((seal) => seal.at === at);
+export function isWhole({ at, bytes }: PlacedBackup, seals: Listing["seals"]): boolean {
+  const own = seals.get(at) ?? [];
   return own.length === 0 ? bytes > 0 : own.some((seal) => seal.bytes === bytes);
 }
 
@@ -129,6 +131,17 @@ async function findHole(place: ArchivePlace, base: Label): Promise<string | null
     last = Math.max(last, part.index);
   }
   return reached === last ? null : `the part with log entry ${reached + 1} is missing or truncated`;
+}
+
+export async function listBackups(
+  { target, cluster, pause }: ArchivePlace,
+  labels: readonly Label[],
+): Promise<readonly PlacedBackup[]> {
+  const stored = await backupsOf(target, cluster);
+  await pause();
+  const backups = inLogOrder(stored, labels);
+  await pause();
+  return backups;
 }
 
 export async function list(place: ArchivePlace, after: string): Promise<Listing> {

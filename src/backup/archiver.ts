@@ -94,6 +94,8 @@ export class Archiver implements BackupHealth {
   #view: View | null = null;
   /** Why a backup is needed, and since when no node has made one or continued the archive. */
   #need: { readonly need: Need; readonly end: Point | null; readonly since: number } | null = null;
+  /** When the first listing began that has failed or is still running. */
+  #unansweredSince: number | null = null;
   #task: Situation["task"] = null;
   #isPruneDue = false;
   #backoff = { delayMs: 0, until: 0 };
@@ -144,7 +146,15 @@ export class Archiver implements BackupHealth {
     const endsEarly = this.#lacks(view.end) && (view.end?.index ?? 0) < this.#queue.lastIndex;
     const hasArchive = this.#deps.settings.partMs > 0 && hasBase(view);
     const isUnbroken = hasArchive && !view.survey.hasHole && !endsEarly;
-    return isUnbroken ? this.#queue.ageMs : Math.max(1, this.#ageOf(view, view.survey.base));
+    const ageMs = isUnbroken ? this.#queue.ageMs : Math.max(1, this.#ageOf(view, view.survey.base));
+    return Math.max(ageMs, this.#unreadableMs);
+  }
+
+  /** For how long listings have failed or hung. The files may be gone, even if nobody writes. */
+  get #unreadableMs(): number {
+    const { clock, settings } = this.#deps;
+    const ms = clock.now() - (this.#unansweredSince ?? Number.POSITIVE_INFINITY);
+    return this.#warned.has("target") || ms > surveyMsOf(settings) ? Math.max(0, ms) : 0;
   }
 
   /** Archives the queue now, whatever the rank. Resolves after `timeoutMs` at the latest. */
@@ -157,14 +167,16 @@ export class Archiver implements BackupHealth {
 
   /** Must be called every `tickMsOf`. An upload or prune continues after it has resolved. */
   async tick({ isStopping = false } = {}): Promise<void> {
-    const { source, target, log } = this.#deps;
+    const { source, target, clock, log } = this.#deps;
     // A backup with a provisional id would never be pruned, and `quorate restore` would find
     // backups of two clusters.
     const cluster = source.clusterId();
     if (cluster === null || source.isQuarantined()) return;
     const place = { target, cluster, pause: () => this.#pause() };
     try {
+      this.#unansweredSince ??= clock.now();
       if (!this.#isIdle) await this.#look(place);
+      this.#unansweredSince = null;
       await this.#act(place, isStopping);
       if (this.#warned.delete("target")) log.info(`${target.text} is reachable again`);
     } catch (error) {

@@ -1,5 +1,5 @@
 /** Orders full backups by their position in the log. Their dates may come from wrong clocks. */
-import { comparePoints, type Label, type Place } from "./archive-format.ts";
+import { byDate, comparePoints, type Label, type Place } from "./archive-format.ts";
 import type { StoredBackup } from "./target.ts";
 
 export interface PlacedBackup extends StoredBackup, Place {
@@ -12,11 +12,18 @@ export function inLogOrder(
   backups: readonly StoredBackup[],
   labels: readonly Label[],
 ): readonly PlacedBackup[] {
-  const placed = backups.map((backup) => {
-    const label = labels.find(({ at }) => at === backup.at) ?? null;
-    const { generation = 0, index = 0 } =
-      label ?? labels.findLast(({ at }) => at < backup.at) ?? {};
-    return { ...backup, label, generation, index };
+  const labelsAt = byDate(labels);
+  const earlier = labels.toSorted((one, other) => other.at - one.at);
+  let furthest: Place = { generation: 0, index: 0 };
+  const dated = backups.toSorted((one, other) => one.at - other.at);
+  const placed = dated.map(({ name, at, bytes }) => {
+    for (let next = earlier.at(-1); next !== undefined && next.at < at; next = earlier.at(-1)) {
+      if (comparePoints(next, furthest) > 0) furthest = next;
+      earlier.pop();
+    }
+    const label = labelsAt.get(at)?.[0] ?? null;
+    const { generation, index } = label ?? furthest;
+    return { name, at, bytes, label, generation, index };
   });
   return placed.sort((one, other) => comparePoints(one, other) || one.at - other.at);
 }

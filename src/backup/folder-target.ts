@@ -1,17 +1,7 @@
 /** Backups in a folder, which all nodes may share. */
 import { randomUUID } from "node:crypto";
 import { createReadStream, createWriteStream, type Stats } from "node:fs";
-import {
-  chmod,
-  chown,
-  mkdir,
-  opendir,
-  readdir,
-  rename,
-  rm,
-  stat,
-  writeFile,
-} from "node:fs/promises";
+import { chmod, chown, mkdir, opendir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
@@ -38,12 +28,12 @@ export class FolderTarget implements BackupTarget {
 
   async list(): Promise<readonly StoredBackup[]> {
     await mkdir(this.text, { recursive: true });
-    const names = await readdir(this.text);
-    const found = names.flatMap((name) => parseBackupName(name, 0) ?? []);
     const stored: StoredBackup[] = [];
     // Stat the files one at a time, so that a hung mount cannot block all of libuv's threads, which
     // the WAL also needs.
-    for (const one of found) {
+    for (const name of (await this.names("", "")).toSorted()) {
+      const one = parseBackupName(name, 0);
+      if (one === null) continue;
       const stats = await this.#stat(one.name);
       if (stats !== null) stored.push({ ...one, bytes: stats.size });
     }
@@ -136,7 +126,7 @@ export class FolderTarget implements BackupTarget {
   async #removeUnfinished(next: string, fresh: string): Promise<void> {
     const { mtimeMs: now } = await stat(fresh);
     const clusterPrefix = CLUSTER_PREFIX.exec(next)?.[0] ?? next;
-    const names = await readdir(this.text);
+    const names = await this.names("", "");
     const left = names.filter(
       (name) => name.startsWith(clusterPrefix) && name.endsWith(TEMPORARY_SUFFIX),
     );

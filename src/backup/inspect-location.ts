@@ -1,7 +1,7 @@
 /** Verifies all files of one cluster in a `--backup-to` location, and finds what they restore. */
 import { KvStore } from "../core/kv/store.ts";
 import { OperatorError } from "../lib/operator-error.ts";
-import { comparePoints, type Part } from "./archive-format.ts";
+import { byDate, comparePoints, type Part } from "./archive-format.ts";
 import { isWhole } from "./archive-survey.ts";
 import { explained, type Location, readSource } from "./backup-file.ts";
 import type { PlacedBackup } from "./backup-order.ts";
@@ -67,9 +67,9 @@ class Inspection {
     for (const backup of listed) backups.push(await this.#checkBackup(backup));
     // Whatever precedes the oldest backup is being pruned.
     const [oldest = { generation: 0, index: 0 }] = listed;
+    const stored = byDate(listed);
     for (const label of listing.labels.filter((each) => comparePoints(each, oldest) > 0)) {
-      const has = (files: readonly { at: number }[]) => files.some(({ at }) => at === label.at);
-      if (has(listing.seals) && !has(listed))
+      if (listing.seals.has(label.at) && !stored.has(label.at))
         this.#damage.push(`${backupName(cluster, label.at)} is missing`);
     }
     const parts = await this.#usableParts(
@@ -137,7 +137,8 @@ class Inspection {
   /** Replays a whole period, which verifies the state digest in each of its parts. */
   async #replay(backup: PlacedBackup, parts: readonly Part[]): Promise<Moment> {
     const labels = backup.label === null ? [] : [backup.label];
-    const period = { ...this.#location, backups: [backup], listing: { parts, labels, seals: [] } };
+    const listing = { ...this.#location.listing, parts, labels };
+    const period = { ...this.#location, backups: [backup], listing };
     try {
       const { store } = await replay(period, "latest", { identities: this.#identities });
       return { revision: store.revision, time: timeOfState(store) };

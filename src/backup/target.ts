@@ -66,5 +66,5 @@ export async function backupsOf(
   target: BackupTarget,
   cluster: string,
 ): Promise<readonly StoredBackup[]> {
-  return (await target.list()).filter(({ name, at }) => name === backupName(cluster, at));
+  return (await target.list()).filter((backup) => clusterIdOfBackup(backup) === cluster);
 }
