@@ -34,7 +34,8 @@ The program gets these variables to guard its writes with (quorate txn --help ha
   QUORATE_LOCK_KEY    the key of the lock; its create_revision is the token
 
 SIGINT, SIGTERM and SIGHUP are forwarded to the program. The lock is released when it exits. If
-the lock may be lost, the program gets SIGTERM and, 5 seconds later, SIGKILL.
+the lock may be lost, the program and the processes that it has started get SIGTERM and, 5 seconds
+later, SIGKILL. So do the processes that an interrupted program leaves behind.
 
 Examples:
   quorate lock deploy -- ./deploy.sh --now
@@ -149,16 +150,13 @@ async function runWithLock(
     QUORATE_LOCK_TOKEN: String(lock.token),
     QUORATE_LOCK_KEY: lock.guard.key,
   };
-  const code = await runProgram(words, { env, ending: lock.signal });
   try {
-    // If this process was suspended, the lock may have expired without its signal aborting yet.
-    lock.throwIfLost();
+    return await runProgram(words, { env, lock });
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     const text = `${error.message}; check whether the program left partial work`;
     throw new CommandError(text, EXIT.lockLost);
   }
-  return code;
 }
 
 /** Releases the lock. A failure is only a warning, because the lock then expires by its TTL. */

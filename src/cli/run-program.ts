@@ -2,20 +2,19 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { isatty } from "node:tty";
+import type { Lock } from "../client/index.ts";
 import { exitCodeOf, SHUTDOWN_SIGNALS } from "../server/process/signals.ts";
 import { CommandError, EXIT } from "./exit.ts";
+import { ProcessTree } from "./process-tree.ts";
 
 export interface ProgramOptions {
   /** Added to the environment of this process. Undefined values are removed from it. */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** On abort, the program gets SIGTERM, and SIGKILL 5 seconds later. */
-  readonly ending?: AbortSignal | undefined;
+  /** The program may run only while this lock is held. */
+  readonly lock?: Lock;
 }
 
 type ExitEvent = [number | null, NodeJS.Signals | null];
-
-/** The grace period between SIGTERM and SIGKILL. */
-const KILL_GRACE_MS = 5_000;
 
 /**
  * Splits a command's arguments at `--`. Commander removes that separator, so its position is taken
@@ -30,33 +29,43 @@ export function splitAtDashes(args: readonly string[], line: readonly string[]) 
 
 /**
  * Runs a program with inherited stdio, forwards signals to it, and returns its exit code. Rejects
- * with CommandError if the program cannot be started.
+ * with CommandError if the program cannot be started, and with LOCK_LOST. The processes that the
+ * program has started may outlive it only if it finished undisturbed.
  */
 export async function runProgram(
   [name = "", ...args]: readonly string[],
-  { env, ending }: ProgramOptions,
+  { env, lock }: ProgramOptions,
 ): Promise<number> {
+  lock?.throwIfLost();
+  const tree = new ProcessTree();
   let child: ChildProcess | undefined;
-  const forwardSignal = (signal: NodeJS.Signals) => {
+  let isInterrupted = false;
+  const forwardSignal = (signal: NodeJS.Signals): void => {
+    isInterrupted = true;
+    // The signal may orphan the program's children, so they are noted first.
+    if (child !== undefined) tree.scan(child);
     if (signal !== "SIGINT" || !hasTerminal()) child?.kill(signal);
   };
-  let killTimer: NodeJS.Timeout | undefined;
-  const end = () => {
-    if (child !== undefined) killTimer = terminate(child);
+  let ended: Promise<void> | undefined;
+  const end = (): void => {
+    if (child !== undefined) ended ??= tree.end(child);
   };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
   for (const signal of SHUTDOWN_SIGNALS) process.on(signal, forwardSignal);
-  ending?.addEventListener("abort", end);
+  lock?.signal.addEventListener("abort", end);
   try {
-    child = spawn(name, args, { stdio: "inherit", env: { ...process.env, ...env } });
-    if (ending?.aborted === true) end();
+    child = spawn(name, args, { stdio: "inherit", env: { ...process.env, ...env, ...tree.env } });
     const [code, signal] = (await once(child, "exit")) as ExitEvent;
+    if (isInterrupted || signal !== null) end();
+    await ended;
+    // If this process was stopped, the lock may have expired without its signal aborting yet.
+    lock?.throwIfLost();
     return signal === null ? (code ?? EXIT.failed) : exitCodeOf(signal);
   } catch (error) {
-    throw cannotRun(name, error as NodeJS.ErrnoException);
+    throw child?.pid === undefined ? cannotRun(name, error as NodeJS.ErrnoException) : error;
   } finally {
-    clearTimeout(killTimer);
-    ending?.removeEventListener("abort", end);
+    await ended;
+    lock?.signal.removeEventListener("abort", end);
     for (const signal of SHUTDOWN_SIGNALS) process.off(signal, forwardSignal);
   }
 }
@@ -64,11 +73,6 @@ export async function runProgram(
 /** A terminal sends SIGINT to the whole process group, so forwarding would deliver it twice. */
 function hasTerminal(): boolean {
   return [0, 1, 2].some((fd) => isatty(fd));
-}
-
-function terminate(child: ChildProcess): NodeJS.Timeout {
-  child.kill("SIGTERM");
-  return setTimeout(() => child.kill("SIGKILL"), KILL_GRACE_MS);
 }
 
 function cannotRun(name: string, { code, message }: NodeJS.ErrnoException): CommandError {

@@ -121,7 +121,7 @@ describe("lock", () => {
   );
 
   test("terminates the program and exits with 5 if the lock is lost", async () => {
-    const script = "trap 'echo told; exit 0' TERM; echo on; while :; do sleep 0.05; done";
+    const script = "trap 'echo told; exit 0' TERM; sleep 300 & echo on; wait";
     const flags = ["--ttl", "2s"];
     const running = fixture.start(["lock", "l7", ...flags, "--", "sh", "-c", script]);
     await running.printed("on\n");

@@ -1,0 +1,140 @@
+/** `quorate lock` and `quorate watch` end all processes of a program, which keeps its terminal. */
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, describe, expect, onTestFinished, test } from "vitest";
+import { cleanEnv } from "../support/node-process.ts";
+import { until } from "../support/until.ts";
+import { CliFixture } from "./fixture.ts";
+import { PROGRAM } from "./run.ts";
+
+const fixture = await CliFixture.start();
+afterAll(() => fixture.end());
+
+const QUORATE = `"${process.execPath}" "${PROGRAM}"`;
+/** Prints its pid, and then runs without holding the pipes of the test. */
+const WORK = "sh -c 'echo pid $$.; exec sleep 300 >/dev/null 2>&1'";
+const AS_MAC = `--import=data:text/javascript,${encodeURIComponent(
+  'Object.defineProperty(process, "platform", { value: "darwin" })',
+)}`;
+const has = (program: string) => spawnSync(program, ["--version"]).status === 0;
+
+function isRunning(pid: number): boolean {
+  try {
+    return !readFileSync(`/proc/${pid}/stat`, "utf8").includes(") Z ");
+  } catch {
+    return false;
+  }
+}
+
+/** Waits for `count` workers. Those that survive the test are killed. */
+async function workersOf(output: { readonly stdout: string }, count = 1): Promise<number[]> {
+  const pids = () => [...output.stdout.matchAll(/pid (\d+)\./g)].map(([, pid]) => Number(pid));
+  onTestFinished(() => {
+    for (const pid of pids().filter(isRunning)) process.kill(pid, "SIGKILL");
+  });
+  await until("the workers run", () => pids().length === count);
+  return pids();
+}
+
+function lock(name: string, script: string, env = {}) {
+  return fixture.start(["lock", name, "--ttl", "4s", "--", "sh", "-c", script], { env });
+}
+
+function lose(name: string) {
+  return fixture.call(["del", "--prefix", `locks/${name}/`]);
+}
+
+describe.runIf(process.platform === "linux")("the processes of a program", () => {
+  test.for(["proc", "ps"])("end on a lost lock, and no others do (%s)", async (name, { skip }) => {
+    skip(name === "ps" && !has("ps"), "no ps");
+    const script = [
+      `${WORK} &`,
+      `(${WORK} &)`,
+      `(trap '' TERM; setsid ${WORK} &)`,
+      `(trap '' TERM; exec env -i ${WORK}) &`,
+      `${QUORATE} lock inner -- setsid --fork ${WORK}`,
+      `${WORK}; echo next step`,
+    ];
+    const others = await workersOf(lock(`other-${name}`, WORK));
+    const running = lock(name, script.join("\n"), name === "ps" ? { NODE_OPTIONS: AS_MAC } : {});
+    const pids = await workersOf(running, script.length);
+    await lose(name);
+    expect((await running.ended).code).toBe(5);
+    expect([...pids, ...others].filter(isRunning)).toEqual(others);
+    expect(running.stdout).not.toContain("next step");
+  });
+
+  test("finish their cleanup before an interrupted command releases the lock", async () => {
+    const child = `trap '${QUORATE} lock list; exit' TERM; ${WORK} & wait`;
+    const running = lock("cleanup", `(${child}); true`);
+    const pids = await workersOf(running);
+    running.signal("SIGTERM");
+    expect((await running.ended).code).toBe(143);
+    expect(running.stdout).toContain('"name":"cleanup"');
+    expect(pids.filter(isRunning)).toEqual([]);
+  });
+
+  test.each([
+    ["end if it is killed", "kill -KILL $$", false],
+    ["stay if it finishes undisturbed", "exit 0", true],
+  ])("%s", async (_, ending, stays) => {
+    const running = lock("daemon", `echo $(${WORK} &); ${ending}`);
+    const pids = await workersOf(running);
+    await running.ended;
+    expect(pids.map(isRunning)).toEqual([stays]);
+  });
+
+  test("end when a watch is interrupted", async () => {
+    await fixture.call(["put", "k", "v"]);
+    const script = `env -i ${WORK}; true`;
+    const running = fixture.start(["watch", "k", "--initial", "--", "sh", "-c", script]);
+    const pids = await workersOf(running);
+    running.signal("SIGTERM");
+    await running.ended;
+    expect(pids.filter(isRunning)).toEqual([]);
+  });
+});
+
+describe.runIf(has("script"))("at a terminal", () => {
+  /** `script` of util-linux provides a real pseudoterminal. */
+  function lockAtTerminal(name: string, script: string) {
+    const file = join(fixture.cluster.folder, `${name}.sh`);
+    // Otherwise closing the terminal would end the workers.
+    writeFileSync(file, `trap '' HUP; ${script}`);
+    const command = `exec ${QUORATE} -e ${fixture.endpoints} lock ${name} --ttl 4s -- sh "${file}"`;
+    const child = spawn("script", ["-qec", command, "/dev/null"], { env: cleanEnv() });
+    onTestFinished(() => void child.kill("SIGKILL"));
+    const code = once(child, "close").then(([code]) => code);
+    const terminal = { stdout: "", code, type: (keys: string) => child.stdin.write(keys) };
+    child.stdout.on("data", (text) => (terminal.stdout += text));
+    return terminal;
+  }
+
+  test("the program reads its input and /dev/tty, and ends on a lost lock", async () => {
+    const script = `read a; read b </dev/tty; echo "got $a $b" >/dev/tty; (${WORK} &); read c`;
+    const terminal = lockAtTerminal("input", script);
+    terminal.type("one\ntwo\n");
+    const pids = await workersOf(terminal);
+    expect(terminal.stdout).toContain("got one two");
+    await lose("input");
+    expect(await terminal.code).toBe(5);
+    expect(pids.filter(isRunning)).toEqual([]);
+  });
+
+  test("Ctrl-C arrives once, and the program decides when to exit", async () => {
+    const script = `trap 'echo caught' INT; ${WORK} & wait; read code; exit $code`;
+    const terminal = lockAtTerminal("keys", script);
+    const pids = await workersOf(terminal);
+    terminal.type("\x03");
+    await until("the program has the signal", () => terminal.stdout.includes("caught"));
+    expect((await fixture.call(["lock", "list"])).stdout).toContain('"keys"');
+    expect(pids.map(isRunning)).toEqual([true]);
+    terminal.type("9\n");
+    expect(await terminal.code).toBe(9);
+    expect(terminal.stdout.match(/caught/g)).toHaveLength(1);
+    expect(pids.filter(isRunning)).toEqual([]);
+    expect((await fixture.call(["lock", "list"])).stdout).not.toContain('"keys"');
+  });
+});
