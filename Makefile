@@ -27,7 +27,7 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-full format build release audit clean sim sim-archive chaos drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-oldest test-full format build release audit clean sim sim-archive chaos drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -108,6 +108,17 @@ test-docker: docker $(stamp) ## Kill, partition and replace the containers of a 
 
 test-e2e: $(stamp) ## Test real processes, the command line, the browser and containers
 	npm run test:e2e
+
+# A package has only one `node` program, so the oldest supported version has its own package.json.
+oldest := dev/oldest-node
+$(oldest)/$(stamp): $(oldest)/package-lock.json | npm
+	@npm ci --prefix $(oldest) --no-audit --no-fund --loglevel=error
+	@touch $@
+
+test-oldest: $(stamp) $(oldest)/$(stamp) ## Test the client on the oldest supported Node.js. With slow tests: ALL=1
+	PATH="$$PWD/$(oldest)/node_modules/.bin:$$PATH" node_modules/.bin/vitest run \
+		--project "fast*" --project e2e test/client/ \
+		$(if $(ALL),,--exclude "**/{cluster,examples,failover,guide,locks,undo-model}.*")
 
 test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model checker and packaging
 	npm run test:full

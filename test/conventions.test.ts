@@ -128,6 +128,12 @@ test("src uses no banned words", () => {
   expect(violations(inSrc, bannedInSrc)).toEqual([]);
 });
 
+test("code for Node.js avoids AbortSignal.any, which leaks on version 22", () => {
+  const forNode = inSrc.filter(({ path }) => path.endsWith(".ts"));
+  const ban = { word: /\bAbortSignal\.any\b/, why: "use LinkedController" };
+  expect(violations(forNode, [ban])).toEqual([]);
+});
+
 test("the core is synchronous and deterministic", () => {
   expect(violations(pure, bannedInPure)).toEqual([]);
   expect(violations(inKv, bannedInKv)).toEqual([]);

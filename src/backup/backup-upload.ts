@@ -29,7 +29,10 @@ export interface Upload {
 export async function uploadBackup(upload: Upload): Promise<number> {
   const { backup, target, clock } = upload;
   const controller = new AbortController();
-  const signal = AbortSignal.any([controller.signal, upload.signal]);
+  const { signal } = controller;
+  const stop = (): void => controller.abort(upload.signal.reason);
+  if (upload.signal.aborted) stop();
+  upload.signal.addEventListener("abort", stop);
   let [bytes, takenAt] = [0, clock.now()];
   async function* pieces(): AsyncGenerator<Uint8Array> {
     for await (const piece of backup.pieces()) {
@@ -59,5 +62,6 @@ export async function uploadBackup(upload: Upload): Promise<number> {
     throw controller.signal.aborted ? controller.signal.reason : error;
   } finally {
     cancel();
+    upload.signal.removeEventListener("abort", stop);
   }
 }

@@ -4,6 +4,7 @@ import { Agent, fetch, type Response } from "undici";
 import type { CallerOptions, CallOptions } from "../client/caller.ts";
 import { type Endpoint, parseEndpoint } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/index.ts";
+import { LinkedController } from "../client/linked-controller.ts";
 import { pause } from "../client/retries.ts";
 import { byteString, endOfPrefix } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
@@ -169,11 +170,10 @@ export class EtcdGateway {
     path: string,
     { limitMs, signal, ...request }: Exchange,
   ): Promise<{ readonly response: Response; readonly text: string }> {
-    const timeout = new AbortController();
+    const timeout = new LinkedController(signal);
     const timer = setTimeout(() => timeout.abort(new Error("timed out")), limitMs);
-    const combined = AbortSignal.any([timeout.signal, ...(signal === undefined ? [] : [signal])]);
     try {
-      const response = await this.#send(path, { ...request, signal: combined });
+      const response = await this.#send(path, { ...request, signal: timeout.signal });
       let text = "";
       for await (const chunk of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
         timer.refresh();
@@ -182,6 +182,7 @@ export class EtcdGateway {
       return { response, text };
     } finally {
       clearTimeout(timer);
+      timeout.unlink();
     }
   }
 

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
 import type { Caller } from "../client/caller.ts";
 import { isTransient, QuorateError } from "../client/error.ts";
+import { LinkedController } from "../client/linked-controller.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine, Output } from "./output.ts";
 import { sessionAction, type Session, withCommonOptions } from "./session.ts";
@@ -103,15 +104,14 @@ class OverviewReader {
 
 /** Redraws the screen until `q` is pressed. */
 async function show(first: Screen, read: ReadScreen, signal: AbortSignal) {
-  const ending = new AbortController();
-  const combined = AbortSignal.any([signal, ending.signal]);
+  const ending = new LinkedController(signal);
   const stopReading = readKeys(() => ending.abort());
   process.stdout.write(ENTER_SCREEN);
   try {
     draw(first);
-    while (!combined.aborted) {
-      await sleep(REDRAW_MS, undefined, { signal: combined });
-      await redraw(read, combined);
+    while (!ending.signal.aborted) {
+      await sleep(REDRAW_MS, undefined, { signal: ending.signal });
+      await redraw(read, ending.signal);
     }
   } catch (error) {
     signal.throwIfAborted();

@@ -7,9 +7,11 @@
 import { randomUUID } from "node:crypto";
 // The global `Headers` would load a second copy of undici, which slows down every command.
 import { Headers } from "undici";
+import { now } from "./clock.ts";
 import { type Endpoint, parseEndpoint, type Identity, withScheme } from "./endpoint.ts";
 import { badResponseError, isTransient, type Outcome, QuorateError } from "./error.ts";
 import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";
+import { LinkedController } from "./linked-controller.ts";
 import { backoffMs, pause, RetryBudget } from "./retries.ts";
 import type { TlsOptions } from "./tls-options.ts";
 
@@ -72,7 +74,7 @@ const NODE_FAILURES = new Set([
 /** A call that has no response yet. */
 interface PendingCall {
   readonly call: Call;
-  /** The deadline of the call, by `performance.now()`. */
+  /** The deadline of the call, by `now()`. */
   endsAt: number;
   /** The minimum remaining time for starting a retry. */
   readonly retryMinMs: number;
@@ -126,7 +128,7 @@ export class Caller {
     const key = call.kind === "write" ? { "idempotency-key": randomUUID() } : {};
     const pending: PendingCall = {
       call: { ...call, headers: { ...call.headers, ...key } },
-      endsAt: performance.now() + checkedTimeout(timeoutMs) + (call.waitMs ?? 0),
+      endsAt: now() + checkedTimeout(timeoutMs) + (call.waitMs ?? 0),
       retryMinMs: Math.min(RETRY_MIN_MS, timeoutMs / 10),
       signal,
       failures: [],
@@ -134,7 +136,7 @@ export class Caller {
     this.#budget.earn();
     for (;;) {
       const turn = this.#turn;
-      const startedAt = performance.now();
+      const startedAt = now();
       try {
         return parseJsonBody<Body>(await this.#attempt(pending));
       } catch (error) {
@@ -171,13 +173,19 @@ export class Caller {
     for (let left = this.#endpoints.length; ; left--) {
       const turn = this.#turn;
       const endpoint = this.#current;
-      const open = (combined: AbortSignal) => this.#http.open(endpoint, request, combined);
+      const stream = new LinkedController(this.#closing.signal, signal);
+      const timer = setTimeout(() => stream.abort(timeoutError(endpoint)), ms);
       try {
-        const { headers, chunks } = await this.#withTimeout(ms, { endpoint, signal }, open);
-        return { headers, chunks: this.#failOverAfterStream(chunks, { turn, signal }) };
+        const opened = await this.#http.open(endpoint, request, stream.signal);
+        const chunks = this.#failOverAfterStream(opened.chunks, { turn, stream });
+        await chunks.next();
+        return { headers: opened.headers, chunks };
       } catch (error) {
+        stream.abort();
         if (!(error instanceof QuorateError) || !isTransient(error) || left === 1) throw error;
         this.#failOver(turn);
+      } finally {
+        clearTimeout(timer);
       }
     }
   }
@@ -221,19 +229,22 @@ export class Caller {
    */
   async *#failOverAfterStream(
     chunks: HttpStream["chunks"],
-    { turn, signal }: { readonly turn: number; readonly signal: AbortSignal | undefined },
+    { turn, stream }: { readonly turn: number; readonly stream: AbortController },
   ): AsyncGenerator<Uint8Array, void, void> {
     try {
+      // `open` takes this chunk, because `return` skips `finally` in a generator that never ran.
+      yield new Uint8Array();
       yield* chunks;
     } finally {
-      if (signal?.aborted !== true) this.#failOver(turn);
+      if (!stream.signal.aborted) this.#failOver(turn);
+      stream.abort();
     }
   }
 
   async #attempt({ call, endsAt, signal }: PendingCall): Promise<HttpResponse> {
     const endpoint = this.#current;
     const { kind, waitMs = 0, ...request } = call;
-    const left = Math.max(1, endsAt - performance.now());
+    const left = Math.max(1, endsAt - now());
     const limit = waitMs + Math.max((left - waitMs) / 2, ATTEMPT_MIN_MS);
     const most = kind === "write" ? WRITE_ATTEMPT_MAX_MS : Number.POSITIVE_INFINITY;
     const ms = Math.ceil(Math.min(left, limit, most));
@@ -285,13 +296,12 @@ export class Caller {
     { endpoint, signal }: { readonly endpoint: Endpoint; readonly signal: AbortSignal | undefined },
     work: (combined: AbortSignal) => Promise<T>,
   ): Promise<T> {
-    const timeout = new AbortController();
-    const timer = setTimeout(() => timeout.abort(timeoutError(endpoint)), ms);
-    const signals = [timeout.signal, this.#closing.signal];
-    if (signal !== undefined) signals.push(signal);
+    const attempt = new LinkedController(this.#closing.signal, signal);
+    const timer = setTimeout(() => attempt.abort(timeoutError(endpoint)), ms);
     try {
-      return await work(AbortSignal.any(signals));
+      return await work(attempt.signal);
     } finally {
+      attempt.unlink();
       clearTimeout(timer);
     }
   }
@@ -306,13 +316,15 @@ export class Caller {
       lastRound.length === this.#endpoints.length &&
       lastRound.every(({ code }) => code === "UNREACHABLE");
     if (!mayRepeat || isAllUnreachable) throw combineFailures(failures, call);
-    if (isUnsent) return; // An unsent request adds no load, so it needs no backoff.
+    if (isUnsent && now() < endsAt) return; // An unsent request adds no load: it needs no backoff.
     const ms = backoffMs(failures.length);
-    const isLate = performance.now() + ms + retryMinMs >= endsAt;
+    const isLate = now() + ms + retryMinMs >= endsAt;
     const isFirst = failures.find(({ code }) => code !== "UNREACHABLE") === error;
     const isFree = isFirst && NODE_FAILURES.has(error.code);
     if (isLate || !(isFree || this.#budget.spend())) throw combineFailures(failures, call);
     await pause(ms, signal);
+    // After a suspend, the cluster may have forgotten the idempotency key.
+    if (now() >= endsAt) throw combineFailures(failures, call);
   }
 }
 

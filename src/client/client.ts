@@ -239,7 +239,6 @@ export class QuorateClient {
     if (Number.isSafeInteger(revision)) {
       return { revision, node: String(headers["quorate-node"]), bytes: chunks };
     }
-    await chunks.next(); // `return` closes the connection only once the generator has started.
     await chunks.return();
     throw badResponseError(200);
   }

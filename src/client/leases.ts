@@ -1,5 +1,6 @@
 /** Leases. Keys that are attached to a lease are deleted when it expires. */
 import type { Caller, CallOptions } from "./caller.ts";
+import { now } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 import { listPaginated } from "./lists.ts";
 import { keepRenewed, guaranteedValidUntil } from "./renewal.ts";
@@ -33,9 +34,7 @@ export class Lease {
   readonly id: number;
   readonly ttlMs: number;
   readonly #caller: Caller;
-  /**
-   * When the last successful grant or renewal was sent, by `performance.now()`, or null if none.
-   */
+  /** When the last successful grant or renewal was sent, by `now()`, or null if none. */
   #startedAt: number | null;
 
   constructor(
@@ -50,7 +49,7 @@ export class Lease {
 
   /** Restarts the TTL. Rejects with LEASE_NOT_FOUND if the lease has ended. */
   async renew(options: CallOptions = {}): Promise<LeaseState> {
-    const startedAt = performance.now();
+    const startedAt = now();
     const call = { kind: "idempotent", method: "PUT", path: pathOf(this.id) } as const;
     const json = await this.#caller.call<LeaseJson>(call, options);
     this.#startedAt = Math.max(this.#startedAt ?? startedAt, startedAt);
@@ -65,7 +64,7 @@ export class Lease {
    */
   async keepAlive(signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
-    const lifetime = { startedAt: this.#startedAt ?? performance.now(), ttlMs: this.ttlMs };
+    const lifetime = { startedAt: this.#startedAt ?? now(), ttlMs: this.ttlMs };
     let until = guaranteedValidUntil(lifetime);
     try {
       await keepRenewed(lifetime, {
@@ -76,7 +75,7 @@ export class Lease {
       });
     } catch (error) {
       const hasEnded = error instanceof QuorateError && error.code === "LEASE_NOT_FOUND";
-      if (hasEnded || performance.now() < until) throw error;
+      if (hasEnded || now() < until) throw error;
       const facts = { code: "LEASE_LOST", outcome: "unknown", retryable: false } as const;
       const text = `lease ${this.id} could not be renewed in time`;
       throw new QuorateError(text, { ...facts, cause: error });
@@ -115,7 +114,7 @@ export class Leases {
 
   /** Grants a new lease, which expires after `ttlMs` unless it is renewed. */
   async grant(ttlMs: number, options: CallOptions = {}): Promise<Lease> {
-    const startedAt = performance.now();
+    const startedAt = now();
     const json = { ttl: durationToSeconds("ttlMs", ttlMs) };
     const call = { kind: "write", method: "POST", path: "/v1/leases", json } as const;
     const granted = await this.#caller.call<LeaseJson>(call, options);

@@ -4,6 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import type { Caller, CallOptions } from "./caller.ts";
+import { now } from "./clock.ts";
 import { isTransient, QuorateError } from "./error.ts";
 import {
   Lock,
@@ -53,7 +54,7 @@ interface LockRequest extends AcquireOptions {
 class Acquisition {
   readonly #caller: Caller;
   readonly #options: LockRequest;
-  readonly #startedAt = performance.now();
+  readonly #startedAt = now();
   readonly #roundMs: number;
   #isClusterKnown: boolean;
   /** The unique owner of the next request. */
@@ -89,17 +90,17 @@ class Acquisition {
     for (let failures = 0; ; ) {
       try {
         if (this.#inDoubtError !== null) await this.#replaceOwner(this.#inDoubtError);
-        const leftMs = Math.max(0, waitUntil - performance.now());
+        const leftMs = Math.max(0, waitUntil - now());
         return await this.#request(Math.min(waitMs, leftMs, this.#roundMs));
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
         this.#isClusterKnown ||= error.code !== "UNREACHABLE";
-        if (error.code === "LOCK_HELD" && this.#keepsPlace && performance.now() < waitUntil) {
+        if (error.code === "LOCK_HELD" && this.#keepsPlace && now() < waitUntil) {
           failures = 0;
           continue;
         }
         const until = this.#isClusterKnown ? waitUntil : this.#startedAt;
-        if (!isTransient(error) || performance.now() >= until + this.#caller.timeoutMs) throw error;
+        if (!isTransient(error) || now() >= until + this.#caller.timeoutMs) throw error;
         if (error.code !== "UNREACHABLE") this.#inDoubtError = error;
       }
       await pause(backoffMs(++failures), signal);
@@ -116,16 +117,16 @@ class Acquisition {
     const headers = this.#keepsPlace ? KEEP_PLACE : {};
     const path = keyPath("locks", name);
     const call = { kind: "once", method: "POST", path, headers, json, waitMs } as const;
-    let startedAt = performance.now();
+    let startedAt = now();
     const held = await this.#caller.call<LockJson>(call, { signal }).catch((error: unknown) => {
       const code = error instanceof QuorateError ? error.code : null;
       this.#mayHaveKey ||= code === "LOCK_HELD" ? this.#keepsPlace : code !== "UNREACHABLE";
       throw error;
     });
     this.#mayHaveKey = true;
-    if (performance.now() >= nextRenewalTime({ ttlMs, startedAt })) {
+    if (now() >= nextRenewalTime({ ttlMs, startedAt })) {
       // After a wait, the client cannot know when the TTL started, so it renews the lock.
-      startedAt = performance.now();
+      startedAt = now();
       await renewLock(this.#caller, { name, token: held.token, ttlMs }, { signal });
     }
     return new Lock(this.#caller, { name, held, lifetime: { ttlMs, startedAt } });

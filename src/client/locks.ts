@@ -5,10 +5,11 @@
  * the holder has sent may still arrive later: only writes that compare the token are safe.
  */
 import type { Caller, CallOptions } from "./caller.ts";
+import { now } from "./clock.ts";
 import { QuorateError } from "./error.ts";
+import { LinkedController } from "./linked-controller.ts";
 import { listPaginated } from "./lists.ts";
 import { keepRenewed, type Lifetime, guaranteedValidUntil } from "./renewal.ts";
-import { TIMER_MAX_MS } from "./retries.ts";
 import { keyPath, buildQueryString } from "./values.ts";
 
 export interface LockOptions {
@@ -82,9 +83,10 @@ export class Lock {
   /** Aborted when the lock may be lost, with a QuorateError LOCK_LOST as its reason. */
   readonly signal: AbortSignal;
   readonly #caller: Caller;
-  readonly #released = new AbortController();
   readonly #lost = new AbortController();
-  /** The time until which the lock is guaranteed to be held, by `performance.now()`. */
+  /** Aborted when the lock is released or lost. */
+  readonly #ended = new LinkedController(this.#lost.signal);
+  /** The time until which the lock is guaranteed to be held, by `now()`. */
   #validUntil: number;
 
   constructor(caller: Caller, { name, held, lifetime }: HeldLock) {
@@ -102,13 +104,13 @@ export class Lock {
    * blocked or the process was stopped: call this before and after each important step.
    */
   throwIfLost(): void {
-    if (performance.now() >= this.#validUntil) this.#markLost(undefined);
+    if (now() >= this.#validUntil) this.#markLost(undefined);
     this.signal.throwIfAborted();
   }
 
   /** Releases the lock. If this rejects with QuorateError, the lock expires by its TTL. */
   async release(options: CallOptions = {}): Promise<void> {
-    this.#released.abort();
+    this.#ended.abort();
     const path = `${keyPath("locks", this.name)}${buildQueryString({ token: this.token })}`;
     await this.#caller.call({ kind: "idempotent", method: "DELETE", path }, options);
   }
@@ -126,32 +128,22 @@ export class Lock {
   async #keepRenewing(lifetime: Lifetime): Promise<void> {
     const { name, token } = this;
     const { ttlMs } = lifetime;
-    // Uses a separate timer, so that a hanging renewal cannot delay the signal.
-    const watch = () => {
-      const leftMs = this.#validUntil - performance.now();
-      if (leftMs <= 0) this.#markLost(undefined);
-      else timer = setTimeout(watch, Math.min(leftMs, TIMER_MAX_MS));
-    };
-    let timer: NodeJS.Timeout | undefined;
-    watch();
     try {
       await keepRenewed(lifetime, {
         renew: (options) => renewLock(this.#caller, { name, token, ttlMs }, options),
         onRenewed: (startedAt) => {
           this.#validUntil = guaranteedValidUntil({ ttlMs, startedAt });
         },
-        signal: AbortSignal.any([this.#released.signal, this.signal]),
+        signal: this.#ended.signal,
       });
     } catch (error) {
       this.#markLost(error);
-    } finally {
-      clearTimeout(timer);
     }
   }
 
   /** Aborts `signal`, unless the lock was already released. */
   #markLost(cause: unknown): void {
-    if (!this.#released.signal.aborted) this.#lost.abort(lockLost(this.name, cause));
+    if (!this.#ended.signal.aborted) this.#lost.abort(lockLost(this.name, cause));
   }
 }
 

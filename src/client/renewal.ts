@@ -5,13 +5,14 @@
  * before it sends the request, so the client's deadline always comes first.
  */
 import type { CallOptions } from "./caller.ts";
+import { now, sleepUntil } from "./clock.ts";
 import { QuorateError } from "./error.ts";
-import { pause } from "./retries.ts";
+import { LinkedController } from "./linked-controller.ts";
 
 /** How long a lease or a lock lives without renewal. */
 export interface Lifetime {
   readonly ttlMs: number;
-  /** When the grant or renewal was sent, by `performance.now()`. The TTL started no earlier. */
+  /** When the grant or renewal was sent, by `now()`. The TTL started no earlier. */
   readonly startedAt: number;
 }
 
@@ -43,12 +44,12 @@ const PAUSE_SHARE = 1 / 20;
 /** Error codes after which the lease or lock cannot be renewed. */
 const TERMINAL_ERROR_CODES = new Set(["LEASE_NOT_FOUND", "LOCK_HELD", "CLOSED"]);
 
-/** The time until which the lease or lock is guaranteed to be valid, by `performance.now()`. */
+/** The time until which the lease or lock is guaranteed to be valid, by `now()`. */
 export function guaranteedValidUntil({ startedAt, ttlMs }: Lifetime): number {
   return startedAt + ttlMs * SAFE_SHARE;
 }
 
-/** The time of the next renewal, by `performance.now()`. */
+/** The time of the next renewal, by `now()`. */
 export function nextRenewalTime({ startedAt, ttlMs }: Lifetime): number {
   return startedAt + ttlMs * RENEW_SHARE;
 }
@@ -58,19 +59,24 @@ export function nextRenewalTime({ startedAt, ttlMs }: Lifetime): number {
  * longer exists, or with the last error if no renewal succeeds before `guaranteedValidUntil`.
  */
 export async function keepRenewed(lifetime: Lifetime, options: RenewalOptions): Promise<void> {
-  const { signal, onRenewed, isDue = false } = options;
+  const { onRenewed, isDue = false } = options;
+  // Any number of leases may share the given signal.
+  const linked = new LinkedController(options.signal);
+  const { signal } = linked;
   const { ttlMs } = lifetime;
   let { startedAt } = lifetime;
   let nextAt = isDue ? startedAt : nextRenewalTime(lifetime);
   try {
     for (;;) {
-      await pause(Math.max(0, nextAt - performance.now()), signal);
+      await sleepUntil(nextAt, signal);
       startedAt = await renewOnce({ startedAt, ttlMs }, options);
       onRenewed(startedAt);
       nextAt = nextRenewalTime({ startedAt, ttlMs });
     }
   } catch (error) {
     if (!signal.aborted) throw error;
+  } finally {
+    linked.unlink();
   }
 }
 
@@ -78,23 +84,23 @@ export async function keepRenewed(lifetime: Lifetime, options: RenewalOptions): 
 async function renewOnce(lifetime: Lifetime, { renew, signal }: RenewalOptions): Promise<number> {
   const { ttlMs } = lifetime;
   const until = guaranteedValidUntil(lifetime);
-  for (;;) {
-    const startedAt = performance.now();
-    const attemptMs = Math.max(ttlMs * ATTEMPT_SHARE, ATTEMPT_MIN_MS);
-    const timeoutMs = Math.max(1, Math.min(until - startedAt, attemptMs, ATTEMPT_MAX_MS));
+  const attemptMs = Math.min(Math.max(ttlMs * ATTEMPT_SHARE, ATTEMPT_MIN_MS), ATTEMPT_MAX_MS);
+  const pauseMs = Math.min(ttlMs * PAUSE_SHARE, ATTEMPT_MAX_MS);
+  let failure = new Error("the time for a renewal has passed");
+  for (let startedAt = now(); startedAt < until && !signal.aborted; startedAt = now()) {
+    const attempt = new LinkedController(signal);
+    const timeoutMs = Math.max(1, Math.min(until - startedAt, attemptMs));
     try {
-      await renew({ timeoutMs, signal });
-      return startedAt;
+      const renewed = renew({ timeoutMs, signal: attempt.signal }).then(() => true);
+      // Uses a separate timer, so that a hanging renewal cannot delay the rejection.
+      if (await Promise.race([renewed, sleepUntil(until, attempt.signal)])) return startedAt;
     } catch (error) {
-      if (
-        signal.aborted ||
-        !(error instanceof QuorateError) ||
-        TERMINAL_ERROR_CODES.has(error.code)
-      )
-        throw error;
-      const leftMs = until - performance.now();
-      if (leftMs <= 0) throw error;
-      await pause(Math.min(ttlMs * PAUSE_SHARE, ATTEMPT_MAX_MS, leftMs), signal);
+      if (!(error instanceof QuorateError) || TERMINAL_ERROR_CODES.has(error.code)) throw error;
+      failure = error;
+      await sleepUntil(Math.min(now() + pauseMs, until), attempt.signal);
+    } finally {
+      attempt.abort();
     }
   }
+  throw failure;
 }

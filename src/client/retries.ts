@@ -7,8 +7,6 @@ const RETRY_RATIO = 0.1;
 const BURST = 100;
 const BACKOFF_FIRST_MS = 50;
 const BACKOFF_MAX_MS = 2_000;
-/** The longest timer delay. Node.js fires timers with a longer delay immediately. */
-export const TIMER_MAX_MS = 2 ** 31 - 1;
 
 /** Allows about one retry for ten requests, so that clients do not add to an overload. */
 export class RetryBudget {
@@ -33,10 +31,10 @@ export function backoffMs(retry: number): number {
   return longest / 2 + (Math.random() * longest) / 2;
 }
 
-/** Sleeps for `ms`, capped at about 24 days. Rejects with the signal's reason on abort. */
+/** Sleeps for `ms`. Rejects with the signal's reason on abort. */
 export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
   try {
-    await sleep(Math.min(ms, TIMER_MAX_MS), undefined, signal === undefined ? {} : { signal });
+    await sleep(ms, undefined, signal === undefined ? {} : { signal });
   } catch (error) {
     signal?.throwIfAborted(); // Throws the reason instead of Node's AbortError wrapper.
     throw error;

@@ -7,6 +7,7 @@
 import type { Caller } from "./caller.ts";
 import { isTransient, QuorateError } from "./error.ts";
 import type { HttpRequest, HttpStream } from "./http-client.ts";
+import { LinkedController } from "./linked-controller.ts";
 import { listAll, listPage } from "./lists.ts";
 import { backoffMs, pause } from "./retries.ts";
 import { validateKey, buildQueryString, validateString, validateInteger } from "./values.ts";
@@ -73,9 +74,15 @@ export function watch(
 ): AsyncIterableIterator<WatchEvent> {
   checkOptions(options);
   const ending = new AbortController();
-  const { signal: given } = options;
-  const all = given === undefined ? [ending.signal] : [ending.signal, given];
-  const events = eventsOf(caller, options, AbortSignal.any(all));
+  async function* linkedEvents(): AsyncGenerator<WatchEvent, void, void> {
+    const linked = new LinkedController(ending.signal, options.signal);
+    try {
+      yield* eventsOf(caller, options, linked.signal);
+    } finally {
+      linked.unlink();
+    }
+  }
+  const events = linkedEvents();
   return {
     next: async () => {
       try {

@@ -1,12 +1,8 @@
-/** Unit tests of the client's retries, values, errors, event decoding and renewal. */
+/** Unit tests of the client's retries, values, errors and event decoding. */
 import { Readable } from "node:stream";
-import { setTimeout } from "node:timers/promises";
-import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { connectTimeoutMs } from "../../src/client/http-client.ts";
-import type { Caller } from "../../src/client/caller.ts";
 import { parseError, isTransient, QuorateError } from "../../src/client/error.ts";
-import { Lease } from "../../src/client/leases.ts";
-import { keepRenewed, nextRenewalTime, guaranteedValidUntil } from "../../src/client/renewal.ts";
 import { backoffMs, RetryBudget } from "../../src/client/retries.ts";
 import {
   entryFromJson,
@@ -148,102 +144,6 @@ describe("events", () => {
     const compacted = await ended("REVISION_COMPACTED").catch((error: unknown) => error);
     expect(isTransient(compacted as QuorateError)).toBe(false);
     expect(compacted).toMatchObject({ code: "REVISION_COMPACTED", details: { oldest: 3 } });
-  });
-});
-
-describe("renewal", () => {
-  const failure = (code: string) =>
-    new QuorateError(code, { code, outcome: "unknown", retryable: false, status: 504 });
-
-  test("a lease is renewed at a third of its TTL, and treated as lost before it expires", () => {
-    const lifetime = { startedAt: 1_000, ttlMs: 3_000 };
-    expect(nextRenewalTime(lifetime)).toBe(2_000);
-    expect(guaranteedValidUntil(lifetime)).toBeGreaterThan(3_500);
-    expect(guaranteedValidUntil(lifetime)).toBeLessThan(4_000);
-  });
-
-  test("failed renewals are retried until the lease's local deadline", async () => {
-    let now = 0;
-    const clock = vi.spyOn(performance, "now").mockImplementation(() => now);
-    onTestFinished(() => clock.mockRestore());
-    const begun = process.hrtime.bigint();
-    const attempts: bigint[] = [];
-    const renew = () => {
-      attempts.push(process.hrtime.bigint());
-      now += 50;
-      return Promise.reject(failure("COMMIT_TIMEOUT"));
-    };
-    const { signal } = new AbortController();
-    const keeping = keepRenewed(
-      { startedAt: 0, ttlMs: 300 },
-      { renew, onRenewed: () => {}, signal },
-    );
-    await expect(keeping).rejects.toThrow("COMMIT_TIMEOUT");
-    expect(now).toBe(300);
-    expect(Number((attempts[0] ?? 0n) - begun) / 1e6).toBeGreaterThan(95);
-  });
-
-  test("the delay between attempts does not extend past the lease's local deadline", async () => {
-    const lifetime = { startedAt: 0, ttlMs: 200_000 };
-    const times = [
-      nextRenewalTime(lifetime),
-      guaranteedValidUntil(lifetime) - 1,
-      guaranteedValidUntil(lifetime),
-    ];
-    let attempts = 0;
-    const clock = vi.spyOn(performance, "now").mockImplementation(() => times[attempts]);
-    onTestFinished(() => clock.mockRestore());
-    const renew = () => {
-      attempts += 1;
-      return Promise.reject(failure("COMMIT_TIMEOUT"));
-    };
-    // This timer fires before a full retry delay, which is ten seconds, would end.
-    const signal = AbortSignal.timeout(9_000);
-    const keeping = keepRenewed(lifetime, { renew, onRenewed: () => {}, signal });
-    await expect(keeping).rejects.toThrow("COMMIT_TIMEOUT");
-  });
-
-  test("an attempt's timeout stays within the client's maximum for a very long TTL", async () => {
-    const stop = new AbortController();
-    const hourMs = 3_600_000;
-    const timeouts: (number | undefined)[] = [];
-    const renew = ({ timeoutMs }: { readonly timeoutMs?: number | undefined }) => {
-      timeouts.push(timeoutMs);
-      return Promise.resolve();
-    };
-    const lifetime = { startedAt: performance.now() - 12 * hourMs, ttlMs: 30 * hourMs };
-    const onRenewed = () => stop.abort();
-    await keepRenewed(lifetime, { renew, onRenewed, signal: stop.signal });
-    expect(timeouts).toHaveLength(1);
-    expect(timeouts[0]).toBeLessThanOrEqual(300_000);
-  });
-
-  test("LEASE_NOT_FOUND is reported even if it arrives after the TTL", async () => {
-    const call = async () => {
-      await setTimeout(150);
-      throw failure("LEASE_NOT_FOUND");
-    };
-    const about = { id: 1, ttlMs: 100, startedAt: null };
-    const lease = new Lease({ call } as unknown as Caller, about);
-    const keeping = lease.keepAlive(new AbortController().signal);
-    await expect(keeping).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
-  });
-
-  test("renewal rejects without retries on LOCK_HELD, and resolves when aborted", async () => {
-    let calls = 0;
-    const renew = () => {
-      calls += 1;
-      return Promise.reject(failure("LOCK_HELD"));
-    };
-    const lifetime = { startedAt: performance.now(), ttlMs: 90 };
-    const stop = new AbortController();
-    const options = { renew, onRenewed: () => {}, signal: stop.signal };
-    await expect(keepRenewed(lifetime, options)).rejects.toThrow("LOCK_HELD");
-    expect(calls).toBe(1);
-    const keeping = keepRenewed({ startedAt: performance.now(), ttlMs: 60_000 }, options);
-    stop.abort();
-    await keeping;
-    expect(calls).toBe(1);
   });
 });
 

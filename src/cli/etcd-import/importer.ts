@@ -6,6 +6,7 @@
 import { Buffer } from "node:buffer";
 import { Code, ConnectError, createClient } from "@connectrpc/connect";
 import { QuorateError } from "../../client/error.ts";
+import { LinkedController } from "../../client/linked-controller.ts";
 import type { AuthData } from "../../etcd/files/auth-records.ts";
 import { isBolt, Meta } from "../../etcd/files/bolt-format.ts";
 import type { EtcdDatabase } from "../../etcd/files/database.ts";
@@ -324,7 +325,7 @@ class EtcdImporter {
 
   /** Copies changes until revision `last` is applied. Rejects with the signal's reason on abort. */
   async #follow(last: number, signal: AbortSignal): Promise<void> {
-    const failure = new AbortController();
+    const failure = new LinkedController(signal);
     const take = async ({ events }: WatchResponse) => {
       await this.#enqueue(events.map(changeOf));
       // Not awaited, so that further changes are batched while this request is in flight.
@@ -333,11 +334,7 @@ class EtcdImporter {
     };
     while (this.#revision < last) {
       try {
-        await this.#source.watch(
-          () => this.#revision + 1,
-          take,
-          AbortSignal.any([signal, failure.signal]),
-        );
+        await this.#source.watch(() => this.#revision + 1, take, failure.signal);
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
         this.#warn(`etcd has compacted revision ${this.#revision + 1}: copying a new snapshot`);

@@ -13,6 +13,7 @@ import {
 } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import type { Endpoint } from "../../client/endpoint.ts";
+import { LinkedController } from "../../client/linked-controller.ts";
 import type { TlsOptions } from "../../client/tls-options.ts";
 import { type OpenFile, spoolToTempFile } from "../../etcd/files/files.ts";
 import { Auth, KV, Maintenance, Watch, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
@@ -119,14 +120,14 @@ export class ImportSource {
     return this.call(async (transport, { timeoutMs, ...options }) => {
       // Detects an unresponsive endpoint or an expired token before the watch starts.
       await this.#revision(transport, { ...options, timeoutMs });
-      const ending = new AbortController();
+      const ending = new LinkedController(signal);
       const ended = once(ending.signal, "abort");
       async function* requests() {
         const value = { key: ZERO, rangeEnd: ZERO, startRevision: BigInt(next()) };
         yield { requestUnion: { case: "createRequest" as const, value } };
         await ended;
       }
-      const streamOptions = { ...options, signal: AbortSignal.any([signal, ending.signal]) };
+      const streamOptions = { ...options, signal: ending.signal };
       try {
         for await (const response of createClient(Watch, transport).watch(
           requests(),

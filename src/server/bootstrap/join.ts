@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Dispatcher, request as httpRequest } from "undici";
 import { z } from "zod";
+import { LinkedController } from "../../client/linked-controller.ts";
 import { tlsProblem } from "../../client/tls-problem.ts";
 import type { Config } from "../config/config.ts";
 import { byteString, byteStringToBytes } from "../../lib/bytes.ts";
@@ -232,18 +233,21 @@ async function request(
     ...(isChange && { "content-type": "application/json" }),
     ...(token && { authorization: `Bearer ${token}` }),
   };
+  const attempt = new LinkedController(signal, AbortSignal.timeout(timeoutMs));
   try {
     // The built-in fetch would load a second HTTP client, which blocks the event loop at startup.
     const { statusCode, body } = await httpRequest(url, {
       headers,
       ...(isChange && { method: "POST", body: JSON.stringify(fields) }),
       ...(dispatcher !== undefined && { dispatcher }),
-      signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+      signal: attempt.signal,
     });
     return { type: "responded", status: statusCode, text: await body.text() };
   } catch (error) {
     signal.throwIfAborted();
     return { type: "later", why: `it does not respond (${causeOf(error)})` };
+  } finally {
+    attempt.unlink();
   }
 }
 

@@ -1,0 +1,58 @@
+/**
+ * A monotonic clock and timers that count the time of a suspend, as the rest of the cluster does.
+ *
+ * `performance.now()` and the timers of Node.js stop while the machine sleeps. The uptime does not.
+ * Unlike the wall clock, it cannot be set.
+ */
+import { uptime } from "node:os";
+
+/** Slightly more than the resolution of the uptime. */
+const TOLERANCE_MS = process.platform === "linux" ? 50 : 1_050;
+const POLL_MS = 100;
+
+let uptimeAheadMs = readUptimeAheadMs();
+let suspendedMs = 0;
+/** One interval serves all timers, because a process may hold thousands of leases. */
+const checks = new Set<(time: number) => void>();
+let poller: NodeJS.Timeout | undefined;
+
+/** The uptime is read first, so that a pause between the reads does not look like a suspend. */
+function readUptimeAheadMs(): number {
+  return uptime() * 1_000 - performance.now();
+}
+
+/** Like `performance.now()`, but includes suspends. */
+export function now(): number {
+  const gainedMs = readUptimeAheadMs() - uptimeAheadMs;
+  if (gainedMs > TOLERANCE_MS) {
+    uptimeAheadMs += gainedMs;
+    suspendedMs += gainedMs;
+  }
+  return performance.now() + suspendedMs;
+}
+
+/** Resolves when `now()` has reached `due`, or when the signal aborts. */
+export async function sleepUntil(due: number, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return;
+  const { promise, resolve } = Promise.withResolvers<unknown>();
+  let timer: NodeJS.Timeout | undefined;
+  const check = (time: number): void => {
+    clearTimeout(timer);
+    if (time >= due) resolve(time);
+    else if (due - time < 2 * POLL_MS) timer = setTimeout(() => check(now()), due - time);
+  };
+  if (checks.size === 0) poller = setInterval(poll, POLL_MS);
+  checks.add(check);
+  signal.addEventListener("abort", resolve);
+  check(now());
+  await promise;
+  signal.removeEventListener("abort", resolve);
+  clearTimeout(timer);
+  checks.delete(check);
+  if (checks.size === 0) clearInterval(poller);
+}
+
+function poll(): void {
+  const time = now();
+  for (const check of checks) check(time);
+}
