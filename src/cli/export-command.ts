@@ -23,7 +23,7 @@ import {
   withCommonOptions,
   withSession,
 } from "./session.ts";
-import { atOption } from "./times.ts";
+import { atOption } from "./at-option.ts";
 import { pluralize } from "./units.ts";
 
 /** The maximum number of keys per request. Pages have fewer keys if the values are large. */

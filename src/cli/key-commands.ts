@@ -12,7 +12,8 @@ import {
   withExamples,
   withSession,
 } from "./session.ts";
-import { atOption, formatLocalTime } from "./times.ts";
+import { atOption } from "./at-option.ts";
+import { formatLocalTime } from "./times.ts";
 
 interface GetFlags extends CommonOptions {
   readonly revision?: number;

@@ -11,7 +11,7 @@ import {
   warnIfEmpty,
   withExamples,
 } from "./session.ts";
-import { atOption } from "./times.ts";
+import { atOption } from "./at-option.ts";
 
 interface ListFlags extends CommonOptions {
   readonly limit?: number;

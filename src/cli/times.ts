@@ -1,28 +1,19 @@
 /** Times as the commands read and print them. The parsers throw InvalidArgumentError. */
-import { InvalidArgumentError, Option } from "commander";
+import { spawnSync } from "node:child_process";
+import { InvalidArgumentError } from "commander";
 import { parseDuration, UNIT_MS } from "../lib/parse.ts";
 import { formatTime, parseTime } from "../lib/node-time.ts";
+import { parseAbsoluteTime, splitTime, type TimeParts } from "../lib/node-time-parts.ts";
 import { integerParser } from "./argument-parsers.ts";
-import { splitTime, type TimeParts } from "./time-parts.ts";
 
 /** A state in the past. */
 export type PointInTime = { readonly revision: number } | { readonly at: Date };
 
 const FORMS = "Use a time such as 14:05, '2026-05-04 14:05', '10 minutes ago' or 10m.";
-const UNIX_SECONDS = /^@(\d{1,11}(?:\.\d{1,9})?)$/;
-/** The end of a scheduled backup's name. */
-const BACKUP_NAME = /^.*-(\d{8}T\d{6}Z)\.backup(?:\.age)?$/;
 const WEEKS = /(\d+(?:\.\d+)?) ?w(?:eeks?)?\b/;
 const UNIT_NAMES = / ?(?:(s)ec(?:ond)?|(m)in(?:ute)?|(h)(?:ou)?r|(d)ay)s?\b/g;
 /** Each of these locales knows the abbreviations of its own region's time zones. */
 const ZONE_LOCALES = ["en-US", "en-GB", "en-IN", "en-AU", "en-NZ", "en-ZA", "ja-JP"];
-
-/** The `--at` option of reads. */
-export function atOption(): Option {
-  return new Option("--at <time>", "read at this time, such as 14:05, or 10m for 10 minutes ago")
-    .argParser(readTime)
-    .conflicts("revision");
-}
 
 /** Parses a revision, which is a whole number, or a time. */
 export function readPoint(text: string): PointInTime {
@@ -31,17 +22,13 @@ export function readPoint(text: string): PointInTime {
 
 /** Parses a date, a time of day or both, a duration before now, or `@` and Unix seconds. */
 export function readTime(given: string): Date {
-  const text = given.trim().replace(BACKUP_NAME, "$1").toLowerCase();
+  const text = given.trim().toLowerCase();
   if (/^\d+$/.test(text)) {
     const choices = `--revision ${text} for a revision, or @${text} for Unix seconds`;
     throw new InvalidArgumentError(`A number is ambiguous. Use ${choices}.`);
   }
   const now = Date.now();
-  const seconds = UNIX_SECONDS.exec(text)?.[1];
-  const time =
-    seconds === undefined
-      ? (parseTime(text) ?? relativeTime(text, now) ?? calendarTime(text, now))
-      : Math.round(1_000 * Number(seconds));
+  const time = parseAbsoluteTime(given) ?? relativeTime(text, now) ?? calendarTime(text, now);
   if (time !== null && time >= 0) return new Date(time);
   throw new InvalidArgumentError(FORMS);
 }
@@ -122,8 +109,17 @@ function offsetAt(time: number): number {
 }
 
 function isLocalZone(name: string, time: number): boolean {
-  return ZONE_LOCALES.some((locale) => {
+  const isInLocale = ZONE_LOCALES.some((locale) => {
     const text = new Date(time).toLocaleTimeString(locale, { timeZoneName: "short" });
     return text.toLowerCase().endsWith(` ${name}`);
   });
+  return isInLocale || systemZoneAt(time) === name;
+}
+
+/** Asks `date`, because Node.js lacks many of the abbreviations that it prints, such as MSK. */
+function systemZoneAt(time: number): string | null {
+  const seconds = String(Math.floor(time / 1_000));
+  const instant = process.platform === "linux" ? ["-d", `@${seconds}`] : ["-r", seconds];
+  const { status, stdout } = spawnSync("date", [...instant, "+%Z"], { encoding: "utf8" });
+  return status === 0 ? stdout.trim().toLowerCase() : null;
 }

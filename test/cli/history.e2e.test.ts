@@ -135,3 +135,13 @@ test("du shows bytes and a total, and a backup named list points to inspect", as
   const { stderr } = await promisify(execFile)(process.execPath, args, options);
   expect(stderr).toContain("see quorate inspect");
 });
+
+test.each([
+  ["2020-01-01T12:00:00.250Z", true],
+  ["@1577880000.5", true],
+  ["2020-01-01T12:00:00.000Z", false],
+  ["1.5h", false],
+])("--at %s warns only of a fraction of a second", async (time, warns) => {
+  const { stderr } = await cli.call(["list", "--at", time]);
+  expect(stderr.includes("--at ignores the fraction"), stderr).toBe(warns);
+});

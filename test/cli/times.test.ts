@@ -1,6 +1,8 @@
 /** The forms of a time on the command line, also when daylight saving begins or ends. */
+import { execFileSync } from "node:child_process";
 import { afterEach, expect, test, vi } from "vitest";
 import { formatLocalTime, readPoint, readTime } from "../../src/cli/times.ts";
+import { restorePoint } from "../../src/server/config/values.ts";
 
 function inBerlinAt(now: string): void {
   vi.stubEnv("TZ", "Europe/Berlin");
@@ -101,4 +103,50 @@ test("a local time that daylight saving skips or repeats is rejected", () => {
 test("a plain number is parsed as a revision if the option accepts revisions", () => {
   expect(readPoint("1405")).toEqual({ revision: 1405 });
   expect(() => readPoint("0")).toThrow("whole number");
+});
+
+test.each([
+  ...["Shanghai", "Seoul", "Jakarta", "Makassar", "Jerusalem", "Kathmandu", "Dubai"].map(
+    (city) => `Asia/${city}`,
+  ),
+  "Europe/Moscow",
+  "Europe/Dublin",
+  "America/St_Johns",
+  "America/Havana",
+  "Pacific/Guam",
+])("the output of date is understood in %s, in winter and in summer", (zone) => {
+  vi.stubEnv("TZ", zone);
+  vi.stubEnv("LC_ALL", "C");
+  for (const seconds of [1_768_478_400, 1_784_116_800]) {
+    const instant = process.platform === "linux" ? `-d@${seconds}` : `-r${seconds}`;
+    const text = execFileSync("date", [instant], { encoding: "utf8" });
+    expect(readTime(text), text).toEqual(new Date(1_000 * seconds));
+  }
+});
+
+test("an abbreviation of another zone with the local offset is rejected", () => {
+  vi.stubEnv("TZ", "Asia/Shanghai");
+  expect(() => readTime("2026-01-15 14:05 PST")).toThrow("PST is not the local time zone");
+});
+
+test.each([
+  "2026-05-04T12:05:03+0000",
+  "2026-05-04 14:05:03 +0200 CEST",
+  "Mon May  4 12:05:03 UTC 2026",
+  "20260504T120503Z",
+  "@1777896303",
+])("--restore-to accepts %s", (text) => {
+  expect(restorePoint().parse(text)).toEqual({ at: new Date("2026-05-04T12:05:03Z") });
+});
+
+test.each([
+  "10m",
+  "12:05 +0000",
+  "yesterday 12:05Z",
+  "May 4 12:05 UTC",
+  "2026-05-04 14:05",
+  "2026-05-04 14:05 CEST",
+  "05/04/2026 12:05 UTC",
+])("--restore-to rejects %s, which has several meanings", (text) => {
+  expect(() => restorePoint().parse(text)).toThrow("with its date and offset");
 });

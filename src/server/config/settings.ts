@@ -349,7 +349,7 @@ export const settings = {
   },
   restoreTo: {
     value: "point",
-    help: "The state that --restore-from restores: an RFC 3339 time, a revision, or latest.",
+    help: "The state that --restore-from restores: a time with an offset, a revision, or latest.",
     byDefault: "latest for a location",
     parse: restorePoint(),
     unset: null,

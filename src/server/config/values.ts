@@ -2,7 +2,8 @@
 import { resolve } from "node:path";
 import { z } from "zod";
 import { withScheme } from "../../client/endpoint.ts";
-import { formatExactTime, parseTime } from "../../lib/node-time.ts";
+import { formatExactTime } from "../../lib/node-time.ts";
+import { parseAbsoluteTime } from "../../lib/node-time-parts.ts";
 import { normalizeOrigin, normalizeUrl } from "../../lib/node-url.ts";
 import {
   parseBoolean,
@@ -121,10 +122,13 @@ export function restorePoint() {
   const parse = (text: string): RestorePoint | null => {
     if (text === "latest") return text;
     if (/^[1-9]\d{0,15}$/.test(text)) return { revision: Number(text) };
-    const time = parseTime(text);
+    const time = parseAbsoluteTime(text);
     return time === null ? null : { at: new Date(time) };
   };
-  return parsedBy(parse, "use a time such as 2026-05-04T14:05:00Z, a revision, or latest");
+  return parsedBy(
+    parse,
+    "use a time with its date and offset, such as 2026-05-04T14:05:00Z, a revision, or latest",
+  );
 }
 
 /** Formats a time as an absolute one, so that members that are restored later agree. */

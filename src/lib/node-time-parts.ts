@@ -1,9 +1,10 @@
 /** Splits a date and time, as people and common programs write them, into its parts. */
-import { parseTime } from "../lib/node-time.ts";
-import { UNIT_MS } from "../lib/parse.ts";
+import { parseTime } from "./node-time.ts";
+import { UNIT_MS } from "./parse.ts";
 
 export interface TimeParts {
   readonly hasDate: boolean;
+  readonly hasYear: boolean;
   /**
    * The days that the date can mean, each as its midnight in UTC. The UTC fields of `today` supply
    * what the text omits.
@@ -22,8 +23,23 @@ const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? /;
 const COMPACT = /^(\d{4})(\d\d)(\d\d)t(\d\d)(\d\d)(\d\d)/;
 const TIME_OF_DAY = /(\d\d?)(?=:| ?[ap]m)(?::(\d\d)(?::(\d\d)(?:[.,](\d+))?)?)?(?: ?([ap])m)?/;
 /** An offset, the name of a zone, both or neither. */
-const ZONE = /(?: ?(?:utc|gmt)?([-+])(\d\d?)(?::?(\d\d))?)?(?: ?(z|[a-z]{2,4}t|utc)\b)?/;
+const ZONE =
+  /(?: ?(?:utc|gmt)?([-+])(\d\d?)(?::?(\d\d))?)?(?: ?(z|[a-z]{2,4}t|utc|msk|wib|wita)\b)?/;
 const CLOCK = new RegExp(`(?:^|,? (?:at )?|(?<=\\d)t)${TIME_OF_DAY.source}${ZONE.source}`);
+const UNIX_SECONDS = /^@(\d{1,11}(?:\.\d{1,9})?)$/;
+/** The end of a scheduled backup's name. */
+const BACKUP_NAME = /^.*-(\d{8}T\d{6}Z)\.backup(?:\.age)?$/;
+
+/** Returns null unless the text means the same instant on every day, and in every time zone. */
+export function parseAbsoluteTime(given: string): number | null {
+  const text = given.trim().replace(BACKUP_NAME, "$1").toLowerCase();
+  const seconds = UNIX_SECONDS.exec(text)?.[1];
+  if (seconds !== undefined) return Math.round(1_000 * Number(seconds));
+  const parts = splitTime(text);
+  if (parts === null || parts.offsetMs === null || !parts.hasYear) return parseTime(text);
+  const [day, ...others] = parts.datesOn(new Date(0));
+  return day === undefined || others.length > 0 ? null : day + parts.ofDayMs - parts.offsetMs;
+}
 
 /** `given` is in lower case. Returns null if its time of day or offset is invalid. */
 export function splitTime(given: string): TimeParts | null {
@@ -44,6 +60,7 @@ export function splitTime(given: string): TimeParts | null {
   const offsetMs = Date.UTC(1970, 0, 1, Number(zoneHours), Number(zoneMinutes));
   return {
     hasDate: date !== "",
+    hasYear: /\d{4}/.test(date),
     datesOn: (today) => datesOf(date, today),
     ofDayMs: Date.UTC(1970, 0, 1, hour, Number(minutes), Number(seconds), ms),
     offsetMs: hasOffset ? (sign === "-" ? -offsetMs : offsetMs) : null,
