@@ -8,7 +8,7 @@ export interface S3Settings {
   readonly bucket: string;
   /** The prefix of the object keys. It is empty or ends with a slash. */
   readonly prefix: string;
-  /** The URL of the server, or null for Amazon S3. */
+  /** The URL of the server, or null for that of the profile, or else Amazon S3. */
   readonly endpoint: string | null;
   /** The region, or null to use the one in the AWS configuration files. */
   readonly region: string | null;
@@ -51,7 +51,8 @@ function prefixOf({ pathname, href }: URL): string {
   }
 }
 
-function endpointOf(given: string, place: string): string {
+/** Throws OperatorError. */
+export function endpointOf(given: string, place: string): string {
   const url = URL.parse(given.includes("://") ? given : `https://${given}`);
   if (url === null || !/^https?:$/.test(url.protocol)) {
     throw new OperatorError(`the endpoint "${given}" of ${place} is not an HTTP or HTTPS URL`);

@@ -125,13 +125,13 @@ class S3Target implements BackupTarget {
 
   /** Each operation has its own client, because an upload modifies it. */
   async #client(): Promise<S3Client> {
-    const { endpoint, attemptsMax } = this.#settings;
-    const { requestHandler, isVirtualHosted } = await this.#connection();
+    const { requestHandler, profileEndpoint, isVirtualHosted } = await this.#connection();
+    const endpoint = this.#settings.endpoint ?? profileEndpoint;
     const config: S3ClientConfig & { readonly ignoreCache: boolean } = {
       ...(endpoint !== null && { endpoint, forcePathStyle: !isVirtualHosted }),
       region: this.#region ?? configuredRegion,
       followRegionRedirects: true,
-      maxAttempts: attemptsMax,
+      maxAttempts: this.#settings.attemptsMax,
       ignoreCache: true,
       // Many S3-compatible servers lack the newer checksums, but all support Content-MD5.
       requestChecksumCalculation: "WHEN_REQUIRED",

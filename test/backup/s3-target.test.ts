@@ -1,6 +1,7 @@
 /** Backups in S3: settings, and servers that fail or differ from Amazon's. */
 import { execFileSync } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
+import { lookup as systemLookup } from "node:dns";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
@@ -328,6 +329,40 @@ test("the proxy variables and the addressing style of the profile are used", asy
   );
   await openS3("s3://bucket/of?endpoint=http://localhost:1").list();
   expect(proxy.seen).toEqual([expect.stringMatching(/^GET http:\/\/bucket\.localhost:1\/\?/)]);
+});
+
+/** Resolves every name to loopback. */
+const toLoopback = (_host, options, done) => systemLookup("127.0.0.1", options, done);
+
+test.each([
+  "endpoint_url = URL",
+  "endpoint_url = URL/other\nservices = own\n[services own]\ns3 =\n  endpoint_url = URL",
+])("the profile's endpoint gets the bucket in the path: %j", async (lines) => {
+  const { url, seen } = await serve((_, response) => response.end(EMPTY_LIST));
+  const named = url.replace("127.0.0.1", "s3.corp.test");
+  writeFileSync(`${credentialsFile}.config`, `[default]\n${lines.replaceAll("URL", named)}\n`);
+  vi.stubEnv("no_proxy", "*");
+  await openS3("s3://bucket/of", undefined, toLoopback).list();
+  await openS3(`s3://bucket/of?endpoint=${url}/given`).list();
+  expect(seen.map((line) => line.split("?")[0])).toEqual(["GET /bucket/", "GET /given/bucket/"]);
+  vi.stubEnv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true");
+  expect((await s3ConnectionOf(1_000)).profileEndpoint).toBe(null);
+});
+
+test.each([
+  ["corp.test", "server"],
+  ["other.test, .CORP.test", "server"],
+  [".s3.corp.test", "server"],
+  ["*", "server"],
+  ["orp.test", "proxy"],
+])("with no_proxy=%s and a proxy without a scheme, the %s is called", async (names, called) => {
+  const respond: Respond = (_, response) => response.end(EMPTY_LIST);
+  const hosts = { server: await serve(respond), proxy: await serve(respond) };
+  vi.stubEnv("http_proxy", new URL(hosts.proxy.url).host);
+  vi.stubEnv("no_proxy", names);
+  const endpoint = hosts.server.url.replace("127.0.0.1", "s3.corp.test");
+  await openS3(`s3://bucket/of?endpoint=${endpoint}`, undefined, toLoopback).list();
+  expect(hosts[called].seen).toHaveLength(1);
 });
 
 test("a CA bundle that cannot be read fails the request", async () => {
