@@ -23,12 +23,18 @@ async function capture({ page }: ConsolePage, name: string): Promise<void> {
   }
 }
 
-test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps", async () => {
-  await using cluster = await Cluster.start({ size: 1 });
+async function start() {
+  const cluster = await Cluster.start({ size: 1 });
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
   const browser = await launchBrowser(browserPath);
   onTestFinished(() => browser.close());
   const { url } = cluster.member("n1");
   const api = async (method, path, body?) => (await call(url + path, { method, body })).body;
+  return { browser, url, api };
+}
+
+test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps", async () => {
+  const { browser, url, api } = await start();
   const count = async () => (await api("GET", "/v1/kv?prefix=app/flags/&count_only")).count;
   const keys = Array.from({ length: 120 }, (_, at) => `app/flags/${100 + at}`);
   await api("POST", "/v1/txn", { success: keys.map((key) => ({ put: { key, value: "on" } })) });
@@ -43,7 +49,7 @@ test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps",
   await deleted.waitFor();
   await capture(ui, "changes");
   await deleted.getByRole("button", { name: "Undo from here" }).click();
-  await ui.shows(/Create 120 keys again.*app\/flags\/100was deleted/, "dialog");
+  await ui.shows(/Create 120 keys again.*app\/flags\/100will be restored/, "dialog");
   await capture(ui, "preview");
   expect(await count()).toBe(0);
   await ui.confirm("Enable editing and undo");
@@ -74,5 +80,62 @@ test.skipIf(browserPath === null)("a deleted prefix is repaired in three steps",
   await api("POST", "/v1/admin/compact", { revision: (await api("GET", "/v1/history")).revision });
   await ui.go("#/usage");
   await ui.shows(/app\/121 keys.*of 130 keys/, ".space .bar-row");
+  expect(ui.errors).toEqual([]);
+});
+
+test.skipIf(browserPath === null)("an undo from a row keeps 100 unrelated writes", async () => {
+  const { browser, url, api } = await start();
+  const put = (value, ...keys) =>
+    api("POST", "/v1/txn", { success: keys.map((key) => ({ put: { key, value } })) });
+  const list = async (prefix) => (await api("GET", `/v1/kv?prefix=${prefix}&limit=1000`)).items;
+  const values = async (prefix) => (await list(prefix)).map(({ value }) => value);
+  const shop = ["shop/cart", "shop/prices/tea"];
+  await put("good", ...shop, "workshop");
+  await api("DELETE", "/v1/kv?prefix=shop/");
+  for (let at = 0; at < 100; at++) await put("kept", `bank/${at}`);
+  const unrelated = await list("bank/");
+  expect(unrelated).toHaveLength(100);
+
+  const ui = await ConsolePage.open(browser, `${url}/ui#/keys`);
+  const undoFrom = ({ revision }) =>
+    ui.page
+      .locator(".changes li", { hasText: `revision ${revision}` })
+      .getByRole("button")
+      .click();
+  await ui.fill("Search keys", "shop");
+  await ui.shows("2 results");
+  await ui.page.locator(".tree .row", { hasText: "shop/deleted" }).click();
+  await ui.shows("2 keys deleted", ".changes");
+  await capture(ui, "search");
+  await undoFrom({ revision: 3 });
+  await ui.confirm("Enable editing and undo");
+  expect(await values("shop/")).toEqual(["good", "good"]);
+  await ui.shows("3 results");
+
+  // Among the changes of all keys, a row stands for its folder, its key, or its own keys.
+  for (const [keys, name] of [
+    [shop, "shop/"],
+    [["shop/cart"], "shop/cart"],
+    [["shop/cart", "workshop"], "only the keys of this change"],
+  ]) {
+    const mistake = await put("wrong", ...keys);
+    await put("kept", `later/${mistake.revision}`);
+    await ui.go("#/keys");
+    await ui.shows("later/", ".changes");
+    await undoFrom(mistake);
+    await ui.shows(`Return ${name} to revision`, "dialog");
+    await ui.click("Preview all keys", "dialog");
+    await ui.shows(/later\/\d+will be deleted/, "dialog");
+    await capture(ui, `wider-${mistake.revision}`);
+    await ui.click(`Preview ${name}`, "dialog");
+    await ui.confirm("Undo");
+    expect([...(await values("shop/")), ...(await values("workshop"))]).toEqual([
+      "good",
+      "good",
+      "good",
+    ]);
+  }
+  expect(await values("later/")).toEqual(["kept", "kept", "kept"]);
+  expect(await list("bank/")).toEqual(unrelated);
   expect(ui.errors).toEqual([]);
 });

@@ -156,7 +156,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.confirm("Delete");
     expect((await read()).items).toEqual([]);
     await ui.click("Undo", ".notice");
-    await ui.shows(/x00k.*deleted/, "dialog");
+    await ui.shows(/x00kwill be restored/, "dialog");
     await ui.confirm("Cancel");
   });
 
@@ -196,7 +196,10 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await ui.shows(`3 keys at revision ${revision} (${dateTime(time)})`);
     await ui.shows(dateTime(time), ".listing time");
     await page.getByRole("link", { name: "Compare and undo" }).click();
-    await ui.shows(/cfg\/awas changed.*cfg\/bwas deleted.*cfg\/cwas created/, ".differences");
+    await ui.shows(
+      /cfg\/awill be reverted.*cfg\/bwill be restored.*cfg\/cwill be deleted/,
+      ".differences",
+    );
     await ui.shows("3 of 3 keys selected");
     await ui.click("Undo…");
     await putAll([["cfg/c", "newer"]]);

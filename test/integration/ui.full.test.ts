@@ -61,7 +61,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     const { body } = await call(`${first.url}/v1/kv/big/k077777`, { method: "DELETE" });
     await ui.go(`#/keys?prefix=big/&revision=${body.revision - 1}&view=compare`);
     await ui.shows("1 of 1 key selected");
-    await ui.shows("big/k077777was deleted", ".differences");
+    await ui.shows("big/k077777will be restored", ".differences");
     expect(await ui.page.locator("*").count()).toBeLessThan(1_000);
   });
 

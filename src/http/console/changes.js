@@ -21,7 +21,7 @@ const COUNTED_MAX = 10_000;
 /** Returns one row for each revision after `since` and up to `until`, oldest first. */
 async function readSpan(target, { since, until }, signal) {
   const rows = [];
-  for await (const { key, what, revision } of eventsOf(target, since, signal)) {
+  for await (const { key, what, revision } of eventsOf(target, { since }, signal)) {
     if (revision > until || (key === undefined && revision === until)) break;
     if (key === undefined) continue;
     if (rows.at(-1)?.revision !== revision) rows.push({ revision, key, what, keys: 0 });
@@ -77,9 +77,25 @@ export function Changes({ target }) {
   `;
 }
 
+/** What an undo from a row can cover. The first is the default. */
+function choicesOf({ revision, key, keys }, target) {
+  const open = { target, revision: revision - 1 };
+  if (target.key !== undefined) return [open];
+  if (keys === 1) return [{ ...open, target: { key } }, open];
+  const changed = { ...open, changedAt: revision };
+  const hasFolder = key !== "" && key !== "/" && key.startsWith(target.prefix);
+  // The folder of a change that was not read to its end may lack some of its keys.
+  if (!hasFolder || keys === COUNTED_MAX) return [changed, open];
+  if (key === target.prefix) return [open, changed];
+  const folder = { ...open, target: { prefix: key } };
+  return [folder, { ...folder, changedAt: revision }, open];
+}
+
 /** For several keys, `row.key` is the folder that has them all. */
-function Change({ row: { revision, key, keys, what }, target }) {
-  const undo = () => planAndAsk({ target, revision: revision - 1 });
+function Change({ row, target }) {
+  const { revision, key, keys, what } = row;
+  const choices = choicesOf(row, target);
+  const undo = () => planAndAsk(choices[0], choices);
   const isInside = target.key === undefined && (keys === 1 || key.length > target.prefix.length);
   return html`
     <li>

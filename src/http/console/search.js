@@ -1,13 +1,15 @@
 /** Finds keys that contain a text, by scanning their names until a page of results is full. */
 import { html, useLayoutEffect, useState } from "./html.js";
-import { bytesOfText, keyLabel } from "./bytes.js";
+import { bytesOfText, keyLabel, parentFolders } from "./bytes.js";
 import { count, plural } from "./format.js";
 import { listKeys, readableKeys, scanKeys } from "./key-api.js";
 import { Pager, Problem } from "./components.js";
+import { readHistory } from "./revision-times.js";
 import { navigate } from "./router.js";
 import { keysHash } from "./routes.js";
 import { redrawSoon, state } from "./store.js";
 import { KeyRow } from "./tree.js";
+import { eventsOf } from "./watch.js";
 
 const PAGE = 50;
 const TYPING_MS = 250;
@@ -26,23 +28,59 @@ async function scopesOf(signal) {
   }
 }
 
+function isReadable(prefix, scopes) {
+  return scopes.some(({ key, isFolder }) => isFolder && prefix.startsWith(key));
+}
+
 /** Yields the keys that begin with the text, which needs no scan, and then all other matches. */
-async function* matches({ text, revision, onScanned }, signal) {
-  await new Promise((resolve) => setTimeout(resolve, TYPING_MS));
+async function* existingMatches({ text, revision, onScanned }, scopes, signal) {
   const start = bytesOfText(text);
-  const scopes = await scopesOf(signal);
-  const hasStart = scopes.some(({ key, isFolder }) => isFolder && start.startsWith(key));
+  const hasStart = isReadable(start, scopes);
   if (hasStart) {
     for await (const { key } of scanKeys({ prefix: start, revision }, signal)) yield key;
   }
-  const wanted = text.toLowerCase();
   for (const scope of scopes) {
     const items = scope.isFolder ? scanKeys({ prefix: scope.key, revision }, signal) : [scope];
     for await (const { key } of items) {
       onScanned();
       if (hasStart && key.startsWith(start)) continue;
-      if (keyLabel(key).toLowerCase().includes(wanted)) yield key;
+      if (contains(key, text)) yield key;
     }
+  }
+}
+
+function contains(name, text) {
+  return keyLabel(name).toLowerCase().includes(text.toLowerCase());
+}
+
+async function* deletedKeys(scopes, signal) {
+  const { oldest_revision: since, current_revision: until } = await readHistory({}, signal);
+  for (const scope of scopes) {
+    const target = scope.isFolder ? { prefix: scope.key } : { key: scope.key };
+    for await (const { key, revision } of eventsOf(target, { since, events: "delete" }, signal)) {
+      if (revision > until || (key === undefined && revision === until)) break;
+      if (key !== undefined) yield key;
+    }
+  }
+}
+
+/** Yields the existing keys, and then the deleted ones. A folder that is gone is one result. */
+async function* matches(query, signal) {
+  await new Promise((resolve) => setTimeout(resolve, TYPING_MS));
+  const scopes = await scopesOf(signal);
+  const [existing, deleted] = [new Set(), new Set()];
+  for await (const key of existingMatches(query, scopes, signal)) {
+    for (const name of [...parentFolders(key), key]) existing.add(name);
+    yield { kind: "key", name: key };
+  }
+  if (query.revision !== null) return;
+  const isGone = (name) => contains(name, query.text) && !existing.has(name);
+  for await (const key of deletedKeys(scopes, signal)) {
+    if (!isGone(key)) continue;
+    const folder = parentFolders(key).find((each) => isGone(each) && isReadable(each, scopes));
+    const name = folder ?? key;
+    if (!deleted.has(name)) yield { kind: folder ? "prefix" : "key", name, note: "deleted" };
+    deleted.add(name);
   }
 }
 
@@ -77,8 +115,8 @@ function startSearch(text, revision) {
 
 /** Opens an only or exact result, or else focuses the first. Returns false if it is too early. */
 function enter({ found, isDone }, text) {
-  if (found[0] === bytesOfText(text) || (isDone && found.length === 1)) {
-    navigate(keysHash({ key: found[0], revision: state.route.revision }));
+  if (found[0]?.name === bytesOfText(text) || (isDone && found.length === 1)) {
+    navigate(keysHash({ [found[0].kind]: found[0].name, revision: state.route.revision }));
   } else if (found.length > 1) document.querySelector(".tree .row")?.focus();
   else return isDone;
   return true;
@@ -95,9 +133,9 @@ export function Search({ text, onEntered }) {
   };
   useLayoutEffect(() => {
     const started = startSearch(text, revision);
-    show(started, 0);
+    show(started, page);
     return started.stop;
-  }, [revision]);
+  }, [revision, state.refreshes]);
   useLayoutEffect(() => {
     if (onEntered && search !== null && enter(search, text)) onEntered();
   });
@@ -108,8 +146,9 @@ export function Search({ text, onEntered }) {
     <p class="hint" aria-live="polite">${error === null && summaryOf(search)}</p>
     <${Problem} error=${error} />
     <ul>
-      ${found.slice(page * PAGE, (page + 1) * PAGE).map((key) => {
-        return html`<${KeyRow} key=${key} name=${key} text=${marked(keyLabel(key), text)} />`;
+      ${found.slice(page * PAGE, (page + 1) * PAGE).map((result) => {
+        const label = marked(keyLabel(result.name), text);
+        return html`<${KeyRow} key=${result.name} ...${result} text=${label} />`;
       })}
     </ul>
     <${Pager} label="results" text=${`Page ${page + 1}`} isNeeded=${page > 0 || hasNext}

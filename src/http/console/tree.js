@@ -61,7 +61,7 @@ function Folder({ prefix }) {
             return html`<${FolderRow} key=${item.key} name=${item.key} text=${text} />`;
           const isChanged = item.revision > data.before;
           return html`<${KeyRow} key=${`${item.key}\0`} name=${item.key} text=${text}
-            isChanged=${isChanged} />`;
+            note=${isChanged && "changed"} />`;
         })}
       </ul>
       ${ranges && html`<p class="hint">You can also read ${ranges}: see the Users tab.</p>`}
@@ -101,14 +101,14 @@ function FolderRow({ name, text }) {
   `;
 }
 
-export function KeyRow({ name, text, isChanged }) {
-  const { key, revision } = state.route;
+export function KeyRow({ name, text, note, kind = "key" }) {
+  const { [kind]: selected, revision } = state.route;
   return html`
     <li>
-      <a class="row leaf" href=${keysHash({ key: name, revision })} title=${keyLabel(name)}
-        tabindex="-1" aria-current=${key === name ? "true" : null}>
+      <a class="row leaf" href=${keysHash({ [kind]: name, revision })} title=${keyLabel(name)}
+        tabindex="-1" aria-current=${selected === name ? "true" : null}>
         <span class="text">${text}</span>
-        ${isChanged && html`<span class="changed">changed</span>`}
+        ${note && html`<span class="changed">${note}</span>`}
       </a>
     </li>
   `;

@@ -19,12 +19,12 @@ const ACTIONS = {
   lock: (keys) => `Leave out ${keys} of locks and elections.`,
   lease_ended: (keys) => `Leave out ${keys} whose lease or TTL has ended.`,
 };
-/** What has happened to a key, by the action that undoes it. */
-const KINDS = { create: "deleted", update: "changed", delete: "created" };
+const KINDS = { create: "restored", update: "reverted", delete: "deleted" };
 const REASONS = {
   lock: "lock or election",
   changed: "changed meanwhile",
   lease_ended: "lease or TTL ended",
+  lease_denied: "no access to its lease",
   too_large: "value too large",
 };
 
@@ -33,30 +33,37 @@ export function offerUndo(text, wanted) {
   notify(text, false, { title: "Undo", run: () => planAndAsk(wanted) });
 }
 
-/** `wanted` is `{ target, revision, present }`, as for `planUndo`. */
-export function planAndAsk(wanted) {
-  return askToUndo(planUndo(wanted));
+/** `wanted` is an argument of `planUndo`. The dialog offers the other `choices` in its place. */
+export function planAndAsk(wanted, choices = []) {
+  const alternatives = choices
+    .filter((each) => each !== wanted)
+    .map((each) => ({ title: `Preview ${nameOf(each)}`, run: () => planAndAsk(each, choices) }));
+  return askToUndo(planUndo(wanted), alternatives);
+}
+
+function nameOf({ target, changedAt }) {
+  if (changedAt !== undefined) return "only the keys of this change";
+  return keyLabel(target.key ?? target.prefix) || "all keys";
 }
 
 /** Opens the preview of a plan, or of the promise of one. It works while editing is off. */
-export async function askToUndo(planned) {
+export async function askToUndo(planned, alternatives = []) {
   try {
     const plan = await planned;
-    preview(plan, await problemOf(plan));
+    preview(plan, await problemOf(plan), alternatives);
   } catch (error) {
     notify(toSentence(error.message), true);
   }
 }
 
-function preview(plan, problem) {
-  const { target, revision, steps } = plan;
+function preview(plan, problem, alternatives) {
+  const { revision, steps } = plan;
   const byAction = Object.groupBy(steps, ({ action, reason }) => reason ?? action);
   const job = { total: steps.length, done: 0, leftOut: [], isStarted: false };
   const stop = new AbortController();
   const hasWrites = steps.some(({ action }) => action !== "skip");
-  const name = keyLabel(target.key ?? target.prefix) || "all keys";
   openDialog({
-    title: `Return ${name} to revision ${withTime(revision)}?`,
+    title: `Return ${nameOf(plan)} to revision ${withTime(revision)}?`,
     text: hasWrites
       ? "A key that another client changes meanwhile is reported, and not overwritten."
       : "There is nothing to write.",
@@ -71,6 +78,7 @@ function preview(plan, problem) {
       <${Progress} job=${job} />
     `,
     action: hasWrites && !problem && (state.isUnlocked ? "Undo" : "Enable editing and undo"),
+    alternatives,
     isDanger: true,
     onCancel: () => stop.abort(new Error("you cancelled it")),
     run: () => write(plan, job, stop.signal),
@@ -97,7 +105,9 @@ async function write(plan, job, signal) {
   const review = () => navigate(keysHash({ ...target, revision: present, view: "compare" }));
   if (job.done > 0) notify(text, false, { title: "Review or revert", run: review });
   change({ isTimeBarOpen: false });
-  navigate(keysHash(failure === null ? target : { ...target, revision, view: "compare" }));
+  // A comparison selects all keys of the target, so an undo of one change continues from its row.
+  const compares = failure !== null && plan.changedAt === undefined;
+  navigate(keysHash(compares ? { ...target, revision, view: "compare" } : target));
   if (failure === null && job.leftOut.length === 0) return;
   const left = `${plural(job.leftOut.length, "key")} left out`;
   openDialog({
@@ -108,10 +118,10 @@ async function write(plan, job, signal) {
   });
 }
 
-/** What has happened to a step's key, or why it is left out. */
+/** What the undo does to a step's key, or why it is left out. */
 export function Badge({ step, result = step.reason }) {
   const kind = result === undefined ? KINDS[step.action] : "skipped";
-  return html`<span class="badge ${kind}">${REASONS[result] ?? `was ${kind}`}</span>`;
+  return html`<span class="badge ${kind}">${REASONS[result] ?? `will be ${kind}`}</span>`;
 }
 
 function Keys({ outcomes }) {

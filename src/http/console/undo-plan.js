@@ -23,15 +23,23 @@ function stepsOf({ target, revision, present }, signal) {
   return stepsBetween(keysOf(target, revision, signal), keysOf(target, present, signal));
 }
 
+async function changedKeys({ target, changedAt }, signal) {
+  const steps = stepsOf({ target, revision: changedAt - 1, present: changedAt }, signal);
+  return new Set(await Array.fromAsync(steps, ({ key }) => key));
+}
+
 /**
  * Compares `target` at `revision` with its state at `present`, or else now. Returns the plan: these
- * three, and the `steps` that undo the changes in between.
+ * three, and the `steps` that undo the changes in between. With `changedAt`, the plan has only the
+ * keys that this revision has changed.
  */
 export async function planUndo({ onStep = () => {}, ...wanted }, signal) {
   wanted.present ??= (await readHistory({ min_revision: state.minRevision }, signal)).revision;
+  const only = wanted.changedAt === undefined ? null : await changedKeys(wanted, signal);
   const steps = [];
   let size = 0;
   for await (const step of stepsOf(wanted, signal)) {
+    if (only?.has(step.key) === false) continue;
     size += step.value.length;
     steps.push(size <= KEPT_BYTES_MAX ? step : { ...step, value: null });
     onStep();

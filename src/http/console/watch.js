@@ -45,11 +45,11 @@ function queryOf({ key, prefix }) {
 }
 
 /**
- * Yields `{ key, what, revision }` for each change after `since`, or from now on if that is null.
+ * Yields `{ key, what, revision }` for each change after `since`, or from now on without it.
  * Yields `{ revision }` once it has caught up, and now and then. Throws if the stream ends.
  */
-export async function* eventsOf(target, since, signal) {
-  const path = apiPath("/v1/watch", { ...queryOf(target), since, consistency: "stale" });
+export async function* eventsOf(target, { since, events }, signal) {
+  const path = apiPath("/v1/watch", { ...queryOf(target), since, events, consistency: "stale" });
   const response = await send(path, { signal });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   const messages = [];
@@ -84,7 +84,7 @@ async function follow(target, stopped) {
   try {
     const isFlooded = floodMeter();
     let isNew = true;
-    for await (const { key } of eventsOf(target, null, signal)) {
+    for await (const { key } of eventsOf(target, {}, signal)) {
       changes.problem = null;
       if (isNew || key !== undefined) changes.count += 1;
       isNew = false;
