@@ -1,7 +1,7 @@
 /** Prints the changes that `quorate history` has found, with their times. */
 import { formatTime } from "../lib/node-time.ts";
 import type { HistoryQuery, HistorySource } from "./history-sources.ts";
-import type { Output } from "./output.ts";
+import { displayKey, type Output } from "./output.ts";
 import { warnIfEmpty } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
 import { type Change, formatChange } from "./watch-command.ts";
@@ -27,9 +27,10 @@ export async function printHistory(
     const times = await source.timesOf(rows.map(({ change }) => change.revision));
     const width = formatLocalTime(Date.now()).length;
     for (const [at, { change, count, lastKey }] of rows.entries()) {
-      const key = count === 1 ? change.key : `${count} keys, from ${change.key} to ${lastKey}`;
+      const key = `${count} keys, from ${displayKey(change)} to ${lastKey}`;
+      const shown: Change = count === 1 ? change : { ...change, key, keyEncoding: "utf8" };
       const options = { output, previous: previous && count === 1 };
-      const { text, data, raw } = formatChange({ ...change, key }, options);
+      const { text, data, raw } = formatChange(shown, options);
       const time = times[at] ?? null;
       const [local, utc] = time === null ? ["-", null] : [formatLocalTime(time), formatTime(time)];
       output.printUnescaped(`${local.padEnd(width)} ${text}`, { ...data, time: utc }, [
@@ -67,7 +68,7 @@ async function* rowsOf(changes: HistorySource["changes"], isTable: boolean): Asy
     }
     if (!isTable || change.type === "put") yield single(change);
     else if (++count <= LISTED_DELETES_MAX) run.push(change);
-    lastKey = change.key;
+    lastKey = displayKey(change);
   }
   yield* rowsOfRun(run);
 }

@@ -129,6 +129,11 @@ function rawField(value: unknown): string {
   return oneLine(typeof value === "string" ? value : JSON.stringify(value));
 }
 
+/** A key for a table, in which base64 would look like another key. */
+export function displayKey({ key, keyEncoding }: NamedKey): string {
+  return keyEncoding === "base64" ? displayValue(Buffer.from(key, keyEncoding)) : key;
+}
+
 /** Escapes control characters like `oneLine`, but keeps line feeds and tabs. */
 function escapeForTerminal(text: string): string {
   return text.replace(/[^\n\t]+/g, oneLine);
@@ -193,7 +198,7 @@ export function entryToListItem(entry: Entry, { keysOnly = false, ttl = false } 
   const value = displayValue(entry.bytes);
   return {
     row: {
-      key,
+      key: displayKey(entry),
       ...(!keysOnly && { value: truncate(value), version, revision }),
       ...(ttl && { ttl: ttlMs === null ? null : formatTimeLeft(ttlMs) }),
     },

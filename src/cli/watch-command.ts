@@ -15,6 +15,7 @@ import {
   keyToJson,
   oneLine,
   type Output,
+  displayKey,
   displayValue,
   decodeUtf8,
   valueToJson,
@@ -156,7 +157,8 @@ function textOf(
   event: Change,
   { output, previous }: { readonly output: Output; readonly previous: boolean },
 ): string {
-  const { type, key, revision } = event;
+  const { type, revision } = event;
+  const key = displayKey(event);
   const value = event.type === "put" ? `  ${truncate(displayValue(event.bytes))}` : "";
   const before = event.previous && truncate(displayValue(event.previous.bytes));
   const was = `it was ${before ?? "absent"}`;

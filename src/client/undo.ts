@@ -48,8 +48,11 @@ export interface Step {
   readonly addedTtls: number;
 }
 
-/** `changed` means that another client has changed the key since it was compared. */
-export type StepResult = "done" | "changed" | "too_large" | SkipReason;
+/**
+ * `changed` means that another client has changed the key since it was compared. `lease_denied`
+ * means that its lease has other keys, which the user may not write.
+ */
+export type StepResult = "done" | "changed" | "too_large" | "lease_denied" | SkipReason;
 
 export interface Outcome {
   readonly step: Step;
@@ -72,6 +75,8 @@ const PAGE_KEYS = 1_000;
 const BATCH_KEYS_MAX = 128;
 const BATCH_BYTES_MAX = 1024 * 1024;
 const TOO_LARGE = 413;
+/** Only the message tells this denial from that of a key, which stops the undo. */
+const LEASE_DENIED = /to write every key of the lease/;
 /** The server takes the ids of the leases of TTLs from this one on. */
 const TTL_LEASE_ID_MIN = 2 ** 52;
 /** The shortest TTL that the API accepts. */
@@ -259,6 +264,7 @@ async function write(send: Send, batch: readonly Step[]): Promise<StepResult | n
   } catch (error) {
     const { code, status } = error as { code?: unknown; status?: unknown };
     if (code === "LEASE_NOT_FOUND") return "lease_ended";
+    if (code === "PERMISSION_DENIED" && LEASE_DENIED.test(String(error))) return "lease_denied";
     if (code === "NO_SPACE" && batch.length > 1) return null;
     if (status === TOO_LARGE) return "too_large";
     throw error;

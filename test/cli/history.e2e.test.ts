@@ -5,6 +5,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { call } from "../support/client.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 import { CliFixture } from "./fixture.ts";
@@ -144,4 +145,17 @@ test.each([
 ])("--at %s warns only of a fraction of a second", async (time, warns) => {
   const { stderr } = await cli.call(["list", "--at", time]);
   expect(stderr.includes("--at ignores the fraction"), stderr).toBe(warns);
+});
+
+test("tables show the bytes of binary keys, and JSON marks their base64", async () => {
+  const success = [1, 2, 3, 4, 5, 6].map((at) => ({
+    put: { key: btoa(`bin/\xff${at}`), key_encoding: "base64", value: "v" },
+  }));
+  await call(`${cli.endpoints}/v1/txn`, { method: "POST", body: { success } });
+  expect((await table("list", "bin/")).stdout).toContain("bin/\\xff1");
+  await client.deletePrefix("bin/");
+  const { stdout } = await table("history", "--prefix", "bin/");
+  expect(stdout).toContain("bin/\\xff1  v");
+  expect(stdout).toContain("6 keys, from bin/\\xff1 to bin/\\xff6");
+  expect((await history("--prefix", "bin/"))[0]).toMatchObject(success[0].put);
 });

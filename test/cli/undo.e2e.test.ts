@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { formatLocalTime } from "../../src/cli/times.ts";
 import { QuorateClient } from "../../src/client/index.ts";
+import { call as request } from "../support/client.ts";
 import { LONG_TIMEOUTS } from "../support/stable-leader.ts";
 import { until } from "../support/until.ts";
 import { CliFixture, UNREACHABLE_URL } from "./fixture.ts";
@@ -244,6 +245,44 @@ test("undo requires read and write permission on the prefix", async () => {
   expect(stderr).toContain("its quota is 0");
   const headers = { authorization: `Basic ${btoa("read:p")}` };
   expect((await fetch(`${own.endpoints}/v1/quotas?prefix=`, { headers })).status).toBe(403);
+});
+
+test("undo skips a key whose lease is shared with keys that the user may not write", async () => {
+  const own = await CliFixture.start();
+  onTestFinished(() => own.end());
+  const api = async (method, path, body?) =>
+    (await request(`${own.endpoints}/v1/${path}`, { method, body })).body;
+  const { id: lease } = await api("POST", "leases", { ttl: 600 });
+  for (const key of ["p/2", "q"]) await api("PUT", `kv/${key}`, { value: "v", lease });
+  for (const key of ["p/1", "p/3"]) await api("PUT", `kv/${key}`, { value: "v" });
+  await api("DELETE", "kv?prefix=p/");
+  await api("PUT", "roles/p", { permissions: [{ right: "readwrite", prefix: "p/" }] });
+  for (const name of ["p", "root"])
+    await api("PUT", `users/${name}`, { password: "p", roles: [name] });
+  await api("PUT", "auth", { enabled: true });
+  const undoAs = (user: string) =>
+    own.call(["undo", "p/", "--to", "5", "--yes", "-u", `${user}:p`]);
+  const restricted = await undoAs("p");
+  expect(restricted.code, restricted.stderr).toBe(6);
+  expect(linesOf(restricted)).toMatchObject([
+    { key: "p/2", reason: "lease_denied" },
+    { created: 2, skipped: 1 },
+  ]);
+  expect(linesOf(await undoAs("root"))).toMatchObject([{ created: 1, skipped: 0 }]);
+});
+
+test("undo warns of the names that match no key in either state", async () => {
+  for (const key of ["same/1", "gone/1"]) await client.put(key, "v");
+  const to = await revision();
+  await client.delete("gone/1");
+  await client.put("new/1", "v");
+  const names = ["same/", "gone/", "new/", "säme/", "--exact", "same"];
+  const { code, stderr } = await undo(...names, "--to", to, "--dry-run");
+  expect(code).toBe(0);
+  expect(stderr.match(/no key .*"/g)).toEqual([
+    'no key starts with "säme/"',
+    'no key is named "same"',
+  ]);
 });
 
 test("revision timestamps match on all nodes, and survive restarts and restores", async () => {

@@ -53,6 +53,7 @@ const PREVIEW_KEYS = 20;
 const REASONS: Readonly<Record<Exclude<StepResult, "done">, string>> = {
   changed: "it has changed meanwhile",
   lease_ended: "its lease or TTL has ended",
+  lease_denied: "its lease has other keys, which you may not write",
   lock: "it belongs to a lock or an election",
   too_large: "its value is too large for this cluster",
 };
@@ -72,6 +73,7 @@ export async function undo(
   const { revision: before } = await historyAt(caller);
   const again = flags.to === undefined ? "" : ` with --to ${source.revision}`;
   const job = { session, send, selection, targets: targetsOf(selection), source, before, again };
+  await warnOfEmptyTargets(job);
   if (flags.dryRun === true) {
     const counts = await preview(stepsOf(job), output, Number.POSITIVE_INFINITY);
     output.print(planText(job, counts), ...summaryOf(job, counts, { dry_run: true }));
@@ -101,6 +103,18 @@ function targetsOf({ prefixes, keys }: Selection): readonly Target[] {
 async function* stepsOf({ send, targets, source, before }: Undo): AsyncIterable<Step> {
   for (const target of targets) {
     yield* stepsBetween(source.keys(target), keysAt(send, { ...target, revision: before }));
+  }
+}
+
+/** Otherwise a mistyped name would look like one whose keys are unchanged. */
+async function warnOfEmptyTargets({ session, send, targets, source, before }: Undo): Promise<void> {
+  for (const target of targets) {
+    if ((await source.keys(target).next()).done !== true) continue;
+    if ((await keysAt(send, { ...target, revision: before }).next()).done !== true) continue;
+    const [verb, bytes] =
+      "key" in target ? ["is named", target.key] : ["starts with", target.prefix];
+    const name = JSON.stringify(Buffer.from(bytes, "latin1").toString());
+    session.warn(`no key ${verb} ${name}, now or at revision ${source.revision}`);
   }
 }
 
@@ -147,7 +161,7 @@ async function write(job: Undo, readSteps: () => Steps, signal: AbortSignal): Pr
   try {
     for await (const { step, result } of applySteps(send, readSteps)) {
       count(counts, step, result);
-      isPartial ||= result === "changed" || result === "too_large";
+      isPartial ||= result === "changed" || result === "too_large" || result === "lease_denied";
       if (result === "done") progress.show(pluralize(writesOf(counts), "key"));
       else {
         progress.end();
