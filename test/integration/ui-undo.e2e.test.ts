@@ -97,7 +97,7 @@ test.skipIf(browserPath === null)("an undo from a row keeps 100 unrelated writes
   expect(unrelated).toHaveLength(100);
 
   const ui = await ConsolePage.open(browser, `${url}/ui#/keys`);
-  const undoFrom = ({ revision }) =>
+  const undoFrom = (revision: number) =>
     ui.page
       .locator(".changes li", { hasText: `revision ${revision}` })
       .getByRole("button")
@@ -107,7 +107,7 @@ test.skipIf(browserPath === null)("an undo from a row keeps 100 unrelated writes
   await ui.page.locator(".tree .row", { hasText: "shop/deleted" }).click();
   await ui.shows("2 keys deleted", ".changes");
   await capture(ui, "search");
-  await undoFrom({ revision: 3 });
+  await undoFrom(3);
   await ui.confirm("Enable editing and undo");
   expect(await values("shop/")).toEqual(["good", "good"]);
   await ui.shows("3 results");
@@ -117,16 +117,16 @@ test.skipIf(browserPath === null)("an undo from a row keeps 100 unrelated writes
     [shop, "shop/"],
     [["shop/cart"], "shop/cart"],
     [["shop/cart", "workshop"], "only the keys of this change"],
-  ]) {
-    const mistake = await put("wrong", ...keys);
-    await put("kept", `later/${mistake.revision}`);
+  ] as const) {
+    const mistake = Number((await put("wrong", ...keys)).revision);
+    await put("kept", `later/${mistake}`);
     await ui.go("#/keys");
     await ui.shows("later/", ".changes");
     await undoFrom(mistake);
     await ui.shows(`Return ${name} to revision`, "dialog");
     await ui.click("Preview all keys", "dialog");
     await ui.shows(/later\/\d+will be deleted/, "dialog");
-    await capture(ui, `wider-${mistake.revision}`);
+    await capture(ui, `wider-${mistake}`);
     await ui.click(`Preview ${name}`, "dialog");
     await ui.confirm("Undo");
     expect([...(await values("shop/")), ...(await values("workshop"))]).toEqual([

@@ -10,7 +10,7 @@ let lastId = 0;
  * Shows `{ title, text, body, fields, action, cancel, isDanger, isWide, run, onCancel }`. `run`
  * gets the values of the fields by name, and its error is shown in the dialog. A field is
  * `{ name, label, value, type, hint, isRequired, mustBe }`, or has its own component in `Input`.
- * Each of `alternatives` is `{ title, run }`, for a button that closes the dialog first.
+ * Each of `alternatives` is `{ title, run }`, for a further button, whose `run` gets `close`.
  */
 export function openDialog(about) {
   lastId += 1;
@@ -70,12 +70,8 @@ function Form({ about }) {
         })}
         ${problem && html`<p class="problem" role="alert">${problem}</p>`}
         ${about.alternatives?.map(({ title: label, run }) => {
-          const choose = () => {
-            onCancel();
-            run();
-          };
           return html`<button type="button" class="alternative" disabled=${isBusy}
-            onClick=${choose}>${label}</button>`;
+            onClick=${() => run(close)}>${label}</button>`;
         })}
         <footer>
           <button type="button" onClick=${onCancel}>${cancel}</button>

@@ -37,7 +37,13 @@ export function offerUndo(text, wanted) {
 export function planAndAsk(wanted, choices = []) {
   const alternatives = choices
     .filter((each) => each !== wanted)
-    .map((each) => ({ title: `Preview ${nameOf(each)}`, run: () => planAndAsk(each, choices) }));
+    .map((each) => ({
+      title: `Preview ${nameOf(each)}`,
+      run(close) {
+        close();
+        return planAndAsk(each, choices);
+      },
+    }));
   return askToUndo(planUndo(wanted), alternatives);
 }
 
