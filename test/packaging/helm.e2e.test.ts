@@ -170,6 +170,17 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect(find("Service", "kv-quorate-nodes").metadata.labels).toMatchObject(matchLabels);
   });
 
+  test("restores from S3 with the secret of the backups, without making any", () => {
+    const restore = { from: "s3://bucket/kv", to: "2026-05-04T14:05:00+0000" };
+    const find = render({ backup: { existingSecret: "aws" }, restore });
+    const [{ envFrom }] = find("StatefulSet").spec.template.spec.containers;
+    expect(envFrom).toEqual([{ secretRef: { name: "aws" } }]);
+    expect(configWith({}, environmentOf(find, "kv-quorate-0"))).toMatchObject({
+      backupTo: null,
+      restoreTo: { at: new Date("2026-05-04T14:05:00Z") },
+    });
+  });
+
   test("mounts every volume, and runs under the service account", () => {
     const find = render(EVERYTHING);
     const { volumes, containers, serviceAccountName } = find("StatefulSet").spec.template.spec;
@@ -233,6 +244,7 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     [{ persistence: { enabled: false } }, "enabled"],
     [{ backup: { to: "/tmp/backups" } }, "s3://"],
     [{ backup: { recipient: "age1" } }, "backups need backup.to"],
+    [{ backup: { existingSecret: "aws" } }, "backups need backup.to"],
     [{ tls: { existingSecret: "mine" } }, "needs tls.enabled"],
     [{ auth: { rootPassword: "a", existingSecret: "b" } }, "set either"],
     [{ restore: { to: "latest" } }, "needs restore.from"],

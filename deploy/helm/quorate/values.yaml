@@ -36,6 +36,7 @@ tls:
   # authentication, and name NAME.NAMESPACE.svc, *.NAME-nodes.NAMESPACE.svc and localhost.
   # Without one, the chart creates the secret NAME-tls for ten years. Like the volumes, it outlives
   # `helm uninstall`. Tools that use `helm template`, such as Argo CD, need an existing secret.
+  # docs/KUBERNETES.md describes how to renew either.
   existingSecret: ""
 
 auth:
@@ -50,6 +51,7 @@ backup:
   to: ""
   existingClaim: ""
   # A secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID.
+  # A restore uses it too, even if this release makes no backups.
   existingSecret: ""
   every: 6h
   keep: 28

@@ -12,7 +12,8 @@
 {{- if and .to .existingClaim -}}
 {{- fail "set either backup.to or backup.existingClaim" -}}
 {{- end -}}
-{{- if and (or .recipient .existingSecret) (not (or .to .existingClaim)) -}}
+{{- $isSecretForBackups := and .existingSecret (not $.Values.restore.from) -}}
+{{- if and (or .recipient $isSecretForBackups) (not (or .to .existingClaim)) -}}
 {{- fail "backups need backup.to or backup.existingClaim" -}}
 {{- end -}}
 {{- end -}}
