@@ -8,7 +8,7 @@ import { setImmediate as pause } from "node:timers/promises";
 import { archiveFolder, encodePart, labelName, partName } from "../src/backup/archive-format.ts";
 import { prune } from "../src/backup/archive-pruning.ts";
 import { findTail, survey } from "../src/backup/archive-survey.ts";
-import { listClusters } from "../src/backup/backup-file.ts";
+import { listTimelines } from "../src/backup/timelines.ts";
 import { Identities } from "../src/backup/decryption.ts";
 import { FolderTarget } from "../src/backup/folder-target.ts";
 import { inspectLocation } from "../src/backup/inspect-location.ts";
@@ -75,7 +75,7 @@ async function measure(folder: string, parts: number) {
   const poll = await longestTurnMs(() => findTail(place, end));
   const surveyed = await longestTurnMs(() => survey(place));
   const startedAt = performance.now();
-  const [location] = await listClusters(target);
+  const [location] = await listTimelines(target);
   const { damage } = await inspectLocation(location, new Identities(undefined), () => {});
   if (damage.length > 0) throw new Error(damage.join("\n"));
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);

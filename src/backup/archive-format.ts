@@ -43,17 +43,40 @@ export interface Seal {
   readonly recipients: string;
 }
 
+/** An empty file whose name records why a generation began. */
+export interface Start {
+  readonly name: string;
+  readonly generation: number;
+  /** Whether the writer's log differed from the archive. Otherwise it only lacked entries. */
+  readonly isFork: boolean;
+}
+
+/** The cluster that another was restored from. An empty file of the new cluster has it as a name. */
+export interface Origin {
+  readonly cluster: string;
+  /** A generation of the restored timeline, or 0 if that is unknown. */
+  readonly generation: number;
+  /** The last log entry that the old cluster was known to have at the restore. */
+  readonly index: number;
+  /** The new cluster reuses no revision up to this one. */
+  readonly revision: number;
+}
+
 /** Parts and labels are in the order of `comparePoints`. Seals are grouped `byDate`. */
 export interface Listing {
   readonly parts: readonly Part[];
   readonly labels: readonly Label[];
   readonly seals: ReadonlyMap<number, readonly Seal[]>;
+  readonly starts: readonly Start[];
+  readonly origin: Origin | null;
 }
 
 const PART = /^(\d{6,})-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)\.log$/;
 const LABEL = /^backup-(\d+)-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)-(\d+)\.label$/;
 const SEAL = /^backup-(\d+)-(\d+)-([0-9a-z]+)\.seal$/;
-/** Parts sort before this name, and labels and seals after it. */
+const START = /^generation-(\d+)-(gap|fork)\.start$/;
+const ORIGIN = /^from-([\w-]+)-(\d+)-(\d+)-(\d+)\.origin$/;
+/** Parts sort before this name, and all other files after it. */
 export const AFTER_PARTS = "backup";
 const MAGIC = Buffer.from("QARC");
 const VERSION = 1;
@@ -106,6 +129,27 @@ export function sealName({ at, bytes, recipients }: Omit<Seal, "name">): string 
   return `backup-${at / 1_000}-${bytes}-${recipients}.seal`;
 }
 
+export function startName({ generation, isFork }: Omit<Start, "name">): string {
+  return `generation-${generation}-${isFork ? "fork" : "gap"}.start`;
+}
+
+export function originName({ cluster, generation, index, revision }: Origin): string {
+  return `from-${cluster}-${generation}-${index}-${revision}.origin`;
+}
+
+export function parseOrigin(name: string): Origin | null {
+  const [, cluster, ...numbers] = ORIGIN.exec(name) ?? [];
+  const [generation = 0, index = 0, revision = 0] = numbers.map(Number);
+  return cluster === undefined ? null : { cluster, generation, index, revision };
+}
+
+function parseStart(name: string): Start | null {
+  const [, generation, cause] = START.exec(name) ?? [];
+  return cause === undefined
+    ? null
+    : { name, generation: Number(generation), isFork: cause === "fork" };
+}
+
 /**
  * Parses the file names of an archive, and ignores any other names. A node passes `pause`, to let
  * other work run between slices.
@@ -116,6 +160,7 @@ export async function parseListing(
 ): Promise<Listing> {
   const [parts, labels] = [sortedSet<Part>(), sortedSet<Label>()];
   const seals: Seal[] = [];
+  const others: string[] = [];
   for (const [at, name] of names.entries()) {
     if (at % NAMES_PER_SLICE === NAMES_PER_SLICE - 1) await pause?.();
     const [, second, bytes, recipients] = SEAL.exec(name) ?? [];
@@ -123,6 +168,7 @@ export async function parseListing(
       seals.push({ name, at: 1_000 * Number(second), bytes: Number(bytes), recipients });
     const [, run, last, size, fingerprint, number, seconds] =
       PART.exec(name) ?? LABEL.exec(name) ?? [];
+    if ((fingerprint ?? recipients) === undefined) others.push(name);
     if (fingerprint === undefined) continue;
     const [generation, index, offset] = [Number(run), Number(last), Number(size)];
     if (seconds === undefined) {
@@ -133,7 +179,15 @@ export async function parseListing(
     }
   }
   await pause?.();
-  return { parts: parts.keysArray(), labels: labels.keysArray(), seals: byDate(seals) };
+  const starts = others.flatMap((name) => parseStart(name) ?? []);
+  const [origin = null] = others.sort().flatMap((name) => parseOrigin(name) ?? []);
+  return {
+    parts: parts.keysArray(),
+    labels: labels.keysArray(),
+    seals: byDate(seals),
+    starts,
+    origin,
+  };
 }
 
 /** Sorts as files are added, because one sort of all parts would take much longer than a slice. */

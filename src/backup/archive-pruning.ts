@@ -48,7 +48,7 @@ export async function prune(
 
 /** Labels come last, so that an interrupted prune leaves an archive that can be continued. */
 function* obsoleteFiles(
-  { parts, labels, seals }: Listing,
+  { parts, labels, seals, starts }: Listing,
   kept: PlacedBackup,
   remaining: readonly PlacedBackup[],
 ): Generator<{ readonly name: string }> {
@@ -64,4 +64,7 @@ function* obsoleteFiles(
   });
   for (const { at } of old) yield* seals.get(at) ?? [];
   yield* old;
+  // Without its start, a generation could be taken for the continuation of a backup that is left.
+  const first = remaining.reduce((min, each) => Math.min(min, each.generation), kept.generation);
+  yield* starts.filter(({ generation }) => generation < first);
 }

@@ -44,11 +44,15 @@ export interface Tail {
   readonly end: Point | null;
   /** Changes whenever a backup begins or is complete. */
   readonly backupNames: string;
+  readonly hasOrigin: boolean;
 }
 
 /** Lists only the files from the `known` end on, unless that end has vanished. */
 export async function findTail(place: ArchivePlace, known: Point | null): Promise<Tail> {
-  const { parts, labels, seals } = await list(place, known === null ? "" : sortKeyOf(known));
+  const { parts, labels, seals, origin } = await list(
+    place,
+    known === null ? "" : sortKeyOf(known),
+  );
   const last = parts.at(-1);
   const generation = Math.max(last?.generation ?? 0, labels.at(-1)?.generation ?? 0);
   const start = labels.find((label) => label.generation === generation) ?? null;
@@ -57,7 +61,7 @@ export async function findTail(place: ArchivePlace, known: Point | null): Promis
     return findTail(place, null);
   await place.pause();
   const names = labels.map(({ name, at }) => `${name} ${seals.get(at)?.length}`);
-  return { end, backupNames: names.join() };
+  return { end, backupNames: names.join(), hasOrigin: origin !== null };
 }
 
 export async function survey(place: ArchivePlace): Promise<Survey> {

@@ -18,9 +18,12 @@ import {
   encodePart,
   fingerprintOf,
   labelName,
+  type Origin,
+  originName,
   type Point,
   partName,
   sealName,
+  startName,
 } from "./archive-format.ts";
 import { prune } from "./archive-pruning.ts";
 import { ArchiveQueue, type LogSource } from "./archive-queue.ts";
@@ -58,6 +61,8 @@ export interface BackupSource {
   voters(): number;
   /** The cluster id, or null until the cluster's first command has set it. */
   clusterId(): string | null;
+  /** The cluster that this one was restored from, if the restore ran on this node. */
+  origin(): Origin | null;
   isQuarantined(): boolean;
   /** Whether a majority has had this node's state digest after this many commands. */
   isConfirmed(commands: number): boolean;
@@ -96,6 +101,8 @@ export class Archiver implements BackupHealth {
   #need: { readonly need: Need; readonly end: Point | null; readonly since: number } | null = null;
   /** When the first listing began that has failed or is still running. */
   #unansweredSince: number | null = null;
+  /** The last generation that differed from this node's log. The queue may drop the evidence. */
+  #foreignGeneration: number | null = null;
   #task: Situation["task"] = null;
   #isPruneDue = false;
   #backoff = { delayMs: 0, until: 0 };
@@ -257,10 +264,12 @@ export class Archiver implements BackupHealth {
 
   /** Finds the end of the archive. Surveys the location if that is due, or its backups changed. */
   async #look(place: ArchivePlace): Promise<void> {
-    const { settings, clock } = this.#deps;
+    const { source, settings, clock } = this.#deps;
     const before = this.#view;
     const known = before?.end ?? null;
     const tail = await findTail(place, known);
+    const origin = tail.hasOrigin ? null : source.origin();
+    if (origin !== null) await this.#write(place, originName(origin), []);
     // The node that began a generation lacked some entries. This one may still have them.
     if (before !== null && known !== null && (tail.end?.generation ?? 0) > known.generation) {
       const step = nextStep({ ...this.#situationIn(before), isStopping: true }, 0);
@@ -349,7 +358,7 @@ export class Archiver implements BackupHealth {
     const call = { ...internalCall(BEGIN_TIMEOUT_MS, clock), ...read };
     const backup = await source.backups.begin(call);
     try {
-      await this.#write(place, this.#labelOf(backup, { at, end }), []);
+      for (const mark of this.#marksOf(backup, { at, end })) await this.#write(place, mark, []);
       const bytes = await uploadBackup({
         backup,
         name,
@@ -379,22 +388,33 @@ export class Archiver implements BackupHealth {
     return this.#unusedSecond();
   }
 
-  /** A backup starts a new generation, unless this node can continue the archive from `end`. */
-  #labelOf(backup: Backup, { at, end }: { at: number; end: Point | null }): string {
+  /**
+   * The names of the files that precede a backup. It starts a new generation, unless this node can
+   * continue the archive from `end`.
+   */
+  #marksOf(backup: Backup, { at, end }: { at: number; end: Point | null }): readonly string[] {
     const position = must(backup.position, "a backup without a log position");
-    const newest = this.#view?.end ?? end;
-    const from = [newest, end].find((each) => each !== null && !this.#lacks(each));
-    const place = from
-      ? { generation: from.generation, offset: from.offset + this.#queue.sizeUpTo(position.index) }
-      : { generation: (newest?.generation ?? 0) + 1, offset: 0 };
-    const fingerprint = this.#fingerprint(position);
-    return labelName({
-      ...place,
-      index: position.index,
-      fingerprint,
+    const { index } = position;
+    const label = {
+      index,
+      fingerprint: this.#fingerprint(position),
       at,
       revision: backup.revision,
-    });
+    };
+    const newest = this.#view?.end ?? end;
+    const from = [newest, end].find((each) => each !== null && !this.#lacks(each));
+    if (from) {
+      const offset = from.offset + this.#queue.sizeUpTo(index);
+      return [labelName({ ...label, generation: from.generation, offset })];
+    }
+    const generation = (newest?.generation ?? 0) + 1;
+    // The backup has all committed entries, so an archive that ends later is from another log.
+    const isFork =
+      end?.generation === generation - 1 &&
+      (end.index > index || end.generation === this.#foreignGeneration);
+    const isGap = newest !== null && this.#deps.settings.partMs > 0;
+    const start = isFork || isGap ? [startName({ generation, isFork })] : [];
+    return [...start, labelName({ ...label, generation, offset: 0 })];
   }
 
   async #prune(place: ArchivePlace): Promise<void> {
@@ -418,7 +438,10 @@ export class Archiver implements BackupHealth {
   #lacks(end: Point | null): boolean {
     if (end === null) return false;
     const own = this.#deps.settings.partMs === 0 ? null : this.#queue.idAt(end.index);
-    return own === null || this.#fingerprint(own) !== end.fingerprint;
+    if (own === null) return true;
+    const isForeign = this.#fingerprint(own) !== end.fingerprint;
+    if (isForeign) this.#foreignGeneration = end.generation;
+    return isForeign;
   }
 
   #fingerprint(entry: EntryId): string {

@@ -1,5 +1,5 @@
 /** Orders full backups by their position in the log. Their dates may come from wrong clocks. */
-import { byDate, comparePoints, type Label, type Place } from "./archive-format.ts";
+import { byDate, comparePoints, type Label, type Listing, type Place } from "./archive-format.ts";
 import type { StoredBackup } from "./target.ts";
 
 export interface PlacedBackup extends StoredBackup, Place {
@@ -26,4 +26,13 @@ export function inLogOrder(
     return { name, at, bytes, label, generation, index };
   });
   return placed.sort((one, other) => comparePoints(one, other) || one.at - other.at);
+}
+
+/** The exact place of a backup, once its contents have shown that it ends with entry `index`. */
+export function placeOf(backup: PlacedBackup, index: number, { labels, parts }: Listing): Place {
+  // Two nodes that began a backup in the same second have left two labels.
+  const { generation } = labels.findLast((each) => each.at === backup.at && each.index === index) ??
+    parts.findLast((each) => each.first <= index + 1 && each.index > index) ??
+    labels.findLast((each) => each.index <= index) ?? { generation: 0 };
+  return { generation, index };
 }

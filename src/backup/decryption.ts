@@ -20,6 +20,17 @@ export interface Plaintext {
   readonly isEncrypted: boolean;
 }
 
+export interface KeyOptions {
+  /** A file with secret keys of age, for encrypted backups. */
+  readonly identityFile?: string | undefined;
+  /** The keys of `identityFile`, for a caller that reads more than once. */
+  readonly identities?: Identities;
+}
+
+export function identitiesOf({ identities, identityFile }: KeyOptions): Identities {
+  return identities ?? new Identities(identityFile);
+}
+
 /** The secret keys of an identity file. It is read once, as it may be a pipe. */
 export class Identities {
   readonly #path: string | undefined;

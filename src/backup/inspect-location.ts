@@ -1,14 +1,15 @@
-/** Verifies all files of one cluster in a `--backup-to` location, and finds what they restore. */
+/** Verifies all files of one timeline in a `--backup-to` location, and finds what they restore. */
 import { KvStore } from "../core/kv/store.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { byDate, comparePoints, type Part } from "./archive-format.ts";
 import { isWhole } from "./archive-survey.ts";
-import { explained, type Location, readSource } from "./backup-file.ts";
-import type { PlacedBackup } from "./backup-order.ts";
+import { readStored } from "./backup-file.ts";
+import { type PlacedBackup, placeOf } from "./backup-order.ts";
 import { type Identities, MissingKeyError } from "./decryption.ts";
 import { readParts } from "./part-reader.ts";
 import { isDamage, reachOf, replay } from "./replay.ts";
 import { backupName, reasonOf } from "./target.ts";
+import type { Timeline } from "./timelines.ts";
 
 /** A state in the location. Its fields are null if they are in files that cannot be read. */
 export interface Moment {
@@ -39,15 +40,15 @@ export interface LocationReport {
 
 /** Rejects with OperatorError if a file cannot be read for another reason than its contents. */
 export function inspectLocation(
-  location: Location,
+  timeline: Timeline,
   identities: Identities,
   onProgress: (files: number) => void,
 ): Promise<LocationReport> {
-  return new Inspection(location, identities, onProgress).run();
+  return new Inspection(timeline, identities, onProgress).run();
 }
 
 class Inspection {
-  readonly #location: Location;
+  readonly #timeline: Timeline;
   readonly #identities: Identities;
   readonly #onProgress: (files: number) => void;
   readonly #damage: string[] = [];
@@ -55,18 +56,19 @@ class Inspection {
   readonly #encrypted = new Set<string>();
   #files = 0;
 
-  constructor(location: Location, identities: Identities, onProgress: (files: number) => void) {
-    this.#location = location;
+  constructor(timeline: Timeline, identities: Identities, onProgress: (files: number) => void) {
+    this.#timeline = timeline;
     this.#identities = identities;
     this.#onProgress = onProgress;
   }
 
   async run(): Promise<LocationReport> {
-    const { listing, cluster, backups: listed } = this.#location;
+    const { listing, cluster, backups: listed } = this.#timeline;
     const backups: CheckedBackup[] = [];
     for (const backup of listed) backups.push(await this.#checkBackup(backup));
+    backups.sort(comparePoints);
     // Whatever precedes the oldest backup is being pruned.
-    const [oldest = { generation: 0, index: 0 }] = listed;
+    const [oldest = { generation: 0, index: 0 }] = backups;
     const stored = byDate(listed);
     for (const label of listing.labels.filter((each) => comparePoints(each, oldest) > 0)) {
       if (listing.seals.has(label.at) && !stored.has(label.at))
@@ -86,14 +88,14 @@ class Inspection {
   }
 
   async #checkBackup(backup: PlacedBackup): Promise<CheckedBackup> {
-    const { target, listing } = this.#location;
+    const { target, listing } = this.#timeline;
     const file = `${target.text}/${backup.name}`;
     const known = { ...backup, revision: backup.label?.revision ?? null, time: backup.at };
     try {
-      const bytes = await explained(file, () => target.read(backup.name));
-      const { store } = await readSource({ file, bytes }, {}, this.#identities);
+      const { store, meta } = await readStored(target, backup, { identities: this.#identities });
       const time = store instanceof KvStore ? timeOfState(store) : null;
-      return { ...backup, revision: store.revision, time, status: "intact" };
+      const place = placeOf(backup, meta.index, listing);
+      return { ...backup, ...place, revision: store.revision, time, status: "intact" };
     } catch (error) {
       const isEncrypted = error instanceof MissingKeyError;
       if (!isEncrypted && !isDamage(error)) throw error;
@@ -111,7 +113,7 @@ class Inspection {
 
   async #usableParts(parts: readonly Part[]): Promise<readonly Part[]> {
     const usable: Part[] = [];
-    for await (const { part, problem } of readParts(this.#location, parts, this.#identities)) {
+    for await (const { part, problem } of readParts(this.#timeline, parts, this.#identities)) {
       this.#onProgress(++this.#files);
       if (problem instanceof MissingKeyError) this.#encrypted.add(part.name);
       else if (problem !== null && !isDamage(problem)) throw problem;
@@ -122,7 +124,7 @@ class Inspection {
   }
 
   async #periodOf(from: CheckedBackup, chain: readonly Part[]): Promise<Period> {
-    const { listing, backups } = this.#location;
+    const { listing, backups } = this.#timeline;
     const end = chain.at(-1) ?? from;
     const later = listing.parts.find((part) => comparePoints(part, end) > 0);
     if (later?.generation === end.generation && later.first > end.index + 1)
@@ -137,8 +139,8 @@ class Inspection {
   /** Replays a whole period, which verifies the state digest in each of its parts. */
   async #replay(backup: PlacedBackup, parts: readonly Part[]): Promise<Moment> {
     const labels = backup.label === null ? [] : [backup.label];
-    const listing = { ...this.#location.listing, parts, labels };
-    const period = { ...this.#location, backups: [backup], listing };
+    const listing = { ...this.#timeline.listing, parts, labels };
+    const period = { ...this.#timeline, backups: [backup], listing, parent: null };
     try {
       const { store } = await replay(period, "latest", { identities: this.#identities });
       return { revision: store.revision, time: timeOfState(store) };

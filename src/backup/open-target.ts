@@ -33,3 +33,10 @@ export async function openTarget(text: string, lookup?: LookupFunction): Promise
 export function isS3(text: string): boolean {
   return text.startsWith("s3://");
 }
+
+/** Splits an S3 URL into that of its folder and a name, which is empty if there is none. */
+export function splitObject(url: string): readonly [folder: string, name: string] {
+  const [, folder = "", name = "", query = ""] =
+    /^(s3:\/\/[^?]+)\/([^/?]+)(\?.*)?$/.exec(url) ?? [];
+  return [folder + query, name];
+}

@@ -4,10 +4,10 @@ import type { Entry } from "../core/raft/entry.ts";
 import { must } from "../lib/assert.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { OperatorError } from "../lib/operator-error.ts";
-import { archiveFolder, decodePart, type Part } from "./archive-format.ts";
-import type { Location } from "./backup-file.ts";
+import { archiveFolder, decodePart, type Part, type Place } from "./archive-format.ts";
 import type { Identities } from "./decryption.ts";
 import { reasonOf } from "./target.ts";
+import type { Timeline } from "./timelines.ts";
 
 /** Parts are downloaded ahead within these limits, as each takes a round trip. */
 const AHEAD = { parts: 8, bytes: 32 * 1024 * 1024 };
@@ -24,8 +24,18 @@ export interface ReadPart {
   readonly problem: OperatorError | null;
 }
 
+/** Reads the parts of one generation that have entries after `place`. */
+export function readPartsAfter(
+  timeline: Timeline,
+  { generation, index }: Place,
+  identities: Identities,
+): AsyncIterable<ReadPart> {
+  const isAfter = (part: Part): boolean => part.generation === generation && part.index > index;
+  return readParts(timeline, timeline.listing.parts.filter(isAfter), identities);
+}
+
 export async function* readParts(
-  { target, cluster }: Location,
+  { target, cluster }: Timeline,
   parts: readonly Part[],
   identities: Identities,
 ): AsyncGenerator<ReadPart, void> {

@@ -4,12 +4,14 @@ import { formatTime } from "../lib/node-time.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { ambiguityMessage } from "../service/history.ts";
 import type { BackupContent, ReadBackupOptions, RestorePoint } from "./backup-content.ts";
-import { findLocation, readBackup } from "./backup-file.ts";
-import { describeState, reachOf, replay } from "./replay.ts";
+import { readBackup } from "./read-backup.ts";
+import { describeState, reachOf } from "./replay.ts";
+import type { Timeline } from "./timelines.ts";
 
 export interface PastState {
   /** The file that was read, or the full backup from which the log was replayed. */
   readonly file: string;
+  readonly timeline: Timeline | undefined;
   readonly store: KvStore;
   /**
    * The revision that `to` selects. It equals `store.revision` after a replay, and may be older for
@@ -30,17 +32,13 @@ export async function readStore(
   to: RestorePoint | undefined,
   options: ReadBackupOptions = {},
 ): Promise<PastState> {
-  const location = to === undefined ? null : await findLocation(from, options.cluster);
-  if (to !== undefined && location !== null) {
-    const { file, store, time, earlyEnd } = await replay(location, to, options);
-    if (earlyEnd !== null) throw pastEndError(earlyEnd, store.revision);
-    return { file, store, revision: store.revision, time };
-  }
-  const content = await readBackup(from, options);
+  const content = await readBackup(from, { ...options, to });
   try {
+    const { file, timeline, time, earlyEnd } = content;
     const store = storeOf(content);
-    const revision = revisionIn(store, to ?? "latest", content.file);
-    return { file: content.file, store, revision, time: store.times.timeOf(revision) };
+    if (earlyEnd) throw pastEndError(earlyEnd, store.revision);
+    const revision = timeline ? store.revision : revisionIn(store, to ?? "latest", file);
+    return { file, timeline, store, revision, time: time ?? store.times.timeOf(revision) };
   } finally {
     content.close?.();
   }

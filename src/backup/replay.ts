@@ -1,40 +1,39 @@
 /** Rebuilds the state at a time or revision from a full backup and the log archive after it. */
 import { type LogRange, WallClocks } from "../core/kv/mvcc/wall-clocks.ts";
 import { KvStore } from "../core/kv/store.ts";
+import type { Entry } from "../core/raft/entry.ts";
+import { decodeConfiguration } from "../core/raft/membership.ts";
+import type { Configuration } from "../core/raft/types.ts";
 import { AssertionError } from "../lib/assert.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { formatExactTime, formatTime } from "../lib/node-time.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { ambiguityMessage } from "../service/history.ts";
-import { joinClocks } from "./archive-clocks.ts";
+import { isOneLog, joinClocks, type LogClocks, readClocks } from "./archive-clocks.ts";
 import { archiveFolder, comparePoints, type EntryId, type Place } from "./archive-format.ts";
 import type { BackupContent, ReadBackupOptions, RestorePoint } from "./backup-content.ts";
-import { explained, type Location, readSource } from "./backup-file.ts";
-import type { PlacedBackup } from "./backup-order.ts";
-import { Identities } from "./decryption.ts";
-import { type ReadPart, readParts } from "./part-reader.ts";
+import { readStored } from "./backup-file.ts";
+import { type PlacedBackup, placeOf } from "./backup-order.ts";
+import { type Identities, identitiesOf } from "./decryption.ts";
+import { type ReadPart, readPartsAfter } from "./part-reader.ts";
+import { pathOf } from "./target.ts";
+import type { Timeline } from "./timelines.ts";
 
 /** A revision in this range may be a Unix time in seconds, from 2001 to 2096. */
 const UNIX_SECONDS = { min: 1e9, max: 4e9 };
 
-export interface Replayed extends BackupContent {
+export interface Replayed extends Required<Omit<BackupContent, "close">> {
   readonly store: KvStore;
-  /** When the revision was written, in Unix milliseconds; null if that was not recorded. */
-  readonly time: number | null;
-  /** If the archive ends before the requested time, says where. Later writes may have been lost. */
-  readonly earlyEnd: string | null;
 }
 
-interface ReplayOptions extends ReadBackupOptions {
-  /** The keys of `identityFile`, if it was read already. It may be a pipe. */
-  readonly identities?: Identities;
-}
+/** The requested state precedes a timeline. */
+class TooEarlyError extends OperatorError {}
 
 /** Rebuilds the state at `to`. Rejects with an OperatorError that says what can be restored. */
 export async function replay(
-  location: Location,
+  timeline: Timeline,
   to: RestorePoint,
-  options: ReplayOptions,
+  options: ReadBackupOptions,
 ): Promise<Replayed> {
   const { at, revision = Number.POSITIVE_INFINITY }: { at?: Date; revision?: number } =
     to === "latest" ? {} : to;
@@ -43,13 +42,40 @@ export async function replay(
     throw new OperatorError(`${formatExactTime(time)} is in the future: use an earlier time`);
   }
   try {
-    return await new Replay(location, { time, revision }, options).run();
+    const identities = identitiesOf(options);
+    return await replayLine(timeline, { time, revision }, { ...options, identities });
   } catch (error) {
     const mayBeTime = revision >= UNIX_SECONDS.min && revision < UNIX_SECONDS.max;
     if (mayBeTime && error instanceof OperatorError)
       error.message += `. A number is a revision: for a Unix time, use --to @${revision}`;
     throw error;
   }
+}
+
+/** Each timeline in a line of restores has the states of the time in which its cluster ran. */
+async function replayLine(
+  timeline: Timeline,
+  goal: Goal,
+  options: ReadBackupOptions,
+): Promise<Replayed> {
+  const { parent, cluster } = timeline;
+  try {
+    return await new Replay(timeline, goal, options).run();
+  } catch (error) {
+    if (!(error instanceof TooEarlyError) || parent === null) throw error;
+    if (goal.time === null && goal.revision > parent.lastRevision) throw error;
+  }
+  const replayed = await replayLine(parent.timeline, goal, options);
+  const { file, store, time, earlyEnd } = replayed;
+  if (earlyEnd === null && replayed.timeline === parent.timeline)
+    options.onWarning?.(
+      `that state is from the earlier timeline of cluster ${parent.timeline.cluster}`,
+    );
+  if (earlyEnd === null) return replayed;
+  throw new OperatorError(
+    `that time is in the gap before the first backup of cluster ${cluster}. The last state before ` +
+      `that is ${describeState(store.revision, time)}: use ${file} with --to ${store.revision}`,
+  );
 }
 
 /** The requested state. The latest one has no time, and an infinite revision. */
@@ -64,6 +90,7 @@ interface State {
   readonly generation: number;
   readonly store: KvStore;
   meta: EntryId;
+  configuration: Configuration | undefined;
   /** Whether the digest of any part has matched, which shows that the backup is sound. */
   isConfirmed: boolean;
   /** The refusal for a part whose digest did not match, unless a later part's has matched since. */
@@ -73,15 +100,17 @@ interface State {
 }
 
 class Replay {
-  readonly #location: Location;
+  readonly #timeline: Timeline;
   readonly #goal: Goal;
   readonly #options: ReadBackupOptions;
   readonly #identities: Identities;
   /** The clocks from the last loaded backup to the end of the archive. */
-  #clocks = new WallClocks();
-  /** Distinguishes clusters that have one id, because they were restored from one backup. */
-  #bumpRevision: number | null = null;
-  /** The generations of such other clusters. */
+  #clocks: WallClocks | undefined;
+  /** The same clocks, with the log that they are from. */
+  #later: LogClocks | null = null;
+  /** The clocks of the named backup, if there are other generations to compare with it. */
+  #named: LogClocks | null = null;
+  /** The generations that turned out to have another log than the named backup. */
   readonly #foreign = new Set<number>();
   /** Backups without a label whose contents are older than their date says. */
   readonly #misdated = new Set<PlacedBackup>();
@@ -90,61 +119,77 @@ class Replay {
   #oldest = "";
   #replayedBytes = 0;
 
-  constructor(location: Location, goal: Goal, options: ReplayOptions) {
-    this.#location = location;
+  constructor(timeline: Timeline, goal: Goal, options: ReadBackupOptions) {
+    this.#timeline = timeline;
     this.#goal = goal;
     this.#options = options;
-    this.#identities = options.identities ?? new Identities(options.identityFile);
+    this.#identities = identitiesOf(options);
   }
 
   async run(): Promise<Replayed> {
-    const { target, backups, named, isShared } = this.#location;
+    const { target, backups, named, isShared } = this.#timeline;
     if (named !== undefined && backups[0]?.generation !== backups.at(-1)?.generation)
-      this.#bumpRevision = await this.#bumpRevisionOf(named);
-    for (const backup of backups.filter((_, at) => this.#mayFit(at)).reverse()) {
-      const replayed = await this.#replayFrom(backup);
+      this.#named = await this.#load(named).then((state) => state && this.#clocksOf(state));
+    const candidates = [...this.#candidates()];
+    for (let backup = candidates.shift(); backup !== undefined; backup = candidates.shift()) {
+      const replayed = await this.#replayFrom(backup, candidates);
       if (replayed !== null) return replayed;
     }
-    const others = isShared ? ". To use another cluster's backups there, name one of them" : "";
+    const others = isShared ? ". To use another timeline there, name one of its backups" : "";
     throw (
       this.#failure ??
-      new OperatorError(
+      new TooEarlyError(
         `${target.text} does not reach back that far: it begins with ${this.#oldest}${others}`,
       )
     );
   }
 
-  async #bumpRevisionOf(backup: PlacedBackup): Promise<number | null> {
-    return (await this.#load(backup))?.store.bumpRevision ?? null;
-  }
-
-  /** Whether a backup is worth loading. Only its contents tell whether it precedes the goal. */
-  #mayFit(at: number): boolean {
-    const [backup, ...later] = this.#location.backups.slice(at);
+  /** The backups worth loading, newest first. Only their contents tell which precede the goal. */
+  *#candidates(): Generator<PlacedBackup> {
+    const { backups } = this.#timeline;
     const { time, revision } = this.#goal;
-    // An idle cluster had the state of its oldest backup earlier, too.
-    if (backup === undefined || at === 0) return true;
-    if (time === null) return (backup.label?.revision ?? 0) <= revision;
-    // The newest backup has the latest clocks. A date after that of a later backup is wrong.
-    return backup.at <= time || later.length === 0 || later.some((each) => each.at < backup.at);
+    let earliest = Number.POSITIVE_INFINITY;
+    for (const backup of backups.toReversed()) {
+      // The newest backup has the latest clocks. A date after that of a later backup is wrong.
+      const isNeeded = backup === backups.at(-1) || backup.at > earliest;
+      const fits =
+        time === null ? (backup.label?.revision ?? 0) <= revision : backup.at <= time || isNeeded;
+      // An idle cluster had the state of its oldest backup earlier, too.
+      if (fits || backup === backups[0]) yield backup;
+      earliest = Math.min(earliest, backup.at);
+    }
   }
 
-  /** Returns null if an older backup is needed. */
-  async #replayFrom(backup: PlacedBackup): Promise<Replayed | null> {
+  /**
+   * Whether the timeline may have begun after the requested time. Its first state has the time of
+   * an older write then, although the previous timeline went on from there.
+   */
+  #mayBeginLater({ revision }: KvStore): boolean {
+    const { backups, isFork, listing, parent } = this.#timeline;
+    const { at = 0, label } = backups[0] ?? {};
+    const hasPredecessor = isFork || (parent ?? listing.origin) !== null;
+    return (
+      hasPredecessor && (this.#goal.time ?? at) < at && revision <= (label?.revision ?? revision)
+    );
+  }
+
+  /** Returns null if one of the `older` backups is needed. */
+  async #replayFrom(backup: PlacedBackup, older: PlacedBackup[]): Promise<Replayed | null> {
     const state = await this.#load(backup);
-    if (state === null || !this.#isOwnCluster(state)) return null;
+    if (state === null || (await this.#isForeign(state))) return null;
     // A wrong date has placed a backup without a label after a newer one.
     if (backup.label === null && state.meta.index < backup.index) {
       this.#misdated.add(backup);
+      older.push({ ...backup, generation: state.generation, index: state.meta.index });
+      older.sort((one, other) => comparePoints(other, one));
       return null;
     }
     const { store } = state;
     const range = await this.#rangeOfGoal(state);
-    if (store.revision > this.#goal.revision || reachOf(store) >= range.from) {
-      this.#oldest = describeState(store.revision, this.#timeOf(store));
-      return null;
-    }
+    this.#oldest = describeState(store.revision, this.#timeOf(store));
+    if (store.revision > this.#goal.revision || reachOf(store) >= range.from) return null;
     const outcome = await this.#advance(state, range);
+    if (this.#mayBeginLater(store)) return null;
     if (state.mismatch === null) return this.#finish(state, outcome);
     // The writer of that part may have diverged. If so, a later part confirms this replay.
     await this.#apply(state, () => state.mismatch === null);
@@ -157,21 +202,13 @@ class Replay {
 
   /** Returns null if the backup is damaged. */
   async #load(backup: PlacedBackup): Promise<State | null> {
-    const { target, listing } = this.#location;
-    const file = `${target.text}/${backup.name}`;
+    const { target, listing } = this.#timeline;
     try {
-      const bytes = await explained(file, () => target.read(backup.name));
-      const { store, meta } = await readSource({ file, bytes }, this.#options, this.#identities);
+      const { file, store, meta } = await readStored(target, backup, this.#options);
       if (!(store instanceof KvStore)) throw new OperatorError(`${file} is a snapshot of etcd`);
-      // Two nodes that began a backup in the same second have left two labels.
-      const label = listing.labels.findLast((each) => {
-        return each.at === backup.at && each.index === meta.index;
-      });
-      const next = listing.parts.find(({ first, index }) => {
-        return first <= meta.index + 1 && index > meta.index;
-      });
-      const generation = label?.generation ?? (backup.generation || (next?.generation ?? 0));
-      return { backup, generation, store, meta, isConfirmed: false, mismatch: null, problem: null };
+      const { generation } = placeOf(backup, meta.index, listing);
+      const loaded = { backup, generation, store, meta, configuration: meta.configuration };
+      return { ...loaded, isConfirmed: false, mismatch: null, problem: null };
     } catch (error) {
       if (isDamage(error)) return this.#reject(error, backup, "is damaged");
       throw error;
@@ -179,33 +216,34 @@ class Replay {
   }
 
   #reject(error: OperatorError, backup: PlacedBackup, why: string): null {
-    const { target, backups } = this.#location;
+    const { target, backups } = this.#timeline;
     this.#failure ??= error;
     if (backup !== backups[0])
       this.#options.onWarning?.(`${target.text}/${backup.name} ${why}: trying an older one`);
     return null;
   }
 
-  /** A named backup excludes the other clusters with its id. Otherwise each stands for its time. */
-  #isOwnCluster({ store: { bumpRevision }, generation }: State): boolean {
-    const isOther = bumpRevision !== (this.#bumpRevision ?? bumpRevision);
-    if (isOther && this.#location.named !== undefined) {
-      this.#foreign.add(generation);
-      return false;
-    }
-    if (isOther) this.#clocks = new WallClocks();
-    this.#bumpRevision = bumpRevision;
-    return true;
+  /** A named backup excludes other logs. Otherwise each stands for its time. */
+  async #isForeign(state: State): Promise<boolean> {
+    const [named, { generation }] = [this.#named, state];
+    if (named === null || named.generation === generation) return false;
+    if (!isOneLog(named, await this.#clocksOf(state, named.until))) this.#foreign.add(generation);
+    return this.#foreign.has(generation);
+  }
+
+  #clocksOf(state: State, needed?: number): Promise<LogClocks> {
+    return readClocks(state, this.#partsAfter(state), needed);
   }
 
   async #rangeOfGoal(state: State): Promise<LogRange> {
     const { time } = this.#goal;
     if (time === null) return { from: Number.POSITIVE_INFINITY, to: Number.POSITIVE_INFINITY };
-    const { index, time: clusterTime } = state.meta;
-    const backup = { clocks: state.store.times.clocks.logged, index, time: clusterTime };
-    const clocks = await joinClocks(backup, this.#partsAfter(state), this.#clocks.logged);
-    if (clocks.length === 0) throw this.#noTimesError();
-    this.#clocks = new WallClocks(clocks);
+    const later = this.#later;
+    // Within a generation, parts are read only as far as the later clocks do not reach back.
+    const needed = later?.generation === state.generation ? later.clocks[0]?.since : undefined;
+    this.#later = joinClocks(await this.#clocksOf(state, needed), later);
+    if (this.#later.clocks.length === 0) throw this.#noTimesError();
+    this.#clocks = new WallClocks(this.#later.clocks);
     return this.#clocks.rangeOf(time);
   }
 
@@ -244,9 +282,8 @@ class Replay {
       for (const entry of read.entries) {
         if (entry.index <= state.meta.index) continue;
         if (isDone(entry)) return true;
-        if (entry.kind === "command") store.apply(entry.data, entry.time);
-        // A node frees compacted history in the background.
-        store.purge(Number.POSITIVE_INFINITY);
+        applyEntry(store, entry);
+        if (entry.kind === "config") state.configuration = decodeConfiguration(entry.data);
         state.meta = entry;
       }
     } catch (cause) {
@@ -262,15 +299,13 @@ class Replay {
   }
 
   #partsAfter({ generation, meta }: State): AsyncIterable<ReadPart> {
-    const { parts } = this.#location.listing;
-    const after = parts.filter((part) => part.generation === generation && part.index > meta.index);
-    return readParts(this.#location, after, this.#identities);
+    return readPartsAfter(this.#timeline, { generation, index: meta.index }, this.#identities);
   }
 
   /** Throws OperatorError unless the state is the requested one, or the last of the archive. */
   #finish(state: State, { isReached, first }: { isReached: boolean; first: number }): Replayed {
-    const { store, backup, meta } = state;
-    const { target, named } = this.#location;
+    const { store, backup, meta, configuration } = state;
+    const { target, named } = this.#timeline;
     const { time, revision } = this.#goal;
     if (time !== null && store.times.oldest === null) throw this.#noTimesError();
     if (time !== null && first !== store.revision)
@@ -283,14 +318,15 @@ class Replay {
       throw new OperatorError(`${end}: use that revision or an earlier one`);
     if (named !== undefined && named.generation !== state.generation) {
       this.#options.onWarning?.(
-        `the log archive has a gap between ${named.name} and ${backup.name}: if one backup was ` +
-          "restored twice with --keep-revisions, they may be from different clusters",
+        `the log archive has a gap between ${named.name} and ${backup.name}: if the cluster's ` +
+          "data was rolled back in that gap, they are from different timelines",
       );
     }
     return {
-      file: `${target.text}/${backup.name}`,
+      file: pathOf(target, backup.name),
+      timeline: this.#timeline,
       store,
-      meta: { index: meta.index, term: meta.term, time: meta.time },
+      meta: { index: meta.index, term: meta.term, time: meta.time, configuration },
       time: this.#timeOf(store),
       earlyEnd: time === null ? null : end,
     };
@@ -302,15 +338,15 @@ class Replay {
     const here = { generation, index: meta.index };
     const problem = state.problem ?? this.#describeGap(state, here);
     const last = describeState(store.revision, this.#timeOf(store));
-    if (problem === null) return `${this.#location.target.text} ends with ${last}`;
-    const next = this.#location.backups.find((each) => comparePoints(each, here) > 0)?.label;
+    if (problem === null) return `${this.#timeline.target.text} ends with ${last}`;
+    const next = this.#timeline.backups.find((each) => comparePoints(each, here) > 0)?.label;
     const after = next ? `. The next is revision ${next.revision}` : "";
     throw new OperatorError(`${problem}. ${this.#lastRestorable(state)}${after}`);
   }
 
   /** Returns null if the location has nothing after `here`. */
   #describeGap({ backup, store }: State, here: Place): string | null {
-    const { target, cluster, listing, backups } = this.#location;
+    const { target, cluster, listing, backups } = this.#timeline;
     const starts = [
       ...listing.parts.map((part) => ({ ...part, index: part.first - 1 })),
       ...listing.labels,
@@ -336,13 +372,19 @@ class Replay {
 
   /** The time of the store's revision, corrected by later clocks if they were read. */
   #timeOf({ times, revision }: KvStore): number | null {
-    return times.timeOf(revision, this.#goal.time === null ? times.clocks : this.#clocks);
+    return times.timeOf(revision, this.#clocks);
   }
 
   #noTimesError(): OperatorError {
-    const { text } = this.#location.target;
-    return new OperatorError(`the cluster in ${text} did not record times yet: use a revision`);
+    const { text } = this.#timeline.target;
+    return new TooEarlyError(`the cluster in ${text} did not record times yet: use a revision`);
   }
+}
+
+export function applyEntry(store: KvStore, { kind, data, time }: Entry): void {
+  if (kind === "command") store.apply(data, time);
+  // A node frees compacted history in the background.
+  store.purge(Number.POSITIVE_INFINITY);
 }
 
 /** Whether reading a backup or a part failed because of its contents. */

@@ -10,6 +10,8 @@ export interface S3Settings {
   readonly prefix: string;
   /** The URL of the server, or null for that of the profile, or else Amazon S3. */
   readonly endpoint: string | null;
+  /** `?endpoint=…` if the location has it, without any password. */
+  readonly query: string;
   /** The region, or null to use the one in the AWS configuration files. */
   readonly region: string | null;
   readonly attemptsMax: number;
@@ -28,6 +30,7 @@ export function s3SettingsOf(text: string): S3Settings {
     bucket: url.hostname,
     prefix: prefixOf(url),
     endpoint: given ? endpointOf(given, text) : null,
+    query: given && url.search ? `?endpoint=${endpointOf(given, text)}` : "",
     region: env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || null,
     attemptsMax: Number(env["AWS_MAX_ATTEMPTS"]) || ATTEMPTS_DEFAULT,
   };

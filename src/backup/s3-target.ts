@@ -39,6 +39,7 @@ export function openS3(
 
 class S3Target implements BackupTarget {
   readonly text: string;
+  readonly query: string;
   readonly recipients = "none";
   readonly #settings: S3Settings;
   readonly #connection: () => Promise<S3Connection>;
@@ -47,6 +48,7 @@ class S3Target implements BackupTarget {
 
   constructor(settings: S3Settings, connection: () => Promise<S3Connection>) {
     this.text = `s3://${settings.bucket}/${settings.prefix}`.slice(0, -1);
+    this.query = settings.query;
     this.#settings = settings;
     this.#connection = connection;
     this.#region = settings.region;

@@ -13,6 +13,8 @@ export interface StoredBackup {
 export interface BackupTarget {
   /** The location for display in messages, without secrets. */
   readonly text: string;
+  /** What must follow the name of a file, such as `?endpoint=…`. It has no secrets either. */
+  readonly query?: string;
   /** A hash of the recipients that files are encrypted to, or "none". */
   readonly recipients: string;
   /** The size of the file that `write` stores for a source of this size. */
@@ -27,6 +29,11 @@ export interface BackupTarget {
   write(name: string, source: Readable, signal: AbortSignal): Promise<void>;
   read(name: string): Promise<Readable>;
   remove(name: string): Promise<void>;
+}
+
+/** The name of a file, as commands accept it. */
+export function pathOf({ text, query = "" }: BackupTarget, name: string): string {
+  return `${text}/${name}${query}`;
 }
 
 /** The text of a target's error. A connection error may have a code but no message. */

@@ -7,7 +7,7 @@ import type { HistoryQuery } from "./history-sources.ts";
 import { checkArguments } from "./input.ts";
 import { runOffline } from "./offline-command.ts";
 import { type CommonOptions, withExamples, withSession } from "./session.ts";
-import { readPoint } from "./times.ts";
+import { readPoint, readRestorePoint } from "./times.ts";
 
 interface Flags extends CommonOptions, Omit<HistoryQuery, "key"> {
   readonly limit?: number;
@@ -22,7 +22,7 @@ export function addHistoryCommand(program: Command): void {
     .argument("[key]", undefined, readName)
     .option("--prefix <text>", "list all keys with this prefix; '' selects all keys")
     .option("--since <time|revision>", "only the changes after it", readPoint)
-    .option("--to <time|revision>", "only the changes up to it", readPoint)
+    .option("--to <time|revision>", "only the changes up to it", readRestorePoint)
     .option(
       "--limit <n>",
       "only the last n changes, or the first n after --since",
@@ -42,7 +42,7 @@ export function addHistoryCommand(program: Command): void {
     }
     const query = { ...flags, key };
     // Imported here, as the other commands start faster without them.
-    const { backupHistory, clusterHistory } = await import("./history-sources.ts");
+    const { clusterHistory } = await import("./history-sources.ts");
     const { printHistory } = await import("./history-output.ts");
     const { from, identity } = flags;
     if (from === undefined) {
@@ -52,6 +52,7 @@ export function addHistoryCommand(program: Command): void {
     }
     return runOffline(flags, async (output) => {
       checkArguments();
+      const { backupHistory } = await import("./history-from-backup.ts");
       await printHistory(await backupHistory(from, identity, query), output, query);
     });
   });

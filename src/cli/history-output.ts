@@ -24,7 +24,7 @@ export async function printHistory(
   { key: only, limit, since, prev: previous = false }: HistoryQuery & { readonly limit?: number },
 ): Promise<void> {
   const print = async (rows: readonly Row[]): Promise<void> => {
-    const times = await source.timesOf(rows.map(({ change }) => change.revision));
+    const times = await source.timesOf(rows.map(({ change }) => change));
     const width = formatLocalTime(Date.now()).length;
     for (const [at, { change, count, lastKey }] of rows.entries()) {
       const key = `${count} keys, from ${displayKey(change)} to ${lastKey}`;

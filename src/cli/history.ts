@@ -1,7 +1,7 @@
 /** Asks the cluster for the revision at a time, and for the times of revisions. */
 import type { Caller } from "../client/caller.ts";
 import { buildQueryString } from "../client/values.ts";
-import type { PointInTime } from "./times.ts";
+import type { RestorePoint } from "../backup/backup-content.ts";
 
 /** The part of `GET /v1/history` that commands use. */
 interface HistoryJson {
@@ -17,14 +17,14 @@ interface HistoryJson {
  */
 export function historyAt(
   caller: Caller,
-  point?: PointInTime,
+  point: RestorePoint = "latest",
   timeAs: "before" | "at" = "before",
 ): Promise<HistoryJson> {
-  const query = point !== undefined && "at" in point ? { [timeAs]: point.at.toISOString() } : point;
+  const query = point !== "latest" && "at" in point ? { [timeAs]: point.at.toISOString() } : point;
   return caller.call({
     kind: "read",
     method: "GET",
-    path: `/v1/history${buildQueryString(query ?? {})}`,
+    path: `/v1/history${buildQueryString(query === "latest" ? {} : query)}`,
   });
 }
 

@@ -1,16 +1,19 @@
 /** `quorate inspect` for a backup: reads all of it, and prints a summary. */
 import { closeSync, openSync, readSync, statSync } from "node:fs";
+import { isS3 } from "../backup/open-target.ts";
 import { readStore } from "../backup/read-store.ts";
 import { isDamage } from "../backup/replay.ts";
 import { reasonOf } from "../backup/target.ts";
 import { formatTime } from "../lib/node-time.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { oneLine, type Output } from "./output.ts";
+import { warn } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
 import { pluralize } from "./units.ts";
 
 /** Whether the file starts like a backup, or like an encrypted one. */
 export function isBackupFile(path: string): boolean {
+  if (isS3(path)) return true;
   if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return false;
   const start = Buffer.alloc(4);
   const file = openSync(path, "r");
@@ -24,7 +27,7 @@ export async function inspectBackup(
   identityFile: string | undefined,
   output: Output,
 ): Promise<void> {
-  const { store, time } = await readStore(path, undefined, { identityFile }).catch(
+  const { store, time } = await readStore(path, undefined, { identityFile, onWarning: warn }).catch(
     (error: unknown) => {
       if (!isDamage(error)) throw error;
       throw new CommandError(`${path} is damaged or incomplete: ${reasonOf(error.cause)}`, EXIT.no);

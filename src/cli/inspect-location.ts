@@ -1,10 +1,12 @@
 /** `quorate inspect` for a `--backup-to` location: what it can restore, and what is damaged. */
 import { readdirSync, statSync } from "node:fs";
-import { explained, listClusters, noBackupError } from "../backup/backup-file.ts";
+import { noBackupError } from "../backup/read-backup.ts";
+import { timelinesIn } from "../backup/select-timeline.ts";
+import { describeOrigin, headsOf, newestOf, type Timeline } from "../backup/timelines.ts";
 import { Identities } from "../backup/decryption.ts";
 import { inspectLocation, type LocationReport, type Moment } from "../backup/inspect-location.ts";
-import { isS3, openTarget } from "../backup/open-target.ts";
-import { CLUSTER_PREFIX } from "../backup/target.ts";
+import { isS3, splitObject } from "../backup/open-target.ts";
+import { CLUSTER_PREFIX, parseBackupName } from "../backup/target.ts";
 import { formatTime } from "../lib/node-time.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { Output, oneLine } from "./output.ts";
@@ -15,43 +17,51 @@ import { formatSize, pluralize } from "./units.ts";
 
 /** Whether the path is a bucket, or a folder that has backups and is no data directory. */
 export function isLocation(path: string): boolean {
-  if (isS3(path)) return true;
+  if (isS3(path)) return parseBackupName(splitObject(path)[1], 0) === null;
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return false;
   const names = readdirSync(path);
   return names.some((name) => CLUSTER_PREFIX.test(name)) && !names.includes("identity.json");
 }
 
-/** Resolves to whether there is damage, or the given key opens none of the newest backups. */
+/** Resolves to whether there is damage, or the given key does not open the current data. */
 export async function printLocation(
   path: string,
   identityFile: string | undefined,
   output: Output,
 ): Promise<boolean> {
-  const locations = await explained(path, async () => listClusters(await openTarget(path)));
-  if (locations.length === 0) throw new CommandError(noBackupError(path).message, EXIT.no);
+  const timelines = await timelinesIn(path);
+  if (timelines.length === 0) throw new CommandError(noBackupError(path).message, EXIT.no);
+  const heads = headsOf(timelines);
   const progress = new Progress(new Output(process.stderr));
   const identities = new Identities(identityFile);
+  const [opened, closed]: [Timeline[], Timeline[]] = [[], []];
   let hasDamage = false;
-  let isWrongKey = identityFile !== undefined;
-  for (const location of locations) {
-    const { cluster, backups, listing } = location;
+  for (const timeline of timelines) {
+    const { cluster, backups, listing } = timeline;
     const total = pluralize(backups.length + listing.parts.length, "file");
     const show = (files: number) => progress.show(`verifying ${cluster}: ${files} of ${total}`);
-    const report = await inspectLocation(location, identities, show).finally(() => progress.end());
-    const lines = linesOf(cluster, report, identityFile);
-    output.print(lines.map(oneLine).join("\n"), dataOf(cluster, report));
+    const report = await inspectLocation(timeline, identities, show).finally(() => progress.end());
+    const isCurrent = heads.includes(timeline);
+    const title = `Cluster ${cluster}${describeOrigin(timeline)}${isCurrent ? "" : " (replaced)"}`;
+    const lines = [title, ...linesOf(report, identityFile)];
+    output.print(lines.map(oneLine).join("\n"), {
+      ...dataOf(timeline, report),
+      replaced: !isCurrent,
+    });
+    if (isCurrent) (report.backups.at(-1)?.status === "encrypted" ? closed : opened).push(timeline);
     hasDamage ||= report.damage.length > 0;
-    isWrongKey &&= report.backups.at(-1)?.status === "encrypted";
   }
+  // Clusters that run side by side may have their own keys. A later one may be a replacement.
+  const isWrongKey =
+    identityFile !== undefined &&
+    closed.some(({ backups }) => opened.every((each) => newestOf(each).at < (backups[0]?.at ?? 0)));
   if (isWrongKey) warn(`the newest backup is not encrypted to any key in ${identityFile}`);
+  if (heads.length > 1)
+    warn(`${heads.length} timelines may be current: to restore one, name one of its backups`);
   return hasDamage || isWrongKey;
 }
 
-function linesOf(
-  cluster: string,
-  report: LocationReport,
-  identityFile?: string,
-): readonly string[] {
+function linesOf(report: LocationReport, identityFile?: string): readonly string[] {
   const { backups, periods, damage, encrypted } = report;
   const unverified =
     `Not verified: the contents of ${pluralize(encrypted, "encrypted file")}. ` +
@@ -59,7 +69,6 @@ function linesOf(
       ? "Give the secret key with --identity FILE."
       : `The secret key is not in ${identityFile}.`);
   return [
-    `Cluster ${cluster}`,
     "Backups:",
     ...backups.map(({ name, bytes, revision, status }) => {
       return `  ${name}  ${formatSize(bytes)}  revision ${revision ?? "unknown"}  ${status}`;
@@ -79,7 +88,10 @@ function textOf({ revision, time }: Moment): string {
   return `revision ${revision ?? "unknown"}${time === null ? "" : ` (${formatLocalTime(time)})`}`;
 }
 
-function dataOf(cluster: string, { backups, periods, damage, encrypted }: LocationReport) {
+function dataOf(
+  { cluster, parent, isFork }: Timeline,
+  { backups, periods, damage, encrypted }: LocationReport,
+) {
   const jsonOf = ({ revision, time }: Moment) => ({
     revision,
     time: time === null ? null : formatTime(time),
@@ -87,6 +99,8 @@ function dataOf(cluster: string, { backups, periods, damage, encrypted }: Locati
   return {
     type: "location",
     cluster,
+    parent: parent?.timeline.cluster ?? null,
+    rolled_back: isFork,
     backups: backups.map((each) => {
       return { name: each.name, bytes: each.bytes, ...jsonOf(each), status: each.status };
     }),

@@ -16,6 +16,6 @@ export async function runOffline(
     await work(new Output(process.stdout, flags.output));
   } catch (error) {
     if (!(error instanceof OperatorError || error instanceof StorageError)) throw error;
-    throw new CommandError(withLocalTimes(error.message), EXIT.failed);
+    throw new CommandError(withLocalTimes(error.message), EXIT.failed, { cause: error });
   }
 }

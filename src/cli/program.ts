@@ -33,6 +33,8 @@ import { addUndoCommand } from "./undo/command.ts";
 import { addUserCommands } from "./user-commands.ts";
 import { normalizeVariables, variableWarnings } from "./variables.ts";
 import { addWatchCommand } from "./watch-command.ts";
+import { formatChoices } from "./choices.ts";
+import { AmbiguousArgumentError } from "../lib/operator-error.ts";
 import { InputError } from "../lib/node-text.ts";
 import { addEtcdCommand, etcdArguments, runAsEtcd } from "./etcd-command.ts";
 import { addEtcdSnapshotCommand } from "./etcd-snapshot-command.ts";
@@ -111,6 +113,9 @@ export async function runCommandLine(): Promise<void> {
     // A misspelled variable may be the cause.
     if (error instanceof InputError) warnings.forEach(warn);
     process.exitCode = exitCodeOf(error);
+    const { cause } = error as Error;
+    if (cause instanceof AmbiguousArgumentError)
+      process.stderr.write(formatChoices(process.argv.slice(2), cause.ambiguity));
   }
 }
 

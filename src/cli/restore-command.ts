@@ -4,19 +4,18 @@ import { identityOption, outputOption } from "./global-options.ts";
 import { Output, type OutputFlags } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
-import { formatLocalTime, readPoint } from "./times.ts";
+import { formatLocalTime, readRestorePoint } from "./times.ts";
 import { formatSize } from "./units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../server/config/config.ts";
 import { formatRestorePoint } from "../server/config/values.ts";
 import { runOffline } from "./offline-command.ts";
-import type { RestorePoint } from "../backup/backup-content.ts";
 import { formatTime } from "../lib/node-time.ts";
 import type { RestoreOptions } from "../server/offline/restore.ts";
 
 const NOTES = `
 Given a directory or s3://bucket/prefix, as in --backup-to, it restores the newest backup there.
-With --to, it replays the log archive up to the last write before that time. If several clusters
-have backups there, name any backup of the right one.
+With --to, it replays the log archive up to the last write before that time. It follows earlier
+restores. If the location has several timelines to choose from, it prints a command for each.
 Restore every member from the same file, with the same --initial-cluster, into its own empty data
 directory. Then start them all with the same settings.
 The file may be a snapshot of etcd 3.4 to 3.7, or its member/snap/db. Keys always keep their
@@ -55,10 +54,6 @@ export function addRestoreCommand(program: Command): void {
       if (dryRun === true) return checkAndPrint(from, flags);
       return restoreAndPrint(from, resolveOfflineConfig(self), flags);
     });
-}
-
-function readRestorePoint(text: string): RestorePoint {
-  return text === "latest" ? text : readPoint(text);
 }
 
 /** Runs `work` with a progress line. */

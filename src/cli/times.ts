@@ -123,3 +123,7 @@ function systemZoneAt(time: number): string | null {
   const { status, stdout } = spawnSync("date", [...instant, "+%Z"], { encoding: "utf8" });
   return status === 0 ? stdout.trim().toLowerCase() : null;
 }
+
+export function readRestorePoint(text: string): PointInTime | "latest" {
+  return text === "latest" ? text : readPoint(text);
+}

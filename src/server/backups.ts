@@ -9,6 +9,7 @@ import type { Config } from "./config/config.ts";
 import { memoryAllowances } from "./config/memory.ts";
 import { durationMs } from "./config/values.ts";
 import type { NodeComponents } from "./components.ts";
+import { readOrigin } from "./bootstrap/origin-file.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 
 export function startBackups(
@@ -36,6 +37,7 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
   const { self, leaders, opened, peers, service } = parts;
   const isRunning = (id: NodeId): boolean =>
     id === self.id || peers.get(id)?.isResponding !== false;
+  const origin = readOrigin(parts.disk);
   return {
     backups: service.backups,
     core: opened.raft.core,
@@ -47,6 +49,12 @@ function backupSourceOf(parts: NodeComponents): BackupSource {
       return backupRankOf(self.id, leaders.leader, voters.filter(isRunning));
     },
     clusterId: () => publicClusterId(parts),
+    origin() {
+      // A recovery knows only the founding id of the old cluster.
+      const ids = parts.store.clusterIds;
+      if (origin === null || parts.store.commands === 0) return null;
+      return ids?.founding === origin.cluster ? { ...origin, cluster: ids.drawn } : origin;
+    },
     isQuarantined: () => service.consistencyCheck.isCorrupt,
     isConfirmed: (commands) =>
       peers.members.length === 0 || (service.consistencyCheck.agreed ?? 0) >= commands,

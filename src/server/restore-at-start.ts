@@ -1,27 +1,33 @@
 /** Applies `--restore-from` and `--ignore-backups`, once all founders are known to be empty. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { explained, listClusters, type Location } from "../backup/backup-file.ts";
-import { openTarget } from "../backup/open-target.ts";
-import { clusterIdOfBackup, parseBackupName } from "../backup/target.ts";
+import type { BackupContent, ReadBackupOptions } from "../backup/backup-content.ts";
+import { Identities } from "../backup/decryption.ts";
+import { findTimeline, timelinesIn } from "../backup/select-timeline.ts";
+import { describeTimeline, headsOf, type Timeline } from "../backup/timelines.ts";
+import type { Member } from "../core/raft/types.ts";
 import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../core/driver/identity.ts";
 import type { Disk } from "../core/storage/disk.ts";
 import { ReadOnlyNodeDisk } from "../core/storage/node-disk.ts";
 import { must } from "../lib/assert.ts";
 import { formatTime } from "../lib/node-time.ts";
-import { OperatorError } from "../lib/operator-error.ts";
+import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config/config.ts";
+import { formatRestorePoint } from "./config/values.ts";
+import { readRestorable, writeRestored } from "./offline/restore.ts";
 import { newClusterId } from "./bootstrap/cluster-ids.ts";
 import { durableFiles } from "./bootstrap/directory/durable-files.ts";
 import { isNodeFile } from "./bootstrap/directory/file-names.ts";
-import { isDirectory } from "./bootstrap/directory/member-directory.ts";
-import type { StartOptions } from "./context.ts";
+import { checkOldMembers, REJOIN_ADVICE } from "./bootstrap/old-members.ts";
+import type { Context } from "./context.ts";
 
 /** The restore writes here first, so that an interrupted one can start over. */
 const STAGING_DIRECTORY = ".restoring";
+const CHART_VALUES =
+  "The Helm chart's values are restore.from, restore.to and restore.ignoreBackups";
 
-interface Options extends StartOptions {
+interface Options extends Context {
   readonly disk: Disk;
   /** The directory of `disk`. */
   readonly path: string;
@@ -50,83 +56,124 @@ export async function startFromBackups(
   empty: NodeIdentity,
   options: Options,
 ): Promise<NodeIdentity> {
-  const { config, gate } = options;
-  const { restoreFrom, backupTo } = config;
-  const source = restoreFrom === null ? null : await chooseSource(restoreFrom, config);
-  const existing = backupTo === null || ignoresAll(config) ? [] : await clustersIn(backupTo);
-  const others = existing.filter(
-    ({ cluster }) => cluster !== source?.cluster && !isIgnored(cluster, config),
-  );
-  if (others.length > 0) {
-    throw new OperatorError(
-      `no member has data, but ${backupTo} has backups of ${describe(others)}. To get that data ` +
-        "back, set --restore-from to this location. To start without it, add the cluster's id to " +
-        "--ignore-backups. The Helm chart's values are restore.from and restore.ignoreBackups",
-    );
+  const { config, gate, log } = options;
+  const { restoreFrom, restoreTo, backupTo } = config;
+  const existing = backupTo === null || ignoresAll(config) ? [] : await timelinesIn(backupTo);
+  if (restoreFrom === null) {
+    checkNothingIsLeft(existing, config);
+    return empty;
   }
-  if (source === null) return empty;
+  const isOwnLocation = restoreFrom === backupTo;
+  const mayBeFirst = isOwnLocation && (restoreTo ?? "latest") === "latest";
+  if (mayBeFirst && (await timelinesIn(restoreFrom)).length === 0) {
+    log.warn(`--restore-from ${restoreFrom} has no backup yet: starting an empty cluster`);
+    return empty;
+  }
   gate.waitsFor = "the restore of a backup";
-  return restoreInPlace(source, options);
-}
-
-interface Source {
-  readonly from: string;
-  /** The cluster that made the backup, if its name tells. */
-  readonly cluster: string | null;
-  readonly to: Config["restoreTo"];
-}
-
-/** In a location, chooses the only cluster that is not ignored. Any other file is used as it is. */
-async function chooseSource(from: string, config: Config): Promise<Source> {
-  const [, place = from, query = ""] = /^(s3:[^?]+)(\?.*)$/.exec(from) ?? [];
-  const named = parseBackupName(place.slice(place.lastIndexOf("/") + 1), 0);
-  const mayBeLocation = named === null && (from.startsWith("s3:") || isDirectory(from));
-  const all = mayBeLocation ? await clustersIn(from) : [];
-  if (all.length === 0) {
-    return { from, cluster: named && clusterIdOfBackup(named), to: config.restoreTo };
+  log.info(`${describeEmpty(config)}: restoring from ${restoreFrom}`);
+  const { content, members } = await readSource(restoreFrom, options).catch((error: unknown) =>
+    explainAsSettings(error, existing, config),
+  );
+  try {
+    const sharesBackups =
+      isOwnLocation || existing.some(({ cluster }) => cluster === content.timeline?.cluster);
+    await checkOldMembers(empty, { members, sharesBackups }, options);
+    checkNothingIsLeft(existing, config, content.timeline);
+    return await restoreInPlace(content, options);
+  } finally {
+    content.close?.();
   }
-  const [only, second] = all.filter(({ cluster }) => !isIgnored(cluster, config));
-  if (only === undefined || second !== undefined) {
-    throw new OperatorError(
-      `${from} has backups of ${describe(all)}. In --ignore-backups, list the ids of all but the ` +
-        "one to restore. The Helm chart's value is restore.ignoreBackups",
-    );
-  }
-  // Among several clusters, the name of a backup chooses one.
-  const file = `${place.replace(/\/+$/, "")}/${only.backups.at(-1)?.name}${query}`;
-  const to = config.restoreTo ?? "latest";
-  return { from: all.length === 1 ? from : file, cluster: only.cluster, to };
 }
 
-function clustersIn(place: string): Promise<readonly Location[]> {
-  return explained(place, async () => listClusters(await openTarget(place)));
+/** Says which nodes are known to be empty. A cluster may have had more members than these. */
+function describeEmpty({ initialCluster }: Config): string {
+  const isAlone = (initialCluster?.size ?? 1) === 1;
+  return isAlone ? "this node has no data" : "no member in --initial-cluster has data";
 }
 
-function describe(clusters: readonly Location[]): string {
-  return clusters
-    .map(({ cluster, backups }) => ({ cluster, at: backups.at(-1)?.at ?? 0 }))
-    .sort((one, other) => one.at - other.at)
-    .map(({ cluster, at }) => `cluster ${cluster} (last full backup: ${formatTime(at)})`)
-    .join(" and ");
+/** Throws OperatorError if `--backup-to` has a cluster that the new one would not continue. */
+function checkNothingIsLeft(
+  existing: readonly Timeline[],
+  config: Config,
+  source?: Timeline,
+): void {
+  const unignored = existing.filter(({ cluster }) => !isIgnored(cluster, config));
+  const others = unignored.filter(({ cluster }) => cluster !== source?.cluster);
+  const left = headsOf(unignored).filter((each) => others.includes(each));
+  if (left.length === 0) return;
+  const ids = new Set(others.map(({ cluster }) => cluster));
+  const advice =
+    config.restoreFrom === null
+      ? `If that cluster still runs: ${REJOIN_ADVICE}. If it is lost, set --restore-from to this location`
+      : "The restore would leave out that data. For the latest state, set --restore-from to this " +
+        "location, without --restore-to";
+  throw new OperatorError(
+    `${describeEmpty(config)}, but ${config.backupTo} has backups of ` +
+      `${left.map(describeTimeline).join(" and ")}. ${advice}. To start without that data, add ` +
+      `${[...ids].join()} to --ignore-backups. ${CHART_VALUES}`,
+  );
 }
 
-async function restoreInPlace(source: Source, options: Options): Promise<NodeIdentity> {
+/** Also returns the last known members, which may have joined after the restored state. */
+async function readSource(
+  from: string,
+  { config, log, signal }: Options,
+): Promise<{ readonly content: BackupContent; readonly members: readonly Member[] }> {
+  const reading: ReadBackupOptions = {
+    identities: new Identities(config.restoreIdentity ?? undefined),
+    ignored: config.ignoreBackups,
+    onProgress: () => signal.throwIfAborted(),
+  };
+  const membersOf = ({ meta }: BackupContent): readonly Member[] | undefined =>
+    meta.configuration?.members;
+  const timeline = await findTimeline(from, { ...reading, to: config.restoreTo ?? undefined });
+  const to = config.restoreTo ?? (timeline === null || timeline.named ? undefined : "latest");
+  const latest =
+    timeline === null || to === "latest"
+      ? undefined
+      : await readRestorable(from, { ...reading, to: "latest" }).then(
+          membersOf,
+          (error: unknown) => {
+            // Damage to the latest state may be the reason to restore an earlier one.
+            if (!(error instanceof OperatorError)) throw error;
+            return undefined;
+          },
+        );
+  const onWarning = (line: string): void => log.warn(asSettings(line));
+  const content = await readRestorable(from, { ...reading, to, onWarning });
+  return { content, members: latest ?? membersOf(content) ?? [] };
+}
+
+/** Replaces the flags of `quorate restore` in a message by those of a node. */
+function asSettings(message: string): string {
+  return message.replace(/(?<=^| )--(to|identity)\b/g, "--restore-$1");
+}
+
+function explainAsSettings(
+  error: unknown,
+  existing: readonly Timeline[],
+  { restoreTo }: Config,
+): never {
+  if (error instanceof OperatorError) error.message = asSettings(error.message);
+  if (!(error instanceof AmbiguousArgumentError)) throw error;
+  const ids = [...new Set(existing.map(({ cluster }) => cluster))];
+  const choices = error.ambiguity.choices.map(({ label, value, to }) => {
+    const point = to ?? formatRestorePoint(restoreTo ?? "latest");
+    const ignored = ids.filter((id) => !value.includes(id)).join() || "none";
+    return `For ${label}: --restore-from ${value} --restore-to ${point} --ignore-backups ${ignored}`;
+  });
+  throw new OperatorError([error.message, ...choices, CHART_VALUES].join(". "));
+}
+
+async function restoreInPlace(content: BackupContent, options: Options): Promise<NodeIdentity> {
   const { config, log, signal, disk, path } = options;
-  log.info(`no member has data: restoring from ${config.restoreFrom}`);
-  // Imported here, as few starts need it.
-  const { restore } = await import("./offline/restore.ts");
   const dataDir = join(path, STAGING_DIRECTORY);
-  const { revision, keys, time } = await restore(
-    source.from,
+  const { revision, keys, time } = await writeRestored(
+    content,
     // The other members adopt this one's cluster id, so it can be random. Two restores of one state
     // then differ, and --ignore-backups can tell their backups apart.
     { ...config, dataDir, initialClusterToken: newClusterId() },
-    {
-      to: source.to ?? undefined,
-      identityFile: config.restoreIdentity ?? undefined,
-      onProgress: () => signal.throwIfAborted(),
-      onWarning: (line) => log.warn(line),
-    },
+    { onProgress: () => signal.throwIfAborted() },
   );
   removeAllButIdentity(options);
   // The new identity comes last: it marks the restore as complete.

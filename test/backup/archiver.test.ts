@@ -254,16 +254,28 @@ test("old archive files are pruned with their backups, and the rest stays restor
     await cluster.expectRestorable(revision);
 });
 
-test("a cluster with the same id but a different log starts a new archive generation", async () => {
+test("a cluster with the same id but a different log starts a new timeline", async () => {
   const earlier = await start(["n1"]);
-  await earlier.writeArchived(20);
+  const lost = await earlier.writeArchived(20);
   await earlier.stop();
   const later = await start(["n1"], { folder: earlier.folder });
   const last = await later.writeArchived(3, "other");
   expect((await later.listing()).labels.map(({ generation }) => generation)).toEqual([1, 2]);
-  expect((await readStore(later.folder, "latest")).revision).toBe(last);
-  await later.expectRestorable(last);
+  const { ambiguity } = await readStore(later.folder, "latest").catch((error) => error);
+  const sides = await Promise.all(ambiguity.choices.map(({ value }) => readStore(value, "latest")));
+  expect(sides.map(({ revision }) => revision)).toEqual([lost, last]);
 });
+
+test.for(["refused", "hanging"])(
+  "an idle node reports a lag for a location that is %s",
+  async (fault) => {
+    const { faults, lags, archived } = await start(["n1"], { settings: { surveyMs: 100 } });
+    faults.set("n1", fault);
+    await eventually(() => expect(lags()[0]).toBeGreaterThan(100));
+    faults.clear();
+    await archived();
+  },
+);
 
 /** Starts a node that surveys its location often, and has archived three parts. */
 async function startSurveying(options = {}) {

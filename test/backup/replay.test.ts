@@ -137,8 +137,9 @@ test("a backup from an earlier release, which has no archive label, stays restor
 test("the backups that an error offers can be pasted, and a missing one is named", async () => {
   const { folder, backups, revisionAt } = await archive();
   await archive({ folder, cluster: "ef01" });
-  await expect(revisionAt("latest")).rejects.toThrow(`cluster: ${backups[6]}, `);
-  await expect(revisionAt(at(1), { cluster: "abcd" })).rejects.toThrow("another cluster's backups");
+  const { stderr } = await inProcess(["restore", folder, "--dry-run"]);
+  expect(stderr).toContain(`\n  quorate restore ${backups[6]} --dry-run\n`);
+  await expect(revisionAt(at(1), { cluster: "abcd" })).rejects.toThrow("another timeline");
   const config = { name: "n1", dataDir: temporaryFolder(), peerUrl: "http://127.0.0.1:5001" };
   await expect(restore(basename(backups[6]), config, { to: "latest" })).rejects.toThrow(
     /no such file|does not exist/,
@@ -218,7 +219,10 @@ test("a named backup selects its own cluster, if another one has the same id", a
   const twin = await archive({ folder: first.folder, generation: 2, dateOf: () => 600_000 });
   expect(await first.revisionAt("latest", {}, first.backups[2])).toBe(9);
   expect(await twin.revisionAt("latest", {}, twin.backups[2])).toBe(2e9 + 8);
-  expect([first.warnings, twin.warnings]).toEqual([[], []]);
+  expect([first.warnings, twin.warnings]).toEqual([
+    [expect.stringContaining("leaves out the later writes")],
+    [],
+  ]);
 });
 
 test("an empty folder points to the other nodes", async () => {
@@ -249,7 +253,7 @@ test("restore --dry-run replays the archive, and writes nothing", async () => {
 test("a backup name or cluster id selects one of several clusters in a location", async () => {
   const { folder, backups, revisionAt } = await archive();
   await archive({ folder, cluster: "ef01" });
-  await expect(revisionAt("latest")).rejects.toThrow("has backups of 2 clusters");
+  await expect(revisionAt("latest")).rejects.toThrow("has 2 timelines");
   expect(await revisionAt({ revision: 4 }, {}, backups[6])).toBe(4);
   expect(await revisionAt("latest", { cluster: "abcd" })).toBe(9);
 });

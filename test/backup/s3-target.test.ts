@@ -18,7 +18,7 @@ import { s3ConnectionOf } from "../../src/backup/s3-connection.ts";
 import { openS3 } from "../../src/backup/s3-target.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
 import { OperatorError } from "../../src/lib/operator-error.ts";
-import { readBackup } from "../../src/backup/backup-file.ts";
+import { readBackup } from "../../src/backup/read-backup.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { until } from "../support/until.ts";
 
@@ -189,6 +189,19 @@ test("restore reports an S3 path that is neither a prefix nor an object", async 
     return response.writeHead(404).end("<Error><Code>NoSuchKey</Code></Error>");
   });
   await expect(readBackup(`s3://bucket/none?endpoint=${url}`)).rejects.toThrow("no backup in");
+});
+
+test("the backups that an error offers keep the endpoint, but not its password", async () => {
+  const files = ["abcd", "ef01"].map((id) => `quorate-${id}-20260504T120000Z.backup`);
+  const listed = files.map((name) => `<Contents><Key>kv/${name}</Key><Size>1</Size></Contents>`);
+  const { url } = await serve((_request, response) => {
+    response.end(EMPTY_LIST.replace("</ListBucketResult>", `${listed.join("")}$&`));
+  });
+  const from = `s3://bucket/kv?endpoint=${url.replace("//", "//ann:secret@")}`;
+  const { ambiguity } = await readBackup(from).catch((error) => error);
+  expect(ambiguity.choices.map(({ value }) => value)).toEqual(
+    files.map((name) => `s3://bucket/kv/${name}?endpoint=${url}/`),
+  );
 });
 
 test("the region comes from the environment, or else from the AWS profile", async () => {

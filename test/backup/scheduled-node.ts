@@ -12,6 +12,7 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
       rank: () => 0,
       voters: () => 1,
       clusterId: () => "abcd",
+      origin: () => null,
       isQuarantined: () => false,
       isConfirmed: () => true,
       divergences: () => 0,

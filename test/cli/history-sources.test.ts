@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { backupHistory } from "../../src/cli/history-sources.ts";
+import { backupHistory } from "../../src/cli/history-from-backup.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { configurationOf } from "../../src/core/raft/membership.ts";
@@ -21,6 +21,6 @@ test("--since takes a revision, and refuses a time that the backup cannot resolv
 
   const since = (point) => backupHistory(file, undefined, { key: "k", since: point });
   const { changes } = await since({ revision: store.revision - 1 });
-  expect([...changes]).toMatchObject([{ revision: store.revision }]);
+  expect(await Array.fromAsync(changes)).toMatchObject([{ revision: store.revision }]);
   await expect(since({ at: new Date() })).rejects.toThrow("has no times: use a revision");
 });

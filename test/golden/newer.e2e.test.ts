@@ -22,7 +22,7 @@ import {
 } from "../../src/core/driver/identity.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { openOrRepair } from "../../src/core/driver/repair.ts";
-import { readBackup } from "../../src/backup/backup-file.ts";
+import { readBackup } from "../../src/backup/read-backup.ts";
 import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/server/config/sizing.ts";
 import { waitUntilDurable, withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
 import { recover } from "../../src/server/offline/recover.ts";

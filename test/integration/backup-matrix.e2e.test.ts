@@ -12,7 +12,7 @@ import type { KvStore } from "../../src/core/kv/store.ts";
 import type { NodeId } from "../../src/core/raft/types.ts";
 import { openTarget } from "../../src/backup/open-target.ts";
 import { backupName } from "../../src/backup/target.ts";
-import { readBackup } from "../../src/backup/backup-file.ts";
+import { readBackup } from "../../src/backup/read-backup.ts";
 import { restore } from "../../src/server/offline/restore.ts";
 import { PROGRAM, printed, quorate } from "../cli/run.ts";
 import { RpcClient } from "../etcd/api/rpc-client.ts";

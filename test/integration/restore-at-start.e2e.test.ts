@@ -2,6 +2,7 @@
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { recover } from "../../src/server/offline/recover.ts";
 import { restore } from "../../src/server/offline/restore.ts";
 import { call, get, put } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
@@ -82,8 +83,6 @@ test("a cluster restores only if all members are empty, and skips no backups una
   for (const { process } of [n1, n2]) await process.waitForLog(/^waiting for a leader/);
   await lose(n3);
   n3.start(restoring);
-  expect(await fatalOf(n1)).toMatch(new RegExp(`${old}.*${restored}.*--ignore-backups`));
-  n1.start({ ...restoring, "ignore-backups": old });
   await cluster.ready();
   expect(await get(n3, "k")).toBe("second");
 
@@ -148,3 +147,62 @@ test("an emptied member recovers after quorate restore, but not with another tok
   await n2.process.waitForLog(/recovery is complete/);
   expect(await get(n2, "k")).toBe("v");
 }, 120_000);
+
+test("one set of flags works on the first day, after a recovery, and after a loss", async () => {
+  const { cluster, folder, settings } = await create(3);
+  const [n1] = cluster.members;
+  const restoring = { ...settings, "restore-from": folder };
+  await startAll(cluster, restoring);
+  await n1.process.waitForLog(/has no backup yet/);
+  await putAndArchive(cluster, folder, "first");
+  const { revision } = (await call(`${n1.url}/v1/admin/hash`)).body;
+  await Promise.all(cluster.members.map((member) => member.kill()));
+  await recover(n1);
+  n1.start({ ...restoring, "initial-cluster": `n1=${n1.peerUrl}` });
+  await until("the recovered node is ready", () => n1.isReady());
+  await putAndArchive(cluster, folder, "second");
+
+  await lose(...cluster.members);
+  for (const member of cluster.members) member.start({ ...restoring, "restore-to": revision });
+  expect(await fatalOf(n1)).toMatch(/restored from .* without --restore-to/);
+  n1.start(restoring);
+  await cluster.ready();
+  expect(await get(n1, "k")).toBe("second");
+}, 300_000);
+
+test("a founder does not restore beside running members, and its advice makes it rejoin", async () => {
+  const { cluster, folder, settings } = await create(3);
+  const [n1, n2, n3] = cluster.members;
+  const start = (member, more = {}) => member.start({ ...settings, ...more }, ["initial-cluster"]);
+  start(n1);
+  await until("the founder is ready", () => n1.isReady());
+  await putAndArchive(cluster, folder, "alone");
+  for (const member of [n2, n3]) start(member, { join: n1.url });
+  await cluster.ready();
+  await until("all members vote", async () => {
+    const { members } = (await call(`${n1.url}/v1/cluster`)).body;
+    return members.filter((each) => each.role === "voter").length === 3;
+  });
+  await putAndArchive(cluster, folder, "together");
+
+  // At revision 2, the founder was the only member.
+  for (const [to, rejoin] of [
+    ["latest", () => start(n1, { "restore-from": folder, join: n2.url })],
+    ["2", () => n1.start({ ...settings, "initial-cluster-state": "existing" })],
+  ]) {
+    await lose(n1);
+    start(n1, { "restore-from": folder, "restore-to": to });
+    expect(await fatalOf(n1)).toMatch(/still running: .*--join/);
+    await rejoin().waitForLog(/recovery is complete/);
+    expect(await get(n1, "k")).toBe("together");
+  }
+
+  const { cluster: copy } = await create(1);
+  await startAll(copy, { "restore-from": folder });
+  await copy.members[0].process.waitForLog(/a separate copy/);
+
+  await lose(n1, n2, n3);
+  await start(n1, { "restore-from": folder }).waitForLog(/no node with data responds/);
+  await until("the founder is ready", () => n1.isReady());
+  expect(await get(n1, "k")).toBe("together");
+}, 300_000);

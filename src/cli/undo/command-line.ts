@@ -34,7 +34,7 @@ function option(name: string, value: string): string {
 }
 
 /** Control characters need the `$'…'` form, because the output escapes them. */
-function quote(word: string): string {
+export function quote(word: string): string {
   if (/^[\w/.,:@-]+$/.test(word)) return word;
   if (oneLine(word) === word) return `'${word.replaceAll("'", "'\\''")}'`;
   return `$'${oneLine(word.replace(/['\\]/g, "\\$&"))}'`;

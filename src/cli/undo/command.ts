@@ -5,7 +5,7 @@ import { CommandError, EXIT } from "../exit.ts";
 import { identityOption } from "../global-options.ts";
 import { isStandardInput } from "../input.ts";
 import { type CommonOptions, withCommonOptions, withSession } from "../session.ts";
-import { readPoint } from "../times.ts";
+import { readRestorePoint } from "../times.ts";
 import { undoCommand } from "./command-line.ts";
 import type { UndoFlags } from "./run.ts";
 
@@ -39,7 +39,11 @@ export function addUndoCommand(program: Command): void {
     .option("--exact <key>", "restore this one key; repeat it for more", (key, keys?: string[]) =>
       append(readName(key), keys),
     )
-    .option("--to <time|revision>", "the earlier state", readPoint)
+    .option(
+      "--to <time|revision>",
+      "the earlier state; latest for the end of an archive",
+      readRestorePoint,
+    )
     .option("--from <backup>", "read it from a backup, an etcd snapshot or a --backup-to location")
     .addOption(identityOption())
     .option("--dry-run", "list every change, and write nothing")
@@ -53,7 +57,7 @@ export function addUndoCommand(program: Command): void {
         throw new CommandError('specify a prefix, "" for all keys, or --exact <key>', EXIT.usage);
       }
       const commandFor = (revision: number) => undoCommand(command, selection, revision);
-      if (to === undefined && from === undefined) {
+      if ((to ?? "latest") === "latest" && from === undefined) {
         throw new CommandError("specify the earlier state with --to, --from or both", EXIT.usage);
       }
       const hasDataOnStdin = from !== undefined && isStandardInput(from);

@@ -15,7 +15,7 @@ import type { Session } from "../session.ts";
 import { formatLocalTime, type PointInTime, withLocalTimes } from "../times.ts";
 
 export interface SourceFlags {
-  readonly to?: PointInTime;
+  readonly to?: PointInTime | "latest";
   readonly from?: string;
   readonly identity?: string;
 }
@@ -56,7 +56,7 @@ export async function openSource(
     return { revision, time: written, label, keys: (target) => keysOf(past, target, send) };
   } catch (error) {
     if (!(error instanceof OperatorError)) throw error;
-    throw new CommandError(withLocalTimes(error.message), EXIT.failed);
+    throw new CommandError(withLocalTimes(error.message), EXIT.failed, { cause: error });
   }
 }
 

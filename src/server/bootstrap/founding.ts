@@ -67,6 +67,7 @@ async function askUntilSettled(
   const { id, cluster, incarnation } = identity;
   const founders = identity.bootstrap.voters;
   const own = { id, cluster, founders, usesBackups };
+  const asked = { cluster, peers: founders.filter((peer) => peer !== id) };
   const joining = { ...options, transport, incarnation, errors: new JoinErrorLog(log) };
   const logged = new Set<string>();
   const waitFor = (what: string, message = `waiting for ${what}`): void => {
@@ -75,7 +76,7 @@ async function askUntilSettled(
     logged.add(what);
   };
   for (;;) {
-    const replies = await askOthers(own, transport, timeoutsFor(config.electionMs).peerMs);
+    const replies = await askForOrigins(asked, transport, timeoutsFor(config.electionMs).peerMs);
     const decision = decideFounding({ ...own, replies });
     if (decision.action === "found") return { identity };
     if (decision.action === "use-backups") {
@@ -103,8 +104,8 @@ async function askUntilSettled(
 }
 
 /** Resolves to the replies of those who respond. */
-async function askOthers(
-  { id, cluster, founders }: { id: NodeId; cluster: string; founders: readonly NodeId[] },
+export async function askForOrigins(
+  { cluster, peers }: { readonly cluster: string; readonly peers: readonly NodeId[] },
   transport: HttpTransport,
   timeoutMs: number,
 ): Promise<ReadonlyMap<NodeId, OriginReply>> {
@@ -116,6 +117,6 @@ async function askOthers(
     // An older version cannot tell, so the first-start check decides.
     else if (reply.isUnknownPath) replies.set(peer, { type: "member", cluster, isCallerNew: true });
   };
-  await Promise.all(founders.filter((peer) => peer !== id).map(ask));
+  await Promise.all(peers.map(ask));
   return replies;
 }

@@ -16,6 +16,7 @@ import type { Disk } from "../../core/storage/disk.ts";
 import { StorageError } from "../../core/storage/storage-error.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { clusterIdOf, ETCD_DEFAULT_TOKEN, saltWithClusterToken } from "./cluster-ids.ts";
+import { isLogOrSnapshot } from "./directory/file-names.ts";
 import { inspectDisk } from "./inspect.ts";
 import {
   type JoinRequestOptions,
@@ -53,7 +54,7 @@ export async function loadOrCreateIdentity(
   const { identity: found, damage } = await readOrRecover(disk, fresh, founders);
   if (damage !== null)
     log.error(`${damage}; set aside as *.damaged, together with the node's old log`);
-  if (found !== null) {
+  if (found !== null && !(shouldJoin(config) && isUnusedFounder(found, disk))) {
     const identity = identityMatchesSettings(found, config)
       ? found
       : await rename(disk, found, config);
@@ -66,6 +67,11 @@ export async function loadOrCreateIdentity(
   else if (shouldJoin(config)) identity = await options.joinViaPeerPort(await incarnationOf(disk));
   await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
   return identity;
+}
+
+/** Whether a founder's start ended before it had a log, as when its restore was refused. */
+function isUnusedFounder({ joined, since }: NodeIdentity, disk: Disk): boolean {
+  return !joined && since === 0 && !disk.list().some(isLogOrSnapshot);
 }
 
 /**

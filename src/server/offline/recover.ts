@@ -30,6 +30,7 @@ import { newClusterId } from "../bootstrap/cluster-ids.ts";
 import { newIncarnation } from "../bootstrap/local-identity.ts";
 import { inspectSnapshot } from "../bootstrap/inspect.ts";
 import { waitUntilDurable, withLockedDisk } from "../bootstrap/offline-disk.ts";
+import { lastSkippedRevision, writeOrigin } from "../bootstrap/origin-file.ts";
 import { revisionBumpEntry } from "./restore.ts";
 
 /** The result of a recovery. */
@@ -80,6 +81,8 @@ export async function recover(
     // Forget the old peers, because new members may reuse their names.
     disk.remove(PEERS_FILE);
     await waitUntilDurable((done) => writeIdentity(disk, identity, done));
+    const origin = { cluster: survivor.cluster, generation: 0, index: lastIndex };
+    await writeOrigin(disk, { ...origin, revision: lastSkippedRevision(revision) });
     const first = recoveryEntry(saved, identity);
     // Clients may have seen later revisions than this node has.
     const added = [first, revisionBumpEntry({ ...first, index: asIndex(at + 1) }, revision)];

@@ -10,13 +10,10 @@ import { StorageError } from "../../core/storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import { initialMemberIdentity } from "../bootstrap/load-identity.ts";
 import { saltWithClusterToken } from "../bootstrap/cluster-ids.ts";
-import type {
-  BackupContent,
-  ReadBackupOptions,
-  RestorePoint,
-} from "../../backup/backup-content.ts";
-import { findLocation, readBackup } from "../../backup/backup-file.ts";
-import { replay } from "../../backup/replay.ts";
+import type { BackupContent, ReadBackupOptions } from "../../backup/backup-content.ts";
+import { originOf, writeOrigin } from "../bootstrap/origin-file.ts";
+import { readSelected } from "../../backup/read-backup.ts";
+import { findTimeline } from "../../backup/select-timeline.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { writeInitialState } from "../bootstrap/initial-state.ts";
 import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
@@ -39,8 +36,6 @@ export interface RestoreResult {
 export interface RestoreOptions extends ReadBackupOptions {
   /** Continue from the revision of the backup, with its history, instead of bumping it. */
   readonly keepRevisions?: boolean;
-  /** The time or revision up to which the log archive is replayed. */
-  readonly to?: RestorePoint | undefined;
 }
 
 /** Lua prints numbers with 14 digits, so Lua clients cannot use revisions this large. */
@@ -67,8 +62,7 @@ export async function restore(
 ): Promise<RestoreResult> {
   const content = await readRestorable(from, options);
   try {
-    const restored = await restoreFrom(content, config, options);
-    return content.time === undefined ? restored : { ...restored, time: content.time };
+    return await writeRestored(content, config, options);
   } finally {
     content.close?.();
   }
@@ -78,27 +72,24 @@ export async function restore(
 export async function readRestorable(
   from: string,
   options: RestoreOptions,
-): Promise<BackupContent & Pick<RestoreResult, "time">> {
-  if (options.to === undefined) {
-    const content = await readBackup(from, options);
-    const { store } = content;
-    const time = store instanceof KvStore ? store.times.timeOf(store.revision) : null;
-    return time === null ? content : { ...content, time };
-  }
-  const location = await findLocation(from);
-  if (location === null)
+): Promise<BackupContent> {
+  const timeline = await findTimeline(from, options);
+  if (options.to !== undefined && timeline === null && !isDirectory(from))
     throw new OperatorError(`--to needs the location of --backup-to, and ${from} is none`);
-  const replayed = await replay(location, options.to, options);
-  if (replayed.earlyEnd !== null)
-    options.onWarning?.(`${replayed.earlyEnd}: any later write is lost`);
-  return replayed;
+  const content = await readSelected(from, timeline, options);
+  const { store, earlyEnd } = content;
+  if (earlyEnd) options.onWarning?.(`${earlyEnd}: any later write is lost`);
+  const time = store instanceof KvStore ? store.times.timeOf(store.revision) : null;
+  return time === null ? content : { time, ...content };
 }
 
-async function restoreFrom(
-  { file, meta: backedUp, store }: BackupContent,
+/** Writes what `readRestorable` has read. */
+export async function writeRestored(
+  content: BackupContent,
   config: Parameters<typeof restore>[1],
   { keepRevisions = false, onProgress }: RestoreOptions,
 ): Promise<RestoreResult> {
+  const { file, meta: backedUp, store, time } = content;
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
   const frozen = store.freeze();
@@ -120,6 +111,8 @@ async function restoreFrom(
   const meta = { ...backedUp, configuration: identity.bootstrap };
   await withLockedDisk(config.dataDir, async (disk) => {
     checkIsEmpty(disk, config.dataDir);
+    const origin = originOf(content, keepRevisions);
+    if (origin !== null) await writeOrigin(disk, origin);
     const log = keepRevisions
       ? { hardState: { term: meta.term, vote: null }, entries: [] }
       : firstLog(meta, { name, members: [...founders.keys()] }, store.revision);
@@ -132,7 +125,8 @@ async function restoreFrom(
     });
   });
   const { revision, compactRevision, liveKeys: keys } = store;
-  return { file, cluster: identity.cluster, revision, compactRevision, keys, index: meta.index };
+  const totals = { revision, compactRevision, keys, index: meta.index };
+  return { file, cluster: identity.cluster, ...totals, ...(time !== undefined && { time }) };
 }
 
 /**

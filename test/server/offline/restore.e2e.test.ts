@@ -6,7 +6,7 @@ import { gzipSync } from "node:zlib";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
 import { backupName } from "../../../src/backup/target.ts";
 import { OperatorError } from "../../../src/lib/operator-error.ts";
-import { readBackup } from "../../../src/backup/backup-file.ts";
+import { readBackup } from "../../../src/backup/read-backup.ts";
 import { clusterIdOf } from "../../../src/server/bootstrap/cluster-ids.ts";
 import { revisionBumpEntry, restore } from "../../../src/server/offline/restore.ts";
 import { decodeCommand } from "../../../src/core/kv/commands/command.ts";

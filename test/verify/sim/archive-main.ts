@@ -5,14 +5,12 @@ import { ArchiveRun } from "./archive-run.ts";
 const { values } = parseArgs({
   options: { seeds: { type: "string", default: "500" }, from: { type: "string", default: "1" } },
 });
-const totals = { seeds: 0, exact: 0, refused: 0 };
+const totals = { seeds: 0, exact: 0, refused: 0, restores: 0, rollbacks: 0 };
 for (; totals.seeds < Number(values.seeds); totals.seeds++) {
   const seed = String(Number(values.from) + totals.seeds);
   const run = new ArchiveRun(seed);
   try {
-    const { exact, refused } = await run.run();
-    totals.exact += exact;
-    totals.refused += refused;
+    for (const [name, count] of Object.entries(await run.run())) totals[name] += count;
   } catch (error) {
     console.log(`${run.lines.join("\n")}\n\nseed ${seed} failed`, error);
     process.exit(1);

@@ -2,18 +2,20 @@
  * Simulates three nodes that keep backups and a log archive, while nodes crash, clocks jump, one
  * node diverges and the location fails. It checks two properties. A restore gives the exact state,
  * or is refused. After the faults end, the latest state becomes restorable in bounded time.
+ * Then the whole cluster is lost several times: see archive-disasters.ts.
  */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { backupRankOf, surveyMsOf, tickMsOf } from "../../../src/backup/archive-steps.ts";
 import { Archiver } from "../../../src/backup/archiver.ts";
-import { listClusters } from "../../../src/backup/backup-file.ts";
+import { listTimelines } from "../../../src/backup/timelines.ts";
 import { replay } from "../../../src/backup/replay.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { assert } from "../../../src/lib/assert.ts";
 import { OperatorError } from "../../../src/lib/operator-error.ts";
-import { key, put } from "../../core/kv/fixtures.ts";
+import { put } from "../../core/kv/fixtures.ts";
 import { Prng } from "../../support/prng.ts";
+import { Disasters, type Era, START, TOLERANCE_MS, valueOf } from "./archive-disasters.ts";
 import { SimLocation } from "./backup-location.ts";
 import { EventQueue } from "./events.ts";
 import { SimNetwork } from "./network.ts";
@@ -24,18 +26,17 @@ import { leaderOf, SimNode, type SimProcess } from "./sim-node.ts";
 import { SimServices } from "./sim-service.ts";
 
 const IDS = ["n1", "n2", "n3"];
-const START = Date.UTC(2026, 4, 4, 12);
 const FAULTS_MS = 10_000;
 /** The time for a repair, besides the interval between surveys. */
 const REPAIR_MS = 30_000;
-/** A logged clock may drift by 10 ms, and is rounded. */
-const TOLERANCE_MS = 12;
 const FAULTS = ["crash", "crash", "partition", "clock", "clock", "target", "file", "diverge"];
 
-/** How many restores of a run gave a state, and how many were refused. */
+/** How many requests gave a state or were refused, and how the cluster came back from its losses. */
 export interface ArchiveResult {
   exact: number;
   refused: number;
+  restores: number;
+  rollbacks: number;
 }
 
 export class ArchiveRun {
@@ -50,12 +51,8 @@ export class ArchiveRun {
   readonly #nodes: readonly SimNode[];
   readonly #archivers = new Map<string, Archiver>();
   readonly #clockErrors = new Map<string, number>();
-  /** The true state after each revision. It was written between `sentAt` and `appliedAt`. */
-  readonly #truth = new Map<
-    number,
-    { digest: string; commands: number; sentAt: number; appliedAt: number }
-  >();
-  readonly #result: ArchiveResult = { exact: 0, refused: 0 };
+  readonly #eras: Era[] = [{ cluster: "abcd", origin: null, startedAt: 0, truth: new Map() }];
+  readonly #result: ArchiveResult = { exact: 0, refused: 0, restores: 0, rollbacks: 0 };
   #diverged: SimNode | null = null;
   #mayDiverge: boolean;
   #isWriting = true;
@@ -126,7 +123,27 @@ export class ArchiveRun {
     await this.#checkLaterTimes();
     const { backupMs, keep } = this.#settings;
     if (keep * backupMs < FAULTS_MS) await this.#checkPruned(files);
+    await new Disasters({
+      eras: this.#eras,
+      nodes: this.#nodes,
+      location: this.#location,
+      events: this.#events,
+      random: this.#random,
+      result: this.#result,
+      inject: (fault) => this.#inject(fault),
+      run: async (ms, isWriting) => {
+        this.#isWriting = isWriting;
+        await this.#runFor(ms);
+        this.#isWriting = false;
+      },
+      awaitHealthy: () => this.#awaitHealthy(async () => true),
+      trace: (line) => this.#trace(line),
+    }).run();
     return this.#result;
+  }
+
+  get #truth(): Era["truth"] {
+    return this.#eras.at(-1).truth;
   }
 
   #start(node: SimNode, life: SimProcess): void {
@@ -138,7 +155,7 @@ export class ArchiveRun {
     store.listen((change) => {
       if (change !== "applied" || node === this.#diverged || this.#truth.has(store.revision))
         return;
-      const sentAt = Number(Buffer.from(store.get(key("now")).value));
+      const sentAt = valueOf(store);
       this.#truth.set(store.revision, {
         digest: store.digest,
         commands: store.commands,
@@ -167,7 +184,9 @@ export class ArchiveRun {
         backups: service.backups,
         rank: () => backupRankOf(node.id, life.node.status().leader, running()),
         voters: () => IDS.length,
-        clusterId: () => "abcd",
+        clusterId: () => this.#eras.at(-1).cluster,
+        // With --restore-from, only the first member knows it.
+        origin: () => (node.id === IDS[0] ? this.#eras.at(-1).origin : null),
         isQuarantined: () => check.isCorrupt,
         isConfirmed: (commands) => (check.agreed ?? 0) >= commands,
         divergences: () => check.divergences,
@@ -242,12 +261,18 @@ export class ArchiveRun {
     node.start();
   }
 
-  async #awaitRestorable(): Promise<void> {
+  #awaitRestorable(): Promise<void> {
+    return this.#awaitHealthy(
+      async () => (await this.#checkRestore("latest")) === this.#truth.size + 1,
+    );
+  }
+
+  async #awaitHealthy(isConfirmed: () => Promise<boolean>): Promise<void> {
     const deadline = this.#events.now + surveyMsOf(this.#settings) + REPAIR_MS;
     for (;;) {
       await this.#runFor(2_000);
       const isHealthy = [...this.#archivers.values()].every(({ lagMs }) => lagMs === 0);
-      if (isHealthy && (await this.#checkRestore("latest")) === this.#truth.size + 1) return;
+      if (isHealthy && (await isConfirmed())) return;
       assert(this.#events.now < deadline, "the latest state has not become restorable");
     }
   }
@@ -267,7 +292,7 @@ export class ArchiveRun {
     const { backupMs, keep } = this.#settings;
     await this.#runFor((keep + 3) * backupMs);
     // A backup that has lost its label may be the newest one until its date has passed.
-    const [location] = await listClusters(this.#location.reader);
+    const location = (await listTimelines(this.#location.reader)).at(-1);
     const now = START + this.#events.now;
     const unplaced = location?.backups.filter(({ label, at }) => label === null && at > now) ?? [];
     const left = files
@@ -279,7 +304,7 @@ export class ArchiveRun {
 
   /** Returns the restored revision, or null after a refusal. */
   async #checkRestore(to): Promise<number | null> {
-    const [location] = await listClusters(this.#location.reader);
+    const location = (await listTimelines(this.#location.reader)).at(-1);
     const replayed = await (location && replay(location, to, {}))?.catch((error: unknown) => {
       if (!(error instanceof OperatorError)) throw error;
       this.#trace(`restore to ${JSON.stringify(to)}: ${error.message}`);
@@ -291,7 +316,7 @@ export class ArchiveRun {
     const { revision, liveKeys, digest, commands } = replayed.store;
     const [own, next] = [this.#truth.get(revision), this.#truth.get(revision + 1)];
     const what = `a restore to ${JSON.stringify(to)} has revision ${revision}`;
-    const value = revision === 1 ? null : Number(Buffer.from(replayed.store.get(key("now")).value));
+    const value = valueOf(replayed.store);
     const isTrue = revision === 1 ? liveKeys === 0 : liveKeys === 1 && value === own?.sentAt;
     assert(isTrue, `${what}, in a state that the cluster never had`);
     assert(revision === (to.revision ?? revision), what);

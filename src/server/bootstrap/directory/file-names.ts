@@ -9,6 +9,8 @@ import type { NodeFiles } from "./startup-decision.ts";
 export const JOIN_FILE = "joining.txt";
 /** Marks a directory from version 0.1.0, which may still start without TLS or `--insecure`. */
 export const INSECURE_FILE = "allow-insecure";
+/** Names the cluster that this one was restored from. */
+export const ORIGIN_FILE = "origin.txt";
 
 const FIXED_NAMES: ReadonlySet<string> = new Set([
   IDENTITY_FILE,
@@ -17,6 +19,7 @@ const FIXED_NAMES: ReadonlySet<string> = new Set([
   RESERVE_FILE,
   JOIN_FILE,
   INSECURE_FILE,
+  ORIGIN_FILE,
 ]);
 
 /** Whether a node creates files with this name, including temporary and damaged ones. */
@@ -31,6 +34,6 @@ export function classifyNodeFiles(names: readonly string[]): NodeFiles {
   return names.includes(JOIN_FILE) ? "joining" : "none";
 }
 
-function isLogOrSnapshot(name: string): boolean {
+export function isLogOrSnapshot(name: string): boolean {
   return segmentSequence(name) !== null || snapshotPosition(name) !== null;
 }

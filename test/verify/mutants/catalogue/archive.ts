@@ -64,11 +64,11 @@ export const archive: readonly Mutation[] = [
     edits: [
       {
         file: "src/backup/replay.ts",
-        from: "if (isOther && this.#location.named !== undefined) {",
-        to: "if (false) {",
+        from: "return this.#foreign.has(generation);",
+        to: "return false;",
       },
     ],
-    tests: ["test/backup/replay.test.ts"],
+    tests: ["test/backup/timelines.test.ts"],
   },
   {
     id: "A2-foreign-log-is-continued",

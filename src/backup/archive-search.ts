@@ -1,0 +1,111 @@
+/**
+ * Passes through every revision that a line of timelines has, for `quorate history`. It applies the
+ * cluster's compactions too, so it needs no more memory than a node did.
+ */
+import { KvStore } from "../core/kv/store.ts";
+import type { OperatorError } from "../lib/operator-error.ts";
+import { comparePoints, type Place } from "./archive-format.ts";
+import type { ReadBackupOptions } from "./backup-content.ts";
+import { readStored } from "./backup-file.ts";
+import { type PlacedBackup, placeOf } from "./backup-order.ts";
+import { identitiesOf, MissingKeyError } from "./decryption.ts";
+import { readPartsAfter } from "./part-reader.ts";
+import { applyEntry, isDamage } from "./replay.ts";
+import type { Timeline } from "./timelines.ts";
+
+/** A state, which is valid until the next step. */
+export interface SearchStep {
+  readonly timeline?: Timeline | undefined;
+  readonly store: KvStore;
+  /** Later revisions of this store are not part of the search. */
+  readonly last: number;
+}
+
+export interface SearchOptions extends ReadBackupOptions {
+  /** The last revision to search. */
+  readonly last: number;
+  /** Whether a revision precedes the search. `time` is null if it is unknown. */
+  isBefore(revision: number, time: number | null): boolean;
+}
+
+/** Yields each backup that begins an unbroken period, and the state after each later revision. */
+export async function* searchArchive(
+  timeline: Timeline,
+  options: SearchOptions,
+): AsyncGenerator<SearchStep, void> {
+  const { backups, parent } = timeline;
+  const { last } = options;
+  const start = await findStart(timeline, options);
+  if (start === null && parent !== null)
+    yield* searchArchive(parent.timeline, {
+      ...options,
+      last: Math.min(last, parent.lastRevision),
+    });
+  let reached: Place | null = null;
+  for (const backup of backups.slice(start ?? 0)) {
+    if (backup.label !== null && reached !== null && comparePoints(backup, reached) <= 0) continue;
+    const loaded = await load(timeline, backup, options);
+    if (loaded === null) continue;
+    const { store } = loaded;
+    yield { timeline, store, last };
+    reached = yield* follow({ timeline, store, last }, loaded.place, options);
+    if (store.revision >= last) return;
+    store.clear();
+  }
+}
+
+/** The position of the newest backup that precedes the search, or null. A date may be wrong. */
+async function findStart(timeline: Timeline, options: SearchOptions): Promise<number | null> {
+  for (const [position, backup] of [...timeline.backups.entries()].reverse()) {
+    if (!options.isBefore(backup.label?.revision ?? 0, backup.at)) continue;
+    const store = (await load(timeline, backup, options))?.store;
+    if (store && options.isBefore(store.revision, store.times.timeOf(store.revision)))
+      return position;
+  }
+  return null;
+}
+
+/** Applies the parts after `place` up to the first hole, and returns the place that it reached. */
+async function* follow(
+  step: SearchStep & { readonly timeline: Timeline },
+  place: Place,
+  options: SearchOptions,
+): AsyncGenerator<SearchStep, Place> {
+  const { timeline, store, last } = step;
+  let { index } = place;
+  for await (const read of readPartsAfter(timeline, place, identitiesOf(options))) {
+    const { part, entries, problem } = read;
+    if (store.revision >= last) break;
+    if (problem !== null) skip(problem, options);
+    if (problem !== null || part.first > index + 1 || part.index <= index) continue;
+    for (const entry of entries.slice(index + 1 - part.first)) {
+      const { revision } = store;
+      applyEntry(store, entry);
+      if (store.revision !== revision) yield step;
+    }
+    index = part.index;
+    if (store.digest !== read.digest)
+      options.onWarning?.(`${read.file} does not lead to the state that it records`);
+  }
+  return { ...place, index };
+}
+
+async function load(
+  { target, listing }: Timeline,
+  backup: PlacedBackup,
+  options: SearchOptions,
+): Promise<{ readonly store: KvStore; readonly place: Place } | null> {
+  const read = await readStored(target, backup, options).catch((error: OperatorError) =>
+    skip(error, options),
+  );
+  if (!(read?.store instanceof KvStore)) return null;
+  return { store: read.store, place: placeOf(backup, read.meta.index, listing) };
+}
+
+/** The search continues after a damaged file, or one with an old key. Throws any other error. */
+function skip(error: OperatorError, { onWarning }: SearchOptions): null {
+  const { message } = error;
+  if (!(isDamage(error) || (error as Error) instanceof MissingKeyError)) throw error;
+  onWarning?.(`not searched: ${message}`);
+  return null;
+}

@@ -1,0 +1,125 @@
+/** Selects the timeline that a user means, for every command that reads a location. */
+import { statSync } from "node:fs";
+import { basename, dirname } from "node:path";
+import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
+import { comparePoints } from "./archive-format.ts";
+import type { ReadBackupOptions, RestorePoint } from "./backup-content.ts";
+import { explained } from "./backup-file.ts";
+import type { PlacedBackup } from "./backup-order.ts";
+import { isS3, openTarget, splitObject } from "./open-target.ts";
+import { parseBackupName, pathOf } from "./target.ts";
+import {
+  describeTimeline,
+  headsOf,
+  lineOf,
+  listTimelines,
+  newestOf,
+  type Timeline,
+} from "./timelines.ts";
+
+/** The tolerated clock skew: a backup's name has the time of the machine that made it. */
+const CLOCK_SKEW_MS = 60_000;
+
+/** Rejects with OperatorError. */
+export function timelinesIn(location: string): Promise<readonly Timeline[]> {
+  return explained(location, async () => listTimelines(await openTarget(location)));
+}
+
+/**
+ * Selects in the location `from`, or in the one that contains the scheduled backup `from`. Returns
+ * null for any other file, and for a location without backups. Rejects with OperatorError.
+ */
+export function findTimeline(from: string, options: ReadBackupOptions): Promise<Timeline | null> {
+  return explained(from, async () => {
+    const mayBeLocation = from !== "-" && (isS3(from) || statSync(from).isDirectory());
+    const [folder, name] = isS3(from) ? splitObject(from) : [dirname(from), basename(from)];
+    if (parseBackupName(name, 0) === null)
+      return mayBeLocation ? selectTimeline(await timelinesIn(from), { from }, options) : null;
+    const all = await timelinesIn(folder).catch((error: Error) => {
+      if (options.to !== undefined) throw error;
+      // The file alone can be read without the permission to list its neighbors.
+      options.onWarning?.(`the location may have later writes than ${name}: ${error.message}`);
+      return [];
+    });
+    return selectTimeline(all, { from, name }, options);
+  });
+}
+
+/**
+ * Selects the timeline with the backup `name`, or else the end of the only line of restores. Warns
+ * about the data that this leaves out. Throws OperatorError.
+ */
+export function selectTimeline(
+  all: readonly Timeline[],
+  { from, name }: { readonly from: string; readonly name?: string },
+  options: ReadBackupOptions,
+): Timeline | null {
+  const { cluster, to, onWarning = () => {} } = options;
+  const isNamed = (backup: PlacedBackup): boolean => backup.name === name;
+  const timeline =
+    name === undefined
+      ? onlyHead(all, from, options)
+      : all.find(({ backups }) => backups.some(isNamed));
+  if (timeline === undefined) return null;
+  const named = timeline.backups.find(isNamed);
+  const backup = named ?? newestOf(timeline);
+  if (cluster !== undefined && cluster !== timeline.cluster)
+    onWarning(
+      `${from} has the data of cluster ${timeline.cluster}, and this is cluster ${cluster}`,
+    );
+  const files = [...timeline.listing.parts, ...timeline.backups];
+  if (to === undefined && files.some(({ index }) => index > backup.index)) {
+    const advice = "to restore them too, add --to latest, or --to with a time or revision";
+    onWarning(`the log archive has later writes than ${backup.name}: ${advice}`);
+  }
+  if (named === undefined) return timeline;
+  const isLater = (other: Timeline): boolean =>
+    other.cluster === timeline.cluster
+      ? comparePoints(newestOf(other), newestOf(timeline)) > 0
+      : other.parent?.timeline === timeline;
+  for (const other of all.filter(isLater))
+    onWarning(`this leaves out the later writes of ${describeTimeline(other)}`);
+  return { ...timeline, named };
+}
+
+function onlyHead(
+  all: readonly Timeline[],
+  from: string,
+  { cluster, to, ignored = [] }: ReadBackupOptions,
+): Timeline | undefined {
+  const own = all.filter((each) => each.cluster === cluster);
+  const allowed = all.filter((each) => !ignored.includes(each.cluster));
+  if (allowed.length === 0 && all.length > 0)
+    throw new OperatorError(`--ignore-backups lists all clusters in ${from}: leave one to restore`);
+  const heads = headsOf(own.length > 0 ? own : allowed);
+  if (heads.length > 1) throw forkError(from, heads, to);
+  // Without a label, only its date tells where a backup belongs.
+  const newest = heads[0]?.backups.at(-1);
+  if (newest?.label === null && newest.at > Date.now() + CLOCK_SKEW_MS) {
+    throw new OperatorError(
+      `${newest.name} in ${from} is from the future, so a clock was wrong, and it may not be the ` +
+        "newest: specify the backup to restore",
+    );
+  }
+  return heads[0];
+}
+
+function forkError(
+  from: string,
+  heads: readonly Timeline[],
+  to: RestorePoint = "latest",
+): OperatorError {
+  const isEarlier = ({ at, label }: PlacedBackup): boolean =>
+    to === "latest" || ("at" in to ? at <= +to.at : (label?.revision ?? 0) <= to.revision);
+  const choices = heads
+    .toSorted((one, other) => newestOf(one).at - newestOf(other).at)
+    .map((head) => {
+      const [label, value] = [describeTimeline(head), pathOf(head.target, newestOf(head).name)];
+      if (lineOf(head).some(({ backups }) => backups.some(isEarlier))) return { label, value };
+      return { label: `the latest state of ${label}, which begins later`, value, to: "latest" };
+    });
+  return new AmbiguousArgumentError(
+    `${from} has ${heads.length} timelines, and none continues the others: name a backup of one`,
+    { argument: from, choices },
+  );
+}

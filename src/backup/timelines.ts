@@ -1,0 +1,137 @@
+/**
+ * Divides the files of a location into timelines, and finds out which one continues which. It reads
+ * only names, so it needs no secret key. See docs/DESIGN-NOTES.md#timelines.
+ */
+import { must } from "../lib/assert.ts";
+import { formatTime } from "../lib/node-time.ts";
+import { archiveFolder, type Listing, type Place, parseListing } from "./archive-format.ts";
+import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
+import { type BackupTarget, clusterIdOfBackup } from "./target.ts";
+
+/** The files that come from one log. A restore begins a timeline, and so does a rollback. */
+export interface Timeline {
+  readonly target: BackupTarget;
+  readonly cluster: string;
+  /** At least one, in the order of the log. */
+  readonly backups: readonly PlacedBackup[];
+  readonly listing: Listing;
+  /** Whether the target has other timelines too. */
+  readonly isShared: boolean;
+  /** Whether its log has replaced an earlier one of the same cluster. */
+  readonly isFork: boolean;
+  readonly parent: Parent | null;
+  /** The backup by which the user has chosen the timeline. */
+  readonly named?: PlacedBackup;
+}
+
+/** The timeline that another one was restored from. */
+export interface Parent {
+  readonly timeline: Timeline;
+  /** Revisions up to this one are looked up in the parent. The child may have reused later ones. */
+  readonly lastRevision: number;
+  /** False if the parent went on after the restore, so that either may be the current one. */
+  readonly hasEnded: boolean;
+}
+
+type Draft = { -readonly [Field in keyof Timeline]: Timeline[Field] };
+
+/** Lists all timelines of a target. A parent precedes its children. */
+export async function listTimelines(target: BackupTarget): Promise<readonly Timeline[]> {
+  const all: Draft[] = [];
+  for (const [cluster, stored] of Map.groupBy(await target.list(), clusterIdOfBackup)) {
+    const listing = await parseListing(await target.names(archiveFolder(cluster), ""));
+    all.push(...split({ target, cluster, listing, backups: inLogOrder(stored, listing.labels) }));
+  }
+  for (const timeline of all) {
+    timeline.isShared = all.length > 1;
+    timeline.parent ??= findParent(timeline, all);
+  }
+  return all.sort((one, other) => lineOf(one).length - lineOf(other).length);
+}
+
+/** Splits the files of one cluster where another log begins. */
+function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups">): Draft[] {
+  const { listing } = files;
+  const cuts = cutsOf(listing);
+  const labeled = files.backups.filter(({ label }) => label !== null);
+  // A backup that has lost its label could be from either side of a cut.
+  const placed = cuts.length > 0 && labeled.length > 0 ? labeled : files.backups;
+  const groups = [
+    ...Map.groupBy(placed, (each) => cuts.findLast((cut) => cut <= each.generation) ?? 0),
+  ];
+  const timelines: Draft[] = [];
+  for (const [at, [first, backups]] of groups.entries()) {
+    // The files of a log without a backup stay in the timeline before it, and show as a gap there.
+    const [next = Number.POSITIVE_INFINITY] = groups[at + 1] ?? [];
+    const isOwn = ({ generation }: Place): boolean => generation >= first && generation < next;
+    const [parts, labels] = [listing.parts.filter(isOwn), listing.labels.filter(isOwn)];
+    const isFork = listing.starts.some((each) => each.generation === first && each.isFork);
+    const before = isFork ? undefined : timelines.at(-1);
+    const parent = before && { timeline: before, lastRevision: Infinity, hasEnded: true };
+    const own = { backups, listing: { ...listing, parts, labels }, parent: parent ?? null };
+    timelines.push({ ...files, ...own, isFork, isShared: false });
+  }
+  return timelines;
+}
+
+/**
+ * The generations that begin another log. Releases before 0.5.0 did not record that. In their
+ * archives, a generation that repeats log indexes may be from another log.
+ */
+function cutsOf({ parts, labels, starts }: Listing): readonly number[] {
+  const generations = Map.groupBy([...labels, ...parts], ({ generation }) => generation);
+  const recorded = Map.groupBy(starts, ({ generation }) => generation);
+  const cuts = [...generations].filter(([generation, [first]]) => {
+    const isRepeated = ({ index }: Place): boolean => index > (first?.index ?? 0);
+    const isFork = recorded.get(generation)?.some((start) => start.isFork);
+    return isFork ?? generations.get(generation - 1)?.some(isRepeated);
+  });
+  return cuts.map(([generation]) => generation).sort((one, other) => one - other);
+}
+
+function findParent(child: Timeline, all: readonly Timeline[]): Parent | null {
+  const { origin } = child.listing;
+  if (origin === null) return null;
+  const isSource = ({ generation }: Place): boolean => [0, generation].includes(origin.generation);
+  const [timeline, second] = all.filter(({ cluster, backups }) => {
+    return cluster === origin.cluster && backups.some(isSource);
+  });
+  if (timeline === undefined || second !== undefined || lineOf(timeline).includes(child))
+    return null;
+  // An idle parent adds only backups. A wrong date can cause a refusal, but no wrong choice.
+  const hasLaterBackup = newestOf(timeline).at > (child.backups[0]?.at ?? 0);
+  const hasEnded = lastIndexOf(timeline) <= origin.index && !hasLaterBackup;
+  return { timeline, lastRevision: origin.revision, hasEnded };
+}
+
+/** A timeline and those that it was restored from, oldest first. */
+export function lineOf(timeline: Timeline): readonly Timeline[] {
+  return timeline.parent === null ? [timeline] : [...lineOf(timeline.parent.timeline), timeline];
+}
+
+/** Those of the timelines that none of the others has replaced. More than one is a fork. */
+export function headsOf(timelines: readonly Timeline[]): readonly Timeline[] {
+  const links = timelines.flatMap(lineOf).map(({ parent }) => parent);
+  return timelines.filter((each) => !links.some((to) => to?.hasEnded && to.timeline === each));
+}
+
+export function newestOf({ backups }: Timeline): PlacedBackup {
+  return must(backups.at(-1), "a timeline without a backup");
+}
+
+export function lastIndexOf({ listing: { parts, labels } }: Timeline): number {
+  return [...parts, ...labels].reduce((last, { index }) => Math.max(last, index), 0);
+}
+
+export function describeTimeline(timeline: Timeline): string {
+  const date = formatTime(newestOf(timeline).at);
+  return `cluster ${timeline.cluster}${describeOrigin(timeline)} (last full backup: ${date})`;
+}
+
+/** Says how a timeline began, as a phrase that follows its cluster's id. May be empty. */
+export function describeOrigin({ cluster, isFork, parent }: Timeline): string {
+  if (isFork) return ", after a rollback of its data";
+  if (parent === null) return "";
+  const from = parent.timeline.cluster;
+  return from === cluster ? ", after a gap or a rollback" : `, restored from ${from}`;
+}

@@ -1,0 +1,228 @@
+/** Locations with several timelines: lines of restores, forks and rollbacks. */
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { generateIdentity, identityToRecipient } from "age-encryption";
+import { describe, expect, test } from "vitest";
+import { readStore } from "../../src/backup/read-store.ts";
+import { formatChoices } from "../../src/cli/choices.ts";
+import { inProcess } from "../cli/in-process.ts";
+import { key } from "../core/kv/fixtures.ts";
+import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
+import { archive, at, flip } from "./sample-archive.ts";
+import { firstCluster } from "./sample-timelines.ts";
+
+async function valueAt(from, to, options = {}) {
+  return Buffer.from((await readStore(from, to, options)).store.get(key("k")).value).toString();
+}
+
+async function warningsOf(from, to, options = {}) {
+  const lines = [];
+  await readStore(from, to, { ...options, onWarning: (line) => lines.push(line) });
+  return lines.join("\n");
+}
+
+const jsonLines = (text) =>
+  text
+    .split("\n")
+    .filter(Boolean)
+    .map((line) => JSON.parse(line));
+const iso = (second) => at(second).at.toISOString();
+
+/** Runs each command that a refusal offers, and returns the revisions that they restore. */
+async function revisionsOffered(folder, to) {
+  const { code, stderr } = await inProcess(["restore", folder, `--to=${to}`, "--dry-run"]);
+  expect(code).toBe(3);
+  const revisions = [];
+  for (const [, command] of stderr.matchAll(/^ {2}quorate (.*)$/gm))
+    revisions.push(JSON.parse((await inProcess(command.split(" "))).stdout).revision);
+  return revisions;
+}
+
+async function line({ keeps = false } = {}) {
+  const a = firstCluster();
+  const b = await a.restore("bb", { revision: 2 }, { at: 100, keeps });
+  b.write("b1", "b2");
+  const c = await b.restore("cc", "latest", { at: 200, keeps });
+  c.write("c1");
+  return { a, b, c, folder: a.folder };
+}
+
+describe("a line of restores", () => {
+  test.for([false, true])(
+    "gives the state of the cluster that was running (kept: %s)",
+    async (keeps) => {
+      const { folder } = await line({ keeps });
+      const points = [
+        "latest",
+        at(205),
+        at(115),
+        at(105),
+        at(25),
+        { revision: 2 },
+        { revision: 4 },
+      ];
+      const values = await Promise.all(points.map((to) => valueAt(folder, to)));
+      expect(values).toEqual(["c1", "b2", "b1", "a2", "a3", "a2", keeps ? "b2" : "a4"]);
+    },
+  );
+
+  test("refuses a time between two clusters, and names the last state before it", async () => {
+    const { a, folder } = await line();
+    await expect(valueAt(folder, at(60))).rejects.toThrow(`use ${a.backup} with --to 4`);
+  });
+
+  test("warns about what a choice leaves out", async () => {
+    const { a, c, folder } = await line();
+    expect(await warningsOf(folder, "latest")).toBe("");
+    expect(await warningsOf(a.backup, "latest")).toContain("cluster bb, restored from aa");
+    expect(await warningsOf(c.backup, undefined)).toContain("add --to latest");
+    expect((await inProcess(["inspect", c.backup])).stderr).toContain("has later writes");
+    expect(await warningsOf(folder, at(25))).toContain("earlier timeline of cluster aa");
+    expect(await warningsOf(folder, "latest", { cluster: "dd" })).toContain("this is cluster dd");
+    expect(await valueAt(folder, "latest", { cluster: "bb" })).toBe("b2");
+    expect(await valueAt(folder, "latest", { ignored: ["cc"] })).toBe("b2");
+  });
+
+  test("is listed by inspect", async () => {
+    const { stdout } = await inProcess(["inspect", (await line()).folder]);
+    expect(jsonLines(stdout)).toMatchObject([
+      { cluster: "aa", parent: null, replaced: true },
+      { cluster: "bb", parent: "aa", replaced: true },
+      { cluster: "cc", parent: "bb", replaced: false },
+    ]);
+  });
+});
+
+describe("a fork is refused with a working command for each side", () => {
+  test("after two restores of one timeline", async () => {
+    const a = firstCluster();
+    await a.restore("bb", { revision: 2 }, { at: 100 });
+    await a.restore("cc", { revision: 3 }, { at: 200 });
+    expect(await revisionsOffered(a.folder, "latest")).toEqual([1e9 + 2, 1e9 + 3]);
+    expect(await valueAt(a.folder, "latest", { ignored: ["cc"] })).toBe("a2");
+  });
+
+  test("if the old cluster has written since the restore", async () => {
+    const a = firstCluster();
+    await a.restore("bb", "latest", { at: 100 });
+    a.write("a5");
+    expect(await revisionsOffered(a.folder, "latest")).toEqual([5, 1e9 + 4]);
+  });
+
+  test("after a rollback", async () => {
+    const a = firstCluster();
+    await a.rollBack(2, { at: 100, record: "fork" });
+    expect(await revisionsOffered(a.folder, "latest")).toEqual([4, 2]);
+    expect(await revisionsOffered(a.folder, iso(25))).toEqual([3, 2]);
+  });
+
+  test.for(["-uann:secret", "-u ann:secret", "--user=ann:secret"])(
+    "without the password in %s",
+    (user) => {
+      const ambiguity = { argument: "b", choices: [{ label: "one", value: "b/a file" }] };
+      expect(formatChoices(`undo b --from=b ${user}`.split(" "), ambiguity)).toMatch(
+        /^For one:\n {2}quorate undo b --from 'b\/a file' (-u|--user) ann\n$/,
+      );
+    },
+  );
+});
+
+test.for(["fork", "gap", "nothing"])(
+  "both sides of a rollback are exact (recorded: %s)",
+  async (record) => {
+    const lost = firstCluster();
+    const next = await lost.rollBack(2, { at: 100, record });
+    next.write("n3", "n4", "n5");
+    for (const to of [at(25), { revision: 3 }]) expect(await valueAt(lost.backup, to)).toBe("a3");
+    for (const to of [at(115), { revision: 3 }]) expect(await valueAt(next.backup, to)).toBe("n3");
+    expect([await valueAt(lost.backup, "latest"), await valueAt(next.backup, "latest")]).toEqual([
+      "a4",
+      "n5",
+    ]);
+  },
+);
+
+test("a rollback that an earlier release has archived needs no named backup", async () => {
+  const a = firstCluster();
+  (await a.rollBack(2, { at: 100, record: "nothing" })).write("n3");
+  expect([await valueAt(a.folder, at(25)), await valueAt(a.folder, "latest")]).toEqual([
+    "a3",
+    "n3",
+  ]);
+});
+
+test.for([
+  ["one after the other", 600_000, [1, 0]],
+  ["side by side", 1_000, [0, 0]],
+])("inspect needs the right key for two clusters that ran %s", async ([, delayMs, expected]) => {
+  const [folder, keys] = [temporaryFolder(), temporaryFolder()];
+  for (const cluster of ["aa", "bb"]) {
+    const secret = await generateIdentity();
+    writeFileSync(join(keys, cluster), secret);
+    const dateOf = () => (cluster === "aa" ? 0 : delayMs);
+    await archive({ folder, cluster, dateOf, recipient: await identityToRecipient(secret) });
+  }
+  const codeWith = async (name) =>
+    (await inProcess(["inspect", folder, "--identity", join(keys, name)])).code;
+  expect([await codeWith("aa"), await codeWith("bb")]).toEqual(expected);
+});
+
+describe("history --from", () => {
+  async function history(folder, ...flags) {
+    const { stdout, stderr } = await inProcess(["history", "k", "--from", folder, ...flags]);
+    const changes = jsonLines(stdout);
+    const searched = [...stderr.matchAll(/(?:from|to) revision (\d+)/g)].map(
+      ([, number]) => +number,
+    );
+    return { changes, values: changes.map(({ value }) => value).join(), searched, stderr };
+  }
+
+  function compacted() {
+    const a = firstCluster();
+    for (const values of [
+      ["a5", "a6"],
+      ["a7", "a8"],
+    ]) {
+      a.write(...values);
+      a.compact();
+      a.backUp();
+    }
+    return a;
+  }
+
+  test("searches across compactions, and says which period it covered", async () => {
+    const { folder } = compacted();
+    const all = await history(folder);
+    expect(all).toMatchObject({ values: "a2,a3,a4,a5,a6,a7,a8", searched: [2, 8] });
+    expect(all.changes.map(({ time }) => time.slice(14, 19)).join()).toBe(
+      "00:10,00:20,00:30,00:40,00:50,01:00,01:10",
+    );
+    expect((await history(folder, "--since", iso(25), "--to", "7")).values).toBe("a4,a5,a6,a7");
+    expect(await history(folder, "--since", iso(55))).toMatchObject({
+      values: "a7,a8",
+      searched: [7, 8],
+    });
+    expect((await history(folder, "--since", "2", "--limit", "2")).values).toBe("a3,a4");
+    expect((await history(folder, "--limit", "3")).changes).toEqual(all.changes.slice(-3));
+  });
+
+  test.for([(file) => rmSync(file), (file) => flip(file, -1)])(
+    "continues after a gap (%#)",
+    async (harm) => {
+      const { folder, parts } = compacted();
+      harm(parts[2]);
+      expect(await history(folder)).toMatchObject({
+        values: "a2,a3,a6,a7,a8",
+        searched: [2, 3, 6, 8],
+      });
+    },
+  );
+
+  test("searches across restores", async () => {
+    const { folder } = await line();
+    expect((await history(folder)).values).toBe("a2,a3,a4,b1,b2,c1");
+    expect((await history(folder, "--since", iso(25))).values).toBe("a4,b1,b2,c1");
+    expect((await history(folder, "--since", "3")).values).toBe("a4,b1,b2,c1");
+    expect((await history((await line({ keeps: true })).folder)).values).toBe("a2,b1,b2,c1");
+  });
+});
