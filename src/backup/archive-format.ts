@@ -51,7 +51,7 @@ export interface Start {
   readonly isFork: boolean;
 }
 
-/** The cluster that another was restored from. An empty file of the new cluster has it as a name. */
+/** The cluster that another was restored from. It is stored as the name of an empty file. */
 export interface Origin {
   readonly cluster: string;
   /** A generation of the restored timeline, or 0 if that is unknown. */

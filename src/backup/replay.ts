@@ -10,7 +10,14 @@ import { formatExactTime, formatTime } from "../lib/node-time.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { ambiguityMessage } from "../service/history.ts";
 import { isOneLog, joinClocks, type LogClocks, readClocks } from "./archive-clocks.ts";
-import { archiveFolder, comparePoints, type EntryId, type Place } from "./archive-format.ts";
+import {
+  archiveFolder,
+  byDate,
+  comparePoints,
+  type EntryId,
+  type Label,
+  type Place,
+} from "./archive-format.ts";
 import type { BackupContent, ReadBackupOptions, RestorePoint } from "./backup-content.ts";
 import { readStored } from "./backup-file.ts";
 import { type PlacedBackup, placeOf } from "./backup-order.ts";
@@ -73,8 +80,9 @@ async function replayLine(
     );
   if (earlyEnd === null) return replayed;
   throw new OperatorError(
-    `that time is in the gap before the first backup of cluster ${cluster}. The last state before ` +
-      `that is ${describeState(store.revision, time)}: use ${file} with --to ${store.revision}`,
+    `that time is in the gap before the first backup of cluster ${cluster}. The last state ` +
+      `before that is ${describeState(store.revision, time)}: use ${file} ` +
+      `with --to ${store.revision}`,
   );
 }
 
@@ -347,9 +355,13 @@ class Replay {
   /** Returns null if the location has nothing after `here`. */
   #describeGap({ backup, store }: State, here: Place): string | null {
     const { target, cluster, listing, backups } = this.#timeline;
+    // The loss of a cluster can interrupt a backup before the parts have caught up with its label.
+    const stored = byDate(backups);
+    const isInterrupted = ({ generation, at }: Label): boolean =>
+      generation === here.generation && !stored.has(at) && !listing.seals.has(at);
     const starts = [
       ...listing.parts.map((part) => ({ ...part, index: part.first - 1 })),
-      ...listing.labels,
+      ...listing.labels.filter((label) => !isInterrupted(label)),
     ];
     const [next] = starts
       .filter((each) => comparePoints(each, here) > 0 && !this.#foreign.has(each.generation))

@@ -104,7 +104,8 @@ function checkNothingIsLeft(
   const ids = new Set(others.map(({ cluster }) => cluster));
   const advice =
     config.restoreFrom === null
-      ? `If that cluster still runs: ${REJOIN_ADVICE}. If it is lost, set --restore-from to this location`
+      ? `If that cluster still runs: ${REJOIN_ADVICE}. If it is lost, set --restore-from to ` +
+        "this location"
       : "The restore would leave out that data. For the latest state, set --restore-from to this " +
         "location, without --restore-to";
   throw new OperatorError(
@@ -160,7 +161,8 @@ function explainAsSettings(
   const choices = error.ambiguity.choices.map(({ label, value, to }) => {
     const point = to ?? formatRestorePoint(restoreTo ?? "latest");
     const ignored = ids.filter((id) => !value.includes(id)).join() || "none";
-    return `For ${label}: --restore-from ${value} --restore-to ${point} --ignore-backups ${ignored}`;
+    const flags = `--restore-from ${value} --restore-to ${point} --ignore-backups ${ignored}`;
+    return `For ${label}: ${flags}`;
   });
   throw new OperatorError([error.message, ...choices, CHART_VALUES].join(". "));
 }

@@ -119,6 +119,12 @@ test("if a backup is damaged, the restore replays the archive from an older back
   await expect(revisionAt("latest")).rejects.toThrow(`${backups[6]} is damaged`);
 });
 
+test("a backup that the loss of the cluster has interrupted is no gap", async () => {
+  const { backups, parts, revisionAt } = await archive();
+  for (const file of [backups[6], parts[7], parts[9]]) rmSync(file);
+  expect(await revisionAt("latest")).toBe(5);
+});
+
 const pruneTo = (target, keep: number) =>
   prune(
     { target, cluster: "abcd", pause: async () => {} },

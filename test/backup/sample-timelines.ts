@@ -86,7 +86,7 @@ function run({ folder, cluster, generation, second, store, meta, marks = [], fir
   };
 }
 
-/** The cluster `aa` has written a2, a3 and a4 with those revisions, at the seconds 10, 20 and 30. */
+/** The cluster `aa` has written a2, a3 and a4 with those revisions, at seconds 10, 20 and 30. */
 export function firstCluster() {
   const empty = {
     store: new KvStore(),

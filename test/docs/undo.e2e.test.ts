@@ -20,9 +20,9 @@ test("the examples of the undo guide print the documented output", async () => {
   for (const step of steps) {
     const [command, redirect] = step.command.split(" > ");
     const { code, stdout, stderr } = await run(command);
-    expect([code, stderr], command).toEqual([0, ""]);
+    expect(code, command).toBe(0);
     const printed = redirect === undefined ? stdout.trim().replace(folder, "") : "";
-    expect(withoutTimes(printed), command).toBe(withoutTimes(step.output));
+    expect(withoutTimes(stderr + printed), command).toBe(withoutTimes(step.output));
   }
   // This cluster is younger than the time in these commands, so they get only as far as asking it.
   for (const command of blocksOf(page, "sh").flatMap((block) => block.split("\n"))) {

@@ -170,7 +170,7 @@ test("one set of flags works on the first day, after a recovery, and after a los
   expect(await get(n1, "k")).toBe("second");
 }, 300_000);
 
-test("a founder does not restore beside running members, and its advice makes it rejoin", async () => {
+test("a founder does not restore beside running members, and says how to rejoin", async () => {
   const { cluster, folder, settings } = await create(3);
   const [n1, n2, n3] = cluster.members;
   const start = (member, more = {}) => member.start({ ...settings, ...more }, ["initial-cluster"]);

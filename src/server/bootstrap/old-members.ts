@@ -41,7 +41,8 @@ export async function checkOldMembers(
   if (others.length === old.members.length && !old.sharesBackups)
     return log.warn(`${text}. The restored cluster is a separate copy`);
   throw new OperatorError(
-    `${text}. A restore would create a second cluster: ${REJOIN_ADVICE}. To restore, stop them first`,
+    `${text}. A restore would create a second cluster: ${REJOIN_ADVICE}. ` +
+      "To restore, stop them first",
   );
 }
 

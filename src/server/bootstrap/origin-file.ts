@@ -37,7 +37,7 @@ export function writeOrigin(disk: Disk, origin: Origin): Promise<void> {
   return waitUntilDurable((done) => replaceFile(disk, file, done));
 }
 
-/** Returns null if the file is missing or damaged. A later restore then asks which cluster to use. */
+/** Returns null if the file is missing or damaged. A later restore then sees a fork. */
 export function readOrigin(disk: Disk): Origin | null {
   if (!disk.list().includes(ORIGIN_FILE)) return null;
   return parseOrigin(byteString(disk.read(ORIGIN_FILE)).trim());

@@ -235,7 +235,7 @@ test("a directory with backups of several clusters is refused as ambiguous", asy
   for (const name of [one, other]) copyFileSync(backup.file, join(place, name));
   const refused = restore(place, configOf("n1"));
   await expect(refused).rejects.toThrow(OperatorError);
-  await expect(refused).rejects.toThrow(`2 clusters: name one file. The newest of each`);
+  await expect(refused).rejects.toThrow("has 2 timelines");
   const file = join(place, one);
   expect(await restore(file, configOf("n1"))).toMatchObject({ file, keys: 4 });
 });

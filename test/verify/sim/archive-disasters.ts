@@ -1,5 +1,5 @@
 /**
- * Loses a simulated cluster several times. It comes back from a restore, or from older copies of its
+ * Loses a simulated cluster several times. It returns from a restore, or from older copies of its
  * disks. Every answer of the location must be exact or refused, and all that an inspection lists
  * must be restorable.
  */

@@ -31,7 +31,7 @@ const FAULTS_MS = 10_000;
 const REPAIR_MS = 30_000;
 const FAULTS = ["crash", "crash", "partition", "clock", "clock", "target", "file", "diverge"];
 
-/** How many requests gave a state or were refused, and how the cluster came back from its losses. */
+/** How many requests gave a state or were refused, and how the cluster came back. */
 export interface ArchiveResult {
   exact: number;
   refused: number;

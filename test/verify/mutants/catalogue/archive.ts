@@ -76,8 +76,8 @@ export const archive: readonly Mutation[] = [
     edits: [
       {
         file: "src/backup/archiver.ts",
-        from: "own === null || this.#fingerprint(own) !== end.fingerprint",
-        to: "own === null",
+        from: "return isForeign;",
+        to: "return false;",
       },
     ],
     tests: ["test/backup/archiver.test.ts"],
