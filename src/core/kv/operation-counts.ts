@@ -11,7 +11,7 @@ export class OperationCounts {
   txn = 0;
 
   add(command: Command, result: KvResult): void {
-    if (!result.ok) return;
+    if (!result.ok || result.isReplay === true) return;
     if (command.type === "as" || command.type === "once") this.add(command.command, result);
     else if (command.type === "put" || command.type === "delete") this[command.type] += 1;
     else if (result.txn !== undefined) this.addTxn(result.txn);

@@ -148,8 +148,8 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
   ),
   etcd_network_active_peers: gauge(
     "Whether a peer is connected. The leader reports all peers, and a follower only the leader.",
-    ({ transport, self, leaders: { leader } }) =>
-      [...transport.stats()]
+    ({ transport, peers, self, leaders: { leader } }) =>
+      memberStats({ transport, peers })
         .filter(([id]) => leader === self.id || leader === id)
         .map(([Remote, { isConnected }]) => ({
           labels: { Local: self.id, Remote },
@@ -164,13 +164,11 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
     "The number of failed sends to a peer.",
     perPeer(({ failures }) => failures),
   ),
-  etcd_network_peer_round_trip_time_seconds: histogram(
-    "The round-trip time to a peer.",
-    ({ transport }) =>
-      [...transport.stats()].map(([To, stats]) => ({
-        labels: { To },
-        histogram: stats.roundTrips,
-      })),
+  etcd_network_peer_round_trip_time_seconds: histogram("The round-trip time to a peer.", (parts) =>
+    memberStats(parts).map(([To, stats]) => ({
+      labels: { To },
+      histogram: stats.roundTrips,
+    })),
   ),
   quorate_member_lag_entries: gauge(
     "How many entries a member is behind. NaN if the leader has had no contact with it.",
@@ -196,9 +194,15 @@ export const CLUSTER_METRICS: MetricTable<NodeComponents & { readonly hasBackups
 
 type ReadSamples = (parts: NodeComponents) => readonly Sample[];
 
+/** The transport also keeps the address of a removed member that has called since. */
+function memberStats(parts: Pick<NodeComponents, "transport" | "peers">): [string, PeerStats][] {
+  const members = new Set(parts.peers.members.map(({ id }) => id));
+  return [...parts.transport.stats()].filter(([id]) => members.has(id));
+}
+
 function perPeer(read: (stats: PeerStats) => number): ReadSamples {
-  return ({ transport }) =>
-    [...transport.stats()].map(([To, stats]) => ({ labels: { To }, value: read(stats) }));
+  return (parts) =>
+    memberStats(parts).map(([To, stats]) => ({ labels: { To }, value: read(stats) }));
 }
 
 function perFollower(read: (follower: FollowerStatus, lastIndex: number) => number): ReadSamples {

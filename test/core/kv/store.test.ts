@@ -286,3 +286,10 @@ test("an undecodable command or a decreasing time fails an assertion", () => {
   apply(store, put("k", "a"));
   expect(() => store.apply(new Uint8Array([1, 3, 1]), 0)).toThrow(AssertionError);
 });
+
+test("the replay of a response does not count as an operation", () => {
+  const store = new KvStore();
+  const once = { type: "once", key: "retry", command: put("a", "1") };
+  expect(apply(store, once, once)).toMatchObject({ isReplay: true });
+  expect(store.operations.put).toBe(1);
+});
