@@ -87,8 +87,8 @@ const SAMPLES_MAX = 1_024;
 
 /**
  * Samples of the store's revision over time, used to find the revision of a given age. The interval
- * between samples doubles whenever the list fills up. The samples are local to this node, and are
- * lost on restart.
+ * between samples doubles whenever the list fills up, and shrinks with the history. The samples are
+ * local to this node, and are lost on restart.
  */
 export class Timeline {
   private samples: { readonly time: number; readonly revision: number }[] = [];
@@ -98,6 +98,7 @@ export class Timeline {
   note(time: number, revision: number): void {
     const last = this.samples.at(-1);
     if (last !== undefined && time < last.time + this.spacing) return;
+    if (last?.revision === revision) return;
     this.samples.push({ time, revision });
     if (this.samples.length < SAMPLES_MAX) return;
     this.samples = this.samples.filter((_, at) => at % 2 === 0);
@@ -107,6 +108,8 @@ export class Timeline {
   /** Drops the samples up to `revision`, at which the store was compacted. */
   compact(revision: number): void {
     this.samples = this.samples.filter((sample) => sample.revision > revision);
+    const spanMs = (this.samples.at(-1)?.time ?? 0) - (this.samples[0]?.time ?? 0);
+    this.spacing = Math.max(SAMPLE_MS, Math.min(this.spacing, (2 * spanMs) / SAMPLES_MAX));
   }
 
   /** Returns the revision of the last sample before `time`, or null if there is no such sample. */

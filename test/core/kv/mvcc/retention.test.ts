@@ -88,3 +88,12 @@ test("the revision timeline has a bounded size, and drops samples of compacted r
   expect(timeline.revisionBefore(50_000_000)).toBeNull();
   expect(timeline.revisionBefore(70_000_000)).toBeGreaterThan(69_700);
 });
+
+test.each(["quiet", "compacted"])("revisions are sampled each second after 30 %s days", (kind) => {
+  const timeline = new Timeline();
+  const minutes = 30 * 24 * 60;
+  for (let at = 0; at < minutes; at++) timeline.note(at * MINUTE, kind === "quiet" ? 1 : at);
+  if (kind === "compacted") timeline.compact(minutes);
+  for (let at = 1; at <= 60; at++) timeline.note(minutes * MINUTE + at * 1_000, minutes + at);
+  expect(timeline.revisionBefore(minutes * MINUTE + 30_500)).toBe(minutes + 30);
+});
