@@ -248,7 +248,8 @@ export interface KeyPage {
 /** The keys of all leases, in one tree ordered by lease and key, so that paging is fast. */
 export class LeasedKeys {
   private readonly tree = new BTree<LeasedKey, true>(undefined, compare);
-  private readonly counts = new Map<LeaseId, number>();
+  /** A Map would throw once more than 2^23 leases come and go. */
+  private readonly counts = new BTree<LeaseId, number>(undefined, compareUint64);
 
   count(lease: LeaseId): number {
     return this.counts.get(lease) ?? 0;

@@ -5,6 +5,7 @@
  */
 import { type ByteReader, type ByteWriter, MalformedError } from "../../../lib/bytes.ts";
 import { FIXED_RULES } from "../rules.ts";
+import { NumberList } from "./number-list.ts";
 import { CLOCK_SKEW_MS, loggedClock, type WallClock, WallClocks } from "./wall-clocks.ts";
 
 /** The first revision at a time. Later revisions share that time, up to the next mark. */
@@ -38,9 +39,9 @@ export interface Candidates {
 export class RevisionTimes {
   clocks = new WallClocks();
   private startRevision = 0;
-  /** Both arrays are only appended to or replaced, so that a frozen view needs no copy. */
-  private clusterTimes: number[] = [];
-  private revisions: number[] = [];
+  /** Both lists are only appended to or replaced, so that a frozen view needs no copy. */
+  private clusterTimes = new NumberList();
+  private revisions = new NumberList();
   /**
    * The position of the first mark that is still needed. Earlier ones are for compacted revisions.
    */
@@ -67,7 +68,7 @@ export class RevisionTimes {
   /** The last revision before a cluster time. Null if that is before the history. */
   private revisionBefore(clusterTime: number, currentRevision: number): number | null {
     const next = this.firstFrom(this.clusterTimes, clusterTime);
-    return next === this.first ? null : (this.revisions[next] ?? currentRevision + 1) - 1;
+    return next === this.first ? null : (this.revisions.get(next) ?? currentRevision + 1) - 1;
   }
 
   /** Applies a `time` command. */
@@ -87,9 +88,9 @@ export class RevisionTimes {
   /** Records that a command at this cluster time has created `revision`, and maybe later ones. */
   note(revision: number, clusterTime: number): void {
     if (this.revisions.length === 0) return;
-    const isFirst = this.revisions.at(-1) === this.startRevision;
+    const isFirst = this.revisions.last === this.startRevision;
     const time = this.clocks.after(clusterTime);
-    if (isFirst || time !== this.clusterTimes.at(-1)) this.add({ time, revision });
+    if (isFirst || time !== this.clusterTimes.last) this.add({ time, revision });
   }
 
   /** Drops the marks that no revision from `revision` on needs. */
@@ -99,7 +100,7 @@ export class RevisionTimes {
     const secondOf = (at: number): number => Math.floor((this.timeOfMark(at) ?? 0) / 1_000);
     let at = needed;
     while (at > this.first && secondOf(at - 1) === secondOf(needed)) at--;
-    this.first = this.revisions[at] === this.startRevision && at < needed ? at + 1 : at;
+    this.first = this.revisions.get(at) === this.startRevision && at < needed ? at + 1 : at;
     if (2 * this.first > this.revisions.length) this.dropBefore(this.first);
   }
 
@@ -110,7 +111,7 @@ export class RevisionTimes {
     const end = revisions.length;
     function* marks(): Generator<Mark> {
       for (let at = first; at < end; at++) {
-        yield { time: clusterTimes[at] ?? 0, revision: revisions[at] ?? 0 };
+        yield { time: clusterTimes.get(at) ?? 0, revision: revisions.get(at) ?? 0 };
       }
     }
     return { now, clocks, startRevision, marks };
@@ -141,14 +142,14 @@ export class RevisionTimes {
       return this.start({ time: now, revision: current });
     // If only the second is known, assume its end, so that no write counts as earlier than it was.
     const time = isExact ? this.clocks.after(now) - stored : Math.min(secondStart + 999, now);
-    const isNext = revision > (this.revisions.at(-1) ?? 0);
-    if (!isNext || time < (this.clusterTimes.at(-1) ?? time))
+    const isNext = revision > (this.revisions.last ?? 0);
+    if (!isNext || time < (this.clusterTimes.last ?? time))
       throw new MalformedError("revision times out of order");
     this.add({ time, revision });
   }
 
   private timeOfMark(at: number, clocks = this.clocks): number | null {
-    const clusterTime = at < this.first ? undefined : this.clusterTimes[at];
+    const clusterTime = at < this.first ? undefined : this.clusterTimes.get(at);
     return clusterTime === undefined ? null : clocks.timeAt(clusterTime);
   }
 
@@ -170,11 +171,11 @@ export class RevisionTimes {
   }
 
   /** The position of the first needed mark that has at least `value`. */
-  private firstFrom(sorted: readonly number[], value: number): number {
+  private firstFrom(sorted: NumberList, value: number): number {
     let [low, high] = [this.first, sorted.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((sorted[middle] ?? 0) >= value) high = middle;
+      if ((sorted.get(middle) ?? 0) >= value) high = middle;
       else low = middle + 1;
     }
     return low;
