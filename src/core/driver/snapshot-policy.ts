@@ -21,6 +21,8 @@ export interface SnapshotInputs {
   readonly logBytes: number;
   readonly unappliedBytes: number;
   readonly logBytesMax: number;
+  /** The memory of the log, as a share of its limit. */
+  readonly logMemoryShare: number;
   /** The number of entries that were applied since the last snapshot. */
   readonly entries: number;
   /** The size of the last snapshot's file. */
@@ -65,6 +67,7 @@ export function isSnapshotDue(limits: SnapshotThresholds, inputs: SnapshotInputs
   const { logBytes, entries, stateBytes, savedStateBytes } = inputs;
   const isLong = logBytes >= limits.logBytes || entries >= limits.entries;
   if (isLong && logBytes >= inputs.logBytesMax / 2) return true;
+  if (inputs.logMemoryShare >= (isLong ? 1 / 2 : 1)) return true;
   const changeMin = inputs.snapshotBytes * CHANGE_SHARE;
   const hasGrown = isLong && logBytes >= changeMin;
   if (limits.isAdaptive !== true) return hasGrown;

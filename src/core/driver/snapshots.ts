@@ -90,6 +90,8 @@ interface Healing {
 const READ_BYTES = 32 * 1024;
 /** The backoff after a snapshot that did not fit on the disk. */
 const DISK_FULL_BACKOFF_MS = 10_000;
+/** A snapshot no longer yields to clients once the log has this share of its memory. */
+const REST_MEMORY_SHARE_MAX = 5 / 8;
 const UNLIMITED = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };
 
 /** A received snapshot that is durable and checked, and that Raft may install in the next turn. */
@@ -139,7 +141,11 @@ export class Snapshots {
     this.logBase = base.index;
     const arriving = this.incoming?.meta ?? null;
     if (arriving !== null && arriving.index <= raft.core.log.committed) this.stopReceiving();
-    if (this.saving !== null || this.compactLargeLog(raft)) return;
+    if (this.saving === null && !this.compactLargeLog(raft)) this.beginNext(raft);
+    raft.core.isSavingSnapshot = this.saving !== null;
+  }
+
+  private beginNext(raft: Raft): void {
     const { headroom, machine, now } = this.deps;
     if (!headroom.canSave || now() < this.pausedUntil) return;
     // Runs deferred work across several turns first, because `freeze` would do it all at once.
@@ -184,7 +190,8 @@ export class Snapshots {
   /** Drops the entries before the newest snapshot if the log uses much memory. */
   private compactLargeLog({ core }: Raft): boolean {
     const { log, snapshot } = core;
-    if (snapshot === null || log.bytes < this.deps.limits.logBytes) return false;
+    const isLarge = log.bytes >= this.deps.limits.logBytes || core.logMemoryShare >= 1 / 2;
+    if (snapshot === null || !isLarge) return false;
     if (snapshot.index <= log.base.index || snapshot.index > log.durable) return false;
     if (this.isRetainedForFollower(core)) return false;
     const compactTo = snapshot.index;
@@ -200,7 +207,7 @@ export class Snapshots {
   private isRetainedForFollower(core: Core): boolean {
     const { log, snapshot, options, role } = core;
     if (snapshot === null || role.kind !== "leader") return false;
-    if (log.bytes >= options.logBytesMax / 2) return false;
+    if (log.bytes >= options.logBytesMax / 2 || core.logMemoryShare >= 1 / 2) return false;
     const { limits, store } = this.deps;
     const isLong = log.lastIndex - log.base.index >= limits.entries;
     if (isLong && log.bytes >= (store.newest?.bytes ?? 0) / 2) return false;
@@ -223,6 +230,7 @@ export class Snapshots {
       logBytes: log.bytes,
       unappliedBytes: log.unappliedBytes,
       logBytesMax: options.logBytesMax,
+      logMemoryShare: core.logMemoryShare,
       entries: log.applied - (snapshot?.index ?? 0),
       snapshotBytes: store.newest?.bytes ?? 0,
       stateBytes: machine.heldBytes,
@@ -361,7 +369,7 @@ export class Snapshots {
       frozen?.release();
       frozen = null;
     };
-    const source = { meta, chunks: frozen.chunks(), now, pace: this.pacer() };
+    const source = { meta, chunks: frozen.chunks(), now, pace: this.pacer(core) };
     const writer = store.save(source, (file) => {
       const isWanted = this.saving === saving;
       if (isWanted) this.saving = null;
@@ -392,13 +400,14 @@ export class Snapshots {
     this.isStopped = true;
   }
 
-  /** Lets a snapshot yield to clients, unless someone waits for it or the disk needs it. */
-  private pacer(): (writtenBytes: number, next: () => void) => void {
+  /** Lets a snapshot yield to clients, unless someone waits for it or space is running out. */
+  private pacer(core: Core): (writtenBytes: number, next: () => void) => void {
     const { headroom, now, after } = this.deps;
     const fromBytes = this.growth.totalBytes;
     return (writtenBytes, next) => {
       const isUrgent = this.healing !== null || this.requests.length > 0 || headroom.shouldSave;
-      if (!isUrgent && this.growth.shouldRest({ fromBytes, writtenBytes }, now()))
+      const mayRest = !isUrgent && core.logMemoryShare < REST_MEMORY_SHARE_MAX;
+      if (mayRest && this.growth.shouldRest({ fromBytes, writtenBytes }, now()))
         after(REST_MS, () => this.isStopped || next());
       else next();
     };

@@ -71,6 +71,8 @@ export class Core {
    * until recovery starts.
    */
   isRolledBack = false;
+  /** Set by the driver while it writes a snapshot. */
+  isSavingSnapshot = false;
   /** The last index at which the log is known to match the current leader's log. */
   verified: Index = asIndex(0);
   /** The last index that this node has acknowledged, according to the current leader. */
@@ -158,6 +160,11 @@ export class Core {
   get leader(): NodeId | null {
     if (this.role.kind === "leader") return this.id;
     return this.role.kind === "follower" ? this.role.leader : null;
+  }
+
+  /** The memory of the log, as a share of its limit. */
+  get logMemoryShare(): number {
+    return this.log.memoryBytes / (this.options.logMemoryBytesMax ?? Number.POSITIVE_INFINITY);
   }
 
   /**

@@ -22,6 +22,7 @@ const COMMIT_DELAY_MS = 20;
 const WATCHED_COMMIT_INTERVAL_MS = 5;
 /** How much a new leader may append to a full log: many deletes plus one large write. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024;
+const SPARE_ENTRIES_MAX = 10_000;
 
 export function becomeLeader(core: Core): void {
   assert(core.termIsDurable, "cannot lead a term that is not on disk");
@@ -62,12 +63,14 @@ export function propose(core: Core, data: readonly Uint8Array[]): Position | Pro
 }
 
 /**
- * Followers accept all entries, so a new leader's log can exceed the limit. If its disk has no
- * space for a snapshot, only deletes can free space, and deletes are entries too. So a new leader
- * gets a small allowance beyond the limit.
+ * Followers accept entries beyond the limit, so a new leader's log can exceed it. If its disk has
+ * no space for a snapshot, only deletes can free space, and deletes are entries too. So a new
+ * leader gets a small allowance beyond the limit.
  */
-function isLogFull({ log, options }: Core, leader: Leader, bytes: number): boolean {
-  if (log.bytes + bytes <= options.logBytesMax) return false;
+function isLogFull(core: Core, leader: Leader, bytes: number): boolean {
+  const { log, options } = core;
+  if (log.bytes + bytes <= options.logBytesMax && core.logMemoryShare < 1) return false;
+  if (log.termAt(log.lastIndex - SPARE_ENTRIES_MAX) === core.term) return true;
   return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, options.logBytesMax / 4);
 }
 

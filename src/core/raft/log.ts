@@ -12,6 +12,9 @@ import {
   type Term,
 } from "./types.ts";
 
+/** The heap that an entry takes besides its bytes: one object and two views. */
+const ENTRY_OVERHEAD_BYTES = 300;
+
 /** Limits of one append message. It always holds at least one entry. */
 export interface BatchLimits {
   readonly entries: number;
@@ -58,6 +61,11 @@ export class RaftLog {
     this.snapshotTime = saved.snapshot?.time ?? (0 as ClusterTime);
     assert(this.committed <= this.lastIndex, "the log ends before the snapshot");
     assert(this.base.index <= this.committed, "the log begins after the snapshot");
+  }
+
+  /** The estimated memory of all entries. For small ones, it is several times `bytes`. */
+  get memoryBytes(): number {
+    return this.bytes + this.entries.length * ENTRY_OVERHEAD_BYTES;
   }
 
   get lastIndex(): Index {

@@ -43,8 +43,10 @@ export interface RaftOptions {
   readonly window: Window;
   /** How many entries one `drain` returns to be applied, so that a turn stays short. */
   readonly applyEntriesMax: number;
-  /** Proposals are refused as `busy` while the log uses more memory than this. */
+  /** Proposals are refused as `busy` while the encoded log is larger than this. */
   readonly logBytesMax: number;
+  /** The same for the memory of the log, which also limits a follower. Unlimited if omitted. */
+  readonly logMemoryBytesMax?: number;
   /** Proposals are also refused beyond this backlog of unapplied entries, to bound latency. */
   readonly unappliedEntriesMax: number;
   readonly unappliedBytesMax: number;

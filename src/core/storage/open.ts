@@ -32,6 +32,8 @@ export interface OpenStorage {
 
 /** Matches temporary files left behind by an interrupted process. */
 const TEMPORARY = /\.tmp$|^incoming-/;
+/** How many entries before the snapshot are loaded. One segment can hold many times more. */
+export const COVERED_ENTRIES_MAX = 50_000;
 
 export interface OpenStorageOptions extends WalOptions {
   /**
@@ -102,7 +104,7 @@ function readLog(disk: Disk, index: Index, ahead: ReadSegments = new Map()): Rec
       };
       return { sequence, read, isDisposable: ahead.has(sequence) };
     });
-  const log = recoverLog(files);
+  const log = recoverLog(files, index - COVERED_ENTRIES_MAX);
   ahead.clear();
   if (log.kind === "problem") {
     if (log.isNewer) throw new StorageError(log.line);

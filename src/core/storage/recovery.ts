@@ -76,21 +76,25 @@ export interface LogProblem {
   readonly entries: readonly Entry[];
 }
 
-/** Reads the log from its segments, in the order of their sequence numbers. */
-export function recoverLog(files: readonly SegmentFile[]): RecoveredLog | LogProblem {
+/**
+ * Reads the log from its segments, in the order of their sequence numbers. The entries up to
+ * `dropTo`, which a snapshot must cover, are checked but not kept.
+ */
+export function recoverLog(files: readonly SegmentFile[], dropTo = 0): RecoveredLog | LogProblem {
   const kept = newestRun(files);
-  const log = recoverFrom(kept, files);
+  const log = recoverFrom(kept, files, dropTo);
   if (log.kind === "log") return log;
   // A reset replaces all earlier segments. They were removed, but a crash can undo that.
   const first = kept.findLastIndex(beginsWithReset);
-  return first > 0 ? recoverFrom(kept.slice(first), files) : log;
+  return first > 0 ? recoverFrom(kept.slice(first), files, dropTo) : log;
 }
 
 function recoverFrom(
   kept: readonly SegmentFile[],
   files: readonly SegmentFile[],
+  dropTo: number,
 ): RecoveredLog | LogProblem {
-  const replay = new Replay();
+  const replay = new Replay(dropTo);
   const walk = new SegmentWalker(kept[0]?.sequence ?? 1);
   for (const file of kept) {
     const isLast = file === kept.at(-1);
@@ -212,8 +216,13 @@ class Replay {
   base: Position | null = null;
   entries: Entry[] = [];
   commit: CommitRecord | null = null;
-  /** Whether the base comes from a snapshot, in which case no earlier entry can be replaced. */
-  private baseIsFinal = false;
+  /** The index of the last reset to a snapshot. No entry up to there can be replaced. */
+  private resetIndex = -1;
+  private readonly dropTo: number;
+
+  constructor(dropTo: number) {
+    this.dropTo = dropTo;
+  }
 
   /** Applies the batch. Returns an error message if it is invalid, otherwise null. */
   take(batch: Batch, isFirstOfSegment: boolean): string | null {
@@ -222,7 +231,7 @@ class Replay {
       this.takePosition(batch, isFirstOfSegment);
       if (batch.reset !== null) {
         this.base = batch.reset;
-        this.baseIsFinal = true;
+        this.resetIndex = batch.reset.index;
         this.entries = [];
       }
       for (const entry of batch.entries) this.takeEntry(entry);
@@ -268,9 +277,10 @@ class Replay {
       throw new MalformedError(`${show(entry)} does not follow ${show(end)}`);
     }
     if (entry.index <= base.index) {
-      // This entry overwrites entries from before the first segment. The entries that precede it
+      // This entry overwrites entries that were dropped or never read. The entries that precede it
       // now exist only in a snapshot.
-      if (this.baseIsFinal) throw new MalformedError(`${show(entry)} is already in a snapshot`);
+      if (entry.index <= this.resetIndex)
+        throw new MalformedError(`${show(entry)} is already in a snapshot`);
       this.base = { index: entry.index, term: entry.term };
       this.entries = [];
       return;
@@ -280,7 +290,8 @@ class Replay {
     if (entry.term < before.term) {
       throw new MalformedError(`${show(entry)} has an older term than ${show(before)}`);
     }
-    this.entries.push(entry);
+    if (entry.index > this.dropTo) this.entries.push(entry);
+    else this.base = { index: entry.index, term: entry.term };
   }
 
   private takeCommit(batch: Batch): void {

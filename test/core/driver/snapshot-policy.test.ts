@@ -24,7 +24,7 @@ class Node {
   constructor(limits = DEFAULTS, logBytesMax = 6 * GIB) {
     const empty = { logBytes: 0, unappliedBytes: 0, entries: 0, snapshotBytes: 0, quietMs: 0 };
     this.limits = limits;
-    this.inputs = { ...empty, stateBytes: 0, savedStateBytes: 0, logBytesMax };
+    this.inputs = { ...empty, stateBytes: 0, savedStateBytes: 0, logBytesMax, logMemoryShare: 0 };
   }
 
   /** Applies `count` entries of `bytes`, each of which changes the state's size by `growth`. */
@@ -146,4 +146,13 @@ test("a snapshot pauses for a light writer, but not on an idle or a fully loaded
   ]);
   growth.note(5 * MIB, 2_000);
   expect(growth.shouldRest(snapshot, 2_005)).toBe(false);
+});
+
+test("tiny entries beside a large state cause a snapshot at half of the log's memory", () => {
+  const state = { snapshotBytes: GIB, stateBytes: GIB, savedStateBytes: GIB };
+  const inputs = { ...new Node().inputs, ...state, entries: 200_000, logBytes: 10 * MIB };
+  const isDue = (logMemoryShare: number) => isSnapshotDue(DEFAULTS, { ...inputs, logMemoryShare });
+  const high = { ...DEFAULTS, entries: 1e9 };
+  expect(isSnapshotDue(high, { ...inputs, logMemoryShare: 1 })).toBe(true);
+  expect([0.49, 0.5].map(isDue)).toEqual([false, true]);
 });

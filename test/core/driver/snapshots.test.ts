@@ -8,9 +8,10 @@ import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Input } from "../../../src/core/raft/message.ts";
 import { Raft } from "../../../src/core/raft/raft.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
-import { asIndex, asTerm, type NodeId } from "../../../src/core/raft/types.ts";
+import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../../../src/core/raft/types.ts";
 import { snapshotName } from "../../../src/core/storage/snapshot-files.ts";
 import {
+  entries as entriesOf,
   entry,
   hardState,
   meta,
@@ -323,4 +324,46 @@ test.each([
   expect(rig.scheduler.waiting.length > 0).toBe(!isStopped);
   rig.scheduler.settle();
   expect(inputs.map(({ type }) => type)).toEqual(isStopped ? [] : ["snapshotSaved"]);
+});
+
+/** Starts a node whose 100 tiny entries exceed the memory of the log, but not its size. */
+function startWithFullLog(snapshot: SnapshotMeta | null = null): void {
+  const saved = {
+    ...emptySavedState,
+    hardState: hardState(2),
+    snapshot,
+    entries: entriesOf(1, 100, 1),
+  };
+  const limits = { logMemoryBytesMax: 20_000, unappliedEntriesMax: 1e6 };
+  raft = new Raft({ ...raftOptions, ...limits }, saved, 0 as Millis);
+  raft.core.log.committed = raft.core.log.applied = asIndex(100);
+}
+
+test("the snapshot of a full log does not pause, and Raft knows while it is written", () => {
+  startWithFullLog();
+  ownChunks = Array.from({ length: 6 }, () => text("own"));
+  snapshots.afterTurn(raft);
+  expect(raft.core.isSavingSnapshot).toBe(true);
+  rig.scheduler.settle();
+  expect(timers).toEqual([]);
+  raft.step(inputs[0], 0 as Millis);
+  snapshots.afterTurn(raft);
+  expect([raft.core.isSavingSnapshot, raft.core.log.memoryBytes]).toEqual([false, 0]);
+});
+
+test("a log that is full of tiny entries is not retained for a follower", () => {
+  startWithFullLog(meta(90, 1));
+  saveNow(rig, meta(90, 1), ["x".repeat(20_000)]);
+  becomeLeader(raft.core);
+  raft.core.role.progress.get(n2).startSnapshot(1, asIndex(2));
+  snapshots.afterTurn(raft);
+  expect(inputs).toMatchObject([{ type: "snapshotSaved", compactTo: 90, isUrgent: true }]);
+});
+
+test("a new leader whose log is full of tiny entries accepts a bounded number more", () => {
+  startWithFullLog();
+  becomeLeader(raft.core);
+  let accepted = 0;
+  while (raft.propose([text("x")], 0 as Millis) !== "busy") accepted++;
+  expect(accepted).toBe(10_000);
 });

@@ -129,6 +129,7 @@ class Script implements ScriptContext {
       const compact = fields.get("compact");
       this.node(who).snapshot(compact === undefined ? null : Number(compact));
     },
+    saving: (line) => this.each(line, (machine) => (machine.raft.core.isSavingSnapshot = true)),
     late: ({ words: [who, at = ""] }) => this.node(who).finishSnapshot(parsePosition(at)),
     jitter: ({ words: [who, ms] }) => {
       this.node(who).jitterMs = Number(ms);
@@ -183,6 +184,7 @@ class Script implements ScriptContext {
       leaseMs: number("lease", now.leaseMs),
       applyEntriesMax: number("apply", now.applyEntriesMax),
       logBytesMax: number("logBytes", now.logBytesMax),
+      logMemoryBytesMax: number("logMemory", now.logMemoryBytesMax ?? Number.POSITIVE_INFINITY),
       unappliedBytesMax: number("unappliedBytes", now.unappliedBytesMax),
       unappliedEntriesMax: number("unapplied", now.unappliedEntriesMax),
     };

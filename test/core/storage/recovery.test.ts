@@ -1,14 +1,24 @@
 /** Logs that recovery rejects despite valid checksums, because only a bug can have written them. */
 import { expect, test } from "vitest";
 import { type Batch, encodeBatch } from "../../../src/core/storage/batch.ts";
+import { COVERED_ENTRIES_MAX } from "../../../src/core/storage/open.ts";
 import { recoverLog } from "../../../src/core/storage/recovery.ts";
-import { entries, hardState, positionsOf, position } from "./fixtures.ts";
+import {
+  entries,
+  hardState,
+  meta,
+  openRig,
+  positionsOf,
+  position,
+  saveNow,
+  writeNow,
+} from "./fixtures.ts";
 
 const NOTHING: Batch = { hardState: null, position: null, reset: null, entries: [] };
 const FIRST: Batch = { ...NOTHING, hardState: hardState(3, "n1"), position: position(0, 0) };
 
 /** Reads a log of these segments, each a list of batches; `first` is the first one's number. */
-function recover(segments: readonly (readonly Partial<Batch>[])[], first = 1) {
+function recover(segments: readonly (readonly Partial<Batch>[])[], first = 1, dropTo = 0) {
   let chain = 0;
   const files = segments.map((batches, at) => {
     const sequence = first + at;
@@ -21,7 +31,7 @@ function recover(segments: readonly (readonly Partial<Batch>[])[], first = 1) {
     }
     return { sequence, read: () => bytes };
   });
-  const log = recoverLog(files);
+  const log = recoverLog(files, dropTo);
   return log.kind === "problem" ? log.line : log;
 }
 
@@ -97,4 +107,23 @@ test("the oldest segment may have any sequence number and start position", () =>
   expect(log.base).toEqual(position(40, 2));
   expect(positionsOf(log.entries)).toBe("41@2 42@2");
   expect(log.next.sequence).toBe(18);
+});
+
+test.each([3, 4, 5, 6])("entries that were dropped up to 4 can be replaced from %d on", (from) => {
+  const batches = [
+    { ...FIRST, reset: position(2, 1) },
+    { entries: entries(3, 7, 2) },
+    { entries: entries(from, 6, 3) },
+  ];
+  const [, base, ...rest] = recover([batches]).entries;
+  expect(recover([batches], 1, 4)).toMatchObject({ base: position(4, base.term), entries: rest });
+});
+
+test("a start loads a bounded number of the entries that the snapshot covers", () => {
+  const rig = openRig();
+  const index = COVERED_ENTRIES_MAX + 7;
+  writeNow(rig, { hardState: hardState(1), entries: entries(1, index + 2, 1) });
+  saveNow(rig, meta(index, 1), ["state"]);
+  const { saved } = openRig(rig.disk).storage;
+  expect([saved.base, saved.entries.length]).toEqual([position(7, 1), COVERED_ENTRIES_MAX + 2]);
 });
