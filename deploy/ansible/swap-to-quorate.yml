@@ -23,77 +23,75 @@
       ansible.builtin.meta: end_host
       when: not snap.stat.isdir
 
-    - name: Swap the members
-      block:
-        # Ansible's `environment` would show a password in `ps`, in sudo's log and with -vvv.
-        - name: Store the variables of etcdctl
-          ansible.builtin.copy:
-            dest: "{{ etcdctl_script }}"
-            mode: "0600"
-            content: |
-              {% for name, value in etcdctl_env.items() %}
-              export {{ name }}={{ value | string | quote }}
-              {% endfor %}
-              exec etcdctl "$@"
-          no_log: true
-          diff: false
+    # Ansible's `environment` would show a password in `ps`, in sudo's log and with -vvv.
+    - name: Store the variables of etcdctl
+      ansible.builtin.copy:
+        dest: "{{ etcdctl_script }}"
+        mode: "0600"
+        content: |
+          {% for name, value in etcdctl_env.items() %}
+          export {{ name }}={{ value | string | quote }}
+          {% endfor %}
+          exec etcdctl "$@"
+      no_log: true
+      diff: false
 
-        - name: Check that the member is healthy
-          ansible.builtin.command: "{{ etcdctl }} endpoint health"
-          changed_when: false
+    - name: Check that the member is healthy
+      ansible.builtin.command: "{{ etcdctl }} endpoint health"
+      changed_when: false
 
-        - name: Check that the play covers all members
-          ansible.builtin.command: "{{ etcdctl }} member list"
-          register: members
-          changed_when: false
-          failed_when: members.stdout_lines | length != ansible_play_batch | length
+    - name: Check that the play covers all members
+      ansible.builtin.command: "{{ etcdctl }} member list"
+      register: members
+      changed_when: false
+      failed_when: members.stdout_lines | length != ansible_play_batch | length
 
-        - name: Copy the packages
-          ansible.builtin.copy:
-            src: "{{ item.value }}"
-            dest: /var/cache/{{ item.key }}.deb
-            mode: "0644"
-          with_dict:
-            quorate: "{{ quorate_deb }}"
-            quorate-etcd: "{{ quorate_etcd_deb }}"
+    - name: Copy the packages
+      ansible.builtin.copy:
+        src: "{{ item.value }}"
+        dest: /var/cache/{{ item.key }}.deb
+        mode: "0644"
+      with_dict:
+        quorate: "{{ quorate_deb }}"
+        quorate-etcd: "{{ quorate_etcd_deb }}"
 
-        - name: Install the quorate command
-          ansible.builtin.apt:
-            deb: /var/cache/quorate.deb
+    - name: Install the quorate command
+      ansible.builtin.apt:
+        deb: /var/cache/quorate.deb
 
-        - name: Take a backup
-          ansible.builtin.command: "{{ etcdctl }} snapshot save {{ etcd_backup | quote }}"
+    - name: Take a backup
+      ansible.builtin.command: "{{ etcdctl }} snapshot save {{ etcd_backup | quote }}"
 
-        - name: Check that the data converts
-          ansible.builtin.command: quorate inspect {{ etcd_backup | quote }}
-          changed_when: false
+    - name: Check that the data converts
+      ansible.builtin.command: quorate inspect {{ etcd_backup | quote }}
+      changed_when: false
 
-        - name: Install Quorate as etcd
-          ansible.builtin.apt:
-            deb: /var/cache/quorate-etcd.deb
+    - name: Install Quorate as etcd
+      ansible.builtin.apt:
+        deb: /var/cache/quorate-etcd.deb
 
-        - name: Restart all members, without waiting for health
-          ansible.builtin.systemd:
-            name: etcd
-            state: restarted
-            no_block: true
+    - name: Restart all members, without waiting for health
+      ansible.builtin.systemd:
+        name: etcd
+        state: restarted
+        no_block: true
 
-        - name: Wait until Quorate has taken over the data
-          ansible.builtin.wait_for:
-            path: "{{ etcd_data_dir }}/member/quorate/identity.json"
-            timeout: 600
-            msg: The swap is unfinished. journalctl -u etcd names the next step.
+    - name: Wait until Quorate has taken over the data
+      ansible.builtin.wait_for:
+        path: "{{ etcd_data_dir }}/member/quorate/identity.json"
+        timeout: 600
+        msg: The swap is unfinished. journalctl -u etcd names the next step.
 
-        - name: Wait until the member is healthy
-          ansible.builtin.command: "{{ etcdctl }} endpoint health"
-          register: health
-          until: health.rc == 0
-          retries: 60
-          delay: 2
-          changed_when: false
+    - name: Wait until the member is healthy
+      ansible.builtin.command: "{{ etcdctl }} endpoint health"
+      register: health
+      until: health.rc == 0
+      retries: 60
+      delay: 2
+      changed_when: false
 
-      always:
-        - name: Remove the variables of etcdctl
-          ansible.builtin.file:
-            path: "{{ etcdctl_script }}"
-            state: absent
+    # A block with `always` would disable any_errors_fatal in Ansible 2.14.
+    - name: Remove the variables of etcdctl
+      ansible.builtin.file:
+        path: "{{ etcdctl_script }}"
+        state: absent
