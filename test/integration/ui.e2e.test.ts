@@ -200,6 +200,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
       /cfg\/awill be reverted.*cfg\/bwill be restored.*cfg\/cwill be deleted/,
       ".differences",
     );
+    await ui.shows("old", ".differences .added");
     await ui.shows("3 of 3 keys selected");
     await ui.click("Undo…");
     await putAll([["cfg/c", "newer"]]);

@@ -74,7 +74,7 @@ function List({ plan }) {
           <input type="checkbox" aria-label="Undo ${keyLabel(step.key)}" disabled=${isSkipped}
             checked=${!isSkipped && !excluded.has(step.key)} onChange=${() => toggle(step.key)} />
           <${Difference} step=${step} revisions=${[revision, present]}
-            startsOpen=${steps.length <= 3} />
+            startsOpen=${steps.length <= 3} isExcluded=${excluded.has(step.key)} />
         </li>`;
       })}
     </ul>
@@ -82,13 +82,13 @@ function List({ plan }) {
   `;
 }
 
-function Difference({ step, revisions, startsOpen }) {
+function Difference({ step, revisions, startsOpen, isExcluded }) {
   const [isOpen, setOpen] = useState(startsOpen);
   return html`
     <details open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
       <summary>
         <span class="key">${keyLabel(step.key)}</span>
-        <${Badge} step=${step} />
+        ${!isExcluded && html`<${Badge} step=${step} />`}
       </summary>
       ${isOpen && html`<${Values} name=${step.key} revisions=${revisions} />`}
     </details>
@@ -99,8 +99,9 @@ function Values({ name, revisions }) {
   const read = (signal) => Promise.all(revisions.map((each) => readKey(name, each, signal)));
   const { data, error } = useRead(read, [name, revisions], null);
   if (data === undefined) return html`<${Status} data=${data} error=${error} />`;
-  const [left, right] = data.map((item) => item?.value ?? null);
+  // The comparison shows the undo, so what it removes is on the left, in red.
+  const [right, left] = data.map((item) => item?.value ?? null);
   if (left === right) return html`<p class="empty">Only its lease or TTL differs.</p>`;
   return html`<${Comparison} left=${left} right=${right}
-    titles=${[`Revision ${withTime(revisions[0])}`, "Current"]} />`;
+    titles=${["Current", `Revision ${withTime(revisions[0])}`]} />`;
 }
