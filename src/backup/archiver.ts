@@ -412,8 +412,8 @@ export class Archiver implements BackupHealth {
     const isFork =
       end?.generation === generation - 1 &&
       (end.index > index || end.generation === this.#foreignGeneration);
-    const isGap = newest !== null && this.#deps.settings.partMs > 0;
-    const start = isFork || isGap ? [startName({ generation, isFork })] : [];
+    const hasArchive = this.#deps.settings.partMs > 0;
+    const start = isFork || hasArchive ? [startName({ generation, isFork })] : [];
     return [...start, labelName({ ...label, generation, offset: 0 })];
   }
 

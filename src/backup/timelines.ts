@@ -76,7 +76,8 @@ function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups
 
 /**
  * The generations that begin another log. Releases before 0.5.0 did not record that. In their
- * archives, a generation that repeats log indexes may be from another log.
+ * archives, a generation that repeats log indexes may be from another log. So may one that has lost
+ * its start.
  */
 function cutsOf({ parts, labels, starts }: Listing): readonly number[] {
   const generations = Map.groupBy([...labels, ...parts], ({ generation }) => generation);
@@ -84,7 +85,8 @@ function cutsOf({ parts, labels, starts }: Listing): readonly number[] {
   const cuts = [...generations].filter(([generation, [first]]) => {
     const isRepeated = ({ index }: Place): boolean => index > (first?.index ?? 0);
     const isFork = recorded.get(generation)?.some((start) => start.isFork);
-    return isFork ?? generations.get(generation - 1)?.some(isRepeated);
+    const isStartLost = recorded.has(generation - 1) && parts.length > 0;
+    return isFork ?? (isStartLost || generations.get(generation - 1)?.some(isRepeated));
   });
   return cuts.map(([generation]) => generation).sort((one, other) => one - other);
 }

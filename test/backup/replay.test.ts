@@ -184,6 +184,13 @@ test("a misdated backup that has lost its label does not displace the newest one
   expect(await revisionAt("latest", {}, backups[6])).toBe(9);
 });
 
+test("such a backup still restores the revisions before the next one", async () => {
+  const dateOf = (revision) => (revision === 2 ? 600_000 : 0);
+  const { labels, revisionAt } = await archive({ dateOf });
+  rmSync(labels[2]);
+  expect([await revisionAt({ revision: 4 }), await revisionAt("latest")]).toEqual([4, 9]);
+});
+
 test("a clock that was ahead for one write is corrected, or its time is refused", async () => {
   const { add, writePart, revisionAt, digests, store } = await archive();
   const write = (time: number) => {

@@ -151,6 +151,15 @@ test("a rollback that an earlier release has archived needs no named backup", as
   ]);
 });
 
+test("a generation that has lost its start is not taken for a gap", async () => {
+  const a = firstCluster();
+  const archived = join(a.folder, "quorate-aa.archive");
+  writeFileSync(join(archived, "generation-1-gap.start"), "");
+  (await a.rollBack(4, { at: 100, record: "nothing" })).write("n5");
+  expect(await valueAt(a.backup, "latest")).toBe("a4");
+  expect(await valueAt(a.folder, "latest")).toBe("n5");
+});
+
 test.for([
   ["one after the other", 600_000, [1, 0]],
   ["side by side", 1_000, [0, 0]],

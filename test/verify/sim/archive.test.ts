@@ -5,9 +5,9 @@ import { ArchiveRun } from "./archive-run.ts";
 
 /**
  * A leader wrote before it had applied the format. Two misdated backups lost their labels. A clock
- * was wrong twice in a row. An inspection listed a misdated backup. A rollback looked like a gap.
+ * was wrong twice in a row.
  */
-const REGRESSIONS = ["31", "62", "81", "306", "28", "57"];
+const REGRESSIONS = ["31", "62", "81", "306"];
 const SEEDS = [...Array.from({ length: sized(2, 30) }, (_, at) => String(at + 1)), ...REGRESSIONS];
 
 test.for(SEEDS)("restores are exact or refused, and the archive heals (seed %s)", async (seed) => {

@@ -29,10 +29,10 @@ export function refusalMessage(
     "etcd-beside-member": hasBoth + choose(snap, quorate),
     "etcd-log-only":
       `etcd's log is in ${etcd.wal}, but its database ${etcd.database} is missing: put the ` +
-      "database back, or remove the log too to start with an empty member",
+      "database back, or move the log away to start with an empty member",
     "etcd-data-gone":
       `the conversion in ${quorate} is unfinished, and etcd's data is gone: put it back, or ` +
-      `remove ${member} to start with an empty member`,
+      `move ${member} away to start with an empty member`,
     "no-identity":
       `${inMember === null ? dataDir : quorate} has a log or a snapshot, but no identity.json, ` +
       "so it is not a Quorate data directory: put that file back, or choose an empty --data-dir",

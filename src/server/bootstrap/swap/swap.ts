@@ -56,8 +56,8 @@ const WAIT_TEXTS: Readonly<Record<WaitReason, string>> = {
 };
 
 const OTHER_DATA_ADVICE =
-  "If you are restoring a snapshot, restore it there too. Otherwise delete this member's " +
-  "directory, and add the member again";
+  "If you are restoring a snapshot, restore it there too. Otherwise move this member's " +
+  "directory aside, and add the member again";
 
 const REFUSAL_TEXTS: Readonly<Record<Exclude<RefusalReason, "failed">, string>> = {
   differs:
