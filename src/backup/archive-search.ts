@@ -11,6 +11,7 @@ import { type PlacedBackup, placeOf } from "./backup-order.ts";
 import { identitiesOf, MissingKeyError } from "./decryption.ts";
 import { readPartsAfter } from "./part-reader.ts";
 import { applyEntry, isDamage } from "./replay.ts";
+import { pathOf } from "./target.ts";
 import type { Timeline } from "./timelines.ts";
 
 /** A state, which is valid until the next step. */
@@ -32,15 +33,13 @@ export interface SearchOptions extends ReadBackupOptions {
 export async function* searchArchive(
   timeline: Timeline,
   options: SearchOptions,
+  last = options.last,
 ): AsyncGenerator<SearchStep, void> {
   const { backups, parent } = timeline;
-  const { last } = options;
-  const start = await findStart(timeline, options);
-  if (start === null && parent !== null)
-    yield* searchArchive(parent.timeline, {
-      ...options,
-      last: Math.min(last, parent.lastRevision),
-    });
+  const start = await findStart(timeline, { ...options, onWarning() {} });
+  // After a rollback, it is unknown which revisions of the earlier timeline were reused.
+  if (start === null && parent !== null && parent.timeline.cluster !== timeline.cluster)
+    yield* searchArchive(parent.timeline, options, Math.min(last, parent.lastRevision));
   let reached: Place | null = null;
   for (const backup of backups.slice(start ?? 0)) {
     if (backup.label !== null && reached !== null && comparePoints(backup, reached) <= 0) continue;
@@ -49,7 +48,11 @@ export async function* searchArchive(
     const { store } = loaded;
     yield { timeline, store, last };
     reached = yield* follow({ timeline, store, last }, loaded.place, options);
-    if (store.revision >= last) return;
+    if (store.revision >= options.last && last === options.last) return;
+    if (store.revision > last) {
+      const advice = `for those, use --from ${pathOf(timeline.target, backup.name)}`;
+      return options.onWarning?.(`a restore has discarded the revisions after ${last}: ${advice}`);
+    }
     store.clear();
   }
 }
@@ -75,7 +78,7 @@ async function* follow(
   let { index } = place;
   for await (const read of readPartsAfter(timeline, place, identitiesOf(options))) {
     const { part, entries, problem } = read;
-    if (store.revision >= last) break;
+    if (store.revision > last) break;
     if (problem !== null) skip(problem, options);
     if (problem !== null || part.first > index + 1 || part.index <= index) continue;
     for (const entry of entries.slice(index + 1 - part.first)) {

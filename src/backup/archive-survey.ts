@@ -127,7 +127,9 @@ async function findHole(place: ArchivePlace, base: Label): Promise<string | null
   for (const [at, part] of parts.entries()) {
     if (at % NAMES_PER_SLICE === 0) await pause();
     if (part.generation !== base.generation) break;
-    const entryBytes = part.offset - (offsets.get(part.first - 1) ?? part.offset - 1);
+    // The predecessor of the first part may be pruned. The base then gives a lower bound.
+    const bound = part.first <= base.index + 1 && base.offset > 0 ? base.offset : part.offset;
+    const entryBytes = Math.max(1, part.offset - (offsets.get(part.first - 1) ?? bound));
     const isWholePart =
       (sizes.get(part.name) ?? 0) >= target.storedBytes(HEADER_BYTES + entryBytes);
     if (isWholePart && part.first <= reached + 1) reached = Math.max(reached, part.index);

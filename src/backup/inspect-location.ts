@@ -7,9 +7,10 @@ import { readStored } from "./backup-file.ts";
 import { type PlacedBackup, placeOf } from "./backup-order.ts";
 import { type Identities, MissingKeyError } from "./decryption.ts";
 import { readParts } from "./part-reader.ts";
-import { isDamage, reachOf, replay } from "./replay.ts";
+import { isDamage, reachOf } from "./replay.ts";
+import { replay } from "./replay-line.ts";
 import { backupName, reasonOf } from "./target.ts";
-import type { Timeline } from "./timelines.ts";
+import { beginningOf, type Timeline } from "./timelines.ts";
 
 /** A state in the location. Its fields are null if they are in files that cannot be read. */
 export interface Moment {
@@ -93,7 +94,7 @@ class Inspection {
     const known = { ...backup, revision: backup.label?.revision ?? null, time: backup.at };
     try {
       const { store, meta } = await readStored(target, backup, { identities: this.#identities });
-      const time = store instanceof KvStore ? timeOfState(store) : null;
+      const time = store instanceof KvStore ? this.#timeOf(store) : null;
       const place = placeOf(backup, meta.index, listing);
       return { ...backup, ...place, revision: store.revision, time, status: "intact" };
     } catch (error) {
@@ -143,12 +144,18 @@ class Inspection {
     const period = { ...this.#timeline, backups: [backup], listing, parent: null };
     try {
       const { store } = await replay(period, "latest", { identities: this.#identities });
-      return { revision: store.revision, time: timeOfState(store) };
+      return { revision: store.revision, time: this.#timeOf(store) };
     } catch (error) {
       if (!(error instanceof OperatorError)) throw error;
       this.#damage.push(error.message);
       return { revision: null, time: null };
     }
+  }
+
+  /** The time of the last command, which may be later than that of the last revision. */
+  #timeOf(store: KvStore): number | null {
+    const time = store.times.clocks.timeAt(reachOf(store));
+    return time && Math.max(time, beginningOf(this.#timeline, store.revision));
   }
 }
 
@@ -161,9 +168,4 @@ function chainFrom(backup: PlacedBackup, parts: readonly Part[]): readonly Part[
     if (isNext && part.generation === backup.generation) chain.push(part);
   }
   return chain;
-}
-
-/** The time of the last command, which may be later than that of the last revision. */
-function timeOfState(store: KvStore): number | null {
-  return store.times.clocks.timeAt(reachOf(store));
 }

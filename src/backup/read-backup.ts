@@ -5,7 +5,7 @@ import { OperatorError } from "../lib/operator-error.ts";
 import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import { explained, readSource, readStored, type Source } from "./backup-file.ts";
 import { isS3, openTarget, splitObject } from "./open-target.ts";
-import { replay } from "./replay.ts";
+import { replay } from "./replay-line.ts";
 import { findTimeline } from "./select-timeline.ts";
 import { pathOf } from "./target.ts";
 import { newestOf, type Timeline } from "./timelines.ts";

@@ -6,7 +6,7 @@ import { decodeConfiguration } from "../core/raft/membership.ts";
 import type { Configuration } from "../core/raft/types.ts";
 import { AssertionError } from "../lib/assert.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
-import { formatExactTime, formatTime } from "../lib/node-time.ts";
+import { formatTime } from "../lib/node-time.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 import { ambiguityMessage } from "../service/history.ts";
 import { isOneLog, joinClocks, type LogClocks, readClocks } from "./archive-clocks.ts";
@@ -18,76 +18,23 @@ import {
   type Label,
   type Place,
 } from "./archive-format.ts";
-import type { BackupContent, ReadBackupOptions, RestorePoint } from "./backup-content.ts";
+import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import { readStored } from "./backup-file.ts";
 import { type PlacedBackup, placeOf } from "./backup-order.ts";
 import { type Identities, identitiesOf } from "./decryption.ts";
 import { type ReadPart, readPartsAfter } from "./part-reader.ts";
 import { pathOf } from "./target.ts";
-import type { Timeline } from "./timelines.ts";
-
-/** A revision in this range may be a Unix time in seconds, from 2001 to 2096. */
-const UNIX_SECONDS = { min: 1e9, max: 4e9 };
+import { beginningOf, type Timeline } from "./timelines.ts";
 
 export interface Replayed extends Required<Omit<BackupContent, "close">> {
   readonly store: KvStore;
 }
 
 /** The requested state precedes a timeline. */
-class TooEarlyError extends OperatorError {}
-
-/** Rebuilds the state at `to`. Rejects with an OperatorError that says what can be restored. */
-export async function replay(
-  timeline: Timeline,
-  to: RestorePoint,
-  options: ReadBackupOptions,
-): Promise<Replayed> {
-  const { at, revision = Number.POSITIVE_INFINITY }: { at?: Date; revision?: number } =
-    to === "latest" ? {} : to;
-  const time = at?.getTime() ?? null;
-  if (time !== null && time > Date.now()) {
-    throw new OperatorError(`${formatExactTime(time)} is in the future: use an earlier time`);
-  }
-  try {
-    const identities = identitiesOf(options);
-    return await replayLine(timeline, { time, revision }, { ...options, identities });
-  } catch (error) {
-    const mayBeTime = revision >= UNIX_SECONDS.min && revision < UNIX_SECONDS.max;
-    if (mayBeTime && error instanceof OperatorError)
-      error.message += `. A number is a revision: for a Unix time, use --to @${revision}`;
-    throw error;
-  }
-}
-
-/** Each timeline in a line of restores has the states of the time in which its cluster ran. */
-async function replayLine(
-  timeline: Timeline,
-  goal: Goal,
-  options: ReadBackupOptions,
-): Promise<Replayed> {
-  const { parent, cluster } = timeline;
-  try {
-    return await new Replay(timeline, goal, options).run();
-  } catch (error) {
-    if (!(error instanceof TooEarlyError) || parent === null) throw error;
-    if (goal.time === null && goal.revision > parent.lastRevision) throw error;
-  }
-  const replayed = await replayLine(parent.timeline, goal, options);
-  const { file, store, time, earlyEnd } = replayed;
-  if (earlyEnd === null && replayed.timeline === parent.timeline)
-    options.onWarning?.(
-      `that state is from the earlier timeline of cluster ${parent.timeline.cluster}`,
-    );
-  if (earlyEnd === null) return replayed;
-  throw new OperatorError(
-    `that time is in the gap before the first backup of cluster ${cluster}. The last state ` +
-      `before that is ${describeState(store.revision, time)}: use ${file} ` +
-      `with --to ${store.revision}`,
-  );
-}
+export class TooEarlyError extends OperatorError {}
 
 /** The requested state. The latest one has no time, and an infinite revision. */
-interface Goal {
+export interface Goal {
   readonly time: number | null;
   readonly revision: number;
 }
@@ -107,7 +54,7 @@ interface State {
   problem: string | null;
 }
 
-class Replay {
+export class Replay {
   readonly #timeline: Timeline;
   readonly #goal: Goal;
   readonly #options: ReadBackupOptions;
@@ -120,8 +67,6 @@ class Replay {
   #named: LogClocks | null = null;
   /** The generations that turned out to have another log than the named backup. */
   readonly #foreign = new Set<number>();
-  /** Backups without a label whose contents are older than their date says. */
-  readonly #misdated = new Set<PlacedBackup>();
   /** Why the newest backup that was tried could not be used, or null. */
   #failure: OperatorError | null = null;
   #oldest = "";
@@ -135,19 +80,17 @@ class Replay {
   }
 
   async run(): Promise<Replayed> {
-    const { target, backups, named, isShared } = this.#timeline;
+    const { backups, named } = this.#timeline;
     if (named !== undefined && backups[0]?.generation !== backups.at(-1)?.generation)
       this.#named = await this.#load(named).then((state) => state && this.#clocksOf(state));
-    const candidates = [...this.#candidates()];
-    for (let backup = candidates.shift(); backup !== undefined; backup = candidates.shift()) {
-      const replayed = await this.#replayFrom(backup, candidates);
+    for (const backup of this.#candidates()) {
+      const replayed = await this.#replayFrom(backup);
       if (replayed !== null) return replayed;
     }
-    const others = isShared ? ". To use another timeline there, name one of its backups" : "";
     throw (
       this.#failure ??
       new TooEarlyError(
-        `${target.text} does not reach back that far: it begins with ${this.#oldest}${others}`,
+        `${this.#name} does not reach back that far: it begins with ${this.#oldest}${this.#hint}`,
       )
     );
   }
@@ -168,36 +111,16 @@ class Replay {
     }
   }
 
-  /**
-   * Whether the timeline may have begun after the requested time. Its first state has the time of
-   * an older write then, although the previous timeline went on from there.
-   */
-  #mayBeginLater({ revision }: KvStore): boolean {
-    const { backups, isFork, listing, parent } = this.#timeline;
-    const { at = 0, label } = backups[0] ?? {};
-    const hasPredecessor = isFork || (parent ?? listing.origin) !== null;
-    return (
-      hasPredecessor && (this.#goal.time ?? at) < at && revision <= (label?.revision ?? revision)
-    );
-  }
-
-  /** Returns null if one of the `older` backups is needed. */
-  async #replayFrom(backup: PlacedBackup, older: PlacedBackup[]): Promise<Replayed | null> {
+  /** Returns null if an older backup is needed. */
+  async #replayFrom(backup: PlacedBackup): Promise<Replayed | null> {
     const state = await this.#load(backup);
     if (state === null || (await this.#isForeign(state))) return null;
-    // A wrong date has placed a backup without a label after a newer one.
-    if (backup.label === null && state.meta.index < backup.index) {
-      this.#misdated.add(backup);
-      older.push({ ...backup, generation: state.generation, index: state.meta.index });
-      older.sort((one, other) => comparePoints(other, one));
-      return null;
-    }
     const { store } = state;
     const range = await this.#rangeOfGoal(state);
     this.#oldest = describeState(store.revision, this.#timeOf(store));
     if (store.revision > this.#goal.revision || reachOf(store) >= range.from) return null;
     const outcome = await this.#advance(state, range);
-    if (this.#mayBeginLater(store)) return null;
+    if ((this.#goal.time ?? Infinity) < beginningOf(this.#timeline, store.revision)) return null;
     if (state.mismatch === null) return this.#finish(state, outcome);
     // The writer of that part may have diverged. If so, a later part confirms this replay.
     await this.#apply(state, () => state.mismatch === null);
@@ -323,7 +246,7 @@ class Replay {
     // A backup has everything that was written before the time in its name.
     const end = isReached || time === backup.at ? null : this.#describeEnd(state);
     if (end !== null && Number.isFinite(revision))
-      throw new OperatorError(`${end}: use that revision or an earlier one`);
+      throw new OperatorError(`${end}: use that revision or an earlier one${this.#hint}`);
     if (named !== undefined && named.generation !== state.generation) {
       this.#options.onWarning?.(
         `the log archive has a gap between ${named.name} and ${backup.name}: if the cluster's ` +
@@ -346,7 +269,7 @@ class Replay {
     const here = { generation, index: meta.index };
     const problem = state.problem ?? this.#describeGap(state, here);
     const last = describeState(store.revision, this.#timeOf(store));
-    if (problem === null) return `${this.#timeline.target.text} ends with ${last}`;
+    if (problem === null) return `${this.#name} ends with ${last}`;
     const next = this.#timeline.backups.find((each) => comparePoints(each, here) > 0)?.label;
     const after = next ? `. The next is revision ${next.revision}` : "";
     throw new OperatorError(`${problem}. ${this.#lastRestorable(state)}${after}`);
@@ -361,6 +284,7 @@ class Replay {
       generation === here.generation && !stored.has(at) && !listing.seals.has(at);
     const starts = [
       ...listing.parts.map((part) => ({ ...part, index: part.first - 1 })),
+      ...backups.filter(({ label }) => label === null),
       ...listing.labels.filter((label) => !isInterrupted(label)),
     ];
     const [next] = starts
@@ -368,13 +292,23 @@ class Replay {
       .sort(comparePoints);
     // Without a label, only its date tells where a backup is.
     const time = Math.max(store.times.clocks.timeAt(store.clusterTime) ?? 0, backup.at);
-    const unlabeled = backups.filter((each) => each.label === null && !this.#misdated.has(each));
+    const unlabeled = backups.filter((each) => each.index === 0);
     const { name } = next ?? unlabeled.find(({ at }) => at > time) ?? {};
     if (name === undefined) return null;
     const last = next?.index ?? 0;
     const entries = last > here.index ? `${here.index + 1} to ${last}` : `after ${here.index}`;
     const folder = `${target.text}/${archiveFolder(cluster)}`;
     return `${folder} lacks the log entries ${entries}, before ${name}`;
+  }
+
+  get #name(): string {
+    const { target, cluster, all } = this.#timeline;
+    return all.length > 1 ? `this timeline of cluster ${cluster} in ${target.text}` : target.text;
+  }
+
+  get #hint(): string {
+    const text = ". To use another timeline there, name one of its backups";
+    return this.#timeline.all.length > 1 ? text : "";
   }
 
   #lastRestorable({ store }: State): string {

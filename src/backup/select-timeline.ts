@@ -2,7 +2,6 @@
 import { statSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
-import { comparePoints } from "./archive-format.ts";
 import type { ReadBackupOptions, RestorePoint } from "./backup-content.ts";
 import { explained } from "./backup-file.ts";
 import type { PlacedBackup } from "./backup-order.ts";
@@ -14,6 +13,7 @@ import {
   lineOf,
   listTimelines,
   newestOf,
+  relativesOf,
   type Timeline,
 } from "./timelines.ts";
 
@@ -69,16 +69,17 @@ export function selectTimeline(
     );
   const files = [...timeline.listing.parts, ...timeline.backups];
   if (to === undefined && files.some(({ index }) => index > backup.index)) {
-    const advice = "to restore them too, add --to latest, or --to with a time or revision";
+    const advice = "for them, restore or undo with --to latest, a time or a revision";
     onWarning(`the log archive has later writes than ${backup.name}: ${advice}`);
   }
+  const earlier = timeline.parent?.timeline;
+  if (earlier?.cluster === timeline.cluster) {
+    const file = pathOf(earlier.target, newestOf(earlier).name);
+    onWarning(`this cluster may have been rolled back: for the writes before that, use ${file}`);
+  }
   if (named === undefined) return timeline;
-  const isLater = (other: Timeline): boolean =>
-    other.cluster === timeline.cluster
-      ? comparePoints(newestOf(other), newestOf(timeline)) > 0
-      : other.parent?.timeline === timeline;
-  for (const other of all.filter(isLater))
-    onWarning(`this leaves out the later writes of ${describeTimeline(other)}`);
+  for (const other of headsOf(relativesOf(timeline)).filter((each) => each !== timeline))
+    onWarning(`the location also has the writes of ${describeTimeline(other)}`);
   return { ...timeline, named };
 }
 

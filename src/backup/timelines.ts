@@ -15,8 +15,8 @@ export interface Timeline {
   /** At least one, in the order of the log. */
   readonly backups: readonly PlacedBackup[];
   readonly listing: Listing;
-  /** Whether the target has other timelines too. */
-  readonly isShared: boolean;
+  /** All timelines of the target. */
+  readonly all: readonly Timeline[];
   /** Whether its log has replaced an earlier one of the same cluster. */
   readonly isFork: boolean;
   readonly parent: Parent | null;
@@ -43,7 +43,7 @@ export async function listTimelines(target: BackupTarget): Promise<readonly Time
     all.push(...split({ target, cluster, listing, backups: inLogOrder(stored, listing.labels) }));
   }
   for (const timeline of all) {
-    timeline.isShared = all.length > 1;
+    timeline.all = all;
     timeline.parent ??= findParent(timeline, all);
   }
   return all.sort((one, other) => lineOf(one).length - lineOf(other).length);
@@ -67,9 +67,11 @@ function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups
     const [parts, labels] = [listing.parts.filter(isOwn), listing.labels.filter(isOwn)];
     const isFork = listing.starts.some((each) => each.generation === first && each.isFork);
     const before = isFork ? undefined : timelines.at(-1);
-    const parent = before && { timeline: before, lastRevision: Infinity, hasEnded: true };
+    // An earlier release looked up revisions in all generations.
+    const lastRevision = listing.starts.some(({ generation }) => generation < first) ? 0 : Infinity;
+    const parent = before && { timeline: before, lastRevision, hasEnded: true };
     const own = { backups, listing: { ...listing, parts, labels }, parent: parent ?? null };
-    timelines.push({ ...files, ...own, isFork, isShared: false });
+    timelines.push({ ...files, ...own, isFork, all: [] });
   }
   return timelines;
 }
@@ -109,6 +111,25 @@ function findParent(child: Timeline, all: readonly Timeline[]): Parent | null {
 /** A timeline and those that it was restored from, oldest first. */
 export function lineOf(timeline: Timeline): readonly Timeline[] {
   return timeline.parent === null ? [timeline] : [...lineOf(timeline.parent.timeline), timeline];
+}
+
+/** The timelines that go back to the same cluster as this one, which is among them. */
+export function relativesOf(timeline: Timeline): readonly Timeline[] {
+  const rootOf = (each: Timeline): string | undefined => lineOf(each)[0]?.cluster;
+  return timeline.all.filter((each) => rootOf(each) === rootOf(timeline));
+}
+
+/**
+ * The time before which `revision` may not have been current, or 0. The first state of a timeline
+ * has the time of an older write, from which the previous timeline went on.
+ */
+export function beginningOf(
+  { backups, isFork, listing, parent }: Timeline,
+  revision: number,
+): number {
+  const { at = 0, label } = backups[0] ?? {};
+  const hasPredecessor = isFork || (parent ?? listing.origin) !== null;
+  return hasPredecessor && revision <= (label?.revision ?? revision) ? at : 0;
 }
 
 /** Those of the timelines that none of the others has replaced. More than one is a fork. */

@@ -5,6 +5,7 @@ import { keyFromBytes } from "../core/kv/mvcc/key.ts";
 import { runToCompletion } from "../core/kv/mvcc/range.ts";
 import { byteStringToBytes } from "../lib/bytes.ts";
 import { valueToJson } from "./output.ts";
+import { warn } from "./session.ts";
 
 /** Rejects with OperatorError if the file cannot be read, or is damaged. */
 export async function usageOfFile(
@@ -12,7 +13,7 @@ export async function usageOfFile(
   identityFile: string | undefined,
   query: { readonly prefix: string; readonly depth: number; readonly limit: number },
 ): Promise<Usage> {
-  const { store } = await readStore(file, undefined, { identityFile });
+  const { store } = await readStore(file, undefined, { identityFile, onWarning: warn });
   const prefix = keyFromBytes(Buffer.from(query.prefix));
   const report = runToCompletion(store.readUsage({ ...query, prefix }));
   const children = report.children.map((child) => {

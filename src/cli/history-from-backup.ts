@@ -34,7 +34,8 @@ export async function backupHistory(
   const since = resolveSince(past, query.since);
   const isBefore = (revision: number, time: number | null): boolean =>
     "at" in since ? time !== null && time < +since.at : revision <= since.revision;
-  const isEnough = timeline === undefined || isBefore(revisionBeforeHistory(store), null);
+  const hasAll = isBefore(revisionBeforeHistory(store), null);
+  const isEnough = timeline === undefined || (hasAll && timeline.parent === null);
   const steps = isEnough
     ? [{ store, last }]
     : searchArchive(timeline, { ...options, last, isBefore });

@@ -104,12 +104,12 @@ function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<vo
     const { name, dataDir } = config;
     const restored = await withProgress(flags, (options) => restore(from, config, options));
     const { file, cluster, revision, compactRevision, keys, index, time = null } = restored;
-    const source =
-      flags.to === undefined ? `from ${file}` : `with --to ${formatRestorePoint(flags.to)}`;
+    const point = flags.to === undefined ? "" : ` with --to ${formatRestorePoint(flags.to)}`;
     output.print(
       `${dataDir} holds node ${name} of a new cluster: ` +
         `${describeState(revision, keys, time)}.\n` +
-        `Restore every other member ${source}, then start them all. Start this one with:\n` +
+        `Restore every other member from ${file}${point}, then start them all. ` +
+        `Start this one with:\n` +
         `  quorate serve --name ${name} --data-dir ${dataDir} …`,
       {
         name,

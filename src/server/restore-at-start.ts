@@ -161,7 +161,7 @@ function explainAsSettings(
   const choices = error.ambiguity.choices.map(({ label, value, to }) => {
     const point = to ?? formatRestorePoint(restoreTo ?? "latest");
     const ignored = ids.filter((id) => !value.includes(id)).join() || "none";
-    const flags = `--restore-from ${value} --restore-to ${point} --ignore-backups ${ignored}`;
+    const flags = `--restore-from=${value} --restore-to=${point} --ignore-backups=${ignored}`;
     return `For ${label}: ${flags}`;
   });
   throw new OperatorError([error.message, ...choices, CHART_VALUES].join(". "));

@@ -233,8 +233,8 @@ test("a named backup selects its own cluster, if another one has the same id", a
   expect(await first.revisionAt("latest", {}, first.backups[2])).toBe(9);
   expect(await twin.revisionAt("latest", {}, twin.backups[2])).toBe(2e9 + 8);
   expect([first.warnings, twin.warnings]).toEqual([
-    [expect.stringContaining("leaves out the later writes")],
-    [],
+    [expect.stringContaining("also has the writes")],
+    [expect.stringContaining("may have been rolled back")],
   ]);
 });
 

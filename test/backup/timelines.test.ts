@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { readStore } from "../../src/backup/read-store.ts";
 import { formatChoices } from "../../src/cli/choices.ts";
 import { inProcess } from "../cli/in-process.ts";
@@ -74,13 +74,24 @@ describe("a line of restores", () => {
   test("warns about what a choice leaves out", async () => {
     const { a, c, folder } = await line();
     expect(await warningsOf(folder, "latest")).toBe("");
-    expect(await warningsOf(a.backup, "latest")).toContain("cluster bb, restored from aa");
-    expect(await warningsOf(c.backup, undefined)).toContain("add --to latest");
+    expect(await warningsOf(a.backup, "latest")).toContain("cluster cc, restored from bb");
+    expect(await warningsOf(c.backup, undefined)).toContain("with --to latest");
     expect((await inProcess(["inspect", c.backup])).stderr).toContain("has later writes");
     expect(await warningsOf(folder, at(25))).toContain("earlier timeline of cluster aa");
     expect(await warningsOf(folder, "latest", { cluster: "dd" })).toContain("this is cluster dd");
     expect(await valueAt(folder, "latest", { cluster: "bb" })).toBe("b2");
     expect(await valueAt(folder, "latest", { ignored: ["cc"] })).toBe("b2");
+  });
+
+  test("keeps revisions rising, although earlier restores are ahead of the clock", async () => {
+    const { a, c } = await line();
+    vi.setSystemTime(Date.UTC(2025, 0, 1));
+    onTestFinished(() => void vi.useRealTimers());
+    const dataDir = temporaryFolder();
+    await inProcess(["restore", a.backup, "--data-dir", dataDir]);
+    const { stdout } = await inProcess(["inspect", dataDir, "--from", "2"]);
+    const bump = Number(/"bump".*?"revision":(\d+)/.exec(stdout)[1]);
+    expect(bump).toBeGreaterThan((await readStore(c.backup, "latest")).revision);
   });
 
   test("is listed by inspect", async () => {
@@ -232,6 +243,20 @@ describe("history --from", () => {
     expect((await history(folder)).values).toBe("a2,a3,a4,b1,b2,c1");
     expect((await history(folder, "--since", iso(25))).values).toBe("a4,b1,b2,c1");
     expect((await history(folder, "--since", "3")).values).toBe("a4,b1,b2,c1");
-    expect((await history((await line({ keeps: true })).folder)).values).toBe("a2,b1,b2,c1");
+    const stderr = expect.stringContaining("discarded the revisions after 2");
+    expect(await history((await line({ keeps: true })).folder)).toMatchObject({
+      values: "a2,b1,b2,c1",
+      stderr,
+    });
+  });
+
+  test("does not mix the sides of a rollback that an earlier release has archived", async () => {
+    const a = firstCluster();
+    (await a.rollBack(2, { at: 100, record: "nothing" })).write("n3", "n4", "n5");
+    const stderr = expect.stringContaining(a.backup);
+    expect(await history(a.folder, "--since", iso(-5))).toMatchObject({
+      values: "a2,n3,n4,n5",
+      stderr,
+    });
   });
 });

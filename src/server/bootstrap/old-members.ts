@@ -9,8 +9,8 @@ import { createBootstrapTransport } from "./bootstrap-transport.ts";
 import { askForOrigins } from "./founding.ts";
 
 export const REJOIN_ADVICE =
-  "to rejoin, start with --join and the client URL of a running member, or with " +
-  "--initial-cluster-state existing and all members in --initial-cluster";
+  "to rejoin, set --join to the client URL of a running member and omit --initial-cluster, or " +
+  "set --initial-cluster-state=existing and list all members in --initial-cluster";
 
 /**
  * Asks the old members, except those that the founders replace. If one is running, rejects with

@@ -2,6 +2,8 @@
 import { relative } from "node:path";
 import { encodeCommand } from "../../core/kv/commands/command.ts";
 import { downgradedChunks } from "../../core/kv/snapshot/downgrade.ts";
+import { relativesOf } from "../../backup/timelines.ts";
+import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { KvStore } from "../../core/kv/store.ts";
 import { type Entry, type EntryFields, makeEntry } from "../../core/raft/entry.ts";
 import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../../core/raft/types.ts";
@@ -115,7 +117,7 @@ export async function writeRestored(
     if (origin !== null) await writeOrigin(disk, origin);
     const log = keepRevisions
       ? { hardState: { term: meta.term, vote: null }, entries: [] }
-      : firstLog(meta, { name, members: [...founders.keys()] }, store.revision);
+      : firstLog(meta, { name, members: [...founders.keys()] }, highestRevisionOf(content));
     await writeInitialState(disk, config.dataDir, {
       identity,
       position: meta,
@@ -127,6 +129,12 @@ export async function writeRestored(
   const { revision, compactRevision, liveKeys: keys } = store;
   const totals = { revision, compactRevision, keys, index: meta.index };
   return { file, cluster: identity.cluster, ...totals, ...(time !== undefined && { time }) };
+}
+
+/** An earlier restore of the same data may have raised the revision above that of the clock. */
+function highestRevisionOf({ timeline, store }: BackupContent): number {
+  const labels = (timeline ? relativesOf(timeline) : []).flatMap(({ listing }) => listing.labels);
+  return labels.reduce((highest, { revision }) => Math.max(highest, revision), store.revision);
 }
 
 /**
@@ -147,7 +155,7 @@ function firstLog(
 
 /**
  * Creates an entry that raises the revision far above any that clients of the old cluster have
- * seen: see docs/DESIGN-NOTES.md#revisions-after-a-restore. `from` is the restored revision.
+ * seen: see docs/DESIGN-NOTES.md#revisions-after-a-restore. `from` is the highest known revision.
  */
 export function revisionBumpEntry(
   position: Pick<EntryFields, "index" | "term" | "time">,
@@ -157,7 +165,7 @@ export function revisionBumpEntry(
   // A revision this large came from an earlier bump in Unix microseconds, so keep using that scale.
   const byClock =
     from >= LONG_REVISION ? now * 1_000 : (now - REVISION_EPOCH_MS) * REVISIONS_PER_MS;
-  const revision = Math.max(0, byClock);
+  const revision = Math.max(from + FIXED_RULES.bumpMin, byClock);
   const data = encodeCommand({ type: "bump", revision });
   return makeEntry({ ...position, kind: "command", data });
 }

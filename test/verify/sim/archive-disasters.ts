@@ -6,7 +6,7 @@
 import { basename } from "node:path";
 import { Identities } from "../../../src/backup/decryption.ts";
 import { inspectLocation } from "../../../src/backup/inspect-location.ts";
-import { replay } from "../../../src/backup/replay.ts";
+import { replay } from "../../../src/backup/replay-line.ts";
 import { selectTimeline } from "../../../src/backup/select-timeline.ts";
 import { listTimelines } from "../../../src/backup/timelines.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";

@@ -8,7 +8,7 @@ import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { backupRankOf, surveyMsOf, tickMsOf } from "../../../src/backup/archive-steps.ts";
 import { Archiver } from "../../../src/backup/archiver.ts";
 import { listTimelines } from "../../../src/backup/timelines.ts";
-import { replay } from "../../../src/backup/replay.ts";
+import { replay } from "../../../src/backup/replay-line.ts";
 import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { NO_QUOTA } from "../../../src/core/kv/state.ts";
 import { assert } from "../../../src/lib/assert.ts";

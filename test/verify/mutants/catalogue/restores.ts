@@ -12,7 +12,7 @@ export const restores: readonly Mutation[] = [
     edits: [
       {
         file: "src/server/offline/restore.ts",
-        from: "const revision = Math.max(0, byClock);",
+        from: "const revision = Math.max(from + FIXED_RULES.bumpMin, byClock);",
         to: "const revision = 0;",
       },
     ],
