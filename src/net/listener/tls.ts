@@ -57,6 +57,7 @@ export function createTlsAcceptor(
   server.on("secureConnection", (socket) => {
     const tcp = underlyingSocket(socket);
     if (tcp.destroyed) return void socket.destroy();
+    socket.allowHalfOpen = true;
     const presented = socket.getPeerX509Certificate() ?? null;
     const refusal =
       presented === null
@@ -68,7 +69,11 @@ export function createTlsAcceptor(
     if (refusal !== null && presented !== null) options.onRefused(addressOf(socket), refusal.text);
     onSecure(socket, tcp);
   });
-  return (tcp) => void server.emit("connection", tcp);
+  return (tcp) => {
+    // A client that ends its side during the handshake cannot complete it.
+    tcp.allowHalfOpen = false;
+    server.emit("connection", tcp);
+  };
 }
 
 /** Records that a client of a TLS address has not started a handshake. */

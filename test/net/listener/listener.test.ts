@@ -73,6 +73,23 @@ test("one server listens on plain and TLS addresses, each with HTTP/1.1 and HTTP
   expect(await exchange(connect(port, host), GET)).toMatch(/TLS_REQUIRED$/);
 });
 
+test("a client that gives up its handshake is closed before an older one times out", async () => {
+  const { listener } = start();
+  const port = await listener.listen({ host, port: 0 }, tls);
+  const silent = connect(port, host).resume();
+  await eventually(() => expect(listener.connectionCount).toBe(1));
+  await text(connect(port, host).end(Uint8Array.of(22, 3, 1)));
+  expect(await exchange(silent, GET)).toMatch(/TLS_REQUIRED$/);
+});
+
+test("a TLS connection is half open after its handshake, like a plain one", async () => {
+  const { app, listener } = start();
+  app.get("/half-open", ({ raw }) => String(raw.socket.allowHalfOpen));
+  const port = await listener.listen({ host, port: 0 }, tls);
+  const socket = connectTls({ host, port, ca }).end("GET /half-open HTTP/1.0\r\n\r\n");
+  expect(await text(socket)).toMatch(/true$/);
+});
+
 test("the HTTP/2 preface may arrive byte by byte", async () => {
   const socket = connect({ host, port: await start().listener.listen({ host, port: 0 }) });
   await once(socket.setNoDelay(), "connect");
