@@ -42,6 +42,8 @@ export class Checker {
   /** The highest index that any node knows to be committed. */
   committed = 0;
   leaders = 0;
+  /** The index of the snapshot that the founders start with. No node ever has its entries. */
+  initialIndex = 0;
   readonly configurations: Configurations;
   private readonly watch = new NodeInvariants();
   /** The latest process of each node that has started. */
@@ -168,9 +170,10 @@ export class Checker {
     // Truncated entries no longer count as durable, even if no entry has replaced them.
     while (seen.durableIndex > log.durable) {
       this.replaced(seen, seen.durableIndex--, configuration);
+      if (seen.durableIndex < this.initialIndex) seen.durableIndex = log.durable;
     }
     while (seen.durableIndex < log.durable) {
-      seen.durableIndex += 1;
+      seen.durableIndex = Math.max(seen.durableIndex + 1, this.initialIndex);
       const term = log.termAt(seen.durableIndex);
       // The entry was compacted before this check, so any term recorded earlier is outdated.
       if (term === null) seen.durable.delete(seen.durableIndex);

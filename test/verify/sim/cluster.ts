@@ -1,10 +1,12 @@
 /** A deterministic simulated cluster. A fault phase is followed by a check for liveness. */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { assert, must } from "../../../src/lib/assert.ts";
+import { BOUNDARIES } from "../../support/aged-state.ts";
 import { Prng } from "../../support/prng.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
 import { checkHistory } from "../checker/linearizable.ts";
 import { checkWitness } from "../checker/witness.ts";
+import { ageDisk } from "./aged-disk.ts";
 import { drawChanges } from "./change-schedule.ts";
 import { Checker } from "./checker.ts";
 import { Clients } from "./clients.ts";
@@ -41,6 +43,8 @@ export interface Scenario {
   readonly seed: string;
   readonly options: SwarmOptions;
   readonly schedule: readonly ScheduledFault[];
+  /** The counters start just below this number, instead of at zero. */
+  readonly boundary?: number;
 }
 
 /** The statistics of a run. */
@@ -64,14 +68,16 @@ const EVENTS_MAX = 5_000_000;
 /** The step limit of the linearizability search, far above what any history has needed. */
 const STEPS_MAX = 5_000_000;
 
-/** Derives a scenario from a seed. */
+/** Derives a scenario from a seed. Seeds that end in 0 start below 2^31 or 2^32, in turn. */
 export function scenarioOf(seed: string): Scenario {
   const options = drawOptions(new Prng(`${seed}/options`));
   const troubles = drawSchedule(new Prng(`${seed}/trouble`), options);
   const changes = drawChanges(new Prng(`${seed}/members`), options);
   const fills = drawFills(new Prng(`${seed}/room`), options);
   const shutdowns = drawShutdowns(new Prng(`${seed}/shutdowns`), options);
-  return { seed, options, schedule: [...troubles, ...changes, ...fills, ...shutdowns] };
+  const [, tens] = /(\d)0$/.exec(seed) ?? [];
+  const aged = tens !== undefined && { boundary: BOUNDARIES[Number(tens) % 2] };
+  return { seed, options, ...aged, schedule: [...troubles, ...changes, ...fills, ...shutdowns] };
 }
 
 export class SimCluster {
@@ -101,7 +107,7 @@ export class SimCluster {
     scenario: Scenario,
     { trace: keepTrace, lines }: { readonly trace: boolean; readonly lines: string[] },
   ) {
-    const { seed, options, schedule } = scenario;
+    const { seed, options, schedule, boundary } = scenario;
     this.scenario = scenario;
     this.lines = lines;
     this.keepTrace = keepTrace;
@@ -144,7 +150,10 @@ export class SimCluster {
     startFloods({ events, nodes: present, clients, random: randomOf("floods") });
     this.sessions = new Sessions({ ...told, random: randomOf("sessions") });
     this.watchers = new Watchers({ ...told, random: randomOf("watchers") });
-    for (const node of present) node.start();
+    for (const node of present) {
+      if (boundary) checker.initialIndex = ageDisk(node, boundary, configurations.founding);
+      node.start();
+    }
     const lies = randomOf("lies");
     if (lies.chance(FORGERY_PERCENT)) new Forger({ events, random: lies, network, nodes }).start();
   }
@@ -217,7 +226,7 @@ export class SimCluster {
       operations: operations.length,
       answered: operations.filter(({ out }) => out !== undefined).length,
       leaders,
-      committed,
+      committed: committed - this.checker.initialIndex,
       rare: [...this.sometimes.counts],
     };
   }

@@ -29,6 +29,8 @@ export class DiskFaults {
   /** The kind of operation that fails next. "write" includes fsync. */
   failing: "write" | "read" | null = null;
   private readonly held: (() => void)[] = [];
+  /** The operations of `withoutFaults`, or null outside of it. */
+  private immediate: CompleteOperation[] | null = null;
   private readonly deps: DiskFaultsDeps;
 
   constructor(deps: DiskFaultsDeps) {
@@ -36,6 +38,7 @@ export class DiskFaults {
   }
 
   readonly schedule: Schedule = ({ kind }, complete) => {
+    if (this.immediate !== null) return void this.immediate.push(complete);
     const { user, random, options, events, sometimes } = this.deps;
     const { generation, leads: wasLeader } = user;
     const slow = random.chance(options.slowDiskPercent);
@@ -54,6 +57,14 @@ export class DiskFaults {
       else finish();
     });
   };
+
+  /** Completes all operations that `work` leads to, in no simulated time. */
+  withoutFaults(work: () => void): void {
+    this.immediate = [];
+    work();
+    for (const complete of this.immediate) complete();
+    this.immediate = null;
+  }
 
   /** Ends a hang and completes the blocked operations. */
   release(): void {

@@ -3,6 +3,7 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { sized } from "../../support/sized.ts";
+import { WRITES } from "./aged-disk.ts";
 import { type Scenario, scenarioOf } from "./cluster.ts";
 import { EventQueue } from "./events.ts";
 import { minimize } from "./minimize.ts";
@@ -17,6 +18,17 @@ test.each(SEEDS)("seed %i: no acknowledged write is lost, no read is stale", asy
   const run = await runScenario(scenarioOf(String(seed)), { trace: false });
   if (run.kind === "failure") throw new Error([run.error, ...run.lines].join("\n"));
   expect(run.result.answered).toBeGreaterThan(0);
+});
+
+test.each([
+  ["20", 2 ** 31],
+  ["10", 2 ** 32],
+])("seed %s crosses %i", async (seed, boundary) => {
+  const scenario = scenarioOf(seed);
+  expect(scenario.boundary).toBe(boundary);
+  const run = await runScenario(scenario, { trace: false });
+  if (run.kind === "failure") throw new Error([run.error, ...run.lines].join("\n"));
+  expect(run.result.committed).toBeGreaterThan(WRITES);
 });
 
 test("a seed always produces the same trace, and different seeds differ", async () => {

@@ -82,6 +82,7 @@ export class Watchers {
 
   private recordChanges(store: SimProcess["store"]): void {
     this.compacted = Math.max(this.compacted, store.compactRevision);
+    this.newest = Math.max(this.newest, store.bumpRevision);
     if (store.revision <= this.newest) return;
     for (const version of expandChanges(store.changesFrom(this.newest + 1)))
       this.history.push(expectedChange(version));
