@@ -27,7 +27,7 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-oldest test-full format build release audit clean sim sim-archive chaos drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-oldest test-full format build release audit clean sim sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -146,6 +146,10 @@ mutants: $(stamp) ## Run mutation tests: make mutants ONLY=E1 JOBS=2
 chaos: $(stamp) ## Inject faults into a cluster of real processes: make chaos SECONDS=600 NODES=5
 	@node_modules/.bin/node test/verify/chaos/main.ts --seconds $(or $(SECONDS),60) \
 		--nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED)) $(if $(FILL),--fill)
+
+soak: $(stamp) ## Age real clusters by ten years, and look for leaks: make soak ONLY=leaks COUNT=5000
+	@node_modules/.bin/node test/verify/chaos/soak/main.ts --only "$(ONLY)" $(if $(SEED),--seed $(SEED)) \
+		$(if $(COUNT),--count $(COUNT)) $(if $(BACKUPS),--backups $(BACKUPS)) $(if $(SECONDS),--seconds $(SECONDS))
 
 drills: $(stamp) ## Count failed requests and pauses under faults: make drills ONLY=rolling
 	@node_modules/.bin/node bench/drills/main.ts

@@ -44,6 +44,8 @@ export class Member {
   readonly proxy: PeerProxy | null;
   /** The program for the next start. Upgrade tests set another version. */
   program: string;
+  /** Additional environment variables for the next start. */
+  readonly env: NodeJS.ProcessEnv;
   #process: NodeProcess | null = null;
   readonly #settings: Settings;
   readonly #launch: LaunchOptions;
@@ -64,6 +66,7 @@ export class Member {
     this.#settings = about.settings;
     this.#launch = about;
     this.program = about.program ?? PROGRAM;
+    this.env = { ...about.env };
   }
 
   /** The process that was started last. */
@@ -86,7 +89,11 @@ export class Member {
     if (this.isRunning) throw new Error(`${this.name} is running`);
     const all = Object.entries({ ...this.#settings, ...settings });
     const given = all.filter(([flag]) => !without.includes(flag));
-    this.#process = serve(Object.fromEntries(given), { ...this.#launch, program: this.program });
+    this.#process = serve(Object.fromEntries(given), {
+      ...this.#launch,
+      program: this.program,
+      env: this.env,
+    });
     return this.#process;
   }
 

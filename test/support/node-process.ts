@@ -51,6 +51,8 @@ export interface LaunchOptions {
    */
   readonly imports?: readonly string[];
   readonly program?: string;
+  /** Additional environment variables. */
+  readonly env?: NodeJS.ProcessEnv;
   /**
    * Starts the node as an operator does, for benchmarks. It inherits the environment and the
    * output, so no log is captured. It gets no IPC channel, with which it could not raise its heap
@@ -74,7 +76,7 @@ export class NodeProcess {
     const file = imports.length > 0 ? SOURCE : program;
     const flags = before.flatMap((file) => ["--import", join(ROOT, file)]);
     const child: ChildProcess = spawn(process.execPath, [...flags, file, ...args], {
-      env: standalone ? process.env : cleanEnv(),
+      env: { ...(standalone ? process.env : cleanEnv()), ...options.env },
       stdio: standalone ? "inherit" : ["ignore", "pipe", "pipe", "ipc"],
     });
     this.#child = child;
@@ -100,6 +102,13 @@ export class NodeProcess {
 
   signal(name: NodeJS.Signals): void {
     this.#child.kill(name);
+  }
+
+  /** Sends a message to a preloaded module, and returns its reply. */
+  async ask<Reply>(message: object): Promise<Reply> {
+    this.#child.send(message);
+    const [reply] = await once(this.#child, "message", { signal: AbortSignal.timeout(120_000) });
+    return reply as Reply;
   }
 
   /** Sends SIGKILL, and waits for the exit. */

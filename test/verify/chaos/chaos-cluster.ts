@@ -1,11 +1,17 @@
 /** The cluster of a chaos run: real processes, with peer proxies and a volume for each node. */
 import { join } from "node:path";
-import { Cluster } from "../../support/cluster.ts";
+import { Cluster, type ClusterOptions } from "../../support/cluster.ts";
 import { ChaosNode } from "./chaos-node.ts";
 import { Volume, volumesMissing } from "./volume.ts";
 
 /** Low thresholds make snapshots, new segments and snapshot transfers frequent. */
 const SETTINGS = { "snapshot-entries": 50, "snapshot-bytes": 1024 * 1024 };
+
+export interface ChaosClusterOptions extends ClusterOptions {
+  /** Whether the nodes get volumes of their own, if the machine allows it. Default: true. */
+  readonly hasVolumes?: boolean;
+  readonly prepare?: (stopped: ChaosCluster) => Promise<void> | void;
+}
 
 export class ChaosCluster {
   readonly cluster: Cluster;
@@ -19,11 +25,14 @@ export class ChaosCluster {
     this.volumesMissing = missing;
   }
 
-  /** Starts `size` nodes, and waits until they are ready. */
-  static async open(size: number): Promise<ChaosCluster> {
-    const cluster = await Cluster.start({ size, partitionable: true, stopped: true });
+  /** Starts `size` nodes, and waits until they are ready. `prepare` runs before they start. */
+  static async open(
+    size: number,
+    { prepare, hasVolumes = true, ...options }: ChaosClusterOptions = {},
+  ): Promise<ChaosCluster> {
+    const cluster = await Cluster.start({ size, partitionable: true, ...options, stopped: true });
     const scratch = join(cluster.folder, "volumes");
-    const missing = await volumesMissing(scratch);
+    const missing = hasVolumes ? await volumesMissing(scratch) : "this run uses no volumes";
     const nodes: ChaosNode[] = [];
     const chaosCluster = new ChaosCluster(cluster, nodes, missing);
     try {
@@ -31,6 +40,7 @@ export class ChaosCluster {
         const volume = missing === null ? await Volume.make(join(scratch, member.name)) : null;
         nodes.push(new ChaosNode(member, volume, SETTINGS));
       }
+      await prepare?.(chaosCluster);
       for (const node of nodes) node.start();
       await cluster.ready();
     } catch (error) {

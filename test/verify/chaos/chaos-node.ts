@@ -37,7 +37,7 @@ export class ChaosNode {
   /** The warnings of all the node's processes, with numbers masked so that they can be counted. */
   readonly warnings: string[] = [];
   readonly #processes: NodeProcess[] = [];
-  readonly #settings: Settings;
+  #settings: Settings;
   /** Whether the current process is expected to be killed, or to exit on a disk fault. */
   #mayBeKilled = false;
   #mayFail = false;
@@ -84,6 +84,11 @@ export class ChaosNode {
 
   get pid(): number {
     return this.member.process.pid;
+  }
+
+  /** Adds flags for the next start. */
+  configure(settings: Settings): void {
+    this.#settings = { ...this.#settings, ...settings };
   }
 
   /** Starts the node if it is down. */

@@ -46,8 +46,6 @@ const END_MS = 30_000;
 /** The interval between progress requests, and how long a watcher stays on one node. */
 const PROGRESS_MS = 200;
 const STAY_MS = [2_000, 8_000] as const;
-/** The revision of an empty store. */
-const INITIAL_REVISION = 1;
 /** A watcher that switches nodes rewinds by up to this many revisions. */
 const REWIND_MAX = 2_000;
 /** The watch id of a progress response that applies to all watches of a stream. */
@@ -73,9 +71,8 @@ export class EtcdWorkload implements Workload {
   readonly #clients: readonly EtcdClient[];
   readonly #pool: ClientPool<EtcdClient>;
   /** Each watcher's resume revision for each prefix. */
-  readonly #positions = Array.from({ length: WATCHERS }, () =>
-    PREFIXES.map(() => INITIAL_REVISION),
-  );
+  readonly #positions: number[][];
+  readonly #firstRevision: number;
   readonly #watchers: ClientPool<number[]>;
   readonly #txns: EtcdTxn[] = [];
   readonly #ranges: Range[] = [];
@@ -87,7 +84,9 @@ export class EtcdWorkload implements Workload {
   /** The final revision that watches must reach, once it is known. */
   #last = Infinity;
 
-  constructor(context: ClientContext) {
+  constructor(context: ClientContext, firstRevision: number) {
+    this.#firstRevision = firstRevision;
+    this.#positions = Array.from({ length: WATCHERS }, () => PREFIXES.map(() => firstRevision));
     this.#context = context;
     this.#clients = Array.from({ length: WRITERS + HOLDERS }, () => new EtcdClient(context));
     this.#pool = new ClientPool(this.#clients, async (client, at) => {
@@ -244,7 +243,7 @@ export class EtcdWorkload implements Workload {
     const { random, urls } = this.#context;
     const watches = PREFIXES.map((prefix, at): OpenConnection => {
       const since = Math.max(
-        INITIAL_REVISION,
+        this.#firstRevision,
         (positions[at] ?? 0) - random.between(0, REWIND_MAX),
       );
       const about = { prefix, since, listed: null, withPrevious: true };

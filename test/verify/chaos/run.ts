@@ -32,6 +32,10 @@ export interface ChaosOptions {
   readonly seed: string;
   /** The faults to inject; null means all that the machine supports. */
   readonly only: readonly string[] | null;
+  /** Faults to inject besides those. */
+  readonly extra?: readonly Nemesis[];
+  /** The revision of the store at the start, if it is not new. */
+  readonly revision?: number;
   /** Receives periodic progress messages. */
   readonly log: (line: string) => void;
 }
@@ -92,7 +96,8 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   }
 }
 
-class ChaosRun {
+/** The load starts on construction. `run` leaves the nodes stopped. */
+export class ChaosRun {
   readonly #chaosCluster: ChaosCluster;
   readonly #options: ChaosOptions;
   readonly #random: Prng;
@@ -120,16 +125,20 @@ class ChaosRun {
       random: this.#random,
     });
     const random = new Prng(`${options.seed}, workloads`);
-    this.#workloads = new Workloads({ urls: chaosCluster.urls, random });
+    this.#workloads = new Workloads({
+      urls: chaosCluster.urls,
+      random,
+      revision: options.revision,
+    });
   }
 
   async run(): Promise<ChaosReport> {
-    const { seed, nodes, only } = this.#options;
+    const { seed, nodes, only, extra = [] } = this.#options;
     const { recorder } = this.#load;
     const resourceUsage = new ResourceMonitor(this.#chaosCluster.nodes);
     const onNodes = nodeNemeses(this.#chaosCluster.volumesMissing);
     const all = [...networkNemeses, forgedRequests, ...floodNemeses, ...onNodes];
-    const wanted = all.filter(({ name }) => only?.includes(name) ?? true);
+    const wanted = all.filter(({ name }) => only?.includes(name) ?? true).concat(extra);
     const startedAt = performance.now();
     await this.#injectFaults(wanted);
     const strikes = count(this.#timeline.map(({ name }) => name));

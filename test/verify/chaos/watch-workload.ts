@@ -19,17 +19,15 @@ const SINGLE: readonly WatchSpec[] = [
   { prefix: "chaos/", withPrevious: false, isForgetful: false },
   { prefix: "work/bank/", withPrevious: false, isForgetful: true },
 ];
-/** The revision of an empty store. */
-const INITIAL_REVISION = 1;
 
 export class WatchWorkload {
   readonly #clients: readonly WatchClient[];
   #history: readonly Change[] = [];
 
-  constructor(context: ClientContext) {
+  constructor(context: ClientContext, firstRevision: number) {
     const parts = context.urls.flatMap(() => PARTS);
     const specs = [...EVERYTHING, ...SINGLE, ...parts];
-    this.#clients = specs.map((spec) => new WatchClient(context, spec, INITIAL_REVISION));
+    this.#clients = specs.map((spec) => new WatchClient(context, spec, firstRevision));
   }
 
   get operationCounts(): readonly OperationCount[] {

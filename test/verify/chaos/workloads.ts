@@ -17,12 +17,14 @@ export interface WorkloadsOptions {
   /** The nodes' client URLs. */
   readonly urls: readonly string[];
   readonly random: Prng;
+  /** The current revision. Default: that of a new store. */
+  readonly revision?: number | undefined;
 }
 
 /** Each client has at most one request in flight. */
 const CONNECTIONS = 32;
 
-/** The workloads start on construction, and need a running cluster with an empty store. */
+/** The workloads start on construction, and need a running cluster without their keys. */
 export class Workloads {
   readonly #requests = new Agent({ connections: CONNECTIONS, pipelining: 1 });
   /** Watch streams have no body timeout, because they may be idle. */
@@ -30,15 +32,15 @@ export class Workloads {
   readonly #all: readonly Workload[];
   readonly #watches: WatchWorkload;
 
-  constructor({ urls, random }: WorkloadsOptions) {
-    this.#watches = new WatchWorkload({ urls, random, agent: this.#streams });
+  constructor({ urls, random, revision = 1 }: WorkloadsOptions) {
+    this.#watches = new WatchWorkload({ urls, random, agent: this.#streams }, revision);
     const context = { urls, random, agent: this.#requests };
     this.#all = [
       new BankWorkload(context),
       new CounterWorkload(context),
       new LeaseWorkload(context),
       new LockWorkload(context),
-      new EtcdWorkload(context),
+      new EtcdWorkload(context, revision),
     ];
   }
 

@@ -1,4 +1,5 @@
 /** All planted bugs. */
+import { age } from "./catalogue/age.ts";
 import { archive } from "./catalogue/archive.ts";
 import { clients } from "./catalogue/clients.ts";
 import { overload } from "./catalogue/overload.ts";
@@ -53,4 +54,5 @@ export const catalogue: readonly Mutation[] = [
   ...etcd,
   ...archive,
   ...undo,
+  ...age,
 ];
