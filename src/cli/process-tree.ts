@@ -1,5 +1,5 @@
 /**
- * Finds and ends all processes that a program has started.
+ * Finds and ends the processes that a program has started.
  *
  * Node.js can create a process group only in a new session, which has no terminal. So processes are
  * found by their parents, and orphans by an ID in their environment.
@@ -43,12 +43,16 @@ export class ProcessTree {
     return [...members];
   }
 
+  /** Resolves when no member is left, or after `ms`. */
+  async awaitExit(root: ChildProcess, ms: number): Promise<void> {
+    const end = performance.now() + ms;
+    while (this.scan(root).length > 0 && performance.now() < end) await sleep(POLL_MS);
+  }
+
   /** Sends SIGTERM to all members, and SIGKILL to those that outlast the grace period. */
   async end(root: ChildProcess): Promise<void> {
-    const killAt = performance.now() + KILL_GRACE_MS;
     for (const pid of this.scan(root)) send(pid, "SIGTERM");
-    do await sleep(POLL_MS);
-    while (this.scan(root).length > 0 && performance.now() < killAt);
+    await this.awaitExit(root, KILL_GRACE_MS);
     // A member can start another process between the scan and the signal.
     while (this.scan(root).filter((pid) => send(pid, "SIGKILL")).length > 0) await sleep(POLL_MS);
   }

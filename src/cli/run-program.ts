@@ -14,6 +14,10 @@ export interface ProgramOptions {
   readonly lock?: Lock;
 }
 
+const FORWARDED: readonly NodeJS.Signals[] = [...SHUTDOWN_SIGNALS, "SIGQUIT"];
+/** After Ctrl-C, the program's children get this long for their own cleanup before SIGTERM. */
+const CLEANUP_MS = 2_000;
+
 type ExitEvent = [number | null, NodeJS.Signals | null];
 
 /**
@@ -30,7 +34,7 @@ export function splitAtDashes(args: readonly string[], line: readonly string[]) 
 /**
  * Runs a program with inherited stdio, forwards signals to it, and returns its exit code. Rejects
  * with CommandError if the program cannot be started, and with LOCK_LOST. The processes that the
- * program has started may outlive it only if it finished undisturbed.
+ * program has started may outlive it only if no signal has ended it.
  */
 export async function runProgram(
   [name = "", ...args]: readonly string[],
@@ -39,23 +43,25 @@ export async function runProgram(
   lock?.throwIfLost();
   const tree = new ProcessTree();
   let child: ChildProcess | undefined;
-  let isInterrupted = false;
+  let [isInterrupted, cleanupMs] = [false, 0];
   const forwardSignal = (signal: NodeJS.Signals): void => {
     isInterrupted = true;
     // The signal may orphan the program's children, so they are noted first.
     if (child !== undefined) tree.scan(child);
-    if (signal !== "SIGINT" || !hasTerminal()) child?.kill(signal);
+    if (["SIGINT", "SIGQUIT"].includes(signal) && hasTerminal()) cleanupMs = CLEANUP_MS;
+    else child?.kill(signal);
   };
   let ended: Promise<void> | undefined;
   const end = (): void => {
     if (child !== undefined) ended ??= tree.end(child);
   };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
-  for (const signal of SHUTDOWN_SIGNALS) process.on(signal, forwardSignal);
+  for (const signal of FORWARDED) process.on(signal, forwardSignal);
   lock?.signal.addEventListener("abort", end);
   try {
     child = spawn(name, args, { stdio: "inherit", env: { ...process.env, ...env, ...tree.env } });
     const [code, signal] = (await once(child, "exit")) as ExitEvent;
+    if (cleanupMs > 0) await tree.awaitExit(child, cleanupMs);
     if (isInterrupted || signal !== null) end();
     await ended;
     // If this process was stopped, the lock may have expired without its signal aborting yet.
@@ -66,11 +72,11 @@ export async function runProgram(
   } finally {
     await ended;
     lock?.signal.removeEventListener("abort", end);
-    for (const signal of SHUTDOWN_SIGNALS) process.off(signal, forwardSignal);
+    for (const signal of FORWARDED) process.off(signal, forwardSignal);
   }
 }
 
-/** A terminal sends SIGINT to the whole process group, so forwarding would deliver it twice. */
+/** A terminal sends its signals to the whole process group, so forwarding would repeat them. */
 function hasTerminal(): boolean {
   return [0, 1, 2].some((fd) => isatty(fd));
 }

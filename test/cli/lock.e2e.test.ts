@@ -108,6 +108,7 @@ describe("lock", () => {
     ["SIGINT", "INT"],
     ["SIGTERM", "TERM"],
     ["SIGHUP", "HUP"],
+    ["SIGQUIT", "QUIT"],
   ] as const)(
     "forwards %s to the program, and releases the lock when it exits",
     async (name, trap) => {

@@ -78,7 +78,7 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
 
   test.each([
     ["end if it is killed", "kill -KILL $$", false],
-    ["stay if it finishes undisturbed", "exit 0", true],
+    ["stay if it exits without a signal", "exit 0", true],
   ])("%s", async (_, ending, stays) => {
     const running = lock("daemon", `echo $(${WORK} &); ${ending}`);
     const pids = await workersOf(running);
@@ -121,6 +121,19 @@ describe.runIf(has("script"))("at a terminal", () => {
     await lose("input");
     expect(await terminal.code).toBe(5);
     expect(pids.filter(isRunning)).toEqual([]);
+  });
+
+  test("after Ctrl-C, a child can clean up although its parent has exited", async () => {
+    const cleanUp = "setTimeout(() => (console.log('cleaned'), process.exit()), 200)";
+    const child = `process.on('SIGINT', () => ${cleanUp}); setTimeout(() => {}, 60_000)`;
+    const script = `"${process.execPath}" -e "${child}; console.log('on')" & wait`;
+    const terminal = lockAtTerminal("cleanup", script);
+    await until("the child runs", () => terminal.stdout.includes("on"));
+    terminal.type("\x03");
+    expect([await terminal.code, terminal.stdout]).toEqual([
+      130,
+      expect.stringContaining("cleaned"),
+    ]);
   });
 
   test("Ctrl-C arrives once, and the program decides when to exit", async () => {
