@@ -1,7 +1,14 @@
 /** Self-signed certificates for `--auto-tls`. They provide encryption, but no authentication. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+} from "node:fs";
+import { basename, dirname, join } from "node:path";
 import { urlHostname, isValidForAnyHost } from "../../lib/node-tls.ts";
 import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
@@ -97,12 +104,18 @@ async function create(
   // Imported lazily, because most nodes never need the certificate library.
   const { validityPeriod: periodOf, selfSign } = await import("./certs/authority.ts");
   const subject = { name: config.name, hosts };
-  const { certificate, key } = await selfSign(subject, periodOf(config.autoTlsDays));
+  // If the clock is ahead for a moment, the new certificate must still be valid afterwards.
+  const { from } = periodOf(0, Math.min(Date.now(), performance.timeOrigin + performance.now()));
+  const { certificate, key } = await selfSign(subject, { ...periodOf(config.autoTlsDays), from });
   const mayBeTrusted = config.autoTls && existsSync(files.cert);
   mkdirSync(dirname(files.cert), { recursive: true, mode: 0o700 });
-  rmSync(files.key, { force: true });
-  writeFileSync(files.key, key, { mode: 0o600 });
-  writeFileSync(files.cert, certificate);
+  // The old pair stays in place until both new files are written, because the disk may be full.
+  writeFileSync(`${files.key}.tmp`, key, { mode: 0o600 });
+  writeFileSync(`${files.cert}.tmp`, certificate);
+  const paths = [files.key, files.cert];
+  for (const path of paths.filter(existsSync))
+    copyFileSync(path, join(dirname(path), `old-${basename(path)}`));
+  for (const path of paths) renameSync(`${path}.tmp`, path);
   if (mayBeTrusted) log.warn(`replaced ${files.cert}: clients that trust it need the new file`);
 }
 

@@ -71,5 +71,6 @@ export function validityWarning({ what, from, until }: Validity, now: number): s
   const lifeMs = until - from;
   const warningMs = lifeMs > 2 * WARNING_MS ? WARNING_MS : lifeMs * SHORT_WARNING_SHARE;
   const days = Math.floor((until - now) / DAY_MS);
-  return until - now < warningMs ? `${what} expires in ${days} days: renew it` : null;
+  const when = days < 2 ? `on ${dateOf(until)}` : `in ${days} days`;
+  return until - now < warningMs ? `${what} expires ${when}: renew it` : null;
 }

@@ -2,7 +2,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { autoTlsFiles, renewAutoTls } from "../../../src/server/tls/auto-tls.ts";
 import { validityPeriod, selfSign } from "../../../src/server/tls/certs/authority.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
@@ -103,6 +103,16 @@ describe("renewal", () => {
     await autoTlsFiles(auto, "peer");
     expect(read().raw.equals(before.raw)).toBe(isKept);
     expect(warnings).toEqual(expected.map((line) => expect.stringMatching(line)));
+  });
+
+  test("a clock that is briefly ahead leaves a valid certificate, and the old one", async () => {
+    const { auto, files, read } = await withDaysLeft(365, true);
+    const served = read();
+    const clock = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 400 * 86_400_000);
+    await renewAutoTls(auto, "client", served).finally(() => clock.mockRestore());
+    expect(+read().validFromDate).toBeLessThan(Date.now());
+    const old = new X509Certificate(readFileSync(files.cert.replace("node.", "old-node.")));
+    expect(old.fingerprint).toBe(served.fingerprint);
   });
 
   test("a running node reports a failed replacement, and tries again", async () => {

@@ -17,6 +17,7 @@ import {
 } from "@peculiar/x509";
 import { createPrivateKey, createPublicKey, KeyObject, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
+import { DAY_MS } from "../validity.ts";
 
 /** A certificate and its private key, both as PEM. */
 export interface CertificateAndKey {
@@ -28,8 +29,6 @@ export interface ValidityPeriod {
   readonly from: Date;
   readonly until: Date;
 }
-
-const DAY_MS = 86_400_000;
 
 /** A validity period that ends in `days` days. It starts a day early, to allow for clock skew. */
 export function validityPeriod(days: number, now = Date.now()): ValidityPeriod {
