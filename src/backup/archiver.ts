@@ -412,9 +412,7 @@ export class Archiver implements BackupHealth {
     const isFork =
       end?.generation === generation - 1 &&
       (end.index > index || end.generation === this.#foreignGeneration);
-    const hasArchive = this.#deps.settings.partMs > 0;
-    const start = isFork || hasArchive ? [startName({ generation, isFork })] : [];
-    return [...start, labelName({ ...label, generation, offset: 0 })];
+    return [startName({ generation, isFork }), labelName({ ...label, generation, offset: 0 })];
   }
 
   async #prune(place: ArchivePlace): Promise<void> {

@@ -87,7 +87,7 @@ function cutsOf({ parts, labels, starts }: Listing): readonly number[] {
   const cuts = [...generations].filter(([generation, [first]]) => {
     const isRepeated = ({ index }: Place): boolean => index > (first?.index ?? 0);
     const isFork = recorded.get(generation)?.some((start) => start.isFork);
-    const isStartLost = recorded.has(generation - 1) && parts.length > 0;
+    const isStartLost = recorded.has(generation - 1);
     return isFork ?? (isStartLost || generations.get(generation - 1)?.some(isRepeated));
   });
   return cuts.map(([generation]) => generation).sort((one, other) => one - other);
@@ -121,7 +121,7 @@ export function relativesOf(timeline: Timeline): readonly Timeline[] {
 
 /**
  * The time before which `revision` may not have been current, or 0. The first state of a timeline
- * has the time of an older write, from which the previous timeline went on.
+ * keeps the time of its last write, but the previous timeline may have later writes.
  */
 export function beginningOf(
   { backups, isFork, listing, parent }: Timeline,

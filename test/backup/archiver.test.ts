@@ -266,6 +266,22 @@ test("a cluster with the same id but a different log starts a new timeline", asy
   expect(sides.map(({ revision }) => revision)).toEqual([lost, last]);
 });
 
+test("without an archive, each generation still has a start, and is no new timeline", async () => {
+  const { lab, folder, faults, listing, backups, writeArchived, expectRestorable } = await start([
+    "n1",
+  ]);
+  const archived = await writeArchived();
+  faults.set("n1", "refused");
+  const [{ node, core, store, service }, jobs] = [lab.nodes[0], new Jobs()];
+  await service.write(putOf("k", "later"), within(60_000));
+  const source = { node, core, store, backups: service.backups };
+  const settings = { partMs: 0, backupMs: 1_000 };
+  startArchiver({ source, target: new FolderTarget(folder), settings, jobs, lines: [] });
+  await until("there is another backup", () => backups().length > 1).finally(() => jobs.stop());
+  expect((await listing()).starts.length).toBeGreaterThan(1);
+  await expectRestorable(archived);
+});
+
 test.for(["refused", "hanging"])(
   "an idle node reports a lag for a location that is %s",
   async (fault) => {

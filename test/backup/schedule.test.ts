@@ -87,7 +87,7 @@ test("a backup dated a day ahead neither stops the schedule nor stays forever", 
   vi.setSystemTime(NOON + MINUTE);
   await pass(25);
   expect(backups().map((name) => name.slice(13, 21))).toEqual(["20260504", "20260504"]);
-  expect(files.size).toBe(6);
+  expect(files.size).toBe(8);
 });
 
 test("if only the leader has a location, it warns, and keeps the full schedule", async () => {

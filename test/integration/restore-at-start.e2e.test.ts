@@ -192,7 +192,7 @@ test("a founder does not restore beside running members, and says how to rejoin"
   ]) {
     await lose(n1);
     start(n1, { "restore-from": folder, "restore-to": to });
-    expect(await fatalOf(n1)).toMatch(/still running: .*--join/);
+    expect(await fatalOf(n1)).toMatch(/where nodes with data respond.*--join/);
     await rejoin().waitForLog(/recovery is complete/);
     expect(await get(n1, "k")).toBe("together");
   }

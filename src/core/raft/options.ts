@@ -45,7 +45,7 @@ export interface RaftOptions {
   readonly applyEntriesMax: number;
   /** Proposals are refused as `busy` while the encoded log is larger than this. */
   readonly logBytesMax: number;
-  /** The same for the memory of the log, which also limits a follower. Unlimited if omitted. */
+  /** The same for the memory of the log, if set. It also limits a follower during a snapshot. */
   readonly logMemoryBytesMax?: number;
   /** Proposals are also refused beyond this backlog of unapplied entries, to bound latency. */
   readonly unappliedEntriesMax: number;

@@ -37,11 +37,11 @@ export async function checkOldMembers(
     const text = `the backup also names ${describe(others)}, where no node with data responds`;
     return log.warn(`${text}: do not start these members with their old data`);
   }
-  const text = `members in the backup are still running: ${describe(running)}`;
+  const text = `the backup also names ${describe(running)}, where nodes with data respond`;
   if (others.length === old.members.length && !old.sharesBackups)
     return log.warn(`${text}. The restored cluster is a separate copy`);
   throw new OperatorError(
-    `${text}. A restore would create a second cluster: ${REJOIN_ADVICE}. ` +
+    `${text}. A restore could create a second cluster: ${REJOIN_ADVICE}. ` +
       "To restore, stop them first",
   );
 }

@@ -92,7 +92,8 @@ export function translate(
 
 /** Replaces the flags of `quorate serve` in a message by those of etcd, or else by variables. */
 export function withEtcdFlags(message: string): string {
-  const joining = message.replace(/--join <[^>]*>/g, "--initial-cluster-state existing");
+  const existing = "--initial-cluster-state existing and all members in --initial-cluster";
+  const joining = message.replace(/--join <[^>]*>/g, existing);
   return joining.replace(/--([a-z][a-z\d-]*)/g, (whole, name: string) => {
     if (etcdFlags.has(name)) return whole;
     const found = [...etcdFlags].find(([, flag]) => {

@@ -362,6 +362,7 @@ test("the compatibility flag of late etcd 3.4 is accepted", () => {
 
 test("advice names only flags and variables that work under quorate etcd", () => {
   expect(withEtcdFlags("start it with --join <a URL>, --join-token and --peer-listen")).toBe(
-    "start it with --initial-cluster-state existing, QUORATE_JOIN_TOKEN and --listen-peer-urls",
+    "start it with --initial-cluster-state existing and all members in --initial-cluster, " +
+      "QUORATE_JOIN_TOKEN and --listen-peer-urls",
   );
 });
