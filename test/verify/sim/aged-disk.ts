@@ -4,7 +4,7 @@ import type { Configuration } from "../../../src/core/raft/types.ts";
 import { agedState } from "../../support/aged-state.ts";
 import type { SimNode } from "./sim-node.ts";
 
-/** Few enough that even a run with many faults crosses the boundary. */
+/** Few enough that nearly every run crosses the boundary. */
 export const WRITES = 20;
 /** Terms cross only 2^31, because an empty node rejects one above 2^32 as implausible. */
 const TERM_MAX = 2 ** 31 - 2;

@@ -1,5 +1,5 @@
 /** Compares the resources of each node after N and after 3 N operations of one kind. */
-import { deepEqual } from "node:assert/strict";
+import { ok } from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
 import { Agent } from "undici";
@@ -18,17 +18,24 @@ const CLIENTS = 32;
 /** A busy machine must not cause an election, and the log in memory must stay below the noise. */
 const SETTINGS = { "election-ms": 3_000, "snapshot-entries": 300 };
 /** The growth that counts as noise. It does not depend on N, so a larger N finds smaller leaks. */
-const NOISE = { "heap KiB": 512, "resident KiB": 16 * 1024, descriptors: 8 };
+const NOISE = {
+  "heap KiB": 512,
+  // Buffers are cut from blocks of 1 MiB, and one live entry keeps its whole block.
+  "buffers KiB": 3 * 1024,
+  "resident KiB": 16 * 1024,
+  descriptors: 8,
+};
 /** A node frees some resources in the background, so growth must last this many seconds. */
-const PATIENCE_SECONDS = 15;
+const PATIENCE_SECONDS = 10;
 
 type Usage = typeof NOISE;
 
 async function usageOf(node: ChaosNode): Promise<Usage> {
-  const heapBytes = await node.member.process.ask<number>({ measure: true });
+  const { heap, buffers } = await node.member.process.ask({ measure: true });
   const { rssMb, files } = node.resourceUsage();
   return {
-    "heap KiB": Math.round(heapBytes / 1024),
+    "heap KiB": Math.round(heap / 1024),
+    "buffers KiB": Math.round(buffers / 1024),
     "resident KiB": Math.round(rssMb * 1024),
     descriptors: files,
   };
@@ -98,7 +105,7 @@ export function findLeaks(kind: keyof typeof CHURN, { count, log }: SoakOptions)
       rows = compare(before, await measure());
     }
     for (const { text } of rows) log(text);
-    deepEqual(grown(), [], `grown from ${count} to ${3 * count} ${kind}: ${grown().join("; ")}`);
+    ok(grown().length === 0, `grown from ${count} to ${3 * count} ${kind}: ${grown().join("; ")}`);
     for (const { rpc } of targets) rpc.close();
     await stopCleanly(soak);
   });

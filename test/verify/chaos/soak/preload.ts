@@ -1,7 +1,7 @@
 /** Preloaded into the nodes of a soak run: shifts their clocks, and reports their memory. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { getHeapCodeStatistics } from "node:v8";
-import { collect, memoryInUse } from "../../../support/memory-in-use.ts";
+import { collect } from "../../../support/memory-in-use.ts";
 
 let aheadMs = Number(process.env["SOAK_CLOCK_AHEAD_MS"] ?? 0);
 const uptimeMs = Number(process.env["SOAK_UPTIME_MS"] ?? 0);
@@ -15,18 +15,20 @@ globalThis.Date = new Proxy(Date, {
 });
 
 /** The live memory without compiled code, which grows until all paths are optimized. */
-async function heapBytes(): Promise<number> {
+async function liveBytes(): Promise<{ heap: number; buffers: number }> {
   // Finalizers run after a collection.
   collect();
   await sleep(100);
   // This kind of collection also shrinks the heap, which makes resident memory comparable.
   collect({ type: "major", flavor: "last-resort" });
   const code = getHeapCodeStatistics();
-  return memoryInUse() - code.code_and_metadata_size - code.bytecode_and_metadata_size;
+  const codeBytes = code.code_and_metadata_size + code.bytecode_and_metadata_size;
+  const { heapUsed, external } = process.memoryUsage();
+  return { heap: heapUsed - codeBytes, buffers: external };
 }
 
 process.on("message", (message: { aheadMs: number } | { measure: true }) => {
-  if ("measure" in message) return void heapBytes().then((bytes) => process.send?.(bytes));
+  if ("measure" in message) return void liveBytes().then((bytes) => process.send?.(bytes));
   ({ aheadMs } = message);
   process.send?.("set");
 });
