@@ -115,10 +115,11 @@ $(oldest)/$(stamp): $(oldest)/package-lock.json | npm
 	@npm ci --prefix $(oldest) --no-audit --no-fund --loglevel=error
 	@touch $@
 
+slow_client_tests = $(foreach name,cluster examples failover guide locks undo-model,test/client/$(name).%)
 test-oldest: $(stamp) $(oldest)/$(stamp) ## Test the client on the oldest supported Node.js. With slow tests: ALL=1
 	PATH="$$PWD/$(oldest)/node_modules/.bin:$$PATH" node_modules/.bin/vitest run \
-		--project "fast*" --project e2e test/client/ \
-		$(if $(ALL),,--exclude "**/{cluster,examples,failover,guide,locks,undo-model}.*")
+		--project "fast*" --project e2e \
+		$(filter-out $(if $(ALL),,$(slow_client_tests)),$(wildcard test/client/*.test.ts))
 
 test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model checker and packaging
 	npm run test:full
