@@ -43,12 +43,12 @@ export async function runProgram(
   lock?.throwIfLost();
   const tree = new ProcessTree();
   let child: ChildProcess | undefined;
-  let [isInterrupted, cleanupMs] = [false, 0];
+  let [isInterrupted, isFromTerminal] = [false, false];
   const forwardSignal = (signal: NodeJS.Signals): void => {
     isInterrupted = true;
     // The signal may orphan the program's children, so they are noted first.
     if (child !== undefined) tree.scan(child);
-    if (["SIGINT", "SIGQUIT"].includes(signal) && hasTerminal()) cleanupMs = CLEANUP_MS;
+    if (["SIGINT", "SIGQUIT"].includes(signal) && hasTerminal()) isFromTerminal = true;
     else child?.kill(signal);
   };
   let ended: Promise<void> | undefined;
@@ -61,7 +61,8 @@ export async function runProgram(
   try {
     child = spawn(name, args, { stdio: "inherit", env: { ...process.env, ...env, ...tree.env } });
     const [code, signal] = (await once(child, "exit")) as ExitEvent;
-    if (cleanupMs > 0) await tree.awaitExit(child, cleanupMs);
+    // The exit can be reported before the Ctrl-C that has caused it.
+    if (isFromTerminal || signal === "SIGINT") await tree.awaitExit(child, CLEANUP_MS);
     if (isInterrupted || signal !== null) end();
     await ended;
     // If this process was stopped, the lock may have expired without its signal aborting yet.

@@ -128,6 +128,7 @@ const OTHER_NUMBERS = {
     "commands/command.ts: SMALL_BYTES",
     "mvcc/prefix-bounds.ts: PREFIXES_MAX",
     "mvcc/history.ts: BLOCK",
+    "mvcc/number-list.ts: BLOCK",
     "mvcc/key-index.ts: WAYPOINT_INTERVAL",
     "mvcc/keyspace.ts: BULK_DELETE_THRESHOLD PAUSE_KEYS",
     "store.ts: DETACH_BATCH PURGE_PER_COMMAND",
