@@ -82,13 +82,13 @@ export function backupsOf(soak: ChaosCluster): string[] {
     .sort();
 }
 
-/** Waits until the location restores `revision`, and has been pruned to `backups` files. */
+/** Waits until the location restores `revision`, and has been pruned to `backups` files if given. */
 export function restoreLatest(
   soak: ChaosCluster,
-  { revision, backups }: { readonly revision: number; readonly backups: number },
+  { revision, backups }: { readonly revision: number; readonly backups?: number },
 ): Promise<KvStore> {
   return eventually(async () => {
-    equal(backupsOf(soak).length, backups);
+    if (backups !== undefined) equal(backupsOf(soak).length, backups);
     const { store } = await readRestorable(locationOf(soak), { to: "latest" });
     ok(store.revision >= revision, `the archive ends at ${store.revision}, before ${revision}`);
     return store as KvStore;

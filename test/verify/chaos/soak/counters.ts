@@ -2,7 +2,7 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import type { Nemesis } from "../nemesis.ts";
 import { ChaosRun } from "../run.ts";
-import { age, OLD_KEY, restoreLatest } from "./aging.ts";
+import { age, backupsOf, OLD_KEY, restoreLatest } from "./aging.ts";
 import { DAY_MS, setClock, type SoakOptions, withSoakCluster, YEAR_MS } from "./soak-cluster.ts";
 
 const FAULTS = ["kill the leader", "kill all", "isolate the leader"];
@@ -42,7 +42,9 @@ export function crossBoundary(boundary: number, options: SoakOptions): Promise<v
     await soak.cluster.ready();
     const lease = await client.leases.grant(DAY_MS);
     const last = await client.put(OLD_KEY, "last", { ifVersion: boundary + 1 });
-    const restored = await restoreLatest(soak, { revision: last.revision, backups });
+    const restored = await restoreLatest(soak, { revision: last.revision });
+    // A kill can interrupt a prune, which then waits for the next backup.
+    ok(backupsOf(soak).length >= backups, "too many backups are pruned");
     equal(restored.get(OLD_KEY)?.version, boundary + 2);
     const counters = {
       term: report.standing.term,
