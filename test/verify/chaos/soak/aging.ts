@@ -82,7 +82,7 @@ export function backupsOf(soak: ChaosCluster): string[] {
     .sort();
 }
 
-/** Waits until the location restores `revision`, and has been pruned to `backups` files if given. */
+/** Waits until the location restores `revision`, and is pruned to `backups` files if given. */
 export function restoreLatest(
   soak: ChaosCluster,
   { revision, backups }: { readonly revision: number; readonly backups?: number },
