@@ -1,4 +1,4 @@
-/** Selects the timeline that a user means, for every command that reads a location. */
+/** Selects a timeline in a backup location, by backup name, cluster id or lineage. */
 import { statSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
