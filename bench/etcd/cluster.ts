@@ -1,4 +1,4 @@
-/** Three nodes of Quorate or of etcd, as processes on loopback. */
+/** Three nodes of one kind of server, as processes on loopback. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import type { Server } from "node:net";
@@ -19,7 +19,7 @@ export const POLLING = { intervalMs: 10 } as const;
 /** A short timeout, because a write that is forwarded to a dead leader waits much longer. */
 const REQUEST_MS = 200;
 
-/** The key that `write` sets to 256 bytes. */
+/** The key that `write` sets. In Quorate and etcd, its value has 256 bytes. */
 export const KEY = "bench";
 
 interface NodeOptions {
@@ -32,10 +32,27 @@ interface NodeOptions {
   readonly folder: string;
 }
 
-/** What differs between the two servers. */
+/** What differs between the servers. */
 export interface ServerKind {
-  readonly name: "quorate" | "etcd";
+  readonly name: "quorate" | "etcd" | "consul";
+  readonly probes: Probes;
   command(node: NodeOptions): string[];
+}
+
+/** The requests that show the state of a node. */
+interface Probes {
+  /** Responds with 200 when the node can serve requests. */
+  readonly readyPath: string;
+  /** The response matches the pattern only on the leader. */
+  readonly leader: { readonly path: string; readonly pattern: RegExp };
+  readonly write: RequestOptions & { readonly path: string };
+}
+
+interface RequestOptions {
+  readonly body?: object;
+  /** The method of a request with a body. */
+  readonly method?: "POST" | "PUT";
+  readonly timeoutMs?: number;
 }
 
 export interface ClusterOptions {
@@ -53,8 +70,16 @@ const peersOf = (urls: readonly string[]) => urls.map((url, at) => `n${at}=${url
 const flagsOf = (flags: Readonly<Record<string, string>>) =>
   Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
 
+const ETCD_PROBES: Probes = {
+  readyPath: "/readyz?verbose",
+  // Metrics need no authentication.
+  leader: { path: "/metrics", pattern: /^etcd_server_is_leader 1$/m },
+  write: { path: "/v3/kv/put", body: { key: btoa(KEY), value: btoa("x".repeat(256)) } },
+};
+
 export const QUORATE: ServerKind = {
   name: "quorate",
+  probes: ETCD_PROBES,
   command: ({ at, port, peerUrls, peerPort, folder }) => {
     const flags = {
       name: `n${at}`,
@@ -70,6 +95,7 @@ export const QUORATE: ServerKind = {
 
 export const ETCD: ServerKind = {
   name: "etcd",
+  probes: ETCD_PROBES,
   command: ({ at, port, peerUrls, peerPort, folder }) => {
     const client = `http://127.0.0.1:${port + at}`;
     const flags = {
@@ -141,10 +167,21 @@ export class ServerCluster {
 
   async ready(nodes: readonly number[] = NODES): Promise<void> {
     for (const at of nodes) {
-      const isReady = async () => (await this.request(at, "/readyz")) !== null;
+      const isReady = async () => {
+        this.#checkExits();
+        return (await this.request(at, this.kind.probes.readyPath)) !== null;
+      };
       await until(`${this.urls[at]} is ready`, isReady, POLLING).catch(async (cause: unknown) => {
         throw new Error(`${this.kind.name} is not ready: ${await this.#readiness()}`, { cause });
       });
+    }
+  }
+
+  /** Throws if a node has exited with an error. */
+  #checkExits(): void {
+    for (const [at, { exitCode }] of this.#children.entries()) {
+      if (exitCode === null || exitCode === 0) continue;
+      throw new Error(`${this.kind.name} node n${at} exited with code ${exitCode}: see its output`);
     }
   }
 
@@ -152,7 +189,7 @@ export class ServerCluster {
   async #readiness(): Promise<string> {
     const texts = this.urls.map(async (url) => {
       const options = { dispatcher: this.#agent, signal: AbortSignal.timeout(10_000) };
-      const text = await request(`${url}/readyz?verbose`, options).then(
+      const text = await request(url + this.kind.probes.readyPath, options).then(
         ({ body }) => body.text(),
         String,
       );
@@ -163,17 +200,17 @@ export class ServerCluster {
 
   /** Returns whether the node acknowledged a write in time. */
   async write(at: number): Promise<boolean> {
-    const body = { key: btoa(KEY), value: btoa("x".repeat(256)) };
-    return (await this.request(at, "/v3/kv/put", { body })) !== null;
+    const { path, ...options } = this.kind.probes.write;
+    return (await this.request(at, path, options)) !== null;
   }
 
-  /** Sends a GET, or a POST if there is a body. Returns null on an error or a timeout. */
+  /** Sends a GET, unless there is a body. Returns null on an error or a timeout. */
   async request(
     at: number,
     path: string,
-    { body, timeoutMs = REQUEST_MS }: { readonly body?: object; readonly timeoutMs?: number } = {},
+    { body, method = "POST", timeoutMs = REQUEST_MS }: RequestOptions = {},
   ): Promise<string | null> {
-    const post = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
+    const post = body === undefined ? {} : { method, body: JSON.stringify(body) };
     const options = { ...post, dispatcher: this.#agent, signal: AbortSignal.timeout(timeoutMs) };
     try {
       const response = await request(`${this.urls[at]}${path}`, options);
@@ -196,11 +233,10 @@ export class ServerCluster {
 
   /** The index of the leader. */
   async leader(): Promise<number> {
+    const { path, pattern } = this.kind.probes.leader;
     return until(`${this.kind.name} has a leader`, async () => {
       for (const at of NODES) {
-        // Metrics need no authentication, and both servers export this one.
-        const metrics = await this.request(at, "/metrics");
-        if (/^etcd_server_is_leader 1$/m.test(metrics ?? "")) return at;
+        if (pattern.test((await this.request(at, path)) ?? "")) return at;
       }
       return null;
     });
@@ -221,7 +257,7 @@ export class ServerCluster {
     for (const link of this.#links) link.heal();
   }
 
-  /** Pauses or resumes the nodes. Paused nodes take no CPU time from the other cluster. */
+  /** Pauses or resumes the nodes. Paused nodes take no CPU time from other clusters. */
   signal(signal: "SIGSTOP" | "SIGCONT", nodes: readonly number[] = NODES): void {
     for (const at of nodes) this.#children[at]?.kill(signal);
   }
@@ -250,6 +286,7 @@ export class ServerCluster {
   }
 
   get #pids(): readonly number[] {
+    this.#checkExits();
     return this.#children.map(({ pid }) => pid ?? 0);
   }
 }

@@ -1,7 +1,7 @@
 /** Runs the load programs: etcd's `benchmark`, and the one in `load/`. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { ETCD, KEY, type ServerCluster } from "./cluster.ts";
+import { KEY, type ServerCluster } from "./cluster.ts";
 import { programOf } from "./programs.ts";
 
 const run = promisify(execFile);
@@ -22,12 +22,12 @@ interface Counted extends Omit<Measured, "cpu" | "written"> {
   readonly count: number;
 }
 
+const HTTP_WORKS = ["write", "read", "guess", "arrive"] as const;
+
 export interface Load {
-  /** See load/main.go. The first three use HTTP to the leader, the others gRPC to all nodes. */
+  /** See load/main.go. HTTP loads go to one node, and gRPC loads to all. */
   readonly work:
-    | "write"
-    | "read"
-    | "guess"
+    | (typeof HTTP_WORKS)[number]
     | "create"
     | "update"
     | "list"
@@ -39,16 +39,23 @@ export interface Load {
   readonly clients: number;
   readonly seconds: number;
   readonly flags?: readonly string[];
+  /** Sends an HTTP load to a follower instead of the leader. */
+  readonly isAtFollower?: boolean;
+}
+
+async function endpointsOf(cluster: ServerCluster, { work, isAtFollower }: Load): Promise<string> {
+  if (!HTTP_WORKS.some((each) => each === work)) return cluster.urls.join(",");
+  const leader = await cluster.leader();
+  return cluster.urls[isAtFollower === true ? cluster.after(leader) : leader] as string;
 }
 
 export async function runLoad(cluster: ServerCluster, load: Load): Promise<Measured> {
   const { work, clients, seconds, flags = [] } = load;
-  const isHttp = work === "write" || work === "read" || work === "guess";
   const args = [
-    `--endpoints=${isHttp ? await cluster.leaderUrl() : cluster.urls.join(",")}`,
+    `--endpoints=${await endpointsOf(cluster, load)}`,
     `--clients=${clients}`,
     `--duration=${seconds}s`,
-    `--gateway=${cluster.kind === ETCD}`,
+    `--api=${cluster.kind.name}`,
     `--authorization=${cluster.authorization}`,
     ...cluster.clientFlags,
     ...flags,

@@ -4,12 +4,13 @@
  * Only the ratios carry over to other machines.
  *
  * docs/BENCHMARKS.md lists the variables. The HTTP scenarios compare Quorate's own API with etcd's
- * JSON gateway. All others use gRPC for both servers.
+ * JSON gateway, and with Consul if it is installed. All others use gRPC.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { until } from "../../test/support/until.ts";
 import { ETCD, QUORATE, ServerCluster, type ServerKind } from "./cluster.ts";
-import { prepareAll } from "./programs.ts";
+import { CONSUL } from "./consul.ts";
+import { isInstalled, prepareAll } from "./programs.ts";
 import { missedGoals, type Result, tablesOf } from "./report.ts";
 import { type Figures, type Scenario, type Stage, STAGES } from "./scenarios.ts";
 import { Certificates } from "./tls.ts";
@@ -37,20 +38,22 @@ async function settle(cluster: ServerCluster): Promise<void> {
   }
 }
 
-/** Runs the scenarios on one cluster while the other is paused. */
+/** Runs the scenarios on one cluster while the others are paused. */
 async function runOn(
   cluster: ServerCluster,
-  other: ServerCluster | null,
+  others: readonly ServerCluster[],
   scenarios: readonly Scenario[],
 ): Promise<readonly Sample[]> {
-  other?.signal("SIGSTOP");
+  for (const other of others) other.signal("SIGSTOP");
   cluster.signal("SIGCONT");
   await settle(cluster);
   await cluster.ready();
-  await until("a write is acknowledged", () => cluster.write(0));
+  await until(`${cluster.kind.name} acknowledges a write`, () => cluster.write(0));
   const samples: Sample[] = [];
   for (const scenario of scenarios) {
-    const figures = await scenario.measure(cluster);
+    const figures = await scenario.measure(cluster).catch((cause: unknown) => {
+      throw new Error(`"${scenario.name}" failed on ${cluster.kind.name}`, { cause });
+    });
     samples.push({ cluster, scenario, figures });
     const values = Object.entries(figures).map(([name, value]) => `${name} ${value.toFixed(1)}`);
     progress(`  ${cluster.kind.name}, ${scenario.name}: ${values.join(", ")}`);
@@ -58,23 +61,30 @@ async function runOn(
   return samples;
 }
 
-/** Runs the rounds on one pair of clusters, after one more round that warms up both. */
+function kindsOf(stage: Stage): readonly ServerKind[] {
+  if (stage.isHttp !== true) return [QUORATE, ETCD];
+  if (isInstalled("consul")) return [QUORATE, ETCD, CONSUL];
+  progress("Consul is skipped: consul is not on the PATH");
+  return [QUORATE, ETCD];
+}
+
+/** Runs the rounds on one cluster of each server, after one more round that warms them up. */
 async function runInTurns(stage: Stage, tls: Certificates | null): Promise<readonly Sample[]> {
   const options = { tls, roundTripMs: stage.roundTripMs ?? 0 };
-  const quorate = new ServerCluster(QUORATE, PORT, options);
-  const etcd = new ServerCluster(ETCD, PORT + 20, options);
+  const clusters = kindsOf(stage).map(
+    (kind, at) => new ServerCluster(kind, PORT + 20 * at, options),
+  );
   const samples: Sample[] = [];
   try {
     for (let round = 0; round <= ROUNDS; round++) {
       progress(`${stage.name}: ${round === 0 ? "warming up" : `round ${round} of ${ROUNDS}`}`);
-      const both = [
-        ...(await runOn(quorate, etcd, stage.scenarios)),
-        ...(await runOn(etcd, quorate, stage.scenarios)),
-      ];
-      if (round > 0) samples.push(...both);
+      for (const [at, cluster] of clusters.entries()) {
+        const taken = await runOn(cluster, clusters.toSpliced(at, 1), stage.scenarios);
+        if (round > 0) samples.push(...taken);
+      }
     }
   } finally {
-    for (const cluster of [quorate, etcd]) await cluster.stop();
+    for (const cluster of clusters) await cluster.stop();
   }
   return samples;
 }
@@ -84,10 +94,10 @@ async function runFresh(stage: Stage): Promise<readonly Sample[]> {
   const samples: Sample[] = [];
   for (let round = 1; round <= ROUNDS; round++) {
     progress(`${stage.name}: round ${round} of ${ROUNDS}`);
-    for (const kind of [QUORATE, ETCD]) {
+    for (const kind of kindsOf(stage)) {
       const cluster = new ServerCluster(kind, PORT);
       try {
-        samples.push(...(await runOn(cluster, null, stage.scenarios)));
+        samples.push(...(await runOn(cluster, [], stage.scenarios)));
       } finally {
         await cluster.stop();
       }
@@ -103,7 +113,7 @@ async function measure(stage: Stage, tls: Certificates | null): Promise<readonly
       samples
         .filter((each) => each.cluster.kind === kind && each.scenario === scenario)
         .map(({ figures }) => figures);
-    return { scenario, quorate: of(QUORATE), etcd: of(ETCD) };
+    return { stage, scenario, quorate: of(QUORATE), etcd: of(ETCD), consul: of(CONSUL) };
   });
 }
 

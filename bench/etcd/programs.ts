@@ -48,7 +48,7 @@ export function programOf(name: keyof typeof GO_PROGRAMS): string {
   const file = isOwn ? `load-${loadVersion()}` : name;
   const found = search(file, [process.env["ETCD"] ?? "", CACHE]);
   if (found !== null) return found;
-  if (search("go") === null) {
+  if (!isInstalled("go")) {
     const other = isOwn ? "" : ", or set ETCD to the folder that has it";
     throw new Error(`cannot build the program ${name}: install Go 1.26${other}`);
   }
@@ -62,6 +62,10 @@ export function prepareAll(
 ): void {
   for (const name of names) programOf(name);
   execFileSync(process.execPath, [join(ROOT, "dev/build/main.ts")], { stdio: "inherit" });
+}
+
+export function isInstalled(name: string): boolean {
+  return search(name) !== null;
 }
 
 /** Changes with the source of the load program. */

@@ -1,16 +1,20 @@
 /** Formats the results of `make bench-etcd` as the tables of docs/BENCHMARKS.md. */
 import { median } from "../median.ts";
-import type { Figure, Figures, Scenario } from "./scenarios.ts";
+import type { Figure, Figures, Scenario, Stage } from "./scenarios.ts";
 
 /** The figures of a scenario in each round. */
 export interface Result {
+  readonly stage: Stage;
   readonly scenario: Scenario;
   readonly quorate: readonly Figures[];
   readonly etcd: readonly Figures[];
+  /** Empty if Consul did not take part. */
+  readonly consul: readonly Figures[];
 }
 
-/** The figures of the second table. The label follows the scenario's name. */
+/** The figures that get a row. The label follows the scenario's name. */
 const FORMATS = {
+  rate: { label: ", per second", unit: "" },
   p50: { label: ", median", unit: "ms" },
   p99: { label: ", p99", unit: "ms" },
   time: { label: "", unit: "ms" },
@@ -21,7 +25,6 @@ const FORMATS = {
 
 /** Rounds differ by a tenth or more, so a third digit would be noise. */
 const text = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: 2 });
-const row = (...cells: readonly string[]) => `|${cells.join("|")}|`;
 const figuresOf = ({ scenario }: Result) => Object.keys(scenario.goals) as Figure[];
 const valuesOf = (rounds: readonly Figures[], figure: Figure) =>
   rounds.map((figures) => figures[figure] ?? Number.NaN);
@@ -41,41 +44,76 @@ function ratioText(result: Result, figure: Figure): string {
   return `${middle.toFixed(digits)} (${least.toFixed(digits)} to ${most.toFixed(digits)})`;
 }
 
+/** One figure of one scenario. */
+interface Row extends Result {
+  readonly figure: keyof typeof FORMATS;
+}
+
+type Server = "quorate" | "etcd" | "consul";
+type Cell = (row: Row) => string;
+/** The cells by their headings. */
+type Columns = Readonly<Record<string, Cell>>;
+
+function printed(row: Row, server: Server): number {
+  return Number(median(valuesOf(row[server], row.figure)).toPrecision(2));
+}
+
+function amountOf(server: Server): Cell {
+  return (row) => `${text(printed(row, server))} ${FORMATS[row.figure].unit}`.trim();
+}
+
+/** Divides the rounded figures, so that the ratio agrees with its two columns. */
+function ratioTo(server: Server): Cell {
+  return (row) => (printed(row, "quorate") / printed(row, server)).toPrecision(2);
+}
+
+const RATE_COLUMNS: Columns = {
+  Load: ({ scenario }) => scenario.name,
+  "Quorate, per second": amountOf("quorate"),
+  "etcd, per second": amountOf("etcd"),
+  Ratio: ratioTo("etcd"),
+  "Rate, by round": (row) => ratioText(row, "rate"),
+  "CPU, by round": (row) => ratioText(row, "cpu"),
+};
+
+const FIGURE_COLUMNS: Columns = {
+  Figure: ({ scenario, figure }) => scenario.name + FORMATS[figure].label,
+  Quorate: amountOf("quorate"),
+  etcd: amountOf("etcd"),
+  Ratio: ratioTo("etcd"),
+  "By round": (row) => ratioText(row, row.figure),
+};
+
+const CONSUL_COLUMNS: Columns = {
+  Consul: amountOf("consul"),
+  "Ratio to Consul": ratioTo("consul"),
+};
+
+/** Empty if there are no rows. */
+function tableOf(columns: Columns, rows: readonly Row[]): string {
+  if (rows.length === 0) return "";
+  const headings = Object.keys(columns);
+  const alignments = headings.map((_, at) => (at === 0 ? "---" : "--:"));
+  const body = rows.map((row) => Object.values(columns).map((cell) => cell(row)));
+  return [headings, alignments, ...body].map((cells) => `|${cells.join("|")}|`).join("\n");
+}
+
 export function tablesOf(results: readonly Result[]): string {
-  const rates = [
-    row(
-      "Load",
-      "Quorate, per second",
-      "etcd, per second",
-      "Ratio",
-      "Rate, by round",
-      "CPU, by round",
-    ),
-  ];
-  const others = [row("Figure", "Quorate", "etcd", "Ratio", "By round")];
-  for (const result of results) {
-    const { scenario, quorate, etcd } = result;
-    const ratio = (figure: Figure) => ratioText(result, figure);
-    for (const figure of figuresOf(result)) {
-      if (figure === "cpu") continue;
-      const printed = (rounds: readonly Figures[]) =>
-        Number(median(valuesOf(rounds, figure)).toPrecision(2));
-      const numbers = [quorate, etcd].map(printed).map(text);
-      const quotient = (printed(quorate) / printed(etcd)).toPrecision(2);
-      if (figure === "rate")
-        rates.push(row(scenario.name, ...numbers, quotient, ratio("rate"), ratio("cpu")));
-      else {
-        const { label, unit } = FORMATS[figure];
-        const amounts = numbers.map((number) => `${number} ${unit}`);
-        others.push(row(scenario.name + label, ...amounts, quotient, ratio(figure)));
-      }
-    }
-  }
+  const rows = results.flatMap((result) =>
+    figuresOf(result).flatMap((figure) => (figure === "cpu" ? [] : [{ ...result, figure }])),
+  );
+  const groups = Object.groupBy(rows, ({ stage, figure }) => {
+    if (stage.isHttp === true) return "http";
+    return figure === "rate" ? "rates" : "others";
+  });
+  const { rates = [], http = [], others = [] } = groups;
+  const hasConsul = http.some(({ consul }) => consul.length > 0);
   const tables = [
-    rates.toSpliced(1, 0, "|---|--:|--:|--:|--:|--:|"),
-    others.toSpliced(1, 0, "|---|--:|--:|--:|--:|"),
+    tableOf(RATE_COLUMNS, rates),
+    tableOf({ ...FIGURE_COLUMNS, ...(hasConsul ? CONSUL_COLUMNS : {}) }, http),
+    tableOf(FIGURE_COLUMNS, others),
   ];
-  return tables.flatMap((rows) => (rows.length > 2 ? [rows.join("\n")] : [])).join("\n\n");
+  return tables.filter((table) => table !== "").join("\n\n");
 }
 
 /** One line for each goal that was missed. */

@@ -7,6 +7,8 @@ import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const OBJECTS = Number(process.env["OBJECTS"] ?? 20_000);
 const LARGE_OBJECTS = Number(process.env["LARGE_OBJECTS"] ?? 150_000);
+/** At 20 puts a second, a shorter load has too few events for a p99. */
+const WATCH_SECONDS = Math.max(SECONDS, 5);
 
 export type Figure = "rate" | "cpu" | "p50" | "p99" | "time" | "memory" | "written" | "idle";
 export type Figures = Partial<Record<Figure, number>>;
@@ -19,9 +21,11 @@ export interface Scenario {
   readonly goals: Partial<Record<Figure, number | null>>;
 }
 
-/** Scenarios that share a pair of clusters. */
+/** Scenarios that share one cluster of each server. */
 export interface Stage {
   readonly name: string;
+  /** Whether Consul takes part if it is installed, and the figures go into the HTTP table. */
+  readonly isHttp?: boolean;
   readonly hasTls?: boolean;
   /** The delay between nodes. */
   readonly roundTripMs?: number;
@@ -84,6 +88,11 @@ function kubernetes(objects: number, bytes: number, updates: number) {
 const small = kubernetes(OBJECTS, 4_096, Math.ceil(2_500 * SECONDS));
 const large = kubernetes(LARGE_OBJECTS, 15_000, Math.ceil(LARGE_OBJECTS / 10));
 
+const watchDelay: Measure = (cluster) =>
+  runLoad(cluster, { work: "watch-delay", clients: 20, seconds: WATCH_SECONDS });
+const writeAtFollower: Measure = (cluster) =>
+  runLoad(cluster, { work: "write", clients: 64, seconds: SECONDS, isAtFollower: true });
+
 /** As in a real cluster, the kind of load changes, and each round meets a restarted follower. */
 const SMALL: Stage = {
   name: "small data",
@@ -94,10 +103,8 @@ const SMALL: Stage = {
     scenario("Range, 1 client", benchmark("range", 1, 1_800), { rate: 1.2, cpu: 0.7 }),
     scenario("Range, 64 clients", benchmark("range", 64, 12_000), { rate: 1.65, cpu: 0.46 }),
     scenario("Range, 1,000 clients", benchmark("range", 1_000, 15_000), { rate: 1.55, cpu: 0.4 }),
-    scenario("HTTP put", load("write", 64), NO_GOALS),
-    scenario("HTTP get", load("read", 64), NO_GOALS),
     scenario("Fan-out", load("fan-out", 1_000), { rate: 1.5 }),
-    scenario("Watch delay", load("watch-delay", 20), { p50: 1.5, p99: 2 }),
+    scenario("Watch delay", watchDelay, { p50: 1.5, p99: 2 }),
     ...prefixed("Kubernetes", [
       scenario("updates", small.update, { rate: 1.6, cpu: 0.7 }),
       scenario("lists", small.list, { rate: 1.5, cpu: 0.6 }),
@@ -106,6 +113,20 @@ const SMALL: Stage = {
       scenario("restart", small.restartAfter(0), { time: 1.25 }),
     ]),
   ],
+};
+
+const HTTP: Stage = {
+  name: "HTTP",
+  isHttp: true,
+  scenarios: prefixed("HTTP", [
+    scenario("POST, 64 clients", load("write", 64), { rate: 1.4, p99: 1.5 }),
+    scenario("GET, 64 clients", load("read", 64), { rate: 1.7 }),
+    scenario("POST at a follower", writeAtFollower, NO_GOALS),
+    scenario("POST, 1 client", load("write", 1), NO_GOALS),
+    scenario("GET, 1,000 clients", load("read", 1_000), { rate: null, p99: 1.5 }),
+    scenario("GET without keep-alive", load("read", 64, "--keep-alive=false"), { rate: 1 }),
+    scenario("1,000 new connections", load("arrive", 256, "--arrivals=1000"), { p99: 2 }),
+  ]),
 };
 
 const LARGE: Stage = {
@@ -158,4 +179,12 @@ const AT_REST: Stage = {
   ],
 };
 
-export const STAGES: readonly Stage[] = [SMALL, MUTUAL_TLS, DISTANCE, FAILOVER, AT_REST, LARGE];
+export const STAGES: readonly Stage[] = [
+  SMALL,
+  HTTP,
+  MUTUAL_TLS,
+  DISTANCE,
+  FAILOVER,
+  AT_REST,
+  LARGE,
+];

@@ -30,7 +30,7 @@ var (
 var loads = map[string]func(){
 	"create": createObjects, "update": updateWatched, "list": listPages, "mixed": updateBesideLists,
 	"fan-out": fanOut, "write": writeByHTTP, "read": readByHTTP, "guess": guessPasswords,
-	"watch-delay": watchDelay, "steady": steady, "crowd": crowd,
+	"watch-delay": watchDelay, "steady": steady, "crowd": crowd, "arrive": arriveAtBusyNode,
 	"paced-put":   pacedRequests(etcd.OpPut("paced", smallValue)),
 	"paced-range": pacedRequests(etcd.OpGet("paced")),
 }
