@@ -135,7 +135,8 @@ function readList(file: string): string {
   return crl;
 }
 
-const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+/** Like OpenSSL, this skips blocks that are commented out. */
+const CERTIFICATES = /^-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gm;
 
 /** Node.js 26 crashes when it connects to a server whose certificates have such a key. */
 const UNSUPPORTED_CURVE = /^(brainpool|secp\d+k)/;

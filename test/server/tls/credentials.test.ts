@@ -77,3 +77,9 @@ test("DER files and passphrase-protected keys are refused with advice", async ()
     expect(() => readCredentials(files)).toThrow(/n1\.key has a passphrase/);
   }
 });
+
+test("a certificate that is commented out in a bundle is ignored", async () => {
+  const { files, authority } = await filesOfNode();
+  writeFileSync(files.ca, `${BRAINPOOL.trim().replace(/^/gm, "# ")}\n${authority}\n`);
+  expect(readCredentials(files).options.ca).toContain(authority);
+});
