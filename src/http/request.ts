@@ -225,7 +225,8 @@ export function acceptsOnlyBytes({ accept = "" }: IncomingHttpHeaders): boolean 
 }
 
 /** The time in `Prefer: wait=<seconds>` (RFC 7240); 0 if it is missing or malformed. */
-export function preferredWaitMs({ prefer = "" }: IncomingHttpHeaders): number {
+export function preferredWaitMs({ prefer }: IncomingHttpHeaders): number {
+  if (prefer === undefined) return 0;
   const seconds = String(prefer)
     .split(/[,;]/)
     .map((preference) => /^wait\s*=\s*"?(\d{1,9})"?$/i.exec(preference.trim())?.[1])

@@ -175,22 +175,31 @@ export function addServiceRoutes(
   });
   for (const group of Map.groupBy(bindings, ({ method, url }) => `${method} ${url}`).values()) {
     const [{ method, url, each: first }] = group as [(typeof bindings)[number]];
-    // Try `/v1/kv/{key}/increment` before `/v1/kv/{key}`, which also matches.
-    const choices = group
-      .map(({ each }) => ({ end: suffixOf(each), serve: handlerFor(deps, each) }))
-      .toSorted((a, b) => b.end.length - a.end.length);
     app.route({
       method: method.toUpperCase(),
       url,
       config: { needs: "service" },
       exposeHeadRoute: method === "get" && first.isStream === undefined,
-      handler(request, reply) {
-        const path = pathOf(urlOf(request)).replace(/\/$/, "");
-        const match = choices.find(({ end }) => path.endsWith(end)) ?? choices[0];
-        return must(match, "the route group is empty").serve(request, reply);
-      },
+      handler: handlerBySuffix(
+        deps,
+        group.map(({ each }) => each),
+      ),
     });
   }
+}
+
+/** Returns the handler for routes that differ only in the part after their parameter. */
+function handlerBySuffix(deps: ServiceDeps, routes: readonly Route[]): Serve {
+  // Try `/v1/kv/{key}/increment` before `/v1/kv/{key}`, which also matches.
+  const choices = routes
+    .map((each) => ({ end: suffixOf(each), serve: handlerFor(deps, each) }))
+    .toSorted((a, b) => b.end.length - a.end.length);
+  const first = must(choices[0], "the route group is empty");
+  if (choices.length === 1) return first.serve;
+  return (request, reply) => {
+    const path = pathOf(urlOf(request)).replace(/\/$/, "");
+    return (choices.find(({ end }) => path.endsWith(end)) ?? first).serve(request, reply);
+  };
 }
 
 function patternOf({ path }: RouteDescription): string {
@@ -209,6 +218,8 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
   const isTimed = headers.includes("Quorate-Timeout-Ms");
   const checksKey = headers.includes("Idempotency-Key");
   const refusesEvents = errors.includes("NOT_ACCEPTABLE");
+  // Most requests have no parameters.
+  const defaults = Object.freeze(declared.query.safeParse({}).data);
   return async (request, reply) => {
     const service = gate.open();
     const exchange = exchangeOf(request);
@@ -217,7 +228,8 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
     const wanted = wantsEvents ? watch : declared;
     if (wanted === undefined || (wantsEvents && request.method !== "GET"))
       throw eventsNotAcceptable();
-    const query = parseQuery(url, wanted.query);
+    const hasDefaults = defaults !== undefined && !wantsEvents && !url.includes("?");
+    const query = hasDefaults ? defaults : parseQuery(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
     const timeout = query["timeout"] as number | undefined;
     const defaultMs = declared.timeoutMs ?? service.timeouts.requestMs;

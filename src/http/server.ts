@@ -206,8 +206,9 @@ function fastifyOptions(limits: ClientServerLimits) {
     return503OnClosing: false,
     routerOptions: { maxParamLength: URL_CHARS_MAX },
     rewriteUrl: ({ url = "/" }: IncomingMessage) => {
+      if (url === "/docs/" || url === "/ui/") return url.slice(0, -1);
       // Before etcd 3.4, the gateway's prefix was /v3beta. Old clients still use it.
-      return url.replace(/^\/(docs|ui)\/$/, "/$1").replace(/^\/v3beta\//, "/v3/");
+      return url.startsWith("/v3beta/") ? url.replace("beta", "") : url;
     },
     http: {
       headersTimeout: limits.headersTimeoutMs,

@@ -117,13 +117,18 @@ export class Reads {
     revision: number | null,
     call: ReadCall,
   ): Promise<ReadResult<WithExpiry<KeyValue> | null>> {
-    const how = await this.#deps.readBarrier.wait(call);
+    const { consistency, lastContactMs } = await this.#deps.readBarrier.wait(call);
     this.#deps.permissions.authorize(call, rangeRequirement({ key }, "read"));
     const { store } = this.#deps;
     if (revision !== null) checkRevisionReadable(store, revision);
     const found = revision === null ? store.get(key) : store.getAt(key, revision);
     this.#deps.traffic.onRead(call, key, found === null ? 0 : key.length + found.value.length);
-    return { found: found && this.withExpiry(found), storeRevision: store.revision, ...how };
+    return {
+      found: found && this.withExpiry(found),
+      storeRevision: store.revision,
+      consistency,
+      lastContactMs,
+    };
   }
 
   /** Reads the first page of a query: at most `bytesMax` bytes, unless one entry is larger. */

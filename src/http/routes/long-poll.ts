@@ -66,7 +66,8 @@ export async function readOrWait(
   }
   const call = createReadCall(context);
   const wanted = { key, revision, call };
-  if (since === undefined && waitMs === 0) return readKey(service, request, wanted);
+  // Awaiting a promise takes fewer microtasks than returning it.
+  if (since === undefined && waitMs === 0) return await readKey(service, request, wanted);
   // `since` may come from another node that is ahead of this one.
   const position = { since: since ?? 0, mayBeAhead: true };
   // Each read gets the full timeout. Time spent waiting between reads does not count.
@@ -110,7 +111,12 @@ async function readKey(
   const { match, noneMatch } = parseETagConditions(request.headers);
   const reading = await service.reads.get(wanted.key, wanted.revision, wanted.call);
   const { found, storeRevision } = reading;
-  const headers = { ...keyHeaders(found), ...readHeaders(reading), ...expiryHeaders(found ?? {}) };
+  // Spreading several objects is slower.
+  const headers = Object.assign(
+    keyHeaders(found),
+    readHeaders(reading),
+    expiryHeaders(found ?? {}),
+  );
   if (match !== undefined && !matchesTag(match, found)) {
     const state = { current: found, revision: storeRevision };
     throw withHeaders(conditionFailed("PRECONDITION_FAILED", state), headers);
