@@ -1,7 +1,7 @@
 /** Starts Raft and all recurring work of a node. */
 import { IDLE_CHECK_INTERVAL_MS, IdleCollector } from "./process/idle-collector.ts";
 import { announceReady } from "./process/ready.ts";
-import { allocatedBytes, startCollection } from "./process/v8-flags.ts";
+import { allocatedBytes, startCollection, stopPretenuring } from "./process/v8-flags.ts";
 import { READ_PROBE_INTERVAL_MS } from "../service/cluster/read-probe.ts";
 import type { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../core/storage/scrub.ts";
@@ -28,6 +28,7 @@ export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: 
   jobs.onStop(startDivergenceCheck(parts, log));
   jobs.onStop(announceReady(() => gate.health.isReady, log));
   parts.service.whenCaughtUp(() => {
+    stopPretenuring();
     jobs.every("the read probe", READ_PROBE_INTERVAL_MS, () => parts.service.readProbe.run());
   });
   startMembershipJobs(parts, context);
@@ -59,6 +60,7 @@ function startMaintenanceJobs(parts: NodeComponents, context: Context): void {
     activeMs: () => performance.eventLoopUtilization().active,
     allocatedBytes,
     dataBytes: () => parts.store.heldBytes + opened.raft.core.log.bytes,
+    operations: () => parts.store.revision + service.load.reads.count,
     collect: startCollection,
   });
   jobs.every("the idle collection", IDLE_CHECK_INTERVAL_MS, () => collector.step());

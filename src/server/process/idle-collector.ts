@@ -1,6 +1,7 @@
 /**
  * Returns memory to the operating system when a node becomes idle. V8 collects only while it
  * allocates, so an idle node would keep the memory of a compaction or a burst of requests.
+ * Shrinking the heap stops the node for 30 to 150 ms, so it waits until no client is active.
  */
 
 export interface IdleCollectorDeps {
@@ -10,7 +11,9 @@ export interface IdleCollectorDeps {
   readonly allocatedBytes: () => number;
   /** The memory of the store and the log. When it falls, they have left garbage. */
   readonly dataBytes: () => number;
-  readonly collect: () => void;
+  /** A number that changes with each read and write of a client. */
+  readonly operations: () => number;
+  readonly collect: (options: { readonly shrinksHeap: boolean }) => void;
 }
 
 /** How often to call `step`. */
@@ -18,7 +21,9 @@ export const IDLE_CHECK_INTERVAL_MS = 1_000;
 /** A node is busy if it works for longer than this in an interval. */
 const BUSY_MS = 200;
 /** A collection waits for this many idle intervals, so that it does not delay the next burst. */
-export const IDLE_CHECKS = 5;
+export const IDLE_CHECKS = 10;
+/** Some nodes are never idle. They collect after this many intervals of light load. */
+export const LIGHT_LOAD_CHECKS = 60;
 /** A collection must be able to free this much, and this share of the data. */
 const GARBAGE_BYTES_MIN = 16 * 1024 * 1024;
 const GARBAGE_SHARE = 1 / 32;
@@ -26,7 +31,9 @@ const GARBAGE_SHARE = 1 / 32;
 export class IdleCollector {
   readonly #deps: IdleCollectorDeps;
   #activeMs = 0;
+  #operations = 0;
   #idleChecks = 0;
+  #lightLoadChecks = 0;
   #dataBytes = 0;
   /** The estimated garbage since the last collection. */
   #garbageBytes = 0;
@@ -39,7 +46,7 @@ export class IdleCollector {
   step(): void {
     const deps = this.#deps;
     const [activeMs, dataBytes] = [deps.activeMs(), deps.dataBytes()];
-    const allocatedBytes = deps.allocatedBytes();
+    const [allocatedBytes, operations] = [deps.allocatedBytes(), deps.operations()];
     const isBusy = activeMs - this.#activeMs > BUSY_MS;
     // V8 soon frees the garbage of light work by itself.
     if (isBusy) this.#garbageBytes += Math.max(0, allocatedBytes - this.#allocatedBytes);
@@ -49,9 +56,15 @@ export class IdleCollector {
     this.#allocatedBytes = allocatedBytes;
     const isWorthwhile =
       this.#garbageBytes >= Math.max(GARBAGE_BYTES_MIN, dataBytes * GARBAGE_SHARE);
-    this.#idleChecks = isBusy || !isWorthwhile ? 0 : this.#idleChecks + 1;
-    if (this.#idleChecks < IDLE_CHECKS) return;
+    const mayCollect = isWorthwhile && !isBusy;
+    this.#lightLoadChecks = mayCollect ? this.#lightLoadChecks + 1 : 0;
+    this.#idleChecks = mayCollect && operations === this.#operations ? this.#idleChecks + 1 : 0;
+    this.#operations = operations;
+    const isIdle = this.#idleChecks >= IDLE_CHECKS;
+    if (!isIdle && this.#lightLoadChecks < LIGHT_LOAD_CHECKS) return;
     this.#garbageBytes = 0;
-    deps.collect();
+    this.#idleChecks = 0;
+    this.#lightLoadChecks = 0;
+    deps.collect({ shrinksHeap: isIdle });
   }
 }

@@ -65,12 +65,12 @@ export function collectGarbage(): void {
 }
 
 /**
- * Starts a full collection that marks in the background, and then shrinks the heap. V8 has no call
- * for that, but under these flags it starts one after any minor collection.
+ * Starts a full collection that marks in the background. V8 has no call for that, but under these
+ * flags it starts one after any minor collection.
  */
-export function startCollection(): void {
+export function startCollection({ shrinksHeap }: { readonly shrinksHeap: boolean }): void {
   const gc = exposedGc();
-  const flags = ["stress-incremental-marking", "optimize-for-size"];
+  const flags = ["stress-incremental-marking", ...(shrinksHeap ? ["optimize-for-size"] : [])];
   for (const flag of flags) setFlagsFromString(`--${flag}`);
   gc({ type: "minor" });
   for (const flag of flags) setFlagsFromString(`--no-${flag}`);
@@ -85,6 +85,15 @@ function exposedGc(): (options?: { readonly type: "minor" }) => void {
 export function allocatedBytes(): number {
   const heap = getHeapStatistics();
   return heap.used_heap_size + heap.external_memory;
+}
+
+/**
+ * V8 allocates directly in the old generation where objects have tended to survive. That helps
+ * while a node loads its data. Later, one burst of requests would select short-lived objects, and
+ * cause more full collections from then on.
+ */
+export function stopPretenuring(): void {
+  setFlagsFromString("--no-allocation-site-pretenuring");
 }
 
 /** Sets the flags of this process, now and after each full collection. */

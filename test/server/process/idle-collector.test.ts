@@ -1,28 +1,34 @@
 /** An idle node collects the garbage of a compaction or a burst, once. */
 import { constants, PerformanceObserver } from "node:perf_hooks";
 import { expect, test } from "vitest";
-import { IDLE_CHECKS, IdleCollector } from "../../../src/server/process/idle-collector.ts";
+import {
+  IDLE_CHECKS,
+  IdleCollector,
+  LIGHT_LOAD_CHECKS,
+} from "../../../src/server/process/idle-collector.ts";
 import { startCollection } from "../../../src/server/process/v8-flags.ts";
 import { eventually } from "../../support/until.ts";
 
 const MIB = 1024 * 1024;
 
 function nodeWith(dataBytes: number) {
-  const node = { activeMs: 0, allocatedBytes: 0, dataBytes, collections: 0 };
+  const node = { activeMs: 0, allocatedBytes: 0, dataBytes, operations: 0, collections: [] };
   const collector = new IdleCollector({
     activeMs: () => node.activeMs,
     allocatedBytes: () => node.allocatedBytes,
     dataBytes: () => node.dataBytes,
-    collect: () => (node.collections += 1),
+    operations: () => node.operations,
+    collect: (options) => node.collections.push(options),
   });
   /** Returns the number of collections so far. */
-  const run = (checks: number, { activeMs = 0, allocated = 0 } = {}) => {
+  const run = (checks: number, { activeMs = 0, allocated = 0, operations = 0 } = {}) => {
     for (let check = 0; check < checks; check++) {
       node.activeMs += activeMs;
       node.allocatedBytes += allocated;
+      node.operations += operations;
       collector.step();
     }
-    return node.collections;
+    return node.collections.length;
   };
   run(1);
   return { node, run };
@@ -43,22 +49,42 @@ test("a burst of requests is followed by one garbage collection", () => {
   expect(run(100)).toBe(1);
 });
 
+test("the heap shrinks only after the last client has become quiet", () => {
+  const { node, run } = nodeWith(200 * MIB);
+  run(10, { activeMs: 900, allocated: 10 * MIB });
+  expect(run(2 * IDLE_CHECKS, { activeMs: 20, operations: 20 })).toBe(0);
+  expect(run(IDLE_CHECKS - 1)).toBe(0);
+  run(1);
+  expect(node.collections).toEqual([{ shrinksHeap: true }]);
+});
+
+test("a node that is never idle frees a compaction's garbage without shrinking its heap", () => {
+  const { node, run } = nodeWith(200 * MIB);
+  node.dataBytes = 100 * MIB;
+  expect(run(LIGHT_LOAD_CHECKS - 1, { operations: 1 })).toBe(0);
+  run(1_000, { operations: 1 });
+  expect(node.collections).toEqual([{ shrinksHeap: false }]);
+});
+
 test("light load and a small delete from a large store trigger no garbage collection", () => {
   const { node, run } = nodeWith(4_000 * MIB);
   node.dataBytes -= 50 * MIB;
   expect(run(1_000, { activeMs: 20, allocated: 2 * MIB })).toBe(0);
 });
 
-test("a requested garbage collection completes even if nothing more is allocated", async () => {
-  const kinds: number[] = [];
-  const observer = new PerformanceObserver((list) => {
-    kinds.push(...list.getEntries().map(({ detail }) => detail.kind));
-  });
-  observer.observe({ entryTypes: ["gc"] });
-  try {
-    startCollection();
-    await eventually(() => expect(kinds).toContain(constants.NODE_PERFORMANCE_GC_MAJOR));
-  } finally {
-    observer.disconnect();
-  }
-});
+test.each([true, false])(
+  "a collection needs no more allocation (shrinks: %s)",
+  async (shrinksHeap) => {
+    const kinds: number[] = [];
+    const observer = new PerformanceObserver((list) => {
+      kinds.push(...list.getEntries().map(({ detail }) => detail.kind));
+    });
+    observer.observe({ entryTypes: ["gc"] });
+    try {
+      startCollection({ shrinksHeap });
+      await eventually(() => expect(kinds).toContain(constants.NODE_PERFORMANCE_GC_MAJOR));
+    } finally {
+      observer.disconnect();
+    }
+  },
+);
