@@ -8,6 +8,7 @@ import { setImmediate } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { HANDSHAKE, Scheduler } from "../../lib/scheduler.ts";
+import { TransientMap, TransientSet } from "../../lib/transient-map.ts";
 import { guardConnection } from "./client.ts";
 import type { ConnectionLimit } from "./connection-limits.ts";
 import { type Http2Options, Http2Server } from "./http2-server.ts";
@@ -55,9 +56,9 @@ export class Listener {
   readonly #scheduler: Scheduler;
   readonly #http2: Http2Server | null;
   readonly #servers: Server[] = [];
-  readonly #open = new Set<Socket>();
+  readonly #open = new TransientSet<Socket>();
   /** Connections whose protocol is not yet known, with their timeout timers. */
-  readonly #pending = new Map<Socket, NodeJS.Timeout>();
+  readonly #pending = new TransientMap<Socket, NodeJS.Timeout>();
   readonly #handshakes: { readonly tcp: Socket; readonly start: (tcp: Socket) => void }[] = [];
   #acceptCount = 0;
 
@@ -120,7 +121,7 @@ export class Listener {
   /** Stops listening at once, drops connections that have sent nothing, and waits for the rest. */
   async close(): Promise<void> {
     this.#closePorts();
-    for (const tcp of this.#pending.keys()) tcp.destroy();
+    for (const [tcp] of this.#pending) tcp.destroy();
     await this.whenDisconnected();
   }
 

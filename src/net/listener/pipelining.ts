@@ -11,6 +11,8 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Scheduler } from "../../lib/scheduler.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
+import { HiddenField } from "../../lib/hidden-field.ts";
+import { TransientSet } from "../../lib/transient-map.ts";
 import { Client, guardConnection } from "./client.ts";
 import { stopParser } from "./node-internals.ts";
 
@@ -21,7 +23,7 @@ type TimeBudget = Pick<Scheduler, "hasTime" | "defer" | "mayStart" | "deferStart
  * each request. Returns a function that checks it for each chunk of a request body.
  */
 export function limitReading(server: Server, scheduler: TimeBudget): () => void {
-  const open = new Set<Socket>();
+  const open = new TransientSet<Socket>();
   let paused: Socket[] | null = null;
   const resume = () => {
     for (const socket of paused ?? []) socket.resume();
@@ -64,7 +66,7 @@ export function limitPipelines(
 ): void {
   const [handle] = server.listeners("request") as Handler[];
   server.removeAllListeners("request");
-  const pipelines = new WeakMap<Socket, Pipeline>();
+  const pipelines = new HiddenField<Socket, Pipeline>();
   const begin = (response: ServerResponse) => handle?.call(server, response.req, response);
   const context = { ...limits, scheduler, waiting: new FairShares(limits.waitingMax), begin };
   server.on("request", (request, response) => {
