@@ -36,6 +36,8 @@ const LOADS: Readonly<Record<ServerKind["name"], Loads>> = {
     ["HAProxy", proxyLoad("haproxy")],
     [ETCD_CLIENT, etcdLoad],
   ],
+  // Consul takes no part in the drills.
+  consul: [],
   // Both systems get the same number of requests.
   etcd: [BASELINE, null, null, null].map((client) => [client, etcdLoad]),
 };
