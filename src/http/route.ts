@@ -228,8 +228,8 @@ function handlerFor({ gate, responder, clusterId }: ServiceDeps, declared: Route
     const wanted = wantsEvents ? watch : declared;
     if (wanted === undefined || (wantsEvents && request.method !== "GET"))
       throw eventsNotAcceptable();
-    const hasDefaults = defaults !== undefined && !wantsEvents && !url.includes("?");
-    const query = hasDefaults ? defaults : parseQuery(url, wanted.query);
+    const usesDefaults = defaults !== undefined && !wantsEvents && !url.includes("?");
+    const query = usesDefaults ? defaults : parseQuery(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
     const timeout = query["timeout"] as number | undefined;
     const defaultMs = declared.timeoutMs ?? service.timeouts.requestMs;

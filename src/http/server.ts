@@ -208,7 +208,7 @@ function fastifyOptions(limits: ClientServerLimits) {
     rewriteUrl: ({ url = "/" }: IncomingMessage) => {
       if (url === "/docs/" || url === "/ui/") return url.slice(0, -1);
       // Before etcd 3.4, the gateway's prefix was /v3beta. Old clients still use it.
-      return url.startsWith("/v3beta/") ? url.replace("beta", "") : url;
+      return url.startsWith("/v3beta/") ? url.replace("/v3beta/", "/v3/") : url;
     },
     http: {
       headersTimeout: limits.headersTimeoutMs,

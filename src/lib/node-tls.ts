@@ -3,6 +3,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { isIP, type Socket } from "node:net";
+import { HiddenField } from "./hidden-field.ts";
 
 /** Why a server must refuse all requests of a connection. */
 export interface TlsRefusal {
@@ -20,7 +21,7 @@ interface TlsConnection {
   readonly certificate: X509Certificate | null;
 }
 
-const connections = new WeakMap<Socket, TlsConnection>();
+const connections = new HiddenField<Socket, TlsConnection>();
 
 export function registerTlsConnection(socket: Socket, connection: TlsConnection): void {
   connections.set(socket, connection);

@@ -111,7 +111,7 @@ async function readKey(
   const { match, noneMatch } = parseETagConditions(request.headers);
   const reading = await service.reads.get(wanted.key, wanted.revision, wanted.call);
   const { found, storeRevision } = reading;
-  // Spreading several objects is slower.
+  // `keyHeaders` returns a new object. Extending it is faster than spreading all three.
   const headers = Object.assign(
     keyHeaders(found),
     readHeaders(reading),

@@ -1,7 +1,7 @@
 /**
  * Returns memory to the operating system when a node becomes idle. V8 collects only while it
  * allocates, so an idle node would keep the memory of a compaction or a burst of requests.
- * Shrinking the heap stops the node for 30 to 150 ms, so it waits until no client is active.
+ * Shrinking the heap stops the node for 30 to 150 ms, so it waits for a pause in reads and writes.
  */
 
 export interface IdleCollectorDeps {
@@ -11,7 +11,7 @@ export interface IdleCollectorDeps {
   readonly allocatedBytes: () => number;
   /** The memory of the store and the log. When it falls, they have left garbage. */
   readonly dataBytes: () => number;
-  /** A number that changes with each read and write of a client. */
+  /** A number that changes with each revision, and with each read that this node serves. */
   readonly operations: () => number;
   readonly collect: (options: { readonly shrinksHeap: boolean }) => void;
 }
@@ -34,6 +34,8 @@ export class IdleCollector {
   #operations = 0;
   #idleChecks = 0;
   #lightLoadChecks = 0;
+  /** Whether the last collection ran under load, and so left the heap at its size. */
+  #isShrinkDue = false;
   #dataBytes = 0;
   /** The estimated garbage since the last collection. */
   #garbageBytes = 0;
@@ -56,15 +58,16 @@ export class IdleCollector {
     this.#allocatedBytes = allocatedBytes;
     const isWorthwhile =
       this.#garbageBytes >= Math.max(GARBAGE_BYTES_MIN, dataBytes * GARBAGE_SHARE);
-    const mayCollect = isWorthwhile && !isBusy;
-    this.#lightLoadChecks = mayCollect ? this.#lightLoadChecks + 1 : 0;
-    this.#idleChecks = mayCollect && operations === this.#operations ? this.#idleChecks + 1 : 0;
+    const isQuiet = !isBusy && operations === this.#operations;
+    this.#lightLoadChecks = isWorthwhile && !isBusy ? this.#lightLoadChecks + 1 : 0;
+    this.#idleChecks = isQuiet && (isWorthwhile || this.#isShrinkDue) ? this.#idleChecks + 1 : 0;
     this.#operations = operations;
     const isIdle = this.#idleChecks >= IDLE_CHECKS;
     if (!isIdle && this.#lightLoadChecks < LIGHT_LOAD_CHECKS) return;
     this.#garbageBytes = 0;
     this.#idleChecks = 0;
     this.#lightLoadChecks = 0;
+    this.#isShrinkDue = !isIdle;
     deps.collect({ shrinksHeap: isIdle });
   }
 }

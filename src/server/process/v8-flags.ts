@@ -89,8 +89,8 @@ export function allocatedBytes(): number {
 
 /**
  * V8 allocates directly in the old generation where objects have tended to survive. That helps
- * while a node loads its data. Later, one burst of requests would select short-lived objects, and
- * cause more full collections from then on.
+ * while a node loads its data. Later, one burst could make V8 allocate the objects of all further
+ * requests there too. That causes more full collections.
  */
 export function stopPretenuring(): void {
   setFlagsFromString("--no-allocation-site-pretenuring");

@@ -58,12 +58,14 @@ test("the heap shrinks only after the last client has become quiet", () => {
   expect(node.collections).toEqual([{ shrinksHeap: true }]);
 });
 
-test("a node that is never idle frees a compaction's garbage without shrinking its heap", () => {
+test("under light load, a node frees a compaction's garbage, and shrinks its heap once idle", () => {
   const { node, run } = nodeWith(200 * MIB);
   node.dataBytes = 100 * MIB;
   expect(run(LIGHT_LOAD_CHECKS - 1, { operations: 1 })).toBe(0);
   run(1_000, { operations: 1 });
   expect(node.collections).toEqual([{ shrinksHeap: false }]);
+  run(1_000);
+  expect(node.collections).toEqual([{ shrinksHeap: false }, { shrinksHeap: true }]);
 });
 
 test("light load and a small delete from a large store trigger no garbage collection", () => {
@@ -73,7 +75,7 @@ test("light load and a small delete from a large store trigger no garbage collec
 });
 
 test.each([true, false])(
-  "a collection needs no more allocation (shrinks: %s)",
+  "a collection finishes without further allocation (shrinks: %s)",
   async (shrinksHeap) => {
     const kinds: number[] = [];
     const observer = new PerformanceObserver((list) => {
