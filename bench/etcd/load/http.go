@@ -17,7 +17,7 @@ import (
 var (
 	api           = flag.String("api", "quorate", "whose HTTP API to use: quorate, etcd or consul")
 	isKeptAlive   = flag.Bool("keep-alive", true, "reuse connections")
-	arrivals      = flag.Int("arrivals", 1000, "the number of connections that are opened at a busy node")
+	arrivals      = flag.Int("arrivals", 1000, "how many connections to open at a busy node")
 	isHTTP2       = flag.Bool("http2", false, "offer HTTP/2 in the TLS handshake")
 	authorization = flag.String("authorization", "", "the header of that name")
 	smallValue    = strings.Repeat("x", 256)

@@ -58,7 +58,7 @@ test("the heap shrinks only after the last client has become quiet", () => {
   expect(node.collections).toEqual([{ shrinksHeap: true }]);
 });
 
-test("under light load, a node frees a compaction's garbage, and shrinks its heap once idle", () => {
+test("under light load, a node frees garbage, and shrinks its heap once idle", () => {
   const { node, run } = nodeWith(200 * MIB);
   node.dataBytes = 100 * MIB;
   expect(run(LIGHT_LOAD_CHECKS - 1, { operations: 1 })).toBe(0);
