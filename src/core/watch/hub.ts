@@ -71,6 +71,8 @@ export class WatchHub {
   /** When a leader was last known; null while there are no watchers. */
   #leaderSeenAt: number | null = null;
   #roundAt = Number.NEGATIVE_INFINITY;
+  /** How long after it was due the last round began. The next pause is that much shorter. */
+  #creditMs = 0;
   /** Whether users or roles changed since the watchers' permissions were last checked. */
   #mustCheckPermissions = false;
   #isScheduled = false;
@@ -218,7 +220,9 @@ export class WatchHub {
   #turn(): void {
     this.#isScheduled = false;
     if (this.#mustCheckPermissions) this.#endForbidden();
-    if (this.#live.hasWork && this.#roundDueMs() <= 0) {
+    const dueMs = this.#roundDueMs();
+    if (this.#live.hasWork && dueMs <= 0) {
+      if (!this.#live.isSending) this.#creditMs = Math.min(-dueMs, this.#limits.burstMs);
       this.#live.step();
       // An unfinished round continues in the next turn.
       if (!this.#live.isSending) this.#roundAt = this.#deps.clock.now();
@@ -235,7 +239,7 @@ export class WatchHub {
     if (this.#live.isSending) return 0;
     const { roundMs, messageMs, roundMsMax } = this.#limits;
     const pauseMs = Math.max(roundMs, Math.min(this.#live.messages * messageMs, roundMsMax));
-    return this.#roundAt + pauseMs - this.#deps.clock.now();
+    return this.#roundAt + pauseMs - this.#creditMs - this.#deps.clock.now();
   }
 
   /** The tick timer runs only while there are watchers. */

@@ -2,7 +2,7 @@
 
 export interface WatchLimits {
   readonly watchersMax: number;
-  /** The minimum interval between two rounds of sending. The changes of a round share a write. */
+  /** The pause between two rounds of sending under load. The changes of a round share a write. */
   readonly roundMs: number;
   /**
    * The delay added after a round per message sent, up to `roundMsMax`. Batching more events into a
@@ -10,6 +10,8 @@ export interface WatchLimits {
    */
   readonly messageMs: number;
   readonly roundMsMax: number;
+  /** Up to this much idle time counts toward later pauses, so that a short burst is not delayed. */
+  readonly burstMs: number;
   /** The maximum number of watchers written to in one turn of the event loop. */
   readonly writesPerTurn: number;
   /** The maximum number of changes read from the history in one turn. */
@@ -43,6 +45,7 @@ export const watchLimits: WatchLimits = {
   // Several times the cost of sending a message, so that watches use a small share of the CPU.
   messageMs: 0.1,
   roundMsMax: 30,
+  burstMs: 30,
   // These writes take a few milliseconds, which does not delay heartbeats.
   writesPerTurn: 500,
   // Must be at least the number of changes applied per turn, or a watcher might never catch up.

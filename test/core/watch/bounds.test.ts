@@ -116,16 +116,32 @@ describe("event delivery", () => {
       fixture.put("busy", "first");
       fixture.clock.pass(1);
       expect(all(1)).toBe(true);
-      for (let ms = 0; ms < 60; ms++) {
+      // The idle time before the first put counts toward the pauses.
+      const busyMs = 120 - watchLimits.burstMs;
+      for (let ms = 0; ms < busyMs; ms++) {
         fixture.put("busy", "v");
         fixture.clock.pass(1);
       }
-      expect(all(61)).toBe(true);
+      expect(all(1 + busyMs)).toBe(true);
       expect(new Set(clients.map(({ sizes }) => sizes.length))).toEqual(
-        new Set([1 + 60 / pauseMs]),
+        new Set([1 + 120 / pauseMs]),
       );
     },
   );
+
+  test("each short burst after an idle period is sent without pauses", () => {
+    const fixture = new WatchFixture();
+    const client = new SizeRecorder();
+    fixture.openFor(client, { since: fixture.store.revision });
+    for (const sent of [0, 4]) {
+      fixture.clock.pass(SETTLE_MS);
+      for (let puts = 1; puts <= 4; puts++) {
+        fixture.put("key", "v");
+        fixture.clock.pass(1);
+        expect(client.count).toBe(sent + puts);
+      }
+    }
+  });
 
   test("a larger message size batches more events into each write", () => {
     const fixture = new WatchFixture();
