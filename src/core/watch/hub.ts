@@ -71,7 +71,7 @@ export class WatchHub {
   /** When a leader was last known; null while there are no watchers. */
   #leaderSeenAt: number | null = null;
   #roundAt = Number.NEGATIVE_INFINITY;
-  /** How long after it was due the last round began. The next pause is that much shorter. */
+  /** The time by which earlier pauses exceeded `roundMs`, up to `burstMs`. */
   #creditMs = 0;
   /** Whether users or roles changed since the watchers' permissions were last checked. */
   #mustCheckPermissions = false;
@@ -220,9 +220,8 @@ export class WatchHub {
   #turn(): void {
     this.#isScheduled = false;
     if (this.#mustCheckPermissions) this.#endForbidden();
-    const dueMs = this.#roundDueMs();
-    if (this.#live.hasWork && dueMs <= 0) {
-      if (!this.#live.isSending) this.#creditMs = Math.min(-dueMs, this.#limits.burstMs);
+    if (this.#live.hasWork && this.#roundDueMs() <= 0) {
+      if (!this.#live.isSending) this.#endPause();
       this.#live.step();
       // An unfinished round continues in the next turn.
       if (!this.#live.isSending) this.#roundAt = this.#deps.clock.now();
@@ -238,8 +237,14 @@ export class WatchHub {
   #roundDueMs(): number {
     if (this.#live.isSending) return 0;
     const { roundMs, messageMs, roundMsMax } = this.#limits;
-    const pauseMs = Math.max(roundMs, Math.min(this.#live.messages * messageMs, roundMsMax));
-    return this.#roundAt + pauseMs - this.#creditMs - this.#deps.clock.now();
+    const costMs = Math.min(this.#live.messages * messageMs, roundMsMax);
+    return this.#roundAt + Math.max(roundMs - this.#creditMs, costMs) - this.#deps.clock.now();
+  }
+
+  #endPause(): void {
+    const { roundMs, burstMs } = this.#limits;
+    const pauseMs = this.#deps.clock.now() - this.#roundAt;
+    this.#creditMs = Math.min(this.#creditMs + pauseMs - roundMs, burstMs);
   }
 
   /** The tick timer runs only while there are watchers. */

@@ -10,7 +10,7 @@ export interface WatchLimits {
    */
   readonly messageMs: number;
   readonly roundMsMax: number;
-  /** Up to this much idle time counts toward later pauses, so that a short burst is not delayed. */
+  /** Up to this much idle time counts toward `roundMs`, so that a short burst is not delayed. */
   readonly burstMs: number;
   /** The maximum number of watchers written to in one turn of the event loop. */
   readonly writesPerTurn: number;

@@ -102,12 +102,12 @@ describe("event delivery", () => {
   });
 
   test.for([
-    { watchers: 50, pauseMs: 10 },
-    { watchers: 200, pauseMs: 20 },
-    { watchers: 1_200, pauseMs: 30 },
+    { watchers: 50, pauseMs: 10, burst: 3 },
+    { watchers: 200, pauseMs: 20, burst: 0 },
+    { watchers: 1_200, pauseMs: 30, burst: 0 },
   ])(
-    "$watchers watchers of a busy key get a message every $pauseMs ms",
-    ({ watchers, pauseMs }) => {
+    "$watchers watchers of a busy key get a message every $pauseMs ms, plus a burst of $burst",
+    ({ watchers, pauseMs, burst }) => {
       const fixture = new WatchFixture();
       const clients = Array.from({ length: watchers }, () => new SizeRecorder());
       for (const client of clients) fixture.openFor(client, { since: fixture.store.revision });
@@ -116,15 +116,13 @@ describe("event delivery", () => {
       fixture.put("busy", "first");
       fixture.clock.pass(1);
       expect(all(1)).toBe(true);
-      // The idle time before the first put counts toward the pauses.
-      const busyMs = 120 - watchLimits.burstMs;
-      for (let ms = 0; ms < busyMs; ms++) {
+      for (let ms = 0; ms < 120; ms++) {
         fixture.put("busy", "v");
         fixture.clock.pass(1);
       }
-      expect(all(1 + busyMs)).toBe(true);
+      expect(all(121)).toBe(true);
       expect(new Set(clients.map(({ sizes }) => sizes.length))).toEqual(
-        new Set([1 + 120 / pauseMs]),
+        new Set([1 + burst + 120 / pauseMs]),
       );
     },
   );
