@@ -11,6 +11,7 @@ export const RELEASES = [
   { commit: "b3da91c", format: 3, readBytesMax: 16 * MIB },
   { commit: "8ca786a", format: 4, readBytesMax: 16 * MIB },
   { commit: "df0944e", format: 5, readBytesMax: 16 * MIB },
+  { commit: "5cd175f", format: 5, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
