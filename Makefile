@@ -27,7 +27,7 @@ cluster = $(if $(or $(is_dir_set),$(shell $(processes) hello >/dev/null 2>&1 && 
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-oldest test-full format build release audit clean sim sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-docker test-e2e test-oldest test-full format build release audit clean sim sim-archive chaos soak drills power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity bench-archive bench-location bench-usage bench-wear screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -181,6 +181,9 @@ bench-location: $(stamp) ## Measure listing, pruning and inspecting a location w
 
 bench-usage: $(stamp) ## Measure what du, the traffic counters and prefix quotas cost
 	@node_modules/.bin/node bench/usage.ts
+
+bench-wear: $(stamp) ## Measure a member's daily disk writes under light loads: make bench-wear SECONDS=120
+	@node_modules/.bin/node bench/wear.ts
 
 bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
 	@node_modules/.bin/node bench/capacity/main.ts

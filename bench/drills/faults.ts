@@ -1,6 +1,8 @@
 /** The faults of the drills. Each works on Quorate and on etcd. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterOptions, ServerCluster } from "../etcd/cluster.ts";
+import { canInject, FaultInjector } from "../../test/integration/fault-injector.ts";
+import { type ClusterOptions, ETCD, type ServerCluster } from "../etcd/cluster.ts";
+import { cpuLimitMissing, withCpuLimit } from "./cpu-limit.ts";
 import { startGoLoad } from "./loads.ts";
 import type { NameServer } from "./names.ts";
 import type { Outcome } from "./report.ts";
@@ -10,26 +12,54 @@ const FAULT_MS = 10_000;
 /** Just below the resolver's timeout. */
 const SLOW_LOOKUP_MS = 4_000;
 const CROWD = { clients: 1_000, waves: 3 } as const;
+/** Long enough for several elections, and for a lock to need several renewals. */
+const SLOW_DISK_MS = 20_000;
+/** The limit also holds for `calmMs` before the burst, and after it. */
+const BURST = { cores: 0.1, clients: 64, calmMs: 5_000 } as const;
 
 interface Target {
   readonly cluster: ServerCluster;
   readonly leader: number;
   readonly names: NameServer;
-  /** Counts failed requests of the fault's own etcd clients. */
-  readonly onFailure: (outcome: Outcome) => void;
+  /** Takes the outcomes of the fault's own etcd clients. Only their failures count. */
+  readonly onOutcomes: (outcomes: readonly Outcome[]) => void;
 }
 
 export interface Fault {
   readonly name: string;
   /** Whether the goal is that no client sees an error. */
   readonly isPlanned?: boolean;
+  /** Whether the fault slows all members alike, so that a new leader would not help. */
+  readonly slowsAll?: boolean;
   readonly options?: ClusterOptions;
+  /** Returns why this machine cannot inject the fault, or null if it can. */
+  missing?(): Promise<string | null>;
   inject(target: Target): Promise<void>;
 }
 
 async function killLeader({ cluster, leader }: Target): Promise<void> {
   await cluster.kill(leader);
   await sleep(FAULT_MS);
+}
+
+/** Delays each sync of the leader, or of all members. */
+function slowDisks(name: string, syncMs: number, slowsAll: boolean): Fault {
+  return {
+    name,
+    slowsAll,
+    missing: async () => (canInject() ? null : "strace is missing, or may not trace processes"),
+    async inject({ cluster, leader }) {
+      // Quorate's writes with an offset use O_DSYNC. etcd's are followed by a separate sync.
+      const calls = `fsync,fdatasync${cluster.kind === ETCD ? "" : ",pwrite64,pwritev"}`;
+      const pids = cluster.pids.filter((_, at) => slowsAll || at === leader);
+      const effect = `delay_enter=${syncMs * 1_000}`;
+      const injectors = await Promise.all(
+        pids.map((pid) => FaultInjector.attachToAll(pid, calls, effect)),
+      );
+      await sleep(SLOW_DISK_MS);
+      await Promise.all(injectors.map((injector) => injector.detach()));
+    },
+  };
 }
 
 export const FAULTS: readonly Fault[] = [
@@ -73,12 +103,28 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "1,000 reconnecting clients",
-    async inject({ cluster, onFailure }) {
+    async inject({ cluster, onOutcomes }) {
       const urls = [await cluster.leaderUrl()];
       for (let wave = 0; wave < CROWD.waves; wave++) {
         const finish = startGoLoad("crowd", urls, CROWD.clients);
-        for (const outcome of await finish()) if (outcome.error !== null) onFailure(outcome);
+        onOutcomes(await finish());
       }
     },
+  },
+  slowDisks("Leader's disk slow, 2 s", 2_000, false),
+  slowDisks("All disks slow, 0.7 s", 700, true),
+  slowDisks("All disks slow, 2 s", 2_000, true),
+  {
+    name: "CPU limit, burst of writes",
+    slowsAll: true,
+    missing: cpuLimitMissing,
+    inject: ({ cluster, onOutcomes }) =>
+      withCpuLimit({ pids: cluster.pids, cores: BURST.cores }, async () => {
+        await sleep(BURST.calmMs);
+        const finish = startGoLoad("burst", cluster.urls, BURST.clients);
+        await sleep(FAULT_MS);
+        onOutcomes(await finish());
+        await sleep(BURST.calmMs);
+      }),
   },
 ];

@@ -86,7 +86,7 @@ export function proxyLoad(name: ProxyName): Load {
 
 /** Starts a load of etcd/load/drills.go, which uses etcd's official client. */
 export function startGoLoad(
-  work: "steady" | "crowd",
+  work: "steady" | "crowd" | "burst" | "trickle" | "hold-leases",
   urls: readonly string[],
   count: number,
 ): StopLoad {

@@ -1,6 +1,7 @@
 /**
  * `make drills`: injects faults into Quorate and etcd under a steady load, and prints the failed
- * requests and the longest pause of each client. docs/BENCHMARKS.md has the method and variables.
+ * requests and the longest pause of each client, and the elections in each system.
+ * docs/BENCHMARKS.md has the method and variables.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { isProxyMissing } from "../../test/support/example-proxy.ts";
@@ -50,29 +51,36 @@ async function drill(fault: Fault, cluster: ServerCluster, names: NameServer): P
   const urls = [...cluster.urls.slice(leader), ...cluster.urls.slice(0, leader)];
   const loads = LOADS[cluster.kind.name];
   const stops: StopLoad[] = [];
-  const crowdFailures: Outcome[] = [];
-  let [from, to] = [0, 0];
+  const faultFailures: Outcome[] = [];
+  const onOutcomes = (all: readonly Outcome[]): void => {
+    for (const outcome of all) if (outcome.error !== null) faultFailures.push(outcome);
+  };
+  let [from, to, firstTerm] = [0, 0, 0];
   let outcomes: (readonly Outcome[])[];
   try {
     for (const [, start] of loads) stops.push(await start(urls));
     await sleep(MARGIN_MS);
-    const target = { cluster, leader: await cluster.leader(), names };
+    firstTerm = await cluster.term();
+    const target = { cluster, leader: await cluster.leader(), names, onOutcomes };
     from = Date.now();
-    await fault.inject({ ...target, onFailure: (outcome) => crowdFailures.push(outcome) });
+    await fault.inject(target);
     await sleep(MARGIN_MS);
     to = Date.now();
   } finally {
     outcomes = await Promise.all(stops.map((stop) => stop()));
   }
+  const elections = (await cluster.term()) - firstTerm;
+  console.error(`  ${cluster.kind.name}: ${elections} elections`);
   return loads.flatMap(([client, start], at) => {
     if (client === null) return [];
-    const own = [...(outcomes[at] ?? []), ...(start === etcdLoad ? crowdFailures : [])];
+    const own = [...(outcomes[at] ?? []), ...(start === etcdLoad ? faultFailures : [])];
     const figures = figuresOf(own, from, to);
     console.error(`  ${client}: ${own.length} requests, longest pause ${figures.pauseMs} ms`);
-    for (const [error, { length }] of Map.groupBy(own, (outcome) => outcome.error)) {
-      if (error !== null) console.error(`    ${length} failed: ${error}`);
+    // Quorate's client lists the error of each attempt. The first one is enough here.
+    for (const [error, { length }] of Map.groupBy(own, (each) => each.error?.split(";")[0])) {
+      if (error !== undefined) console.error(`    ${length} failed: ${error}`);
     }
-    return { fault, client, ...figures };
+    return { fault, client, elections, ...figures };
   });
 }
 
@@ -88,10 +96,17 @@ if (IS_ISOLATED) await names.listen();
 else prepareAll(["etcd", "load"]);
 const isolationError = IS_ISOLATED ? null : restartIsolated();
 
+// Ctrl-C must run the exit handler that removes the cgroups.
+process.once("SIGINT", () => process.exit(130));
+
 const results: Result[] = [];
 for (const fault of faults) {
-  if (fault.options?.domain !== undefined && isolationError !== null) {
-    console.error(`skipped: ${fault.name}: cannot create a namespace: ${isolationError}`);
+  const obstacle =
+    fault.options?.domain !== undefined && isolationError !== null
+      ? `cannot create a namespace: ${isolationError}`
+      : ((await fault.missing?.()) ?? null);
+  if (obstacle !== null) {
+    console.error(`skipped: ${fault.name}: ${obstacle}`);
     continue;
   }
   for (let round = 1; round <= ROUNDS; round++) {

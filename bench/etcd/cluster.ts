@@ -63,6 +63,8 @@ export interface ClusterOptions {
   readonly isPartitionable?: boolean;
   /** If set, peers have names in this domain, which must resolve to 127.0.0.1. */
   readonly domain?: string;
+  /** The nodes' data directories. The default is a temporary folder. */
+  readonly dataDirs?: readonly string[];
 }
 
 const peersOf = (urls: readonly string[]) => urls.map((url, at) => `n${at}=${url}`).join(",");
@@ -127,6 +129,7 @@ export class ServerCluster {
   readonly #tls: Certificates | null;
   readonly #agent: Agent;
   readonly #folder = mkdtempSync(join(ROOT, ".bench-"));
+  readonly #dataDirs: readonly string[];
   readonly #children: ChildProcess[] = [];
   readonly #proxies: readonly Server[];
   readonly #links: readonly PeerProxy[];
@@ -139,6 +142,7 @@ export class ServerCluster {
     this.#agent = new Agent({ connect: tls?.clientOptions ?? {}, allowH2: false });
     this.kind = kind;
     this.#port = port;
+    this.#dataDirs = options.dataDirs ?? NODES.map((at) => join(this.#folder, `n${at}`));
     this.urls = NODES.map((at) => `${scheme}://127.0.0.1:${port + at}`);
     const delayed = roundTripMs > 0 ? NODES : [];
     this.#proxies = delayed.map((at) => delayingProxy(port + 5 + at, port + 10 + at, roundTripMs));
@@ -150,7 +154,7 @@ export class ServerCluster {
   }
 
   start(at: number): void {
-    const folder = join(this.#folder, `n${at}`);
+    const folder = this.#dataDirs[at] as string;
     const port = this.#port;
     const peerPort = port + at + (this.#proxies.length + this.#links.length > 0 ? 10 : 5);
     const peerUrls = this.#peerUrls;
@@ -242,6 +246,14 @@ export class ServerCluster {
     });
   }
 
+  /** The Raft term of the leader, in Quorate or etcd. */
+  async term(): Promise<number> {
+    const status = await until(`${this.kind.name} reports its term`, async () =>
+      this.request(await this.leader(), "/v3/maintenance/status", { body: {} }),
+    );
+    return Number((JSON.parse(status) as { raftTerm: string }).raftTerm);
+  }
+
   async kill(at: number, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
     await end(this.#children[at] as ChildProcess, signal);
   }
@@ -264,17 +276,17 @@ export class ServerCluster {
 
   /** The CPU time of all nodes since their start. */
   get cpuSeconds(): number {
-    return this.#pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
+    return this.pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
   }
 
   /** The mean of what the nodes have written since their start. */
   get writtenMiB(): number {
-    return this.#pids.reduce((sum, pid) => sum + writtenBytes(pid), 0) / NODES.length / 2 ** 20;
+    return this.pids.reduce((sum, pid) => sum + writtenBytes(pid), 0) / NODES.length / 2 ** 20;
   }
 
   /** The memory of the largest node. */
   get residentMiB(): number {
-    return Math.max(...this.#pids.map(residentMiB));
+    return Math.max(...this.pids.map(residentMiB));
   }
 
   async stop(): Promise<void> {
@@ -285,7 +297,7 @@ export class ServerCluster {
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  get #pids(): readonly number[] {
+  get pids(): readonly number[] {
     this.#checkExits();
     return this.#children.map(({ pid }) => pid ?? 0);
   }

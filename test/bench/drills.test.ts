@@ -24,15 +24,16 @@ test.each([
 
 test("the report has a row for each fault, and names the missed goals", () => {
   const [restart, kill] = [{ name: "Restart", isPlanned: true }, { name: "Kill" }];
-  const usual = { failed: 1, pauseMs: 1_000, isLockLost: false };
+  const usual = { failed: 1, pauseMs: 1_000, isLockLost: false, elections: 1 };
+  const lockLost = { ...usual, ...figuresOf(ended("lock", [0], "lost"), 0, 2_000) };
   const { table, missed } = reportOf([
-    { fault: restart, client: OWN_CLIENT, ...figuresOf(ended("lock", [0], "lost"), 0, 2_000) },
+    { fault: restart, client: OWN_CLIENT, ...lockLost },
     ...["nginx", BASELINE].map((client) => ({ fault: restart, client, ...usual })),
     ...[OWN_CLIENT, "nginx", BASELINE].map((client) => ({ fault: kill, client, ...usual })),
   ]);
   expect(table.split("\n").slice(2)).toEqual([
-    "|Restart|0 / 2.0 s, lock lost|1 / 1.0 s|1 / 1.0 s|",
-    "|Kill|1 / 1.0 s|1 / 1.0 s|1 / 1.0 s|",
+    "|Restart|0 / 2.0 s, lock lost|1 / 1.0 s|1 / 1.0 s|1 / 1|",
+    "|Kill|1 / 1.0 s|1 / 1.0 s|1 / 1.0 s|1 / 1|",
   ]);
   expect(missed).toEqual([
     "missed: Restart, Quorate's client: the lock was lost",
@@ -40,4 +41,17 @@ test("the report has a row for each fault, and names the missed goals", () => {
     "missed: Restart, nginx: 1 failed",
     "missed: Kill, Quorate's client: 1 failed",
   ]);
+});
+
+test.each([
+  [{ failed: 4, elections: 0 }, []],
+  [{ failed: 5, elections: 0 }, ["missed: Slow, Quorate's client: 5 failed, and 5 on etcd"]],
+  [{ failed: 0, elections: 2 }, ["missed: Slow: the leader did not stay"]],
+])("with all members slow, the leader must stay and fail less than etcd: %o", (own, goals) => {
+  const usual = { fault: { name: "Slow", slowsAll: true }, pauseMs: 1_000, isLockLost: false };
+  const { missed } = reportOf([
+    { ...usual, client: OWN_CLIENT, ...own },
+    { ...usual, client: BASELINE, failed: 5, elections: 1 },
+  ]);
+  expect(missed).toEqual(goals);
 });

@@ -14,10 +14,7 @@ export function canInject(): boolean {
   return probe.status === 0;
 }
 
-/**
- * Injects a fault into every sync of a file while attached. Only the libuv worker threads are
- * traced, so the event loop is not slowed down.
- */
+/** Injects a fault into every sync of a file while attached. */
 export class FaultInjector {
   readonly #strace: ChildProcess;
 
@@ -25,10 +22,22 @@ export class FaultInjector {
     this.#strace = strace;
   }
 
-  /** `effect` uses strace syntax: `error=EIO`, or `delay_enter=5000000` in microseconds. */
-  static async attach(pid: number, effect: string): Promise<FaultInjector> {
-    const inject = ["-e", `trace=${SYNCS}`, "-e", `inject=${SYNCS}:${effect}`];
+  /**
+   * `effect` uses strace syntax: `error=EIO`, or `delay_enter=5000000` in microseconds. Only the
+   * libuv worker threads are traced, so the event loop is not slowed down.
+   */
+  static attach(pid: number, effect: string): Promise<FaultInjector> {
     const threads = workersOf(pid).flatMap((thread) => ["-p", thread]);
+    return FaultInjector.#start(threads, SYNCS, effect);
+  }
+
+  /** Traces all threads of any program. `calls` are the system calls with which it syncs. */
+  static attachToAll(pid: number, calls: string, effect: string): Promise<FaultInjector> {
+    return FaultInjector.#start(["-f", "-p", String(pid)], calls, effect);
+  }
+
+  static async #start(threads: string[], calls: string, effect: string): Promise<FaultInjector> {
+    const inject = ["-e", `trace=${calls}`, "-e", `inject=${calls}:${effect}`];
     const strace = spawn("strace", [...threads, ...inject], {
       stdio: ["ignore", "ignore", "pipe"],
     });

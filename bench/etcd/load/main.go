@@ -31,6 +31,7 @@ var loads = map[string]func(){
 	"create": createObjects, "update": updateWatched, "list": listPages, "mixed": updateBesideLists,
 	"fan-out": fanOut, "write": writeByHTTP, "read": readByHTTP, "guess": guessPasswords,
 	"watch-delay": watchDelay, "steady": steady, "crowd": crowd, "arrive": arriveAtBusyNode,
+	"burst": burst, "trickle": trickle, "hold-leases": holdLeases,
 	"paced-put":   pacedRequests(etcd.OpPut("paced", smallValue)),
 	"paced-range": pacedRequests(etcd.OpGet("paced")),
 }

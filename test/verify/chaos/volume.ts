@@ -5,6 +5,7 @@ import {
   fsyncSync,
   mkdirSync,
   openSync,
+  readFileSync,
   rmSync,
   statfsSync,
   writeFileSync,
@@ -115,6 +116,14 @@ export class Volume {
     const folder = openSync(this.#mount, "r");
     fsyncSync(folder);
     closeSync(folder);
+  }
+
+  /** Flushes the file system, and returns the bytes that its device has been sent so far. */
+  async writtenBytes(): Promise<number> {
+    await run("sync", ["--file-system", this.#mount]);
+    const device = (await run("mountpoint", ["--fs-devno", this.#mount])).stdout.trim();
+    const sectors = readFileSync(`/sys/dev/block/${device}/stat`, "utf8").trim().split(/\s+/)[6];
+    return Number(sectors) * 512;
   }
 
   async remove(): Promise<void> {
