@@ -48,7 +48,7 @@ export class CommitRecorder {
     if (!this.#isRecording || saved >= core.log.committed) return;
     if (this.#lag?.index !== saved) this.#lag = { index: saved, since: now };
     if (now - this.#lag.since < core.options.electionMs) return;
-    if (this.#isWriting || core.writingMs(now) > 0) return;
+    if (this.#isWriting || core.isWriting) return;
     this.#isWriting = true;
     this.#wal.write({ ...EMPTY_WRITE, commit: this.current }, () => {
       this.#isWriting = false;

@@ -3,15 +3,27 @@ import type { Core } from "./core.ts";
 import { becomeLeader } from "./leader.ts";
 import { isVoter } from "./membership.ts";
 import type { MessageOf } from "./message.ts";
-import { tally } from "./quorum.ts";
+import { quorumReached, tally } from "./quorum.ts";
 import type { Candidate } from "./role.ts";
 import { asTerm, type NodeId } from "./types.ts";
+
+/**
+ * Starts a new campaign, unless this node is a candidate to which no quorum has responded yet. Any
+ * election needs one of the silent voters, whose disk may still be saving its vote. So the
+ * candidate repeats its request, however long that takes.
+ */
+export function onElectionTimeout(core: Core): void {
+  const { role, configuration } = core;
+  if (role.kind !== "candidate") return startPreVote(core);
+  if (quorumReached(configuration, (id) => (role.votes.has(id) ? 1 : 0)) > 0) startPreVote(core);
+  else requestVotes(core, false);
+}
 
 /**
  * Starts a campaign with a pre-vote (§9.6 of the thesis), so that only a node that could win starts
  * a new term. A pre-vote changes no state, so the node's own pre-vote needs no disk write.
  */
-export function startPreVote(core: Core): void {
+function startPreVote(core: Core): void {
   core.resetElectionTimer();
   core.round += 1;
   const votes = new Map([[core.id, true]]);
@@ -57,6 +69,10 @@ export function campaign(core: Core, isTransfer: boolean): void {
   core.setHardState(asTerm(core.term + 1), core.id);
   core.role = { kind: "candidate", votes: new Map() };
   core.heardLeaderAt = null;
+  requestVotes(core, isTransfer);
+}
+
+function requestVotes(core: Core, isTransfer: boolean): void {
   core.resetElectionTimer();
   const { lastIndex, lastTerm } = core.log;
   for (const peer of otherVoters(core)) {

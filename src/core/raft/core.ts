@@ -5,6 +5,7 @@
  * these files imports only those listed before it, and raft.ts dispatches inputs to them.
  */
 import { assert } from "../../lib/assert.ts";
+import { CommitTimer } from "./commit-timer.ts";
 import { ConfigurationHistory } from "./configuration-history.ts";
 import { type Entry, type EntryKind, makeEntry } from "./entry.ts";
 import { RaftLog } from "./log.ts";
@@ -38,6 +39,11 @@ interface PendingWrite {
 
 /** A gap of more than this many tick intervals means that the process was paused. */
 const STALL_TICKS = 5;
+/**
+ * Slow disks extend a deadline by at most this many election timeouts. Otherwise one long hang
+ * would delay the cluster long after it has ended.
+ */
+const EXTENSION_ELECTIONS_MAX = 20;
 const ROUND_BOUND = 2 ** 31;
 /** How often `baseline` is sampled. */
 const BASELINE_INTERVAL_MS = 60_000;
@@ -58,6 +64,7 @@ export class Core {
   readonly log: RaftLog;
   readonly configurations: ConfigurationHistory;
   readonly reads = new ReadQueue();
+  readonly commitTimer = new CommitTimer();
   now: Millis;
   term: Term;
   vote: NodeId | null;
@@ -117,6 +124,8 @@ export class Core {
   private durableTerm: Term;
   private writes: PendingWrite[] = [];
   private writeNumber = 0;
+  /** When the disk last completed a write. */
+  private persistedAt: Millis;
   lastTickAt: Millis;
 
   constructor(options: RaftOptions, saved: SavedState, now: Millis) {
@@ -127,6 +136,7 @@ export class Core {
     this.epoch = memberOf(options.bootstrap, options.id)?.epoch ?? asIndex(0);
     this.now = now;
     this.lastTickAt = now;
+    this.persistedAt = now;
     this.term = saved.hardState.term;
     this.vote = saved.hardState.vote;
     this.durableTerm = this.term;
@@ -280,11 +290,17 @@ export class Core {
 
   /**
    * Draws a new timeout between `electionMs` and twice that, so that nodes seldom campaign together
-   * (§5.2). `noteTick` has the same upper bound.
+   * (§5.2). `noteTick` has the same upper bound. `diskMs` is the time to allow for other disks.
    */
-  resetElectionTimer(): void {
+  resetElectionTimer(diskMs = 0): void {
     const { electionMs, random } = this.options;
-    this.electionAt = (this.now + electionMs + random.below(electionMs)) as Millis;
+    this.electionAt = (this.now + this.timeoutMs(diskMs) + random.below(electionMs)) as Millis;
+  }
+
+  /** The election timeout, extended for a step that waits `diskMs` for the disks of other nodes. */
+  timeoutMs(diskMs: number): number {
+    const { electionMs } = this.options;
+    return electionMs + Math.min(diskMs, EXTENSION_ELECTIONS_MAX * electionMs);
   }
 
   /**
@@ -341,6 +357,8 @@ export class Core {
 
   /** Returns the changes to persist since the last call, or null if there are none. */
   takeWrite(): Write | null {
+    if (this.leader === null) this.commitTimer.onElection();
+    else this.commitTimer.update(this.log, this.now);
     const reset = this.restore;
     const entries = this.log.takeUnwritten();
     if (!this.hardStateChanged && entries.length === 0 && reset === null) return null;
@@ -356,20 +374,32 @@ export class Core {
   /** The write `number` and all earlier ones are on disk. */
   persisted(number: number): void {
     while (this.writes[0] !== undefined && this.writes[0].number <= number) {
-      const { hardState, lastIndex } = this.writes[0];
+      const { hardState, lastIndex, at } = this.writes[0];
       if (hardState !== null) this.durableTerm = asTerm(hardState.term);
+      // A vote or a request for votes leaves only now. The other voters may need as long for their
+      // votes, after a write that is already in progress.
+      if (hardState !== null && this.leader === null) this.resetElectionTimer(2 * (this.now - at));
       if (lastIndex > this.log.durable) this.log.durable = asIndex(lastIndex);
       this.writes.shift();
     }
+    this.persistedAt = this.now;
+    this.commitTimer.onDurable();
   }
 
-  /** Whether a write has been pending so long that this node should neither lead nor campaign. */
-  get diskHangs(): boolean {
-    return this.diskHangsAt(this.now);
+  get isWriting(): boolean {
+    return this.writes.length > 0;
   }
 
+  /** Whether a quorum has committed entries without this node's disk, and much faster than it. */
+  diskLagsAt(now: Millis): boolean {
+    const { log, commitTimer } = this;
+    return log.durable < log.committed && this.writingMs(now) >= commitTimer.allowedMs(now);
+  }
+
+  /** Whether the disk lags, and has completed nothing for so long that this node must not lead. */
   diskHangsAt(now: Millis): boolean {
-    return this.writingMs(now) >= 2 * this.options.electionMs;
+    const stuckMs = Math.min(this.writingMs(now), now - this.persistedAt);
+    return stuckMs >= 2 * this.options.electionMs && this.diskLagsAt(now);
   }
 
   /** The age of the oldest pending disk write, or 0 if there is none. */
@@ -400,7 +430,8 @@ export class Core {
     // the pause still counts toward the election timeout. Otherwise a process that stalls
     // constantly would rarely campaign.
     const stalled = Math.max(0, gap - heartbeatMs);
-    this.electionAt = Math.min(this.electionAt + stalled, this.now + 2 * electionMs) as Millis;
+    const latest = Math.max(this.electionAt, this.now + 2 * electionMs);
+    this.electionAt = Math.min(this.electionAt + stalled, latest) as Millis;
     for (const write of this.writes) write.at = Math.min(write.at + stalled, this.now) as Millis;
     return stalled;
   }

@@ -1,6 +1,6 @@
 /** The follower role: appends the leader's entries, votes, and campaigns on election timeout. */
 import { must } from "../../lib/assert.ts";
-import { campaign, startPreVote } from "./candidate.ts";
+import { campaign, onElectionTimeout } from "./candidate.ts";
 import type { Core } from "./core.ts";
 import type { RaftLog } from "./log.ts";
 import type { MessageOf } from "./message.ts";
@@ -12,8 +12,8 @@ const LOG_MEMORY_SHARE_MAX = 1.125;
 /** Campaigns when the election timer has run out. Candidates use the same timer. */
 export function onFollowerTick(core: Core): void {
   if (core.now < core.electionAt) return;
-  // While the disk hangs the node cannot save its own vote.
-  if (core.mayCampaign && !core.diskHangs) startPreVote(core);
+  // The node's own vote would wait for the pending write, which may never complete.
+  if (core.mayCampaign && !core.isWriting) onElectionTimeout(core);
   else core.resetElectionTimer();
 }
 
@@ -131,13 +131,17 @@ export function finishRecovery(core: Core): void {
 export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
   const { role } = core;
   if (role.kind !== "follower" || (role.leader !== null && role.leader !== m.from)) return;
-  if (core.mayCampaign && !core.diskHangs) campaign(core, true);
+  if (core.mayCampaign && !core.diskHangsAt(core.now)) campaign(core, true);
 }
 
-/** Reports whether this node would grant a vote now. The response is not binding. */
+/**
+ * Reports whether this node would grant a vote now. The response is not binding. A node that is
+ * still saving its term refuses, so that a new election cannot overtake a slow one.
+ */
 export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
   if (m.term === core.term) noteStepDown(core, m.from);
-  const granted = m.term >= core.term && mayVote(core, false) && isUpToDate(core, m);
+  const isFree = core.termIsDurable && mayVote(core, false);
+  const granted = m.term >= core.term && isFree && isUpToDate(core, m);
   core.reply(m.from, { type: "preVoteResponse", round: m.round, granted });
 }
 
@@ -166,11 +170,11 @@ export function onVote(core: Core, m: MessageOf<"vote">): void {
 
 /**
  * Whether this node may vote for a new leader. It may not while it is recovering (it may have voted
- * already) or while its disk hangs. Except in a leadership transfer, it also may not while it has a
- * live leader, or shortly after a restart, when it may have had one.
+ * already). Except in a leadership transfer, it also may not while it has a live leader, or shortly
+ * after a restart, when it may have had one.
  */
 export function mayVote(core: Core, isTransfer: boolean): boolean {
-  if (core.recovering !== null || !core.hasJoined || core.diskHangs) return false;
+  if (core.recovering !== null || !core.hasJoined) return false;
   if (isTransfer) return true;
   return !core.hasLiveLeader && core.now >= core.mayVoteAt;
 }

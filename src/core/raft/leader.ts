@@ -89,7 +89,7 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   }
   // Clients could not renew their leases during the pause, so cluster time does not include it.
   leader.startedAt = Math.min(leader.startedAt + stalledMs, core.now) as Millis;
-  if (core.diskHangs && hasQuorumWithoutSelf(core)) return stepDown(core, leader);
+  if (core.diskHangsAt(core.now)) return stepDown(core, leader);
   // Without a quorum this leader can neither commit nor read (CheckQuorum, §6.2 of the thesis).
   const silence = core.now - lastQuorumContact(core, leader, core.now);
   if (silence >= core.options.electionMs) return core.becomeFollower(core.term);
@@ -97,14 +97,6 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   onMembersTick(core, leader);
   if (core.now > leader.heartbeatAt + core.options.heartbeatMs) core.missedHeartbeats += 1;
   if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
-}
-
-/**
- * Whether the other voters form a quorum. If they do not, stepping down for a hung disk would not
- * help, because any leader would need this node's disk to commit.
- */
-function hasQuorumWithoutSelf(core: Core): boolean {
-  return quorumReached(core.configuration, (id) => (id === core.id ? 0 : 1)) > 0;
 }
 
 /** When this leader last heard from a quorum. The leader itself counts as `now`. */
@@ -135,7 +127,7 @@ export function onAppended(
     progress.probeFrom(m.matchIndex + 1);
   }
   progress.hasWatchers = m.type === "appended" && m.hasWatchers === true;
-  if (m.type === "appended") progress.noteAck(m.matchIndex);
+  if (m.type === "appended") progress.noteAck(m.matchIndex, core.now);
   else progress.noteMatch(m.matchIndex);
   if (advanced) progress.retryAt = nextHeartbeatAt(core);
   advanceCommit(core, leader);
@@ -289,7 +281,9 @@ function replicate(core: Core, peer: NodeId, progress: Progress): void {
   const overdue = isOverdue(core, progress);
   if (overdue && progress.mode === "probe") progress.stopWaiting();
   let sent = false;
-  while (progress.mayAppend(core.options.window)) {
+  // A slow disk fills the window with small messages. One more in each heartbeat interval lets the
+  // follower apply entries, and so serve reads, without waiting for that disk.
+  while (progress.mayAppend(core.options.window, overdue && !sent)) {
     const pending = progress.nextIndex <= core.log.lastIndex;
     if (!pending && progress.mode === "replicate") break;
     if (!sendAppend(core, peer, progress)) return;
@@ -347,7 +341,7 @@ function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
   core.send(peer, { type: "append", prevIndex, prevTerm, entries, commit: log.committed });
   const last = asIndex(prevIndex + entries.length);
   const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
-  if (!progress.hasUnacked) progress.retryAt = nextHeartbeatAt(core);
+  if (!progress.hasUnacked || isOverdue(core, progress)) progress.retryAt = nextHeartbeatAt(core);
   progress.sent(last, bytes);
   progress.noteCommitSent(asIndex(Math.min(log.committed, last)), core.now);
   return true;

@@ -34,6 +34,8 @@ export class Progress {
   recoveringAs: string | null = null;
   /** The entry with the follower's recovery request. */
   recoveryIndex: Index | null = null;
+  /** When `ackedIndex` last advanced. */
+  ackedAt = 0;
   /** The next entry to send. */
   nextIndex: Index;
   /** When the last response arrived. */
@@ -101,13 +103,13 @@ export class Progress {
     if (this.mode !== "snapshot") this.probeFrom(this.nextIndex);
   }
 
-  /** Whether a message with entries may be sent now. */
-  mayAppend(window: Window): boolean {
+  /** Whether a message with entries may be sent now. `isExtra` lifts the limit on messages. */
+  mayAppend(window: Window, isExtra = false): boolean {
     switch (this.mode) {
       case "probe":
         return !this.waiting;
       case "replicate":
-        return this.inflight.length < window.messages && this.inflightBytes < window.bytes;
+        return (isExtra || this.inflight.length < window.messages) && this.inflightBytes < window.bytes;
       case "snapshot":
         return false;
     }
@@ -142,9 +144,12 @@ export class Progress {
    * Records an acknowledgement up to `matchIndex` from a follower that is not recovering. Only such
    * acknowledgements count toward a commit.
    */
-  noteAck(matchIndex: Index): void {
+  noteAck(matchIndex: Index, now: Millis): void {
     this.recoveringAs = null;
-    if (matchIndex > this.ackedIndex) this.ackedIndex = matchIndex;
+    if (matchIndex > this.ackedIndex) {
+      this.ackedIndex = matchIndex;
+      this.ackedAt = now;
+    }
     this.noteMatch(matchIndex);
   }
 

@@ -108,9 +108,9 @@ function mayLeaveJoint(core: Core, leader: Leader): boolean {
 
 /** Measures which members keep up with the log. */
 export function onMembersTick(core: Core, leader: Leader): void {
-  const { electionMs } = core.options;
+  const limitMs = Math.max(core.options.electionMs, core.commitTimer.allowedMs(core.now));
   for (const progress of leader.progress.values()) {
-    progress.measureCatchUp(core.log.lastIndex, core.now, electionMs);
+    progress.measureCatchUp(core.log.lastIndex, core.now, limitMs);
   }
 }
 

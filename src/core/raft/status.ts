@@ -52,7 +52,7 @@ export interface RaftStatus {
    * recovered since it started.
    */
   readonly recoveredIndex: Index | null;
-  /** Whether a disk write has been pending for so long that the node neither leads nor votes. */
+  /** Whether the disk has stopped while those of a quorum work, so that the node does not lead. */
   readonly diskHangs: boolean;
   /** How often this node, as leader, sent heartbeats over one interval late. */
   readonly missedHeartbeats: number;
@@ -65,7 +65,7 @@ export interface FollowerStatus {
   readonly matchIndex: Index;
   /** Milliseconds since the member last responded to the leader, or 0 for the leader itself. */
   readonly lastContactMs: number;
-  /** Whether the member caught up with the log within one election timeout when last measured. */
+  /** Whether the member caught up with the log in time when that was last measured. */
   readonly keepsUp: boolean;
   readonly isRecovering: boolean;
 }

@@ -16,7 +16,7 @@ export type TransferRefusal = "not_leader" | "in_progress" | "no_target";
 /**
  * Starts a leadership transfer to `target`, or to the voter with the longest log if `target` is
  * null. Returns the chosen target, which is this node if it was asked to transfer to itself. A
- * transfer takes at most one election timeout, and can fail.
+ * transfer takes at most one election timeout and the time for its disk writes, and can fail.
  */
 export function startTransfer(
   core: Core,
@@ -30,7 +30,7 @@ export function startTransfer(
   if (role.transfer !== null) {
     return role.transfer.target === chosen ? { target: chosen } : "in_progress";
   }
-  const until = (core.now + core.options.electionMs) as Millis;
+  const until = (core.now + core.timeoutMs(core.commitTimer.allowedMs(core.now))) as Millis;
   role.transfer = { target: chosen, until, askAt: core.now };
   dropLease(role);
   return { target: chosen };
@@ -72,18 +72,17 @@ function dropLease(leader: Leader): void {
   leader.mayLease = false;
 }
 
-/** Prefers voters in mode `replicate`, because a voter that has just stopped is being probed. */
+/**
+ * Prefers voters in mode `replicate`, because a voter that has just stopped is being probed. Among
+ * equal logs, the first to acknowledge has the shortest distance or the fastest disk.
+ */
 function mostUpToDate(core: Core, leader: Leader): NodeId | null {
   const eligible = [...leader.progress].filter(([id]) => canTakeOver(core, leader, id));
   const replicating = eligible.filter(([, { mode }]) => mode === "replicate");
-  let best: NodeId | null = null;
-  let bestIndex = 0;
-  for (const [id, { ackedIndex }] of replicating.length > 0 ? replicating : eligible) {
-    if (ackedIndex <= bestIndex) continue;
-    best = id;
-    bestIndex = ackedIndex;
-  }
-  return best;
+  const [best] = (replicating.length > 0 ? replicating : eligible)
+    .filter(([, { ackedIndex }]) => ackedIndex > 0)
+    .sort(([, a], [, b]) => b.ackedIndex - a.ackedIndex || a.ackedAt - b.ackedAt);
+  return best?.[0] ?? null;
 }
 
 function canTakeOver(core: Core, leader: Leader, id: NodeId): boolean {
@@ -103,13 +102,10 @@ const SLOW_DISK_TIMEOUTS = 10;
  * Moves leadership away from a slow disk (§10.2.1 of the thesis). A quorum of the other voters can
  * commit, so clients do not wait for the leader's disk. But unwritten entries pile up in memory,
  * until the leader would refuse writes that the other nodes could handle.
- *
- * If all disks are equally slow, leadership stays: the leader starts writing first, so it never
- * lags.
  */
 export function transferFromSlowDisk(core: Core, leader: Leader): void {
-  const { log, now, options } = core;
-  const isBehind = log.durable < log.committed && core.writingMs(now) >= options.heartbeatMs;
+  const { now, options } = core;
+  const isBehind = core.diskLagsAt(now) && core.writingMs(now) >= options.heartbeatMs;
   const timeoutMs = SLOW_DISK_TIMEOUTS * options.electionMs;
   if (isBehind && now - leader.diskKeptUpAt < timeoutMs) return;
   leader.diskKeptUpAt = now;

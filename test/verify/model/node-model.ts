@@ -10,6 +10,7 @@
  * they promise nothing, and granting them only adds behaviors.
  */
 import { assert } from "../../../src/lib/assert.ts";
+import { CommitTimer } from "../../../src/core/raft/commit-timer.ts";
 import type { Core } from "../../../src/core/raft/core.ts";
 import type { Entry } from "../../../src/core/raft/entry.ts";
 import { captureState, checkBasic, checkDelta } from "../../core/raft/invariants.ts";
@@ -339,6 +340,7 @@ function afterWrite(
 interface Clock {
   writes: { number: number; at: Millis }[];
   writeNumber: number;
+  commitTimer: CommitTimer;
   lastTickAt: Millis;
 }
 
@@ -355,6 +357,7 @@ function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly Pe
   core.heardLeaderAt = null;
   core.round = 0;
   clock.lastTickAt = NOW;
+  clock.commitTimer = new CommitTimer();
   const before = clock.writeNumber - clock.writes.length;
   clock.writeNumber -= before;
   for (const write of clock.writes) {
@@ -365,6 +368,7 @@ function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly Pe
     core.role = { ...core.role, startedAt: NOW, heartbeatAt: NEVER, proposedBytes: 0 };
     for (const progress of core.role.progress.values()) {
       progress.heardAt = NOW;
+      progress.ackedAt = NOW;
       progress.retryAt = NEVER;
       if (progress.commitDueAt !== null) progress.commitDueAt = NEVER;
       // Replication lag matters only for membership changes, which the model omits.

@@ -31,6 +31,7 @@ import {
   nameCount,
   type ScheduledFault,
 } from "./schedule.ts";
+import { drawSlowdown, type Slowdown, SlowHardware } from "./slow-hardware.ts";
 import { leaderOf, SimNode } from "./sim-node.ts";
 import { Sessions } from "./sessions.ts";
 import { SimServices } from "./sim-service.ts";
@@ -45,6 +46,8 @@ export interface Scenario {
   readonly schedule: readonly ScheduledFault[];
   /** The counters start just below this number, instead of at zero. */
   readonly boundary?: number;
+  /** Replaces the scheduled faults. */
+  readonly slowdown?: Slowdown;
 }
 
 /** The statistics of a run. */
@@ -68,9 +71,14 @@ const EVENTS_MAX = 5_000_000;
 /** The step limit of the linearizability search, far above what any history has needed. */
 const STEPS_MAX = 5_000_000;
 
-/** Derives a scenario from a seed. Seeds that end in 0 start below 2^31 or 2^32, in turn. */
+/**
+ * Derives a scenario from a seed. Seeds that end in 0 start below 2^31 or 2^32, in turn. Those that
+ * end in 25, 35 and so on up to 95 run on slow hardware.
+ */
 export function scenarioOf(seed: string): Scenario {
   const options = drawOptions(new Prng(`${seed}/options`));
+  if (/[2-9]5$/.test(seed))
+    return { seed, schedule: [], ...drawSlowdown(new Prng(`${seed}/slow`), options) };
   const troubles = drawSchedule(new Prng(`${seed}/trouble`), options);
   const changes = drawChanges(new Prng(`${seed}/members`), options);
   const fills = drawFills(new Prng(`${seed}/room`), options);
@@ -211,7 +219,7 @@ export class SimCluster {
 
   /** Runs the whole scenario. Rejects if an invariant is violated. */
   async run(): Promise<SimResult> {
-    await this.runWhile(() => this.events.now < this.scenario.options.trouble.lastsMs);
+    await this.runFaults();
     this.troubles.end();
     await this.runUntilProgress();
     await this.readAll();
@@ -229,6 +237,15 @@ export class SimCluster {
       committed: committed - this.checker.initialIndex,
       rare: [...this.sometimes.counts],
     };
+  }
+
+  private runFaults(): Promise<void> {
+    const { nodes, events, sometimes } = this;
+    const { seed, slowdown, options } = this.scenario;
+    if (slowdown === undefined) return this.runWhile(() => events.now < options.trouble.lastsMs);
+    const random = new Prng(`${seed}/slow steps`);
+    const runWhile = (shouldContinue: () => boolean) => this.runWhile(shouldContinue);
+    return new SlowHardware({ slowdown, nodes, events, random, sometimes, runWhile }).run();
   }
 
   private async runWhile(shouldContinue: () => boolean): Promise<void> {

@@ -28,6 +28,8 @@ export class DiskFaults {
   hangs = false;
   /** The kind of operation that fails next. "write" includes fsync. */
   failing: "write" | "read" | null = null;
+  /** The time that a slow disk adds to each operation that syncs. */
+  extraSyncMs = () => 0;
   private readonly held: (() => void)[] = [];
   /** The operations of `withoutFaults`, or null outside of it. */
   private immediate: CompleteOperation[] | null = null;
@@ -43,7 +45,7 @@ export class DiskFaults {
     const { generation, leads: wasLeader } = user;
     const slow = random.chance(options.slowDiskPercent);
     const ms = random.between(0, slow ? options.diskMaxMs * 20 : options.diskMaxMs);
-    events.after(ms, () => {
+    events.after(kind === "read" ? ms : ms + this.extraSyncMs(), () => {
       if (generation !== user.generation) return;
       if (this.failing === (kind === "read" ? "read" : "write")) return user.failDisk(complete);
       const finish = () =>

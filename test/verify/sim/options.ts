@@ -22,6 +22,7 @@ export interface SimOptions {
   readonly appendEntriesMax: number;
   readonly appendBytesMax: number;
   readonly windowMessages: number;
+  readonly windowBytes?: number;
   readonly snapshotEntries: number;
   readonly trailingEntries: number;
   readonly segmentBytesMax: number;
@@ -163,7 +164,7 @@ export function raftOptions(options: SimOptions) {
     appendEntriesMax: options.appendEntriesMax,
     appendBytesMax: options.appendBytesMax,
     applyEntriesMax: 3,
-    window: { bytes: 2_000, messages: options.windowMessages },
+    window: { bytes: options.windowBytes ?? 2_000, messages: options.windowMessages },
     logBytesMax: 2_000_000,
     unappliedEntriesMax: 50,
     unappliedBytesMax: 1_000_000,
