@@ -109,7 +109,9 @@ export class Progress {
       case "probe":
         return !this.waiting;
       case "replicate":
-        return (isExtra || this.inflight.length < window.messages) && this.inflightBytes < window.bytes;
+        return (
+          (isExtra || this.inflight.length < window.messages) && this.inflightBytes < window.bytes
+        );
       case "snapshot":
         return false;
     }

@@ -54,6 +54,8 @@ export interface RaftStatus {
   readonly recoveredIndex: Index | null;
   /** Whether the disk has stopped while those of a quorum work, so that the node does not lead. */
   readonly diskHangs: boolean;
+  /** The age of the oldest pending write to the log, or 0 if there is none. */
+  readonly writingMs: number;
   /** How often this node, as leader, sent heartbeats over one interval late. */
   readonly missedHeartbeats: number;
 }
@@ -99,6 +101,7 @@ export function statusOf(core: Core, now: Millis, contactAt: number | null): Raf
     isRolledBack: core.isRolledBack,
     recoveredIndex: core.recoveredIndex,
     diskHangs: core.diskHangsAt(now),
+    writingMs: core.writingMs(now),
     missedHeartbeats: core.missedHeartbeats,
   };
 }

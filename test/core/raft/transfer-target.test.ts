@@ -23,3 +23,13 @@ test.each([
   leader.receive("n2", { type: "appended", matchIndex });
   expect(targetOf(leader, unreachable)).toEqual({ target });
 });
+
+test("among equal logs, leadership goes to the voter that acknowledged first", () => {
+  const leader = new TestLeader("n1,n2,n3");
+  const matchIndex = leader.propose();
+  leader.drain();
+  leader.receive("n3", { type: "appended", matchIndex });
+  leader.now += 20;
+  leader.receive("n2", { type: "appended", matchIndex });
+  expect(targetOf(leader, [])).toEqual({ target: "n3" });
+});

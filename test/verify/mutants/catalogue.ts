@@ -16,6 +16,7 @@ import { restarts } from "./catalogue/restarts.ts";
 import { restores } from "./catalogue/restores.ts";
 import { capacity } from "./catalogue/capacity.ts";
 import { sessions } from "./catalogue/sessions.ts";
+import { slowDisks } from "./catalogue/slow-disks.ts";
 import { snapshots } from "./catalogue/snapshots.ts";
 import { storage } from "./catalogue/storage.ts";
 import { streams } from "./catalogue/streams.ts";
@@ -30,6 +31,7 @@ import type { Mutation } from "./mutation.ts";
 /** Roughly in the order of test/verify/mutants/HAZARDS.md. */
 export const catalogue: readonly Mutation[] = [
   ...elections,
+  ...slowDisks,
   ...replication,
   ...members,
   ...leadership,

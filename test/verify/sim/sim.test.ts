@@ -31,6 +31,19 @@ test.each([
   expect(run.result.committed).toBeGreaterThan(WRITES);
 });
 
+test.each([
+  { of: "all disks", ms: 2_000, nodes: 3 },
+  { of: "all disks", ms: 700, nodes: 5 },
+  { of: "some disks", ms: 2_000, nodes: 3 },
+  { of: "all processes", ms: 400, nodes: 3 },
+])("$nodes nodes serve and replace a leader while $of take $ms ms", async ({ nodes, ...slow }) => {
+  const { seed, options } = scenarioOf("25");
+  const slowdown = { ...slow, minPercent: 70, isFromStart: false };
+  const scenario = { seed, slowdown, schedule: [], options: { ...options, nodes, clients: 2 } };
+  const run = await runScenario(scenario, { trace: false });
+  expect(run.kind === "failure" ? run.error : "").toBe("");
+});
+
 test("a seed always produces the same trace, and different seeds differ", async () => {
   const hashes = new Set();
   for (const seed of sized(["1"], ["1", "2", "17", "a seed can be any text"])) {

@@ -17,7 +17,7 @@ export interface Slowdown {
   readonly isFromStart: boolean;
 }
 
-/** Invariant I14 in steps, each of which is one slow sync or pause and an election timeout. */
+/** Invariant I14 in steps, each of which is one slow sync or two pauses, and an election timeout. */
 const COMMIT_STEPS = 5;
 const ELECTION_STEPS = 20;
 const START_STEPS = 40;
@@ -69,7 +69,9 @@ export class SlowHardware {
 
   constructor(deps: SlowHardwareDeps) {
     this.deps = deps;
-    this.stepMs = deps.slowdown.ms + ELECTION_MS;
+    // The timers of a slow process advance by about one heartbeat interval in each pause.
+    const { of, ms } = deps.slowdown;
+    this.stepMs = (of === "all processes" ? 2 : 1) * ms + ELECTION_MS;
   }
 
   async run(): Promise<void> {
@@ -136,7 +138,8 @@ export class SlowHardware {
   private async expectCommit(steps: number, when: string): Promise<void> {
     const { nodes, events, runWhile } = this.deps;
     const last = Math.max(...nodes.map((node) => (node.isUp ? coreOf(node).log.lastIndex : 0)));
-    const hasCommitted = () => nodes.some((node) => node.leads && coreOf(node).log.committed > last);
+    const hasCommitted = () =>
+      nodes.some((node) => node.leads && coreOf(node).log.committed > last);
     const deadline = events.now + steps * this.stepMs;
     await runWhile(() => !hasCommitted() && events.now < deadline);
     assert(hasCommitted(), `no commit within ${steps} slow steps ${when}`);

@@ -164,8 +164,8 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "m.term >= core.term && mayVote(core, false) && isUpToDate(core, m)",
-        to: "m.term >= core.term && isUpToDate(core, m)",
+        from: "core.termIsDurable && mayVote(core, false)",
+        to: "core.termIsDurable",
       },
     ],
   },
@@ -236,8 +236,8 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: core,
-        from: "this.now + electionMs + random.below(electionMs)",
-        to: "this.now + electionMs",
+        from: " + random.below(electionMs)",
+        to: "",
       },
     ],
   },
@@ -286,7 +286,7 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: `  if (core.diskHangs && hasQuorumWithoutSelf(core)) return stepDown(core, leader);
+        from: `  if (core.diskHangsAt(core.now)) return stepDown(core, leader);
 `,
         to: "",
       },
@@ -309,8 +309,8 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: follower,
-        from: "if (core.mayCampaign && !core.diskHangs) startPreVote(core);",
-        to: "if (core.mayCampaign) startPreVote(core);",
+        from: "core.mayCampaign && !core.isWriting",
+        to: "core.mayCampaign",
       },
     ],
   },

@@ -30,8 +30,8 @@ export const recoveringNodes: readonly Mutation[] = [
       },
       {
         file: follower,
-        from: "core.recovering !== null || !core.hasJoined || core.diskHangs",
-        to: "!core.hasJoined || core.diskHangs",
+        from: "core.recovering !== null || !core.hasJoined) return false",
+        to: "!core.hasJoined) return false",
       },
     ],
   },
@@ -181,8 +181,8 @@ export const recoveringNodes: readonly Mutation[] = [
     edits: [
       {
         file: progress,
-        from: "if (matchIndex > this.ackedIndex) this.ackedIndex = matchIndex;",
-        to: "this.ackedIndex = asIndex(Math.max(matchIndex, this.matchIndex));",
+        from: "if (matchIndex > this.ackedIndex) {",
+        to: "this.ackedIndex = asIndex(Math.max(this.ackedIndex, this.matchIndex));\nif (matchIndex > this.ackedIndex) {",
       },
     ],
   },

@@ -179,6 +179,6 @@ export const unauthenticatedPeers: readonly Mutation[] = [
   {
     id: "E14-leadership-goes-round",
     breaks: "A leader with a slow disk transfers leadership, though the other disks are as slow.",
-    edits: [{ file: transfer, from: "log.durable < log.committed && ", to: "" }],
+    edits: [{ file: transfer, from: "core.diskLagsAt(now) && ", to: "" }],
   },
 ];

@@ -1,0 +1,78 @@
+/** Planted bugs: a cluster on slow disks. */
+import type { Mutation } from "../mutation.ts";
+
+const candidate = "src/core/raft/candidate.ts";
+const core = "src/core/raft/core.ts";
+const follower = "src/core/raft/follower.ts";
+const leader = "src/core/raft/leader.ts";
+const reconfigure = "src/core/raft/reconfigure.ts";
+const transfer = "src/core/raft/transfer.ts";
+
+export const slowDisks: readonly Mutation[] = [
+  {
+    id: "E17-equal-disks-hang",
+    breaks: "A leader steps down for a slow disk, though no quorum is faster.",
+    edits: [{ file: core, from: " && this.diskLagsAt(now);", to: ";" }],
+  },
+  {
+    id: "E17-any-lag-hangs",
+    breaks: "A disk counts as hung because it ends a write later than equally slow disks.",
+    edits: [{ file: core, from: " && this.writingMs(now) >= commitTimer.allowedMs(now)", to: "" }],
+  },
+  {
+    id: "E17-candidate-gives-up",
+    breaks: "A candidate begins a new campaign while a slow voter saves its vote.",
+    edits: [
+      { file: candidate, from: "else requestVotes(core, false);", to: "else startPreVote(core);" },
+    ],
+  },
+  {
+    id: "E17-slow-vote-same-timeout",
+    breaks: "The election timeout ignores how long a vote takes to save.",
+    edits: [
+      {
+        file: core,
+        from: "this.resetElectionTimer(2 * (this.now - at))",
+        to: "this.resetElectionTimer()",
+      },
+    ],
+  },
+  {
+    id: "E17-prevote-overtakes-vote",
+    breaks: "A node grants a pre-vote while it saves its vote for another candidate.",
+    edits: [
+      {
+        file: follower,
+        from: "core.termIsDurable && mayVote(core, false)",
+        to: "mayVote(core, false)",
+      },
+    ],
+  },
+  {
+    id: "E17-window-waits-for-disk",
+    breaks: "A follower with a full window gets no entries until its disk has synced.",
+    edits: [{ file: leader, from: "overdue && !sent", to: "false" }],
+  },
+  {
+    id: "E17-transfer-ignores-disks",
+    breaks: "A transfer ends before slow disks can complete it.",
+    edits: [
+      {
+        file: transfer,
+        from: "core.timeoutMs(core.commitTimer.allowedMs(core.now))",
+        to: "core.timeoutMs(0)",
+      },
+    ],
+  },
+  {
+    id: "E17-learner-never-keeps-up",
+    breaks: "No learner is promoted while every write takes longer than an election timeout.",
+    edits: [
+      {
+        file: reconfigure,
+        from: "Math.max(core.options.electionMs, core.commitTimer.allowedMs(core.now))",
+        to: "core.options.electionMs",
+      },
+    ],
+  },
+];
