@@ -42,6 +42,17 @@ describe("linearizable", () => {
     }
   });
 
+  test("a read goes to the new leader while the old one does not respond", async () => {
+    await start();
+    const old = await lab.leader();
+    await old.service.write(putOf("k", "v"), within());
+    const follower = await lab.follower();
+    lab.onCall = ({ to }) => (to === old.id ? new Promise(() => {}) : Promise.resolve());
+    const reading = read(follower, linearizable(20_000));
+    lab.cut(old.id);
+    expect(await reading).toMatchObject({ value: "v" });
+  });
+
   test("a follower batches reads, but never into a ReadIndex call already in flight", async () => {
     await start();
     const follower = await lab.follower();

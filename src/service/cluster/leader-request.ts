@@ -14,6 +14,8 @@ export interface LeaderRequestDeps {
 export interface LeaderRequestSteps {
   /** Must send the request to the leader, and later call the request's `retry` or `end`. */
   send(leader: NodeId): void;
+  /** Called when a new leader is known, but the request is still with an earlier one. */
+  onNewLeader?(): void;
   /** Called at the deadline, just before the request ends. */
   onDeadline(): void;
   /** Called when this node is removed from the cluster, after which it sees no more commits. */
@@ -29,6 +31,8 @@ export class LeaderRequest {
   readonly #stopTimer: () => void;
   readonly #stopListening: () => void;
   #stopRetry = noop;
+  /** The leader of the latest attempt. */
+  #asked: NodeId | null = null;
   #state: "waiting" | "asked" | "ended" = "waiting";
 
   constructor(deps: LeaderRequestDeps, deadline: Millis, steps: LeaderRequestSteps) {
@@ -38,6 +42,7 @@ export class LeaderRequest {
     this.#stopListening = leaders.listen(() => {
       if (this.#state === "waiting") this.attempt();
       else if (leaders.isRemoved) steps.onRemoved?.();
+      else if (leaders.leader !== null && leaders.leader !== this.#asked) steps.onNewLeader?.();
     });
     this.#stopTimer = clock.after(deadline - clock.now(), () => {
       try {
@@ -66,6 +71,7 @@ export class LeaderRequest {
     if (isRemoved && this.#steps.onRemoved !== undefined) return this.#steps.onRemoved();
     if (leader === null) return;
     this.#state = "asked";
+    this.#asked = leader;
     try {
       this.#steps.send(leader);
     } catch (error) {

@@ -96,8 +96,8 @@ export class ReadBarrier {
     const { leaders, node, readIndexes } = this.#deps;
     return new Promise((resolve, reject) => {
       let cancel: () => unknown = () => {};
+      let attempts = 0;
       const onIndex = (index: Index | null, proof: ReadProof) => {
-        if (request.isEnded) return;
         if (index === null) return request.retry();
         cancel = node.whenReached(index, () => {
           request.end();
@@ -106,8 +106,17 @@ export class ReadBarrier {
       };
       const request = new LeaderRequest(this.#deps, deadline, {
         send(leader) {
-          if (leader === leaders.self) node.readIndex(onIndex, wanted);
-          else cancel = readIndexes.submit(wanted, ({ index, proof }) => onIndex(index, proof));
+          const attempt = ++attempts;
+          const done = (index: Index | null, proof: ReadProof) => {
+            if (attempt === attempts && !request.isEnded) onIndex(index, proof);
+          };
+          if (leader === leaders.self) node.readIndex(done, wanted);
+          else cancel = readIndexes.submit(wanted, ({ index, proof }) => done(index, proof));
+        },
+        // The machine of the earlier leader may have stopped without closing its connections.
+        onNewLeader() {
+          cancel();
+          request.attempt();
         },
         onError: reject,
         onDeadline() {
@@ -200,8 +209,6 @@ function notReached({ revision: current }: KvStore, revision: number, why: strin
 }
 
 function notConfirmed(leader: NodeId | null): ServiceError {
-  if (leader === null) {
-    return new ServiceError("NO_LEADER", "no leader is known: an election is in progress");
-  }
+  if (leader === null) return new ServiceError("NO_LEADER", "no leader is known");
   return new ServiceError("READ_TIMEOUT", `the leader ${leader} did not confirm the read in time`);
 }
