@@ -1,11 +1,12 @@
 /** Renews leases in batches, and expires overdue leases and tokens. */
 import { must } from "../lib/assert.ts";
 import { hasAlarm, minAlarmEnd } from "../core/kv/alarms.ts";
-import { encodeCommand, LEASES_MAX } from "../core/kv/commands/command.ts";
+import { encodeCommand, LEASES_MAX, type PlainCommand } from "../core/kv/commands/command.ts";
 import type { Lease } from "../core/kv/leases.ts";
 import type { KvStore } from "../core/kv/store.ts";
 import type { LeaseId } from "../core/kv/mvcc/version.ts";
 import type { RaftNode } from "../core/driver/node.ts";
+import type { Term } from "../core/raft/types.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import { ServiceError } from "../net/request/errors.ts";
 import type { LeaderWatch } from "./cluster/leader-watch.ts";
@@ -75,7 +76,7 @@ export class Renewals {
 }
 
 export interface ExpiryDeps {
-  readonly node: Pick<RaftNode<unknown>, "submit" | "clusterTime">;
+  readonly node: Pick<RaftNode<unknown>, "submit" | "whenApplied" | "clusterTime">;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
@@ -102,22 +103,29 @@ const TOKEN_TICK_MS = 60_000;
 
 /** Expires leases and tokens while this node is the leader. Returns a stop function. */
 export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => void {
+  let pendingTerm: Term | null = null;
+  // One entry at a time: on a slow disk, every check would otherwise propose it again.
+  const propose = (command: PlainCommand): void => {
+    pendingTerm = leaders.now.term;
+    node.submit([encodeCommand(command)], (position) => {
+      if (typeof position === "string") pendingTerm = null;
+      else node.whenApplied(position, () => (pendingTerm = null));
+    });
+  };
   const poll = () => {
     const isLeader = leaders.leader === leaders.self;
     stopTimer = clock.after(
       isLeader && store.leases.size > 0 ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS,
       poll,
     );
-    if (!isLeader) return;
+    if (!isLeader || pendingTerm === leaders.now.term) return;
     const clusterTime = node.clusterTime();
     // As in etcd, a CORRUPT alarm freezes the keys. Overdue leases end when it is disarmed.
     const isFrozen = hasAlarm(store.alarms, "corrupt");
     const ids = isFrozen ? [] : store.leases.due(clusterTime, EXPIRED_KEYS_MAX);
     // If this entry is lost, the next check proposes it again. Expiring twice is harmless.
-    if (ids.length > 0) node.submit([encodeCommand({ type: "expire", ids })], () => {});
-    else if (clusterTime >= nextTick(store)) {
-      node.submit([encodeCommand({ type: "clock" })], () => {});
-    }
+    if (ids.length > 0) propose({ type: "expire", ids });
+    else if (clusterTime >= nextTick(store)) propose({ type: "clock" });
   };
   let stopTimer = clock.after(POLL_INTERVAL_MS, poll);
   return () => stopTimer();

@@ -1,6 +1,8 @@
 /** Lease expiry on the leader. */
 import { expect, onTestFinished, test } from "vitest";
+import { startExpiry } from "../../src/service/leases.ts";
 import { eventually } from "../support/until.ts";
+import { EventQueue } from "../verify/sim/events.ts";
 import { keyFor, Lab, putOf, within } from "./lab.ts";
 
 test("leases do not expire during a CORRUPT alarm, and expire once it is disarmed", async () => {
@@ -17,4 +19,28 @@ test("leases do not expire during a CORRUPT alarm, and expire once it is disarme
   expect(store.get(keyFor("k"))).not.toBeNull();
   await service.alarms.change({ ...alarm, isOn: false }, within());
   await eventually(() => expect(store.get(keyFor("k"))).toBeNull());
+});
+
+test("the leader does not propose an expiry again while it waits for the commit", () => {
+  const events = new EventQueue();
+  const clock = { after: (ms, run) => void events.after(ms, run) };
+  const applied: (() => void)[] = [];
+  const node = {
+    clusterTime: () => events.now,
+    submit: (_, done) => done({ index: 1, term: 1 }),
+    whenApplied: (_, done) => applied.push(done),
+  };
+  const leaders = { self: "n1", leader: "n1", now: { term: 1 } };
+  const store = { alarms: [], leases: { size: 1, due: () => [7] } };
+  const countAfterChecks = () => {
+    for (let check = 0; check < 10; check++) events.step();
+    return applied.length;
+  };
+  startExpiry({ node, store, leaders, clock });
+  expect(countAfterChecks()).toBe(1);
+  applied[0]();
+  expect(countAfterChecks()).toBe(2);
+  // The entry of an earlier term may have been replaced.
+  leaders.now.term = 3;
+  expect(countAfterChecks()).toBe(3);
 });
