@@ -31,6 +31,12 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** The options of a renewal, which does no harm if it arrives twice or late. */
+export interface RenewalCallOptions extends CallOptions {
+  /** After this long without a response, another attempt starts beside the first. */
+  readonly hedgeMs?: number;
+}
+
 /** A request with its retry policy. */
 export interface Call extends HttpRequest {
   /**
@@ -42,7 +48,7 @@ export interface Call extends HttpRequest {
   readonly waitMs?: number;
 }
 
-/** The minimum timeout of an attempt. Normally an attempt gets half of the remaining time. */
+/** The minimum wait for an attempt before the next. Normally that is half of the remaining time. */
 const ATTEMPT_MIN_MS = 1_000;
 /**
  * The minimum time left for a retry. A retry that times out would turn a definite rejection into an
@@ -57,7 +63,7 @@ const TIMEOUT_MAX_MS = 300_000;
  * time for which the cluster retains idempotency keys.
  */
 export const WRITE_RETRY_MAX_MS = 30_000;
-/** The maximum timeout of one write attempt, which leaves time for a retry. */
+/** The maximum wait for one write attempt, which leaves time for a retry. */
 const WRITE_ATTEMPT_MAX_MS = WRITE_RETRY_MAX_MS / 2;
 
 /** While a node has not responded to a request for this long, new requests go to the next one. */
@@ -72,14 +78,19 @@ const NODE_FAILURES = new Set([
 ]);
 
 /** A call that has no response yet. */
-interface PendingCall {
+interface PendingCall<Body = unknown> {
   readonly call: Call;
   /** The deadline of the call, by `now()`. */
   endsAt: number;
   /** The minimum remaining time for starting a retry. */
   readonly retryMinMs: number;
-  readonly signal: AbortSignal | undefined;
+  readonly hedgeMs: number | undefined;
+  readonly signal: AbortSignal;
   readonly failures: QuorateError[];
+  /** Attempts that continue beside later ones. On a slow cluster, the first one ends first. */
+  readonly slow: Promise<unknown>[];
+  /** Ends the call with the result of a slow attempt. */
+  readonly late: { resolve(body: Body): void; reject(error: QuorateError): void };
 }
 
 export class Caller {
@@ -121,33 +132,55 @@ export class Caller {
    * Sends a request with retries, and returns the JSON response. Rejects with QuorateError, whose
    * outcome is `unknown` if an attempt may have been applied and no later attempt ruled that out.
    */
-  async call<Body>(call: Call, options: CallOptions = {}): Promise<Body> {
-    const { timeoutMs = this.#timeoutMs, signal } = options;
+  async call<Body>(call: Call, options: RenewalCallOptions = {}): Promise<Body> {
+    const { timeoutMs = this.#timeoutMs, signal, hedgeMs } = options;
     signal?.throwIfAborted();
     if (this.#closing.signal.aborted) throw closedError("not_applied");
     const key = call.kind === "write" ? { "idempotency-key": randomUUID() } : {};
-    const pending: PendingCall = {
+    const endsAt = now() + checkedTimeout(timeoutMs) + (call.waitMs ?? 0);
+    const attempts = new LinkedController(signal);
+    const late = Promise.withResolvers<Body>();
+    const pending: PendingCall<Body> = {
       call: { ...call, headers: { ...call.headers, ...key } },
-      endsAt: now() + checkedTimeout(timeoutMs) + (call.waitMs ?? 0),
+      endsAt,
       retryMinMs: Math.min(RETRY_MIN_MS, timeoutMs / 10),
-      signal,
+      hedgeMs,
+      signal: attempts.signal,
       failures: [],
+      slow: [],
+      late,
     };
     this.#budget.earn();
+    try {
+      return await Promise.race([this.#sendWithRetries(pending), late.promise]);
+    } finally {
+      if (pending.slow.length > 0) attempts.abort();
+      attempts.unlink();
+    }
+  }
+
+  async #sendWithRetries<Body>(pending: PendingCall<Body>): Promise<Body> {
+    const { call, signal, failures } = pending;
     for (;;) {
+      const endpoint = this.#current;
       const turn = this.#turn;
-      const startedAt = now();
+      const retriesEndAt = call.kind === "write" ? now() + WRITE_RETRY_MAX_MS : pending.endsAt;
+      const { timeoutMs, hedgeMs } = attemptTimes(pending);
+      const attempt = this.#attempt(pending, timeoutMs).then(parseJsonBody<Body>);
       try {
-        return parseJsonBody<Body>(await this.#attempt(pending));
+        const isSlow = hedgeMs < timeoutMs && (await isPendingAfter(attempt, hedgeMs));
+        if (!isSlow || !this.#mayRetry(pending, timeoutError(endpoint), 0)) return await attempt;
+        keepSlowAttempt(pending, attempt, timeoutError(endpoint));
+        pending.endsAt = Math.min(pending.endsAt, retriesEndAt);
+        this.#failOver(turn);
       } catch (error) {
-        signal?.throwIfAborted();
+        signal.throwIfAborted();
         if (!(error instanceof QuorateError)) throw error;
-        pending.failures.push(error);
-        if (call.kind === "write" && error.outcome === "unknown") {
-          pending.endsAt = Math.min(pending.endsAt, startedAt + WRITE_RETRY_MAX_MS);
-        }
+        if (error.outcome === "unknown") pending.endsAt = Math.min(pending.endsAt, retriesEndAt);
         if (isTransient(error)) this.#failOver(turn);
-        await this.#backOffOrThrow(pending, error);
+        if (await this.#backOff(pending, error)) continue;
+        if (isTransient(error)) await Promise.all(pending.slow);
+        throw combineFailures(failures, call);
       }
     }
   }
@@ -176,7 +209,7 @@ export class Caller {
       const stream = new LinkedController(this.#closing.signal, signal);
       const timer = setTimeout(() => stream.abort(timeoutError(endpoint)), ms);
       try {
-        const opened = await this.#http.open(endpoint, request, stream.signal);
+        const opened = await this.#http.open(endpoint, withTimeout(request, ms), stream.signal);
         const chunks = this.#failOverAfterStream(opened.chunks, { turn, stream });
         await chunks.next();
         return { headers: opened.headers, chunks };
@@ -241,18 +274,11 @@ export class Caller {
     }
   }
 
-  async #attempt({ call, endsAt, signal }: PendingCall): Promise<HttpResponse> {
+  async #attempt({ call, signal }: PendingCall, ms: number): Promise<HttpResponse> {
     const endpoint = this.#current;
-    const { kind, waitMs = 0, ...request } = call;
-    const left = Math.max(1, endsAt - now());
-    const limit = waitMs + Math.max((left - waitMs) / 2, ATTEMPT_MIN_MS);
-    const most = kind === "write" ? WRITE_ATTEMPT_MAX_MS : Number.POSITIVE_INFINITY;
-    const ms = Math.ceil(Math.min(left, limit, most));
-    // The server's timeout is slightly shorter, so that its error arrives before the client's.
-    const serverMs = Math.max(1, Math.min(Math.floor(ms * 0.9), SERVER_TIMEOUT_MAX_MS));
-    const headers = { ...call.headers, "quorate-timeout-ms": String(serverMs) };
+    const { kind: _kind, waitMs = 0, ...request } = call;
     const response = this.#withTimeout(ms, { endpoint, signal }, (combined) => {
-      return this.#http.request(endpoint, { ...request, headers }, combined);
+      return this.#http.request(endpoint, withTimeout(request, ms), combined);
     });
     return waitMs > 0 ? response : this.#avoidWhileSilent(response);
   }
@@ -306,26 +332,81 @@ export class Caller {
     }
   }
 
-  /** Backs off before the next attempt. Throws the final error if the call must not be retried. */
-  async #backOffOrThrow(pending: PendingCall, error: QuorateError) {
-    const { failures, call, endsAt, retryMinMs, signal } = pending;
+  /** Records a failure, and backs off. Resolves to false if the call must not be retried. */
+  async #backOff(pending: PendingCall, error: QuorateError): Promise<boolean> {
+    const { failures, call, endsAt, signal } = pending;
+    failures.push(error);
     const isUnsent = error.code === "UNREACHABLE";
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
     const lastRound = failures.slice(-this.#endpoints.length);
     const isAllUnreachable =
       lastRound.length === this.#endpoints.length &&
       lastRound.every(({ code }) => code === "UNREACHABLE");
-    if (!mayRepeat || isAllUnreachable) throw combineFailures(failures, call);
-    if (isUnsent && now() < endsAt) return; // An unsent request adds no load: it needs no backoff.
+    if (!mayRepeat || isAllUnreachable) return false;
+    // An unsent request adds no load: it needs no backoff.
+    if (isUnsent && now() < endsAt) return true;
     const ms = backoffMs(failures.length);
-    const isLate = now() + ms + retryMinMs >= endsAt;
-    const isFirst = failures.find(({ code }) => code !== "UNREACHABLE") === error;
-    const isFree = isFirst && NODE_FAILURES.has(error.code);
-    if (isLate || !(isFree || this.#budget.spend())) throw combineFailures(failures, call);
+    if (!this.#mayRetry(pending, error, ms)) return false;
     await pause(ms, signal);
     // After a suspend, the cluster may have forgotten the idempotency key.
-    if (now() >= endsAt) throw combineFailures(failures, call);
+    return now() < endsAt;
   }
+
+  /** Whether the deadline and the budget allow another attempt after `delayMs`. */
+  #mayRetry(pending: PendingCall, error: QuorateError, delayMs: number): boolean {
+    const { failures, endsAt, retryMinMs } = pending;
+    if (now() + delayMs + retryMinMs >= endsAt) return false;
+    const isFirst = failures.every((each) => each === error || each.code === "UNREACHABLE");
+    return (isFirst && NODE_FAILURES.has(error.code)) || this.#budget.spend();
+  }
+}
+
+/** The timeout of the next attempt, and how long it runs alone. */
+function attemptTimes(pending: PendingCall): { timeoutMs: number; hedgeMs: number } {
+  const { kind, waitMs = 0 } = pending.call;
+  const timeoutMs = Math.ceil(Math.max(1, pending.endsAt - now()));
+  if (kind === "once") return { timeoutMs, hedgeMs: timeoutMs };
+  const halfMs = Math.ceil(waitMs + Math.max((timeoutMs - waitMs) / 2, ATTEMPT_MIN_MS));
+  const hedgeMs = Math.min(halfMs, pending.hedgeMs ?? halfMs);
+  if (kind === "write") {
+    return {
+      timeoutMs: Math.min(timeoutMs, WRITE_RETRY_MAX_MS),
+      hedgeMs: Math.min(hedgeMs, WRITE_ATTEMPT_MAX_MS),
+    };
+  }
+  // Without an idempotency key, an attempt that outlives its call could undo a later change.
+  const mayOverlap = kind === "read" || pending.hedgeMs !== undefined;
+  return { timeoutMs: mayOverlap ? timeoutMs : Math.min(timeoutMs, halfMs), hedgeMs };
+}
+
+async function isPendingAfter(attempt: Promise<unknown>, ms: number): Promise<boolean> {
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  const timer = setTimeout(resolve, ms, true);
+  return Promise.race([attempt.then(() => false), promise]).finally(() => clearTimeout(timer));
+}
+
+/** Lets an attempt continue. It counts as `timeout` until it ends, and may still end the call. */
+function keepSlowAttempt<Body>(
+  pending: PendingCall<Body>,
+  attempt: Promise<Body>,
+  timeout: QuorateError,
+): void {
+  const { failures, call, late } = pending;
+  failures.push(timeout);
+  const onError = (error: unknown): void => {
+    if (!(error instanceof QuorateError)) return;
+    failures[failures.indexOf(timeout)] = error;
+    if (isTransient(error)) return;
+    // The latest attempt may still be running.
+    late.reject(combineFailures([...failures, timeout, error], call));
+  };
+  pending.slow.push(attempt.then((body) => late.resolve(body), onError));
+}
+
+/** The server's timeout is slightly shorter, so that its error arrives before the client's. */
+function withTimeout(request: HttpRequest, ms: number): HttpRequest {
+  const serverMs = Math.max(1, Math.min(Math.floor(ms * 0.9), SERVER_TIMEOUT_MAX_MS));
+  return { ...request, headers: { ...request.headers, "quorate-timeout-ms": String(serverMs) } };
 }
 
 /**

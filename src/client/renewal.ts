@@ -4,7 +4,7 @@
  * The cluster starts the TTL when it applies a renewal. The client starts it on a monotonic clock
  * before it sends the request, so the client's deadline always comes first.
  */
-import type { CallOptions } from "./caller.ts";
+import type { RenewalCallOptions } from "./caller.ts";
 import { now, sleepUntil } from "./clock.ts";
 import { QuorateError } from "./error.ts";
 import { LinkedController } from "./linked-controller.ts";
@@ -18,7 +18,7 @@ export interface Lifetime {
 
 export interface RenewalOptions {
   /** Sends one renewal, and rejects if it fails. */
-  readonly renew: (options: CallOptions) => Promise<unknown>;
+  readonly renew: (options: RenewalCallOptions) => Promise<unknown>;
   /** Called after each successful renewal, with the time when it was sent. */
   readonly onRenewed: (startedAt: number) => void;
   /** Whether the first renewal is sent at once. */
@@ -32,11 +32,11 @@ export interface RenewalOptions {
 const SAFE_SHARE = 0.95;
 /** The fraction of the TTL after which to renew. It leaves time for several attempts. */
 const RENEW_SHARE = 1 / 3;
-/** The timeout of one attempt as a fraction of the TTL. It leaves time to try another node. */
-const ATTEMPT_SHARE = 1 / 4;
-/** The minimum timeout of an attempt, which tolerates a briefly slow disk. */
+/** How long an attempt runs alone, as a fraction of the TTL. It leaves time to try other nodes. */
+const ATTEMPT_SHARE = 1 / 8;
+/** The minimum for that time, which tolerates a briefly slow disk. */
 const ATTEMPT_MIN_MS = 500;
-/** The maximum timeout of an attempt, so that failover stays fast with long TTLs. */
+/** The maximum timeout of a call, so that failover stays fast with long TTLs. */
 const ATTEMPT_MAX_MS = 10_000;
 /** The delay between attempts as a fraction of the TTL. */
 const PAUSE_SHARE = 1 / 20;
@@ -84,14 +84,14 @@ export async function keepRenewed(lifetime: Lifetime, options: RenewalOptions): 
 async function renewOnce(lifetime: Lifetime, { renew, signal }: RenewalOptions): Promise<number> {
   const { ttlMs } = lifetime;
   const until = guaranteedValidUntil(lifetime);
-  const attemptMs = Math.min(Math.max(ttlMs * ATTEMPT_SHARE, ATTEMPT_MIN_MS), ATTEMPT_MAX_MS);
+  const hedgeMs = Math.max(ttlMs * ATTEMPT_SHARE, ATTEMPT_MIN_MS);
   const pauseMs = Math.min(ttlMs * PAUSE_SHARE, ATTEMPT_MAX_MS);
   let failure = new Error("the time for a renewal has passed");
   for (let startedAt = now(); startedAt < until && !signal.aborted; startedAt = now()) {
     const attempt = new LinkedController(signal);
-    const timeoutMs = Math.max(1, Math.min(until - startedAt, attemptMs));
+    const timeoutMs = Math.max(1, Math.min(until - startedAt, ATTEMPT_MAX_MS));
     try {
-      const renewed = renew({ timeoutMs, signal: attempt.signal }).then(() => true);
+      const renewed = renew({ timeoutMs, hedgeMs, signal: attempt.signal }).then(() => true);
       // Uses a separate timer, so that a hanging renewal cannot delay the rejection.
       if (await Promise.race([renewed, sleepUntil(until, attempt.signal)])) return startedAt;
     } catch (error) {

@@ -47,6 +47,63 @@ test.each([
   expect((await calls).filter(({ status }) => status === "fulfilled")).toHaveLength(moved);
 });
 
+const WRITE = { kind: "write", method: "PUT", path: "/" } as const;
+
+/** A call to a node that holds its requests. Resolves once a second attempt has arrived. */
+async function slowCall(call) {
+  const held: ServerResponse[] = [];
+  const caller = new Caller({
+    endpoints: [await serve((each) => held.push(each))],
+    timeoutMs: 20_000,
+  });
+  onTestFinished(() => caller.close());
+  const result = caller.call(call, { hedgeMs: 20 }).catch((error) => error);
+  await until("the node has two attempts", () => held.length >= 2);
+  return { result, held };
+}
+
+test.each([READ, WRITE])("a slow $kind succeeds by its first attempt", async (call) => {
+  const { result, held } = await slowCall(call);
+  const keys = held.map(({ req }) => req.headers["idempotency-key"]);
+  expect(new Set(keys).size).toBe(1);
+  respond(held[0], "first");
+  expect(await result).toBe("first");
+  await until("the other attempt is canceled", () => held[1].destroyed);
+});
+
+test.each([
+  ["PRECONDITION_FAILED", 412, "not_applied"],
+  ["PERMISSION_DENIED", 403, "unknown"],
+])("%s for a slow attempt ends the call", async (code, status, outcome) => {
+  const { result, held } = await slowCall(WRITE);
+  respond(held[0], { code, error: "no", outcome: "not_applied" }, status);
+  expect(await result).toMatchObject({ code, outcome });
+});
+
+test("a call waits for its slow attempt after the later ones have failed", async () => {
+  const held: ServerResponse[] = [];
+  const first = await serve((response) =>
+    held.length === 0 ? held.push(response) : response.destroy(),
+  );
+  const caller = new Caller({ endpoints: [first], timeoutMs: 20_000 });
+  onTestFinished(() => caller.close());
+  // Other calls use up the retry budget, so the failure of the second attempt is final.
+  const slow = caller.call(WRITE, { hedgeMs: 20 });
+  await until("the node has the request", () => held.length === 1);
+  await Promise.allSettled(Array.from({ length: CALLS }, () => caller.call(READ)));
+  respond(held[0], "first");
+  expect(await slow).toBe("first");
+});
+
+test("a call that cannot be repeated gets its whole timeout", async () => {
+  const url = await serve((response) =>
+    respond(response, response.req.headers["quorate-timeout-ms"]),
+  );
+  const caller = new Caller({ endpoints: [url], timeoutMs: 60_000 });
+  onTestFinished(() => caller.close());
+  expect(Number(await caller.call({ ...WRITE, kind: "once" }))).toBeGreaterThan(30_000);
+});
+
 test("new requests avoid a silent node until it responds", async () => {
   const { caller, held } = await twoNodes();
   const slow = caller.call(READ);
