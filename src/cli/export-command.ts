@@ -1,6 +1,7 @@
 /** `quorate export`: prints the keys at one revision, in the format of `quorate import json`. */
 import { Buffer } from "node:buffer";
 import type { Command } from "commander";
+import { QuorateError } from "../client/error.ts";
 import type { QuorateClient } from "../client/index.ts";
 import {
   type EtcdGateway,
@@ -10,7 +11,7 @@ import {
   type KeysPage,
   gatewayPrefixRange,
 } from "./etcd-gateway.ts";
-import { EXIT_CODES, interruptible } from "./exit.ts";
+import { CommandError, EXIT_CODES, interruptible } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import { historyAt } from "./history.ts";
 import { truncate, type ListItem, Output, valueToJson } from "./output.ts";
@@ -52,9 +53,25 @@ export function addExportCommand(program: Command): void {
     .addHelpText("after", NOTES)
     .action((prefix: string, { at, ...flags }: CommonOptions & { readonly at?: Date }) => {
       return withSession({ output: "json", ...flags }, "copy", (session) => {
-        return interruptible((signal) => exportKeys(session, { prefix, at }, signal));
+        return interruptible((signal) =>
+          exportKeys(session, { prefix, at }, signal).catch((error: unknown) =>
+            explainFailure(session, error, signal),
+          ),
+        );
       });
     });
+}
+
+/** The gateway only times out. If the node has no leader, its own API says why. */
+async function explainFailure(
+  { caller }: Session,
+  error: unknown,
+  signal: AbortSignal,
+): Promise<never> {
+  if (!(error instanceof CommandError)) throw error;
+  const call = { kind: "once", method: "GET", path: "/v1/cluster/leader" } as const;
+  const cause = await caller.call(call, { signal }).catch((failure: unknown) => failure);
+  throw cause instanceof QuorateError && cause.code === "NO_LEADER" ? cause : error;
 }
 
 /** Prints the keys with a prefix. Rejects with CommandError or QuorateError. */

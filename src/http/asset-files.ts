@@ -67,14 +67,24 @@ export async function readAsset(name: string): Promise<Uint8Array | null> {
     return MODULES.includes(anchor) ? withRelativeImports(bytes) : bytes;
   }
   const shared = SHARED_FILES.get(name);
-  if (shared !== undefined)
-    return Buffer.from(stripTypeScriptTypes(await readFile(shared, "utf8")));
+  if (shared !== undefined) return Buffer.from(withoutTypes(await readFile(shared, "utf8")));
   if (!UI_FILE.test(name)) return null;
   try {
     return await readFile(join(UI_FOLDER, name));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
     throw error;
+  }
+}
+
+/** Node.js would print an ExperimentalWarning, on which an operator cannot act. */
+function withoutTypes(source: string): string {
+  const emitWarning = process.emitWarning.bind(process);
+  process.emitWarning = () => {};
+  try {
+    return stripTypeScriptTypes(source);
+  } finally {
+    process.emitWarning = emitWarning;
   }
 }
 

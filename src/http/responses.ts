@@ -51,6 +51,16 @@ interface BufferedResponse extends HttpResponse {
 const RETRY_AFTER = "1";
 const JSON_TYPE = "application/json; charset=utf-8";
 const NO_LEADERSHIP = { leader: null, term: 0 } as const;
+/** The errors that a lost quorum explains. */
+const NEED_QUORUM: ReadonlySet<Failure["code"]> = new Set([
+  "NO_LEADER",
+  "NOT_READY",
+  "TOO_STALE",
+  "READ_TIMEOUT",
+  "COMMIT_TIMEOUT",
+  "FORWARD_FAILED",
+  "REVISION_NOT_REACHED",
+]);
 
 /** Sends the responses of this node. */
 export class Responder {
@@ -102,7 +112,8 @@ export class Responder {
 
   fail(request: FastifyRequest, reply: FastifyReply, error: Failure): void {
     const { leader, term } = this.#gate.service?.leadership ?? NO_LEADERSHIP;
-    const body = errorBody(error, { leader, term, requestId: request.id });
+    const cause = NEED_QUORUM.has(error.code) ? this.#gate.lostQuorum : null;
+    const body = errorBody(error, { leader, term, requestId: request.id, cause });
     if (isTransient(error) && request.method === "GET" && acceptsEvents(request.headers)) {
       return this.write(request, reply, errorEvent(error, body));
     }
@@ -182,11 +193,16 @@ function addTo(list: string[], headers: Headers): void {
 /** The body of every error. */
 function errorBody(
   error: Failure,
-  about: { readonly leader: string | null; readonly term: number; readonly requestId: string },
+  about: {
+    readonly leader: string | null;
+    readonly term: number;
+    readonly requestId: string;
+    readonly cause?: string | null;
+  },
 ): string {
   return JSON.stringify({
     code: error.code,
-    error: error.message,
+    error: about.cause ? `${error.message}; ${about.cause}` : error.message,
     retryable: error.retryable,
     outcome: error.outcome,
     leader: about.leader,

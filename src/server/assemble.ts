@@ -110,10 +110,21 @@ export async function openNode(
   });
   const parts = { disk, self, peerRegistry, transport, peers, opened, store, leaders, service };
   raftEvents.on("configuration", (now) => onConfiguration(parts, now, context));
+  logMembership(raftEvents, log);
   raftEvents.on("status", (now, before) => onStatus(parts, { now, before }, context));
   forwardToRaft(peerEvents, parts);
   updatePeers(parts);
   return { parts, peerEvents };
+}
+
+/** Updates of profiles are configurations too, but change nothing that the message shows. */
+function logMembership(raftEvents: RaftEvents, log: Log): void {
+  let logged = "";
+  raftEvents.on("configuration", (now) => {
+    const message = membershipMessage(now);
+    if (message !== logged) log.info(message);
+    logged = message;
+  });
 }
 
 function forwardToRaft(peerEvents: PeerEvents, { opened: { node } }: NodeComponents): void {
@@ -125,7 +136,6 @@ function onConfiguration(parts: NodeComponents, now: CurrentConfiguration, conte
   const { store, service, leaders } = parts;
   updatePeers(parts);
   store.guard.contained("a membership request", () => service.members.update());
-  context.log.info(membershipMessage(now));
   context.monitoring.eventLog.onConfiguration(now, leaders.leader);
   recordVoterCount(parts, now);
 }

@@ -10,10 +10,11 @@ import type { Context } from "./context.ts";
 import { startMemberDiscovery } from "./members/moved-members.ts";
 import { publishPeerUrl } from "./members/own-membership.ts";
 import { publishProfile } from "./members/own-profile.ts";
-import { warnIfNoLeader, watchMembers } from "./members/reachability.ts";
+import { warnIfNoLeader, watchQuorum } from "./members/lost-quorum.ts";
+import { watchMembers } from "./members/reachability.ts";
 import type { NodeComponents } from "./components.ts";
 import { startDivergenceCheck } from "./quarantine.ts";
-import { statusMessage } from "./status-messages.ts";
+import { statusMessage, stuckDiskMessage } from "./status-messages.ts";
 import { watchSpace } from "./space-monitor.ts";
 
 /** How often the other nodes are asked for their client URLs. */
@@ -31,6 +32,7 @@ export function startBackgroundJobs(parts: NodeComponents, gate: Gate, context: 
     stopPretenuring();
     jobs.every("the read probe", READ_PROBE_INTERVAL_MS, () => parts.service.readProbe.run());
   });
+  watchQuorum(parts, gate, context);
   startMembershipJobs(parts, context);
   startMaintenanceJobs(parts, context);
 }
@@ -54,6 +56,11 @@ function startMaintenanceJobs(parts: NodeComponents, context: Context): void {
   const { config, log, jobs, backupTarget, security } = context;
   const { opened, service } = parts;
   watchSpace(parts, context);
+  const { silenceMs } = service.timeouts;
+  jobs.every("the disk check", silenceMs, () => {
+    const { writingMs } = opened.node.status();
+    if (writingMs >= silenceMs) log.warn(stuckDiskMessage(writingMs));
+  });
   jobs.every("the scrub", SCRUB_STEP_MS, () => opened.scrub.step());
   jobs.every("the renewal of certificates", SELF_SIGNED_INTERVAL_MS, security.renewSelfSigned);
   const collector = new IdleCollector({

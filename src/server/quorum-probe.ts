@@ -1,4 +1,5 @@
 /** Checks whether a node without a leader can reach enough voters to elect one. */
+import { isVoter } from "../core/raft/membership.ts";
 import { quorumReached } from "../core/raft/quorum.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import { asCallError } from "../service/cluster/leader-calls.ts";
@@ -10,14 +11,21 @@ type Prober = Pick<NodeComponents, "opened" | "transport">;
 
 /** Resolves to whether this node has a leader, or reaches enough voters to elect one. */
 export async function canReachQuorum(parts: Prober, timeoutMs: number): Promise<boolean> {
+  const missing = await missingForQuorum(parts, timeoutMs);
+  return missing.length === 0 || parts.opened.node.status().leader !== null;
+}
+
+/** Resolves to the voters that are unavailable, or to none if the others are a quorum. */
+export async function missingForQuorum(parts: Prober, timeoutMs: number): Promise<NodeId[]> {
   const { node } = parts.opened;
   const { id: self, configuration } = node.status();
   const peers = configuration.members.map(({ id }) => id).filter((id) => id !== self);
   const votes = await Promise.all(peers.map((peer) => canVote(parts, peer, timeoutMs)));
   const voting = new Set(peers.filter((_, at) => votes[at]));
-  const { leader, isRecovering, isRolledBack, diskHangs } = node.status();
+  const { isRecovering, isRolledBack, diskHangs } = node.status();
   if (!isRecovering && !isRolledBack && !diskHangs) voting.add(self);
-  return leader !== null || quorumReached(configuration, (id) => (voting.has(id) ? 1 : 0)) > 0;
+  if (quorumReached(configuration, (id) => (voting.has(id) ? 1 : 0)) > 0) return [];
+  return [...peers, self].filter((id) => isVoter(configuration, id) && !voting.has(id));
 }
 
 /** Whether the peer is up and can vote. The hello call also detects a rollback of this node. */

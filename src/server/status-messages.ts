@@ -34,17 +34,16 @@ export function roleChangeMessage(now: RaftStatus, before: RaftStatus): string {
   }
 }
 
-/** Describes a new or committed configuration as `{voters|outgoing voters+learners}`. */
-export function membershipMessage({
-  configuration,
-  index,
-  isCommitted,
-}: CurrentConfiguration): string {
+/** Describes the last change of members as `{voters|outgoing voters+learners}`. */
+export function membershipMessage(now: CurrentConfiguration): string {
+  const { configuration, index, changedAt } = now;
   const { voters, outgoing, learners } = configuration;
+  // An update of a profile follows only a committed change.
+  const isCommitted = now.isCommitted || changedAt < index;
   const before = outgoing.length > 0 ? `|${outgoing.join()}` : "";
   const after = learners.length > 0 ? `+${learners.join()}` : "";
   const state = isCommitted ? "committed" : "not yet committed";
-  return `members {${voters.join()}${before}${after}} by entry ${index}: ${state}`;
+  return `members {${voters.join()}${before}${after}} by entry ${changedAt}: ${state}`;
 }
 
 export function statusMessage(raft: RaftStatus, store: StoreStatus): string {
@@ -84,6 +83,10 @@ export function snapshotMessage(event: SnapshotEvent): string {
   }
 }
 
+export function stuckDiskMessage(ms: number): string {
+  return `the disk is not responding: a write has been pending for ${Math.round(ms / 1_000)} s`;
+}
+
 /** Warns of an fsync that takes more than half of the election timeout. */
 export class SlowDisk {
   readonly #limitMs: number;
@@ -92,10 +95,7 @@ export class SlowDisk {
   constructor(log: Log, electionMs: number) {
     this.#limitMs = electionMs / 2;
     this.#warn = throttled((ms) =>
-      log.warn(
-        `the disk or the machine is slow: an fsync took ${Math.round(ms)} ms. A leader whose ` +
-          `disk takes ${2 * electionMs} ms gives up leadership`,
-      ),
+      log.warn(`the disk or the machine is slow: an fsync took ${Math.round(ms)} ms`),
     );
   }
 

@@ -18,6 +18,8 @@ export class Gate {
   quarantined: string | null = null;
   /** If this node was removed from the cluster, the reason for rejecting all requests. */
   removed: string | null = null;
+  /** While this node cannot reach a quorum, the reason why requests fail or time out. */
+  lostQuorum: string | null = null;
   readonly health: Health = new Health(this);
   #service: KvService | null = null;
   readonly #startCallbacks: (() => void)[] = [];

@@ -65,6 +65,7 @@ interface Lifecycle {
   readonly isStopping: boolean;
   readonly quarantined: string | null;
   readonly removed: string | null;
+  readonly lostQuorum: string | null;
 }
 
 interface CheckedService {
@@ -72,7 +73,7 @@ interface CheckedService {
   readonly leadership: Pick<RaftStatus, "leader">;
   readonly scheduler: Pick<Scheduler, "clock">;
   readonly timeouts: Pick<Timeouts, "requestMs">;
-  checks(): readonly Check[];
+  checks(lostQuorum: string | null): readonly Check[];
   raftStatus(): RaftStatus;
   tryCatchUp(timeoutMs: number): Promise<boolean>;
 }
@@ -83,20 +84,21 @@ interface Progress {
   /** Whether the node has had no leader for longer than a normal election takes. */
   readonly isCutOff: boolean;
   readonly servesReads: boolean;
+  readonly lostQuorum: string | null;
 }
 
 /** The readiness checks of a running service. If one fails, requests would block. */
 export function serviceChecks(
   { leader, isRecovering, diskHangs }: Pick<RaftStatus, "leader" | "isRecovering" | "diskHangs">,
   store: KvStore,
-  { isCaughtUp, isCutOff, servesReads }: Progress,
+  { isCaughtUp, isCutOff, servesReads, lostQuorum }: Progress,
 ): readonly Check[] {
   const space = hasAlarm(store.alarms, "noSpace") ? NOSPACE_MESSAGE : spaceWarning(store);
   // A node that is cut off fails only `leader`, which a probe for stale reads can exclude.
   const isLagging = !servesReads && !isCutOff;
   return [
     // Requests wait for an election, so it must not take all nodes out of a load balancer.
-    { name: "leader", ok: leader !== null || (isCaughtUp && !isCutOff) },
+    { name: "leader", ok: leader !== null || (isCaughtUp && !isCutOff), why: lostQuorum },
     { name: "caught-up", ok: isCaughtUp && !isLagging, why: isLagging ? READS_TIME_OUT : null },
     { name: "certain", ok: !isRecovering },
     { name: "disk", ok: !diskHangs },
@@ -128,7 +130,7 @@ export class Health {
     const { service, isStarted, waitingMessage, isStopping, quarantined, removed } = this.#node;
     return [
       { name: "started", ok: isStarted, why: waitingMessage },
-      ...(service?.checks() ?? []),
+      ...(service?.checks(this.#node.lostQuorum) ?? []),
       { name: "not-stopping", ok: !isStopping },
       { name: "same-state", ok: quarantined === null, why: quarantined },
       { name: "member", ok: removed === null, why: removed },

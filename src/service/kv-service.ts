@@ -423,12 +423,13 @@ export class KvService {
     this.#caughtUpCallbacks.push(run);
   }
 
-  checks(): readonly Check[] {
+  checks(lostQuorum: string | null = null): readonly Check[] {
     const status = { ...this.raftStatus(), leader: this.leadership.leader };
     return serviceChecks(status, this.#deps.store, {
       isCaughtUp: this.#isCaughtUp,
       isCutOff: this.leaderLoss.isCutOff,
       servesReads: this.readProbe.isPassing,
+      lostQuorum,
     });
   }
 

@@ -74,5 +74,5 @@ test("warnings about slow fsyncs are throttled", () => {
   disk.onSync(250);
   disk.onSync(251);
   disk.onSync(900);
-  expect(lines).toEqual([expect.stringMatching(/an fsync took 251 ms.* takes 1000 ms/)]);
+  expect(lines).toEqual([expect.stringMatching(/an fsync took 251 ms/)]);
 });

@@ -211,7 +211,7 @@ export class Lab {
     });
     if (opened instanceof Error) throw opened;
     const { node, raft } = opened;
-    // With the lab's short timeouts, one slow fsync would count as a hung disk and end a term.
+    // With the lab's short timeouts, one slow fsync of the leader would end its term.
     raft.core.writingMs = () => 0;
     const retention = { ageMs: 300_000, bytesMax: 64 * MIB };
     const settings = { retention, valueBytesMax: MIB, requestsPerSecond: null };

@@ -317,5 +317,5 @@ function serializeMember({ progress, ...view }: MemberView) {
 function leaderOf(service: KvService): HttpResponse {
   const { leader: name, term } = service.leadership;
   if (name !== null) return jsonResponse({ leader: name, client_url: service.leaderUrl, term });
-  throw new ServiceError("NO_LEADER", "no leader is known: an election is in progress");
+  throw new ServiceError("NO_LEADER", "no leader is known");
 }

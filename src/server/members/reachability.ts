@@ -1,6 +1,5 @@
 /** Warns if members of a cluster do not reach each other. */
 import type { Config } from "../config/config.ts";
-import { nodeClock } from "../../lib/node-clock.ts";
 import type { Jobs } from "../../lib/node-jobs.ts";
 import { urlHostname } from "../../lib/node-tls.ts";
 import type { NodeId } from "../../core/raft/types.ts";
@@ -44,30 +43,6 @@ export class SilentMembers {
   }
 }
 
-/** Detects a lost quorum: this node had a leader, and no election brings another. */
-export class QuorumLoss {
-  readonly #limitMs: number;
-  #hadLeader = false;
-  /** The first check since the last leader that found none. */
-  #noLeaderAt: number | null = null;
-  #isLost = false;
-
-  constructor(limitMs: number) {
-    this.#limitMs = limitMs;
-  }
-
-  /** Returns the text of an event, without its subject, or null if nothing has changed. */
-  update(hasLeader: boolean, now: number): string | null {
-    const wasLost = this.#isLost;
-    const seconds = Math.round((now - (this.#noLeaderAt ?? now)) / 1_000);
-    if (hasLeader) [this.#hadLeader, this.#noLeaderAt] = [true, null];
-    else if (this.#hadLeader) this.#noLeaderAt ??= now;
-    this.#isLost = now - (this.#noLeaderAt ?? now) > this.#limitMs;
-    if (this.#isLost === wasLost) return null;
-    return this.#isLost ? "has lost the quorum" : `has a quorum again after ${seconds} s`;
-  }
-}
-
 export function silentMemberWarning({ name, peerUrl }: MemberContact, silenceMs: number): string {
   return (
     `${name} has been silent for ${silenceMs / 1_000} s: is it running, and can it be reached ` +
@@ -75,19 +50,16 @@ export function silentMemberWarning({ name, peerUrl }: MemberContact, silenceMs:
   );
 }
 
-/** Reports a lost quorum, and unreachable members while this node is the leader. */
+/** Reports unreachable members while this node is the leader. */
 export function watchMembers(
-  { service, leaders }: NodeComponents,
+  { service }: NodeComponents,
   { log, config, monitoring, jobs }: WatchMembersOptions,
 ): void {
   const { eventLog } = monitoring;
   const quiet = new SilentMembers(QUIET_ELECTIONS * config.electionMs);
   const { silenceMs } = service.timeouts;
   const silent = new SilentMembers(silenceMs);
-  const quorum = new QuorumLoss(QUIET_ELECTIONS * config.electionMs);
   jobs.every("the reachability check", CHECK_INTERVAL_MS, () => {
-    const news = quorum.update(leaders.leader !== null, nodeClock.now());
-    if (news !== null) eventLog.add(`${leaders.self} ${news}`);
     const { members } = service.members.view();
     for (const member of silent.update(members).silent)
       log.warn(silentMemberWarning(member, silenceMs));
@@ -102,23 +74,6 @@ export interface WatchMembersOptions {
   readonly jobs: Jobs;
   readonly config: Config;
   readonly monitoring: { readonly eventLog: EventLog };
-}
-
-/** Warns if no leader contacts a node that has just started. */
-export function warnIfNoLeader(
-  { self, leaders, service }: NodeComponents,
-  { log, jobs, config }: WatchMembersOptions,
-): void {
-  const from = nodeClock.now();
-  const job = jobs.every("the wait for a leader", CHECK_INTERVAL_MS, () => {
-    if (leaders.leader !== null) return job.cancel();
-    if (nodeClock.now() - from < service.timeouts.silenceMs) return;
-    log.warn(
-      `no leader has reached this node: can the others reach ${self.peerUrl}? It listens on ` +
-        `${config.peerListen.map(formatAddress).join()}, and a majority must be running`,
-    );
-    job.cancel();
-  });
 }
 
 /** Returns a warning if this node listens only on loopback but advertises another host. */

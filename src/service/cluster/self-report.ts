@@ -1,5 +1,6 @@
 /** Builds this node's status report, which any node can fetch for the cluster overview. */
 import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftStatus } from "../../core/raft/status.ts";
 import type { NodeEvent, NodeReport } from "../../net/peer/report-codec.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
@@ -29,6 +30,7 @@ export interface StoreTotals extends QuotaUsage {
 export interface ReportedService {
   readonly members: Pick<Members, "view">;
   readonly load: ClientRequestStats;
+  readonly timeouts: Pick<Timeouts, "silenceMs">;
   readonly consistencyCheck: ConsistencyCheck;
   readonly watches: {
     readonly count: number;
@@ -100,12 +102,12 @@ export class SelfReport {
     else if (this.#leadership?.term !== term) this.#leadership = { term, from: clock.now() };
   }
 
-  #problem({ isRecovering, diskHangs }: RaftStatus): string | null {
+  #problem({ isRecovering, diskHangs, writingMs }: RaftStatus): string | null {
     const { service } = this.#deps;
     const { consistencyCheck } = service;
     if (consistencyCheck.isCorrupt) return "its state differs from the majority's";
     if (isRecovering) return "it is recovering lost data from the other members";
-    if (diskHangs) return "its disk is not responding";
+    if (diskHangs || writingMs >= service.timeouts.silenceMs) return "its disk is not responding";
     const { bytes, isDiskLow } = consistencyCheck.capacity;
     if (isDiskLow) return "its disk is nearly full";
     const usage = service.storeStatus();

@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import {
   silentMemberWarning,
-  QuorumLoss,
   SilentMembers,
   loopbackListenerWarning,
 } from "../../../src/server/members/reachability.ts";
@@ -65,13 +64,4 @@ test.each([
 ])("--peer-listen %s with --peer-url %s causes no warning", (listen, url) => {
   const flags = { "peer-listen": listen, "peer-url": url, insecure: "true" };
   expect(loopbackListenerWarning(configWith(flags))).toBeNull();
-});
-
-test("a lost quorum is reported once, and a slow start or an election is not reported", () => {
-  const quorum = new QuorumLoss(1_500);
-  const news = Array.from("---L--L-----LL", (seen, at) => quorum.update(seen === "L", 1_000 * at));
-  expect(Object.entries(news).filter(([, text]) => text !== null)).toEqual([
-    ["9", "has lost the quorum"],
-    ["12", "has a quorum again after 5 s"],
-  ]);
 });
