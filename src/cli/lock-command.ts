@@ -4,6 +4,8 @@ import { Argument, type Command, InvalidArgumentError, Option } from "commander"
 import { QuorateError } from "../client/error.ts";
 import type { Lock } from "../client/index.ts";
 import { stripOwnerSuffix } from "../client/locks.ts";
+import { unlessRefused } from "../lib/node-system.ts";
+import { UNIT_MS } from "../lib/parse.ts";
 import { runProgram, splitAtDashes } from "./run-program.ts";
 import { CommandError, EXIT, interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
@@ -20,6 +22,7 @@ interface LockFlags extends CommonOptions {
   readonly owner?: string;
   readonly ttl: number;
   readonly wait: number;
+  readonly grace?: number;
 }
 
 const TTL_DEFAULT_MS = 10_000;
@@ -33,9 +36,8 @@ The program gets these variables to guard its writes with (quorate txn --help ha
   QUORATE_LOCK_TOKEN  the fencing token, greater than that of any earlier holder
   QUORATE_LOCK_KEY    the key of the lock; its create_revision is the token
 
-SIGINT, SIGTERM and SIGHUP are forwarded to the program. The lock is released when it exits. If
-the lock may be lost, the program and the processes that it has started get SIGTERM and, 5 seconds
-later, SIGKILL. So do the processes that an interrupted program leaves behind.
+The lock is held until the program exits. After a signal, it is held until the processes that the
+program has started have exited too. If the lock may be lost, they all get SIGTERM, then SIGKILL.
 
 Examples:
   quorate lock deploy -- ./deploy.sh --now
@@ -64,6 +66,11 @@ export function addLockCommand(program: Command): void {
       new Option("--wait <time>", "how long to wait for the lock, or forever")
         .default(WAIT_DEFAULT_MS, formatExactDuration(WAIT_DEFAULT_MS))
         .argParser(readWait),
+    )
+    .option(
+      "--grace <time>",
+      "how long to wait before SIGKILL (default: 5s after a lost lock, no limit after a signal)",
+      durationParser({ minMs: 0, maxMs: UNIT_MS.d }),
     );
   withCommonOptions(command)
     .addHelpText("after", NOTES)
@@ -98,16 +105,9 @@ function readOwner(text: string): string {
 }
 
 function defaultOwner(): string {
-  return `${userName()}@${hostname()}:${process.pid}`.slice(-OWNER_CHARS_MAX);
-}
-
-/** In a container, the user often has only a number. */
-function userName(): string {
-  try {
-    return userInfo().username;
-  } catch {
-    return String(process.getuid?.());
-  }
+  // In a container, the user often has only a number.
+  const user = unlessRefused(() => userInfo())?.username ?? process.getuid?.();
+  return `${user}@${unlessRefused(hostname) ?? "unknown"}:${process.pid}`.slice(-OWNER_CHARS_MAX);
 }
 
 /** Prints the holder of each lock, and how many clients wait for it. */
@@ -126,37 +126,24 @@ async function list({ client, output }: Session): Promise<void> {
 export async function lockAndRun(
   session: Omit<Session, "passwords">,
   { name, words }: { readonly name: string; readonly words: readonly string[] },
-  { owner = defaultOwner(), ttl: ttlMs, wait: waitMs }: Omit<LockFlags, keyof CommonOptions>,
+  { owner = defaultOwner(), ttl, wait, grace }: Omit<LockFlags, keyof CommonOptions>,
 ): Promise<number> {
-  const { client, environment } = session;
+  const { client, environment, warn } = session;
   return interruptible(async (signal) => {
-    const lock = await client.lock(name, { owner, ttlMs, waitMs, signal });
+    const lock = await client.lock(name, { owner, ttlMs: ttl, waitMs: wait, signal });
+    const guard = { QUORATE_LOCK_TOKEN: String(lock.token), QUORATE_LOCK_KEY: lock.guard.key };
+    const env = { ...environment, ...guard };
     try {
       signal.throwIfAborted();
-      return await runWithLock(lock, words, environment);
+      return await runProgram(words, { env, warn, lock, graceMs: grace });
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      const text = `${error.message}; check whether the program left partial work`;
+      throw new CommandError(text, EXIT.lockLost);
     } finally {
       if (!lock.signal.aborted) await release(lock, session);
     }
   });
-}
-
-async function runWithLock(
-  lock: Lock,
-  words: readonly string[],
-  environment: Session["environment"],
-): Promise<number> {
-  const env = {
-    ...environment,
-    QUORATE_LOCK_TOKEN: String(lock.token),
-    QUORATE_LOCK_KEY: lock.guard.key,
-  };
-  try {
-    return await runProgram(words, { env, lock });
-  } catch (error) {
-    if (!(error instanceof QuorateError)) throw error;
-    const text = `${error.message}; check whether the program left partial work`;
-    throw new CommandError(text, EXIT.lockLost);
-  }
 }
 
 /** Releases the lock. A failure is only a warning, because the lock then expires by its TTL. */

@@ -17,7 +17,8 @@ const NORMALIZED = [
   "CONFIG",
 ].map((name) => `QUORATE_${name}`);
 /** `quorate lock` and `quorate watch` set these for the programs that they run. */
-const CHILD_PROCESS_VARIABLES = /^QUORATE_(LOCK_KEY|LOCK_TOKEN|RUN_IDS|EVENT|KEY|VALUE|REVISION)$/;
+const CHILD_PROCESS_VARIABLES =
+  /^QUORATE_(LOCK_KEY|LOCK_TOKEN|RUN|RUN_IDS|EVENT|KEY|VALUE|REVISION)$/;
 /** Kubernetes sets these for a service named `quorate` or `quorate-…`. */
 const KUBERNETES_VARIABLES =
   /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_[A-Z]+)?)$/;

@@ -102,7 +102,10 @@ async function watch(
     }
     if (words.length === 0) print(event, session.output, options);
     else if ("key" in event) {
-      const code = await runProgram(words, { env: environmentOf(event, session) });
+      const code = await runProgram(words, {
+        env: environmentOf(event, session),
+        warn: session.warn,
+      });
       options.signal.throwIfAborted();
       if (code === EXIT.done) continue;
       // Initial keys arrive in key order, not revision order, so there is no revision to resume

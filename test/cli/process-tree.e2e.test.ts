@@ -1,8 +1,9 @@
-/** `quorate lock` and `quorate watch` end all processes of a program, which keeps its terminal. */
+/** `quorate lock` and `quorate watch` follow all processes of a program, which keeps its terminal. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { cleanEnv } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
@@ -15,9 +16,8 @@ afterAll(() => fixture.end());
 const QUORATE = `"${process.execPath}" "${PROGRAM}"`;
 /** Prints its pid, and then runs without holding the pipes of the test. */
 const WORK = "sh -c 'echo pid $$.; exec sleep 300 >/dev/null 2>&1'";
-const AS_MAC = `--import=data:text/javascript,${encodeURIComponent(
-  'Object.defineProperty(process, "platform", { value: "darwin" })',
-)}`;
+const preload = (code: string) => `--import=data:text/javascript,${encodeURIComponent(code)}`;
+const AS_MAC = preload('Object.defineProperty(process, "platform", { value: "darwin" })');
 const has = (program: string) => spawnSync(program, ["--version"]).status === 0;
 
 function isRunning(pid: number): boolean {
@@ -40,6 +40,10 @@ async function workersOf(output: { readonly stdout: string }, count = 1): Promis
 
 function lock(name: string, script: string, env = {}) {
   return fixture.start(["lock", name, "--ttl", "4s", "--", "sh", "-c", script], { env });
+}
+
+async function isHeld(name: string): Promise<boolean> {
+  return (await fixture.call(["lock", "list"])).stdout.includes(`"${name}"`);
 }
 
 function lose(name: string) {
@@ -76,14 +80,90 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
     expect(pids.filter(isRunning)).toEqual([]);
   });
 
-  test.each([
-    ["end if it is killed", "kill -KILL $$", false],
-    ["stay if it exits without a signal", "exit 0", true],
-  ])("%s", async (_, ending, stays) => {
+  test.each(["exit 0", "kill -PIPE $$"])("stay after %j", async (ending) => {
     const running = lock("daemon", `echo $(${WORK} &); ${ending}`);
     const pids = await workersOf(running);
     await running.ended;
-    expect(pids.map(isRunning)).toEqual([stays]);
+    expect(pids.map(isRunning)).toEqual([true]);
+  });
+
+  test("keep the lock if the program is killed, until the command is stopped", async () => {
+    const running = lock("killed", `echo $(${WORK} &); kill -KILL $$`);
+    const pids = await workersOf(running);
+    await until("the command waits", () => running.stderr.includes(`processes: ${pids[0]}\n`));
+    expect(await isHeld("killed")).toBe(true);
+    running.signal("SIGTERM");
+    expect((await running.ended).code).toBe(137);
+    expect(pids.filter(isRunning)).toEqual([]);
+  });
+
+  test.each(["", "setsid"])("are exempt without the variable (%s)", async (prefix) => {
+    const running = lock("exempt", `env -u QUORATE_RUN_IDS ${prefix} ${WORK} & wait`);
+    const pids = await workersOf(running);
+    running.signal("SIGTERM");
+    expect((await running.ended).code).toBe(143);
+    expect(pids.map(isRunning)).toEqual([true]);
+  });
+
+  test("are not stopped by a hangup under nohup", async () => {
+    const script = `trap '' HUP; echo $(${WORK} &); kill -HUP $PPID; ${QUORATE} lock list`;
+    const running = lock("nohup", script);
+    const pids = await workersOf(running);
+    expect((await running.ended).code).toBe(0);
+    expect(pids.map(isRunning)).toEqual([true]);
+  });
+
+  test("are killed after a stop if there is a --grace", async () => {
+    const script = `trap '' TERM; ${WORK}; true`;
+    const running = fixture.start(["lock", "grace", "--grace", "100ms", "--", "sh", "-c", script]);
+    const pids = await workersOf(running);
+    running.signal("SIGTERM");
+    expect((await running.ended).code).toBe(137);
+    expect(pids.filter(isRunning)).toEqual([]);
+  });
+
+  test("keep the lock if they cannot be signaled", async () => {
+    const refuse = `import { ChildProcess } from "node:child_process";
+      const error = Object.assign(new Error("kill EPERM"), { code: "EPERM" });
+      process.kill = () => { throw error; };
+      ChildProcess.prototype.kill = function () { this.emit("error", error); };`;
+    const running = lock("foreign", `exec ${WORK}`, { NODE_OPTIONS: preload(refuse) });
+    const [pid] = await workersOf(running);
+    running.signal("SIGTERM");
+    await until("the command warns", () => running.stderr !== "");
+    expect(running.stderr).toBe(
+      `quorate: SIGTERM cannot be sent to process ${pid} of another user\n`,
+    );
+    expect(await isHeld("foreign")).toBe(true);
+    process.kill(pid, "SIGKILL");
+    expect((await running.ended).code).toBe(137);
+  });
+
+  test.each([
+    ["the program of a stopped group", "exec WORKER", true],
+    ["a child in a stopped group", "WORKER; true", true],
+    ["a child outside a stopped group", "setsid WORKER; true", true],
+    ["a child of a stopped command", "WORKER; true", false],
+  ])("%s gets one signal, and cleans up under the lock", async (_, script, isForGroup) => {
+    const worker = `process.on('SIGTERM', () => console.log('signal'));
+      process.stdin.on('end', process.exit).resume(); console.log('pid ' + process.pid + '.')`;
+    const line = script.replace("WORKER", `"${process.execPath}" -e "${worker}"`);
+    const words = ["-e", fixture.endpoints, "lock", "group", "--", "sh", "-c", line];
+    const child = spawn(process.execPath, [PROGRAM, ...words], { env: cleanEnv(), detached: true });
+    onTestFinished(() => void child.kill("SIGKILL"));
+    const [output, closed] = [{ stdout: "" }, once(child, "close")];
+    child.stdout.on("data", (text) => (output.stdout += text));
+    await workersOf(output);
+    // As `timeout` does it.
+    child.kill("SIGTERM");
+    if (isForGroup) process.kill(-Number(child.pid), "SIGTERM");
+    await until("the worker has a signal", () => output.stdout.includes("signal"));
+    await sleep(1_000);
+    expect(await isHeld("group")).toBe(true);
+    child.stdin.end();
+    await closed;
+    expect(output.stdout.match(/signal/g)).toHaveLength(1);
+    expect(await isHeld("group")).toBe(false);
   });
 
   test("end when a watch is interrupted", async () => {
