@@ -8,10 +8,11 @@ import {
   SAME_SUBJECT_MESSAGE,
 } from "../../lib/node-openssl-quirks.ts";
 import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
+import { unlessRefused } from "../../lib/node-system.ts";
 import { InputError, readFileBytes } from "../../lib/node-text.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { pemBlock, trustAnchor } from "./trust.ts";
-import { type CertificateFile, validitiesOf, type Validity } from "./validity.ts";
+import { isInDate, nameIn, validitiesOf, type Validity } from "./validity.ts";
 
 /** The files of one listener. */
 export interface TlsFiles {
@@ -40,49 +41,49 @@ export interface TlsCredentials {
   readonly context: SecureContext;
   /** The revocation list as PEM, or null if there is none. */
   readonly crl: string | null;
-  /** Why other nodes will refuse these certificates, although etcd accepts them. */
+  /** What will not work with these certificates, although etcd accepts them. */
   readonly problems: readonly string[];
+  /** Whether the period of a CA has begun or ended meanwhile. */
+  readonly isOutdated: () => boolean;
+  /** Evaluates the same contents at the present time. */
+  readonly refresh: () => TlsCredentials;
 }
 
 /** Throws OperatorError, in one line, if the files cannot be used. */
 export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCredentials {
-  const { certificates, ...own } = readPair(files);
-  const [certificate] = certificates;
-  const presented: CertificateFile[] = [{ file: files.cert, certificates }];
-  const ca = files.ca === null ? null : read(files.ca);
-  const authorities = ca === null ? null : certificatesIn(files.ca, ca);
+  const own = readPair(files);
+  const outgoing = files.outgoing === undefined ? null : readPair(files.outgoing);
+  const ca = files.ca === null ? null : readBundle(files.ca);
   const crl = files.crl === null ? null : readList(files.crl);
-  const anchorOf = (pem: string) => trustAnchor(new X509Certificate(pem)).trimEnd();
-  const options: SecureContextOptions = {
-    ...own,
-    minVersion: "TLSv1.2",
-    ...policy,
-    ...(ca !== null && { ca: ca.replace(CERTIFICATES, anchorOf) }),
+  const authorities = ca?.certificates ?? [];
+  const presented = outgoing === null ? [own] : [own, outgoing];
+  const problems = presented.flatMap((pair) => {
+    const isClient = outgoing === null ? files.isMutual === true : pair === outgoing;
+    return problemsOf(pair.file, pair.certificates[0], { authorities, isClient });
+  });
+  const anchorOf = (pem: string): string => trustAnchor(pem, authorities).trimEnd();
+  const refresh = (): TlsCredentials => {
+    const wasInDate = authorities.map(isInDate);
+    const options: SecureContextOptions = {
+      ...own.pem,
+      minVersion: "TLSv1.2",
+      ...policy,
+      ...(ca !== null && { ca: ca.pem.replace(CERTIFICATES, anchorOf) }),
+    };
+    const context = contextOf(own.file, options);
+    return {
+      certificate: own.certificates[0],
+      validities: validitiesOf(presented, ca),
+      authorities,
+      options,
+      context: outgoing ? contextOf(outgoing.file, { ...options, ...outgoing.pem }) : context,
+      crl,
+      problems: [...problems, ...(ca?.problems ?? [])],
+      isOutdated: () => authorities.some((each, at) => isInDate(each) !== wasInDate[at]),
+      refresh,
+    };
   };
-  const open = (file: string, { cert, key }: typeof own) => {
-    return contextOf(file, { ...options, cert, key });
-  };
-  let context = open(files.cert, own);
-  const { outgoing, isMutual = false } = files;
-  const isClient = isMutual && outgoing === undefined;
-  const problems = problemsOf(files.cert, certificate, { authorities, isClient });
-  if (outgoing !== undefined) {
-    const pair = readPair(outgoing);
-    context = open(outgoing.cert, pair);
-    presented.push({ file: outgoing.cert, certificates: pair.certificates });
-    const [leaf] = pair.certificates;
-    problems.push(...problemsOf(outgoing.cert, leaf, { authorities, isClient: true }));
-  }
-  const trusted = files.ca === null ? null : { file: files.ca, certificates: authorities ?? [] };
-  return {
-    certificate,
-    validities: validitiesOf(presented, trusted),
-    authorities: authorities ?? [],
-    options,
-    context,
-    crl,
-    problems,
-  };
+  return refresh();
 }
 
 function contextOf(file: string, options: SecureContextOptions): SecureContext {
@@ -98,13 +99,13 @@ function contextOf(file: string, options: SecureContextOptions): SecureContext {
 }
 
 interface Use {
-  readonly authorities: Certificates | null;
+  readonly authorities: readonly X509Certificate[];
   readonly isClient: boolean;
 }
 
 function problemsOf(file: string, certificate: X509Certificate, use: Use): string[] {
   const problems = [
-    isMistakenForSelfSigned(certificate, use.authorities ?? []) && SAME_SUBJECT_MESSAGE,
+    isMistakenForSelfSigned(certificate, use.authorities) && SAME_SUBJECT_MESSAGE,
     use.isClient && cannotSignAsClient(certificate) && NO_SIGNATURE_USAGE_MESSAGE,
   ];
   const lines = problems.filter((problem) => problem !== false);
@@ -117,13 +118,15 @@ function readPair(files: Pick<TlsFiles, "cert" | "key">) {
   const cert = read(files.cert);
   const key = read(files.key, "key");
   const certificates = certificatesIn(files.cert, cert);
+  const [problem] = certificates.flatMap((each) => keyProblem(each) ?? []);
+  if (problem !== undefined) throw new OperatorError(`${files.cert} ${problem}`);
   const secret: KeyObject = parseOrThrow(files.key, "private key", () => createPrivateKey(key));
   if (!certificates[0].checkPrivateKey(secret)) {
     throw new OperatorError(
       `the key ${files.key} does not belong to the certificate ${files.cert}`,
     );
   }
-  return { cert, key, certificates };
+  return { file: files.cert, certificates, pem: { cert, key } };
 }
 
 /** Returns PEM. The file may also be DER, which is the only form that etcd 3.6 reads. */
@@ -136,7 +139,7 @@ function readList(file: string): string {
 }
 
 /** Like OpenSSL, this skips blocks that are commented out. */
-const CERTIFICATES = /^-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/gm;
+const CERTIFICATES = /^-----BEGIN (TRUSTED )?CERTIFICATE-----[^-]+-----END \1CERTIFICATE-----/gm;
 
 /** Node.js 26 crashes when it connects to a server whose certificates have such a key. */
 const UNSUPPORTED_CURVE = /^(brainpool|secp\d+k)/;
@@ -144,16 +147,31 @@ const UNSUPPORTED_CURVE = /^(brainpool|secp\d+k)/;
 type Certificates = readonly [X509Certificate, ...X509Certificate[]];
 
 /** Parses a certificate chain, or a bundle of CAs such as the old and new one during a rotation. */
-function certificatesIn(file: string | null, pem: string): Certificates {
+function certificatesIn(file: string, pem: string): Certificates {
+  const parse = (text: string) =>
+    parseOrThrow(file, "certificate", () => new X509Certificate(text));
   const [first = pem, ...more] = pem.match(CERTIFICATES) ?? [];
-  return [parseCertificate(file, first), ...more.map((text) => parseCertificate(file, text))];
+  return [parse(first), ...more.map(parse)];
 }
 
-function parseCertificate(file: string | null, pem: string): X509Certificate {
-  const certificate = parseOrThrow(file, "certificate", () => new X509Certificate(pem));
-  const { namedCurve = "" } = certificate.publicKey.asymmetricKeyDetails ?? {};
-  if (!UNSUPPORTED_CURVE.test(namedCurve)) return certificate;
-  throw new OperatorError(`${file} has a key on ${namedCurve}, which does not work: use P-256`);
+/** Leaves out the CAs that cannot be used, because all members may share the file. */
+function readBundle(file: string) {
+  const pem = read(file);
+  const all = certificatesIn(file, pem);
+  const certificates = all.filter((each) => keyProblem(each) === null);
+  if (certificates.length === 0) throw new OperatorError(`${file} ${keyProblem(all[0])}`);
+  const problems = all
+    .filter((each) => !certificates.includes(each))
+    .map((each) => `the CA ${nameIn(file, each)} is ignored: it ${keyProblem(each)}`);
+  return { file, certificates, pem, problems };
+}
+
+function keyProblem(certificate: X509Certificate): string | null {
+  const key = unlessRefused(() => certificate.publicKey);
+  if (key === null) return "has a key of a type that this version of Node.js does not know";
+  const { namedCurve = "" } = key.asymmetricKeyDetails ?? {};
+  if (!UNSUPPORTED_CURVE.test(namedCurve)) return null;
+  return `has a key on ${namedCurve}, which does not work: use P-256`;
 }
 
 function read(file: string, kind: PemKind = "certificate"): string {

@@ -39,6 +39,7 @@ export class LiveCredentials {
   /** The state of the files at the last reload (`#read`) and at the last poll (`#seen`). */
   #read: string;
   #seen: string;
+  #isPolling = false;
   #warned = { text: "", at: 0 };
 
   private constructor({ files, policy, log }: Source, loaded: Loaded, state: string) {
@@ -48,9 +49,9 @@ export class LiveCredentials {
     this.#read = state;
     this.#seen = state;
     this.#current = loaded;
-    this.#apply();
-    process.on("SIGHUP", () => void this.#reload());
-    setInterval(() => void this.#poll(), POLL_INTERVAL_MS).unref();
+    this.#apply(loaded);
+    process.on("SIGHUP", () => void this.#attempt(() => this.#reload()));
+    setInterval(() => void this.#attempt(() => this.#poll()), POLL_INTERVAL_MS).unref();
   }
 
   /** Rejects with OperatorError if the files cannot be used. */
@@ -72,36 +73,45 @@ export class LiveCredentials {
     this.#onChange.push(run);
   }
 
+  /** No failure may end the node, because all members can get the same files at once. */
+  async #attempt(step: () => Promise<void>): Promise<void> {
+    try {
+      await step();
+    } catch (error) {
+      const context = error instanceof OperatorError ? "" : `cannot reload ${this.#files.cert}: `;
+      this.#log.error(`${context}${(error as Error).message}; the old files stay in use`);
+    }
+  }
+
   /** Reloads once two polls see the same state, because the files are replaced one at a time. */
   async #poll(): Promise<void> {
+    const current = this.#current;
+    if (current.isOutdated()) this.#apply({ ...current, ...current.refresh() });
+    this.#checkDates();
+    // If the file system hangs, further calls would take the threads that the log needs.
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     const state = await stateOf(this.#files);
+    this.#isPolling = false;
     const isSettled = state === this.#seen;
     this.#seen = state;
     if (isSettled && state !== this.#read) await this.#reload();
-    this.#checkDates();
   }
 
-  /** Keeps the current credentials if the new files are invalid. */
   async #reload(): Promise<void> {
     this.#read = await stateOf(this.#files);
-    const { cert } = this.#files;
-    try {
-      this.#current = await load(this.#files, this.#policy);
-    } catch (error) {
-      if (!(error instanceof OperatorError)) throw error;
-      this.#log.error(`${error.message}; the old files stay in use`);
-      return;
-    }
-    this.#log.info(`reloaded ${cert}: it is valid until ${this.#current.certificate.validTo}`);
-    this.#apply();
+    const loaded = await load(this.#files, this.#policy);
+    this.#apply(loaded);
+    this.#log.info(`reloaded ${this.#files.cert}: it is valid until ${loaded.certificate.validTo}`);
   }
 
-  #apply(): void {
-    const { isRevoked, authorities, problems } = this.#current;
+  #apply(loaded: Loaded): void {
+    for (const run of this.#onChange) run(loaded);
+    this.#current = loaded;
+    const { isRevoked, authorities, problems } = loaded;
+    if (isRevoked !== null) this.revocations.update(isRevoked, authorities);
     for (const problem of problems) this.#log.error(problem);
     this.#checkDates();
-    for (const run of this.#onChange) run(this.#current);
-    if (isRevoked !== null) this.revocations.update(isRevoked, authorities);
   }
 
   /** Logs the warnings when they change, and repeats them daily. */
@@ -136,8 +146,8 @@ async function stateOf({ cert, key, ca, crl, outgoing }: TlsFiles): Promise<stri
   const files = all.filter((file) => typeof file === "string");
   const states = files.map(async (file) => {
     try {
-      const { ino, size, mtimeMs } = await stat(file);
-      return `${ino} ${size} ${mtimeMs}`;
+      const { ino, size, mtimeMs, mode, uid, gid } = await stat(file);
+      return `${ino} ${size} ${mtimeMs} ${mode} ${uid} ${gid}`;
     } catch (error) {
       return String((error as NodeJS.ErrnoException).code);
     }

@@ -1,9 +1,10 @@
 /** Certificate checks and trust anchors that go beyond OpenSSL's defaults. */
-import type { X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { certificateProblem } from "../../client/tls-problem.ts";
 import { isValidForAnyHost } from "../../lib/node-tls.ts";
 import type { Revocations } from "./revocations.ts";
+import { isInDate } from "./validity.ts";
 
 /** An empty list allows every name. */
 export interface AllowedNames {
@@ -41,8 +42,17 @@ const SEQUENCE = 0x30;
  * Returns PEM that makes OpenSSL accept this CA as a trust anchor, as Go does, instead of requiring
  * a self-signed root. Node.js servers ignore `allowPartialTrustChain`, so this uses a "TRUSTED
  * CERTIFICATE" block: the certificate, followed by the purposes that it is trusted for.
+ *
+ * OpenSSL does not check the dates of such a block. So a CA is left out unless it is among the
+ * `authorities` that are valid now. If none is, all stay as plain certificates, which admit nobody,
+ * because Node.js would replace an empty list by the public CAs.
  */
-export function trustAnchor(authority: X509Certificate): string {
+export function trustAnchor(pem: string, authorities: readonly X509Certificate[]): string {
+  const parsed = new X509Certificate(pem);
+  const authority = authorities.find(({ raw }) => raw.equals(parsed.raw));
+  if (authority === undefined) return "";
+  if (!isInDate(authority)) return authorities.some(isInDate) ? "" : authority.toString();
+  if (pem.startsWith("-----BEGIN TRUSTED ")) return pem;
   const usages: readonly string[] = authority.keyUsage ?? [ANY_PURPOSE];
   const purposes = PURPOSES.filter(([id]) => usages.includes(id) || usages.includes(ANY_PURPOSE));
   const isRoot = authority.checkIssued(authority);

@@ -24,39 +24,65 @@ export function validitiesOf(
   own: readonly CertificateFile[],
   ca: CertificateFile | null,
 ): readonly Validity[] {
-  const presented = own.flatMap(({ certificates }) => certificates);
-  const needed = neededCertificates(presented, ca?.certificates ?? []);
+  const needed = neededCertificates(own, ca?.certificates ?? []);
   return (ca === null ? own : [...own, ca]).flatMap(({ file, certificates }) =>
     certificates
       .filter((each) => needed.has(each))
       .map((each) => {
-        const subject = String(each.subject).replaceAll("\n", ", ");
-        const name = each.ca && certificates.length > 1 ? `"${subject}" in ${file}` : file;
+        const name = each.ca && certificates.length > 1 ? nameIn(file, each) : file;
         const from = Date.parse(each.validFrom);
         return { what: `the certificate ${name}`, from, until: expiryOf(each) };
       }),
   );
 }
 
+export function nameIn(file: string, { subject }: X509Certificate): string {
+  return `"${String(subject).replaceAll("\n", ", ")}" in ${file}`;
+}
+
 /**
- * Adds the issuers of the presented certificates, and the CAs that the other side may depend on.
- * The latter exclude leftovers: a CA with a successor of its name, or an expired one beside others.
+ * The paths of the presented certificates, and the CAs that the other side may depend on. The
+ * latter exclude leftovers: a CA with a successor of its name, or an expired one beside others.
  */
 function neededCertificates(
-  presented: readonly X509Certificate[],
+  own: readonly CertificateFile[],
   authorities: readonly X509Certificate[],
 ): ReadonlySet<X509Certificate> {
-  const latestFirst = authorities.toSorted((a, b) => expiryOf(b) - expiryOf(a));
-  const needed = new Set(presented);
-  for (const each of presented) {
-    const issuer = latestFirst.find((ca) => each.checkIssued(ca) && each.verify(ca.publicKey));
-    if (issuer !== undefined) needed.add(issuer);
-  }
+  const latestFirst = authorities.toSorted(byLatestExpiry);
+  const needed = new Set(own.flatMap(({ certificates }) => pathOf(certificates, latestFirst)));
   for (const [at, ca] of latestFirst.entries()) {
     const hasSuccessor = latestFirst.findIndex(({ subject }) => subject === ca.subject) < at;
     if (at === 0 || (!hasSuccessor && expiryOf(ca) > Date.now())) needed.add(ca);
   }
   return needed;
+}
+
+/** The path from the first certificate of a chain to a valid CA, or else as far as it leads. */
+function pathOf(
+  chain: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): readonly X509Certificate[] {
+  const path = new Set(chain.slice(0, 1));
+  const outdated: X509Certificate[] = [];
+  for (const each of path) {
+    const signs = (ca: X509Certificate) => each.checkIssued(ca) && each.verify(ca.publicKey);
+    const anchors = authorities.filter(signs);
+    const anchor = anchors.find(isInDate);
+    if (anchor !== undefined) return [...path, anchor];
+    outdated.push(...anchors);
+    const issuer = chain.toSorted(byLatestExpiry).find(signs);
+    if (issuer !== undefined) path.add(issuer);
+  }
+  return [...path, ...outdated.toSorted(byLatestExpiry).slice(0, 1)];
+}
+
+function byLatestExpiry(a: X509Certificate, b: X509Certificate): number {
+  return expiryOf(b) - expiryOf(a);
+}
+
+export function isInDate(certificate: X509Certificate): boolean {
+  const now = Date.now();
+  return Date.parse(certificate.validFrom) <= now && now <= expiryOf(certificate);
 }
 
 export function expiryOf({ validTo }: X509Certificate): number {

@@ -22,7 +22,7 @@ IQCeZCkUUZ3ga3/j6UiFW57HavwBJDHtHMw1PcIluvZLXwIhAJKvOM236nkMJj0r
 WyB6WfxPAjUCQ9ArlWo8UwrlvAPt
 -----END CERTIFICATE-----`;
 
-test("a CA whose key would crash Node.js is refused, even later in a bundle", async () => {
+test("a CA whose key would crash Node.js is ignored in a bundle, and refused alone", async () => {
   const path = mkdtempSync(join(tmpdir(), "quorate-tls-"));
   onTestFinished(() => rmSync(path, { recursive: true }));
   const folder = new CertsFolder(path, 9);
@@ -30,8 +30,14 @@ test("a CA whose key would crash Node.js is refused, even later in a bundle", as
   await folder.certify({ name: "n1", hosts: ["n1"] });
   const own = { cert: join(path, "n1.crt"), key: join(path, "n1.key"), crl: null };
   const ca = join(path, "ca.crt");
-  expect(readCredentials({ ...own, ca }).crl).toBeNull();
+  const { options: before } = readCredentials({ ...own, ca });
   writeFileSync(ca, BRAINPOOL, { flag: "a" });
+  const { options, problems } = readCredentials({ ...own, ca });
+  expect(String(options.ca).trim()).toBe(String(before.ca).trim());
+  expect(problems).toEqual([
+    expect.stringMatching(/ca\.crt is ignored: it has a key on brainpool/),
+  ]);
+  writeFileSync(ca, BRAINPOOL);
   expect(() => readCredentials({ ...own, ca })).toThrow(/ca\.crt has a key on brainpoolP256r1/);
 });
 

@@ -1,4 +1,4 @@
-/** Warnings about certificates that expire soon. */
+/** Reloads of certificates, and warnings about those that expire soon. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -7,6 +7,7 @@ import { LiveCredentials } from "../../../src/server/tls/live-credentials.ts";
 import { validityWarning } from "../../../src/server/tls/validity.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { temporaryDirectory } from "../../support/cluster.ts";
+import { until } from "../../support/until.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -61,4 +62,25 @@ test("a short-lived certificate causes a warning in the last tenth of its life",
   const onDay = (day: number) =>
     validityWarning({ what: "it", from: 0, until: 30 * DAY_MS }, day * DAY_MS);
   expect([onDay(26), onDay(28)]).toEqual([null, "it expires in 2 days: renew it"]);
+});
+
+test("any failure of a reload is logged, and the old files stay in use", async () => {
+  const path = temporaryFolder();
+  const folder = new CertsFolder(path, 365);
+  await folder.makeAuthority();
+  await folder.certify({ name: "n1", hosts: [] });
+  const files = { cert: join(path, "n1.crt"), key: join(path, "n1.key"), ca: null, crl: null };
+  const errors: string[] = [];
+  const log = { info() {}, warn() {}, error: (line: string) => void errors.push(line) };
+  const live = await LiveCredentials.open(files, log);
+  const reload = process.listeners("SIGHUP").at(-1);
+  onTestFinished(() => void process.off("SIGHUP", reload));
+  const before = live.current;
+  live.onChange(() => {
+    throw new Error("out of memory");
+  });
+  reload("SIGHUP");
+  await until("the failure is logged", () => errors.length > 0);
+  expect(errors).toEqual([`cannot reload ${files.cert}: out of memory; the old files stay in use`]);
+  expect(live.current).toBe(before);
 });

@@ -7,11 +7,13 @@ import { writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { type ConnectionOptions, connect } from "node:tls";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { commonNameOf, isValidForAnyHost, tlsConnectionOf } from "../../../src/lib/node-tls.ts";
 import { createTlsAcceptor, type TlsOptions } from "../../../src/net/listener/tls.ts";
+import { pemBlock } from "../../../src/server/tls/trust.ts";
 import { openSecurity } from "../../../src/server/tls/security.ts";
 import { configWith } from "../config/configuration.ts";
+import { until } from "../../support/until.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
@@ -259,6 +261,7 @@ async function expiring({ certificate }, issuer, days = 5): Promise<string> {
   return `${copy.toString("pem")}\n`;
 }
 
+const theirsExpired = await expiring(theirs, root, -1);
 const oldRoot = await expiring(root, root);
 const trusting = (...pems: string[]) => ({ "peer-trusted-ca-file": pems.join("") });
 
@@ -280,8 +283,18 @@ test.each([
     { "peer-client-cert-file": await expiring(ann, ours), "peer-client-key-file": ann.key },
     /client-cert-file/,
   ],
+  [
+    "no expired copy of an intermediate in the CA file",
+    trusting(await expiring(ours, root, -1), root.pem),
+    null,
+  ],
+  [
+    "no expired certificate that the chain does not need",
+    { "peer-cert-file": node.pem + (await expiring(ours, root, -1)) + ours.pem + theirsExpired },
+    null,
+  ],
   ["no CA that was renewed", trusting(oldRoot, root.pem), null],
-  ["no unused CA that has expired", trusting(await expiring(theirs, root, -1), root.pem), null],
+  ["no unused CA that has expired", trusting(theirsExpired, root.pem), null],
 ])("the expiry warning and metric cover %s", async (_, flags, warning) => {
   const own = { "peer-cert-file": node.cert, "peer-key-file": node.key, ...trusting(root.pem) };
   const { certificateExpiries, warnings } = await securityWith({ ...own, ...flags });
@@ -289,4 +302,39 @@ test.each([
   expect([days, ...warnings.filter((line) => line.includes("renew it"))]).toEqual(
     warning === null ? [365] : [5, expect.stringMatching(warning)],
   );
+});
+
+test("an expired intermediate admits nobody, and does not hide its successor", async () => {
+  const expired = await expiring(ours, root, -1);
+  const verdictWith = async (ca: string) => {
+    return (await clientPortWith({ "trusted-ca-file": ca })).ask(ann);
+  };
+  expect(await verdictWith(expired)).toContain("the client's certificate");
+  expect(await verdictWith(expired + theirs.pem)).toContain("the client's certificate");
+  expect(await verdictWith(expired + root.pem)).toBe("ann");
+});
+
+test("trust follows the dates of a CA while the node runs", async () => {
+  const { ask } = await clientPortWith({ "trusted-ca-file": await expiring(ours, root) });
+  expect(await ask(ann)).toBe("ann");
+  const now = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 6 * DAY_MS);
+  onTestFinished(() => now.mockRestore());
+  await until("the client is refused", async () => (await ask(ann)) !== "ann");
+  now.mockRestore();
+  await until("the client is admitted", async () => (await ask(ann)) === "ann");
+});
+
+test("a key of an unknown type harms no other certificate", async () => {
+  const hex = Buffer.from(theirs.certificate.rawData).toString("hex");
+  // The identifier of EC keys becomes one that is not assigned.
+  const der = Buffer.from(hex.replace("2a8648ce3d0201", "2a8648ce3d027f"), "hex");
+  const unknown = pemBlock("CERTIFICATE", der);
+  const flags = {
+    "trusted-ca-file": unknown + ours.pem,
+    "client-crl-file": await listOf(ours, eve),
+  };
+  const { ask, warnings } = await clientPortWith(flags);
+  expect(await ask(ann)).toBe("ann");
+  expect(warnings.join()).toMatch(/"CN=theirs" in \S+ is ignored: it has a key of a type/);
+  await expect(clientPortWith({ "trusted-ca-file": unknown })).rejects.toThrow("key of a type");
 });
