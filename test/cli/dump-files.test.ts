@@ -131,3 +131,13 @@ test("an RDB checksum is verified unless it is 0", async () => {
   await expect(found(readRedisDump, dump)).rejects.toThrow("its checksum is wrong");
   expect(await found(readRedisDump, dump.fill(0, dump.length - 8))).toContain("greeting=jello");
 });
+
+test.each(["// keys\n[", "```json\n[", "const keys = [", `${line("")}[`])(
+  "an array after %j is refused, instead of losing entries",
+  async (start) => {
+    const file = `${start}\n{"key":"a","value":"1"},\n{"key":"b","value":"2"}\n]\n`;
+    await expect(found(readJsonLines, file)).rejects.toThrow(
+      /FILE has an array at line \d: remove/,
+    );
+  },
+);

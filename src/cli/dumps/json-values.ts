@@ -22,6 +22,7 @@ interface OpenValue {
 }
 
 const ASCII_MAX = 0x7f;
+const ARRAY_START = /\[\s*(\{|\/[/*]|#|$)/;
 
 /**
  * Yields a sequence of values, each of which may span lines, or the elements of one array. Throws
@@ -83,6 +84,11 @@ class ValueSequence {
     if (startsObject) yield* this.#dropUnfinished();
     if (this.#open === null) {
       const found = valueOf(text, line);
+      // As a sequence, an array would lose every entry that a comma follows.
+      if (!startsObject && ARRAY_START.test(text) && nestingAfter(text, 0).depth > 0) {
+        const advice = "remove the text around it, such as comments or a Markdown fence";
+        throw new InputError(`${this.#source} has an array at line ${line}: ${advice}`);
+      }
       if ("value" in found || !startsObject) return yield found;
       this.#open = { line, lines: [], depth: 0 };
     }
