@@ -3,6 +3,8 @@
 # starting Node.js for each check would use more CPU than an idle node.
 # With etcd's configuration the address is not known here, and etcd's image has no check either.
 mapfile -d '' args </proc/1/cmdline
+# Under the name etcd, the process joins its arguments into one title.
+read -ra args <<<"${args[*]}"
 for arg in "${args[@]:0:5}"; do
   [[ $arg = serve ]] && break
   [[ ${arg##*/} = etcd ]] && exit 0
