@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
+import { unlessRefused } from "../lib/node-system.ts";
 import { OperatorError } from "../lib/operator-error.ts";
 
 export interface S3Settings {
@@ -66,9 +67,10 @@ export function endpointOf(given: string, place: string): string {
 /** Whether a credential source is configured. It is not queried, as it may be temporarily down. */
 function hasCredentials(): boolean {
   const { env } = process;
+  const home = unlessRefused(homedir) ?? "/";
   const files = [
-    env["AWS_SHARED_CREDENTIALS_FILE"] || join(homedir(), ".aws", "credentials"),
-    env["AWS_CONFIG_FILE"] || join(homedir(), ".aws", "config"),
+    env["AWS_SHARED_CREDENTIALS_FILE"] || join(home, ".aws", "credentials"),
+    env["AWS_CONFIG_FILE"] || join(home, ".aws", "config"),
   ];
   return [
     env["AWS_ACCESS_KEY_ID"] && env["AWS_SECRET_ACCESS_KEY"],

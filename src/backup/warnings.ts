@@ -1,6 +1,7 @@
 /** Finds settings of `--backup-to` that work today, but fail when a backup is needed. */
-import { existsSync, readFileSync, realpathSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import { readSystemFile } from "../lib/node-system.ts";
 import { isS3 } from "./open-target.ts";
 
 /** Container runtimes create one of these files. */
@@ -9,8 +10,8 @@ const MOUNTS_FILE = "/proc/self/mountinfo";
 
 export function backupWarnings(to: string | null, recipients: readonly string[]): string[] {
   const warnings = recipientWarnings(recipients);
-  if (to === null || isS3(to) || !existsSync(MOUNTS_FILE)) return warnings;
-  const mounts = readFileSync(MOUNTS_FILE, "utf8");
+  const mounts = readSystemFile(MOUNTS_FILE);
+  if (to === null || isS3(to) || mounts === "") return warnings;
   if (!isEphemeral(existingPart(resolve(to)), mounts, CONTAINER_FILES.some(existsSync)))
     return warnings;
   const advice = "mount a volume there, or use a bucket";

@@ -1,11 +1,12 @@
 /** Reads standard input and passwords. */
 import { Buffer, isUtf8 } from "node:buffer";
-import { existsSync, fstatSync, openSync, read, readFileSync, writeSync } from "node:fs";
+import { fstatSync, openSync, read, readFileSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ReadStream } from "node:tty";
 import { promisify } from "node:util";
+import { unlessRefused } from "../lib/node-system.ts";
 import { decodeText, endsWithLineFeed } from "../lib/node-text.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
@@ -33,7 +34,7 @@ export function standardInput(): AsyncIterable<Uint8Array> {
 /** Throws CommandError if an argument is not UTF-8, as Node.js has replaced its invalid bytes. */
 export function checkArguments(): void {
   const isSuspect = process.argv.some((argument) => argument.includes("\ufffd"));
-  if (!isSuspect || !existsSync(COMMAND_LINE) || isUtf8(readFileSync(COMMAND_LINE))) return;
+  if (!isSuspect || unlessRefused(() => isUtf8(readFileSync(COMMAND_LINE))) !== false) return;
   const advice = "convert it, or pass a binary value on standard input (put <key> -)";
   throw new CommandError(`an argument is not UTF-8: ${advice}`, EXIT.usage);
 }

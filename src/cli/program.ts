@@ -128,6 +128,9 @@ function exitCodeOf(error: unknown): number {
   // Exits immediately, because unread output would keep the process alive.
   if (error instanceof Interrupted) process.exit(error.exitCode);
   if (error instanceof CommandError) return fail(error.message, error.exitCode);
+  if ((error as NodeJS.ErrnoException).syscall === "uv_cwd") {
+    return fail("the working directory cannot be read: change to another one", EXIT.usage);
+  }
   throw error;
 }
 

@@ -18,7 +18,12 @@ let poller: NodeJS.Timeout | undefined;
 
 /** The uptime is read first, so that a pause between the reads does not look like a suspend. */
 function readUptimeAheadMs(): number {
-  return uptime() * 1_000 - performance.now();
+  try {
+    return uptime() * 1_000 - performance.now();
+  } catch {
+    // A sandbox can refuse the uptime. The wall clock also shows a suspend.
+    return Date.now() - performance.timeOrigin - performance.now();
+  }
 }
 
 /** Like `performance.now()`, but includes suspends. */

@@ -1,6 +1,6 @@
 /** The production clock, based on the Node.js event loop. */
-import { uptime } from "node:os";
 import type { Clock, Millis, Runtime } from "./clock.ts";
+import { uptimeMs } from "./node-system.ts";
 
 /**
  * After a pause (SIGSTOP, a long garbage collection), libuv runs due timers before it reads
@@ -12,9 +12,7 @@ export const nodeClock: Clock & Runtime = {
     return performance.now() as Millis;
   },
 
-  nowWithSuspend() {
-    return uptime() * 1_000;
-  },
+  nowWithSuspend: uptimeMs,
 
   after(ms, run) {
     // `ms` can be negative if a deadline passed while the process was paused.

@@ -1,5 +1,6 @@
 /** The first stage of startup: everything that depends only on the settings. */
 import { openBackupTarget } from "../backup/open-target.ts";
+import { checkNodeInternals } from "../net/listener/node-internals.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { backupWarnings } from "../backup/warnings.ts";
 import type { Config } from "./config/config.ts";
@@ -47,6 +48,7 @@ export interface Context extends StartOptions {
 export async function createContext(options: StartOptions): Promise<Context> {
   const { config, log } = options;
   const { lookup } = new NameResolver({ log, clock: nodeClock });
+  checkNodeInternals();
   const security = await openSecurity(config, log, lookup);
   const backupTarget = await openBackupTarget(config, lookup);
   const signedTokens = await openSignedTokens(config.authToken);

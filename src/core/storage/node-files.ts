@@ -16,6 +16,7 @@ import {
   writev,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { unlessRefused } from "../../lib/node-system.ts";
 import type { DiskSpace, Range } from "./disk.ts";
 
 type Failure = Error | null;
@@ -146,9 +147,13 @@ export function checkSameInode(path: string, { dev, ino }: Inode): Error | null 
  */
 const FILES_MIN = 16;
 
+/** Stands in if the system does not tell the space. Writes then wait when the disk is full. */
+const UNKNOWN_SPACE = { bavail: 2 ** 50, blocks: 2 ** 50, bsize: 1, frsize: 1, files: 0, ffree: 0 };
+
 /** Returns the disk space of a directory. `bytesMax` is its quota, or null if it has none. */
 export function diskSpaceOf(path: string, bytesMax: number | null): DiskSpace {
-  const { bavail, blocks, bsize, frsize, files, ffree } = statfsSync(path);
+  const { bavail, blocks, bsize, frsize, files, ffree } =
+    unlessRefused(() => statfsSync(path)) ?? UNKNOWN_SPACE;
   // The counts are in file system fragments. Older versions of Node.js do not report the fragment
   // size.
   const unit = frsize || bsize;

@@ -3,8 +3,43 @@
  * `test/http/input-memory.test.ts` check them.
  */
 import type { Server, ServerResponse } from "node:http";
-import type { Socket } from "node:net";
-import type { TLSSocket } from "node:tls";
+import { Socket } from "node:net";
+import { createSecureContext, TLSSocket } from "node:tls";
+import { byteString, byteStringToBytes } from "../../lib/bytes.ts";
+import { unlessRefused } from "../../lib/node-system.ts";
+import { OperatorError } from "../../lib/operator-error.ts";
+
+/** Throws OperatorError if this version of Node.js lacks something that this file relies on. */
+export function checkNodeInternals(): void {
+  const http = process.getBuiltinModule("node:http");
+  const [server, socket, tcp] = [http.createServer(), new Socket(), new Socket()];
+  const secure = new TLSSocket(tcp, {
+    isServer: true,
+    secureContext: createSecureContext({ ca: [] }),
+  });
+  const response = new http.ServerResponse(new http.IncomingMessage(socket));
+  const parser = (): Parser => (socket as Socket & { parser: Parser }).parser;
+  const checks: Readonly<Record<string, () => boolean>> = {
+    "socket.parser": () => server.emit("connection", socket) && parser().socket === socket,
+    "parser.onIncoming": () => typeof parser().onIncoming === "function",
+    "parser.kOnHeaders": () => typeof parser()[parser().constructor.kOnHeaders] === "function",
+    "parser._headers": () => Array.isArray(parser()._headers) && parser()._url === "",
+    "socket._httpMessage": () => {
+      response.assignSocket(socket);
+      return nextResponseOf(socket) === response;
+    },
+    "socket._parent": () => underlyingSocket(secure) === tcp,
+    "the timeouts of http.Server": () => server.listenerCount("listening") > 0,
+    "Buffer.latin1Slice": () => byteString(byteStringToBytes("ok")) === "ok",
+  };
+  const missing = Object.entries(checks).find(([, check]) => unlessRefused(check) !== true);
+  for (const each of [socket, secure, tcp]) each.destroy();
+  if (missing === undefined) return;
+  throw new OperatorError(
+    `Node.js ${process.versions.node} lacks ${missing[0]}, which a node needs: upgrade Quorate, ` +
+      "or use Node.js 22, 24 or 26",
+  );
+}
 
 /** Starts the header and request timeouts of an HTTP server that does not listen itself. */
 export function startTimeouts(server: Server): void {
@@ -25,6 +60,7 @@ export function stopParser(socket: Socket): void {
 interface Parser {
   readonly constructor: { readonly kOnHeaders: number };
   readonly socket: Socket | null;
+  readonly onIncoming: unknown;
   readonly _headers: readonly string[];
   readonly _url: string;
   [callback: number]: (lines: string[], url: string) => void;

@@ -20,7 +20,8 @@ const YOUNG_BYTES = 96 * MIB;
  * machine's memory unless the operator has set one: see heap-limit.ts.
  */
 export function availableBytes(): number {
-  return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machineMemoryBytes());
+  const [heap, machine] = [getHeapStatistics().heap_size_limit, machineMemoryBytes()];
+  return heap >= machine ? machine : heap - YOUNG_BYTES;
 }
 
 /** The memory limit of each consumer, in bytes. With 512 MiB or more, the sum fits in `bytes`. */

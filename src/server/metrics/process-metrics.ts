@@ -1,5 +1,7 @@
 /** The standard process metrics of Prometheus clients. */
 import { readdir } from "node:fs/promises";
+import { getHeapStatistics } from "node:v8";
+import { residentBytes, unlessRefused } from "../../lib/node-system.ts";
 import { counter, gauge, type MetricTable } from "./registry.ts";
 
 interface ProcessLimits {
@@ -11,17 +13,15 @@ export const PROCESS_METRICS: MetricTable<ProcessLimits> = {
     "The time at which the process started.",
     () => Math.round(performance.timeOrigin) / 1_000,
   ),
-  process_resident_memory_bytes: gauge("The size of resident memory.", () =>
-    process.memoryUsage.rss(),
-  ),
-  process_cpu_seconds_total: counter("The CPU time used.", cpuSeconds),
+  process_resident_memory_bytes: gauge("The size of resident memory.", residentBytes),
+  process_cpu_seconds_total: counter("The CPU time used.", () => unlessRefused(cpuSeconds)),
   process_max_fds: gauge("The maximum number of open file descriptors.", fileLimit),
   process_open_fds: gauge("The number of open file descriptors.", openFiles),
   os_fd_used: gauge("The same as process_open_fds.", openFiles),
   os_fd_limit: gauge("The same as process_max_fds.", fileLimit),
   nodejs_heap_size_used_bytes: gauge(
     "The size of the V8 heap in use.",
-    () => process.memoryUsage().heapUsed,
+    () => getHeapStatistics().used_heap_size,
   ),
 };
 
@@ -34,12 +34,7 @@ function fileLimit({ filesMax }: ProcessLimits): number | null {
   return Number.isFinite(filesMax) ? filesMax : null;
 }
 
-/** Returns null on systems without /proc. */
+/** Returns null if /proc cannot be read. */
 async function openFiles(): Promise<number | null> {
-  try {
-    return (await readdir("/proc/self/fd")).length;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
-    throw error;
-  }
+  return (await readdir("/proc/self/fd").catch(() => null))?.length ?? null;
 }

@@ -1,4 +1,5 @@
 /** Collects a node's metrics and events, and builds the cluster overview from them. */
+import { residentBytes } from "../../lib/node-system.ts";
 import { openFileLimit } from "../process/descriptors.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { ETCD_VERSION } from "../../etcd/api/backend.ts";
@@ -126,7 +127,7 @@ export class Monitoring {
       clientUrl: this.#config.clientUrl,
       fsyncMs: this.fsyncs.recent(now).p99Ms,
       loopDelayMs: this.loopMonitor.delay.recent(now).p99Ms,
-      memoryBytes: process.memoryUsage.rss(),
+      memoryBytes: residentBytes() ?? 0,
       diskBytes: headroom.usedBytes,
       events: this.eventLog.events,
     };

@@ -2,6 +2,7 @@
  * Fits the connection limits to the file descriptor limit (`ulimit -n`). Client connections are
  * limited first, to leave descriptors for peers and data files.
  */
+import { unlessRefused } from "../../lib/node-system.ts";
 
 export interface ConnectionLimits {
   /** Connections beyond this limit are accepted only to send them an error. */
@@ -27,7 +28,7 @@ export function clampToFdLimit(wanted: ConnectionLimits, filesMax: number): Conn
 export function openFileLimit(): number {
   // Otherwise the report resolves the names of all connected hosts.
   const report = Object.assign(process.report, { excludeNetwork: true });
-  const { userLimits } = report.getReport() as {
+  const { userLimits } = (unlessRefused(() => report.getReport()) ?? {}) as {
     readonly userLimits?: { readonly open_files?: { readonly soft: number | "unlimited" } };
   };
   const soft = userLimits?.open_files?.soft;

@@ -4,6 +4,7 @@
  * steal time as CPU time, which can cause false reports.
  */
 import { PerformanceObserver } from "node:perf_hooks";
+import { unlessRefused } from "../../lib/node-system.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import type { WorkSample, LoopIteration, WorkProfiler } from "../../lib/work-profiler.ts";
 import type { Log } from "./log.ts";
@@ -143,6 +144,6 @@ function inEachIteration(run: () => void): () => void {
 /** The CPU time of the main thread, or of all threads before Node.js 23.9. */
 export function cpuTimeMs(): number {
   const { threadCpuUsage } = process as Partial<Pick<NodeJS.Process, "threadCpuUsage">>;
-  const { user, system } = threadCpuUsage?.() ?? process.cpuUsage();
-  return (user + system) / 1_000;
+  const usage = unlessRefused(() => threadCpuUsage?.() ?? process.cpuUsage());
+  return usage === null ? 0 : (usage.user + usage.system) / 1_000;
 }

@@ -3,11 +3,12 @@
  *
  * Both can only be set at startup, and V8's default limit is at most 4 GiB. The process therefore
  * re-executes itself with `execve`, which keeps its pid, arguments and standard streams. This file
- * imports no other project file, because everything loaded before the `execve` is loaded twice.
+ * imports little, because everything loaded before the `execve` is loaded twice.
  */
 import { totalmem } from "node:os";
-import { basename } from "node:path";
+import { basename, join } from "node:path";
 import { getHeapStatistics } from "node:v8";
+import { readSystemFile, unlessRefused } from "../../lib/node-system.ts";
 
 const MIB = 1024 * 1024;
 /** The commands that build a state in memory. */
@@ -37,7 +38,7 @@ const THREAD_POOL = { UV_THREADPOOL_SIZE: "16" };
  * 48 MiB costs no measurable CPU time, even with a thousand concurrent requests.
  */
 const LARGE_MACHINE_BYTES = 4096 * MIB;
-const SMALL_YOUNG_GENERATION = "--max-semi-space-size=16";
+const SEMI_SPACE_MIB = 16;
 
 /** The inputs that decide whether the process re-executes itself. */
 export interface LaunchContext {
@@ -51,10 +52,24 @@ export interface LaunchContext {
   readonly machineBytes: number;
 }
 
-/** The memory of the machine, or the limit of the control group if that is less. */
-export function machineMemoryBytes(): number {
-  const container = process.constrainedMemory();
-  return container > 0 ? Math.min(container, totalmem()) : totalmem();
+/** The memory of the machine, or the lowest limit of the control groups if that is less. */
+export function machineMemoryBytes(read = readSystemFile): number {
+  const groups = read("/proc/self/cgroup");
+  const valuesOf = (line: RegExp, mount: string, file: string): number[] => {
+    const names = line.exec(groups)?.[1]?.split("/") ?? [];
+    return names.map((_, at) => Number(read(join(mount, ...names.slice(0, at + 1), file))));
+  };
+  const ofV1 = (file: string) => valuesOf(/^\d+:memory:(.*)/m, "/sys/fs/cgroup/memory", file);
+  const ofV2 = (file: string) => valuesOf(/^0::(.*)/m, "/sys/fs/cgroup", file);
+  // Node.js reads only the innermost group, and takes a reservation of cgroup v1 for a limit.
+  const own = unlessRefused(() => process.constrainedMemory()) ?? 0;
+  const limits = [
+    unlessRefused(totalmem) ?? 0,
+    ofV1("memory.soft_limit_in_bytes").includes(own) ? 0 : own,
+    ...ofV1("memory.limit_in_bytes"),
+    ...["memory.max", "memory.high"].flatMap(ofV2),
+  ].filter((bytes) => bytes > 0);
+  return limits.length > 0 ? Math.min(...limits) : getHeapStatistics().heap_size_limit;
 }
 
 /** Finds the subcommand, skipping `--output`, the only global option that these commands take. */
@@ -69,20 +84,24 @@ export function reexecEnvironment(launch: LaunchContext): LaunchContext["env"] |
   if (!isNamedEtcd && !COMMANDS.has(commandIn(args) ?? "")) return null;
   const texts = [...args, ...execArgv, ...Object.values(env)];
   if (texts.some((text) => NOT_INHERITED.test(text ?? ""))) return null;
-  const raised = withLargerHeap(launch);
+  const raised = withFittingHeap(launch);
   if (raised === null && "UV_THREADPOOL_SIZE" in env) return null;
   return { ...THREAD_POOL, ...(raised ?? env) };
 }
 
-/** Returns null if the heap is large enough, or if the operator has limited it. */
-function withLargerHeap(launch: LaunchContext): LaunchContext["env"] | null {
+/** Returns null if the heap fits the memory, or if the operator has limited it. */
+function withFittingHeap(launch: LaunchContext): LaunchContext["env"] | null {
   const { execArgv, env } = launch;
   const options = env["NODE_OPTIONS"] ?? "";
   if ([options, ...execArgv].some((text) => HEAP_OPTION.test(text))) return null;
-  if (launch.heapLimitBytes >= launch.machineBytes) return null;
+  // V8 oversizes the heap if it misses the limit of a parent control group.
+  const isOversized = launch.heapLimitBytes > 2 * launch.machineBytes;
+  if (launch.heapLimitBytes >= launch.machineBytes && !isOversized) return null;
   // The single executable takes options of Node.js only from the environment.
   const limit = `--max-old-space-size=${Math.floor(launch.machineBytes / MIB)}`;
-  const young = launch.machineBytes >= LARGE_MACHINE_BYTES ? SMALL_YOUNG_GENERATION : "";
+  const share = Math.min(launch.machineBytes / LARGE_MACHINE_BYTES, 1);
+  const semiSpace = `--max-semi-space-size=${Math.ceil(share * SEMI_SPACE_MIB)}`;
+  const young = share === 1 || isOversized ? semiSpace : "";
   // Later options win.
   return { ...ALLOCATOR, ...env, NODE_OPTIONS: [young, options, limit].filter(Boolean).join(" ") };
 }

@@ -78,7 +78,8 @@ export function startCollection({ shrinksHeap }: { readonly shrinksHeap: boolean
 
 function exposedGc(): (options?: { readonly type: "minor" }) => void {
   setFlagsFromString("--expose-gc");
-  return runInNewContext("gc") as () => void;
+  // The collections only save memory, so a Node.js that hides the function gets none.
+  return runInNewContext("globalThis.gc ?? (() => {})") as () => void;
 }
 
 /** The memory of all objects and byte arrays, including garbage. */

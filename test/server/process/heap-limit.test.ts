@@ -1,6 +1,10 @@
 /** When a process re-executes itself to get a larger heap. */
-import { expect, test } from "vitest";
-import { reexecEnvironment, type LaunchContext } from "../../../src/server/process/heap-limit.ts";
+import { expect, onTestFinished, test, vi } from "vitest";
+import {
+  machineMemoryBytes,
+  reexecEnvironment,
+  type LaunchContext,
+} from "../../../src/server/process/heap-limit.ts";
 
 const GIB = 1024 ** 3;
 const usual: LaunchContext = {
@@ -62,4 +66,28 @@ test.each<[string, Partial<LaunchContext>]>([
 test("on a machine with little memory, V8's default young generation size is kept", () => {
   const small = { ...usual, heapLimitBytes: 2 ** 27, machineBytes: 2 ** 28 };
   expect(reexecEnvironment(small)?.["NODE_OPTIONS"]).toBe("--max-old-space-size=256");
+});
+
+test("a heap that V8 has sized for more memory than the limit allows is reduced", () => {
+  const env = reexecEnvironment({ ...usual, machineBytes: GIB / 2 });
+  expect(env?.["NODE_OPTIONS"]).toBe("--max-semi-space-size=2 --max-old-space-size=512");
+});
+
+test.each([
+  ["a parent in cgroup v2", "0::/a/b", { "a/memory.max": 3000, "a/b/memory.max": "max" }, 0, 3000],
+  ["a parent in cgroup v1", "4:memory:/a/b", { "memory/a/memory.limit_in_bytes": 3000 }, 0, 3000],
+  ["a group that only Node.js finds", "", {}, 2000, 2000],
+  [
+    "a group with a reservation",
+    "4:memory:/docker/a",
+    { "memory/memory.soft_limit_in_bytes": 1000, "memory/memory.limit_in_bytes": 3000 },
+    1000,
+    3000,
+  ],
+])("the memory is the limit of %s", (_, groups, files, constrained, bytes) => {
+  const spy = vi.spyOn(process, "constrainedMemory").mockReturnValue(constrained);
+  onTestFinished(() => spy.mockRestore());
+  const read = (path: string) =>
+    `${path === "/proc/self/cgroup" ? groups : (files[path.replace("/sys/fs/cgroup/", "")] ?? "")}\n`;
+  expect(machineMemoryBytes(read)).toBe(bytes);
 });

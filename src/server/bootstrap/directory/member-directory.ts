@@ -15,10 +15,10 @@ import {
   lstatSync,
   openSync,
   readdirSync,
-  readFileSync,
   statSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { readSystemFile } from "../../../lib/node-system.ts";
 import { type EtcdPaths, etcdPathsOf } from "../../../etcd/files/data-dir.ts";
 import { flock } from "../../../core/storage/node-lock.ts";
 import { StorageError } from "../../../core/storage/storage-error.ts";
@@ -193,8 +193,7 @@ function isLocked(path: string): boolean {
     const { dev, ino } = fstatSync(fd, { bigint: true });
     const device = [(dev >> 8n) & 0xfffn, (dev & 0xffn) | ((dev >> 12n) & 0xfff00n)];
     const place = [...device.map((part) => part.toString(16).padStart(2, "0")), ino].join(":");
-    const locks = existsSync("/proc/locks") ? readFileSync("/proc/locks", "latin1") : "";
-    return locks.includes(` ${place} `) || flock(fd) === "busy";
+    return readSystemFile("/proc/locks").includes(` ${place} `) || flock(fd) === "busy";
   } finally {
     closeSync(fd);
   }

@@ -1,5 +1,6 @@
 /** Translates etcd's URLs: where a member listens, what it advertises, and who its peers are. */
 import { networkInterfaces } from "node:os";
+import { unlessRefused } from "../../../lib/node-system.ts";
 import { nodeIdFromPeerUrl, nodeIdFromName } from "../../../service/cluster/member-names.ts";
 import { normalizeOrigin } from "../../../lib/node-url.ts";
 import { parseList } from "../../../lib/parse.ts";
@@ -63,13 +64,7 @@ function allAddresses(): string {
 }
 
 function ownAddresses() {
-  try {
-    return Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-  } catch (error) {
-    // A sandbox may forbid the query.
-    if ((error as NodeJS.ErrnoException).code === "ERR_SYSTEM_ERROR") return [];
-    throw error;
-  }
+  return Object.values(unlessRefused(networkInterfaces) ?? {}).flatMap((each) => each ?? []);
 }
 
 /** If it listens on all addresses, etcd advertises the machine's address in place of localhost. */
