@@ -1,5 +1,5 @@
 /**
- * Finds the processes that a program has started.
+ * Finds and signals the processes that a program has started.
  *
  * Node.js can create a process group only in a new session, which has no terminal. So processes are
  * found by their parents, and orphans by an ID in their environment.
@@ -8,6 +8,7 @@ import { type ChildProcess, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { constants } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
 import { readSystemFile, unlessRefused } from "../lib/node-system.ts";
 
 interface ProcessInfo {
@@ -19,10 +20,20 @@ interface ProcessInfo {
   readonly environment: () => string;
 }
 
+/** Members are noted at this interval, because a signal can orphan them. `ps` is slow. */
+const SCAN_MS = process.platform === "linux" ? 1_000 : 5_000;
+/** The pause between two rounds of waiting grows by this much. The notice comes after 2 s. */
+const POLL_MS = 50;
+const NOTICE_ROUND = 10;
+
 export class ProcessTree {
+  readonly #warn: (text: string) => void;
   readonly #id = randomUUID();
   /** The start time of each member in the last scan. It stays a member when its parent exits. */
   #seen = new Map<number, number>();
+  /** The program itself, while it runs. */
+  rootPids: readonly number[] = [];
+  #isKilling = false;
   /** The program needs these variables. They keep the IDs of enclosing commands. */
   readonly env = {
     QUORATE_RUN_IDS: `${process.env["QUORATE_RUN_IDS"] ?? ""} ${this.#id}`.trim(),
@@ -30,13 +41,26 @@ export class ProcessTree {
     QUORATE_RUN: "1",
   };
 
+  constructor(warn: (text: string) => void) {
+    this.#warn = warn;
+  }
+
+  follow(root: ChildProcess): void {
+    if (root.pid === undefined) return;
+    this.rootPids = [root.pid];
+    const scanner = setInterval(() => this.scan(), SCAN_MS);
+    root.on("exit", () => {
+      this.rootPids = [];
+      clearInterval(scanner);
+    });
+  }
+
   /**
    * Returns the running members, except those that `groupSignal` has reached when it was sent to
    * the group of this command. Parents come first, so that a script starts no next command.
    */
-  scan(root: ChildProcess, groupSignal?: NodeJS.Signals): number[] {
-    const isRunning = root.exitCode === null && root.signalCode === null;
-    const members = new Set(isRunning && root.pid !== undefined ? [root.pid] : []);
+  scan(groupSignal?: NodeJS.Signals): number[] {
+    const members = new Set(this.rootPids);
     const all = process.platform === "linux" ? listFromProc() : listFromPs();
     const self = all.find(({ pid }) => pid === process.pid);
     const younger = all.filter(({ started }) => started >= (self?.started ?? 0));
@@ -51,7 +75,36 @@ export class ProcessTree {
       if (groupSignal && group === self?.group && !ignores(pid, groupSignal)) reached.add(pid);
     }
     if (self !== undefined) this.#seen = seen;
+    // A member can start another process between a scan and the signal.
+    if (this.#isKilling) this.send("SIGKILL", members);
     return [...members].filter((pid) => !reached.has(pid));
+  }
+
+  send(signal: NodeJS.Signals, pids: Iterable<number>): void {
+    for (const pid of pids) {
+      try {
+        process.kill(pid, signal);
+      } catch (error) {
+        const isRefused = (error as NodeJS.ErrnoException).code === "EPERM" && !this.#isKilling;
+        if (isRefused) this.#warn(`${signal} cannot be sent to process ${pid} of another user`);
+      }
+    }
+  }
+
+  killAfter(ms: number): void {
+    setTimeout(() => {
+      this.#isKilling = true;
+      this.scan();
+    }, ms).unref();
+  }
+
+  /** Resolves when no member is left. Names the members once if that takes long. */
+  async awaitExit(): Promise<void> {
+    for (let round = 1, pids = this.scan(); pids.length > 0; round++, pids = this.scan()) {
+      if (round === NOTICE_ROUND)
+        this.#warn(`waiting for the program's processes: ${pids.join(", ")}`);
+      await sleep(Math.min(round * POLL_MS, SCAN_MS));
+    }
   }
 }
 

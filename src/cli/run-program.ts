@@ -1,7 +1,6 @@
 /** Runs the program after `--` as a child process, with the exit codes of a shell. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Lock } from "../client/index.ts";
 import { exitCodeOf } from "../server/process/signals.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -20,11 +19,6 @@ export interface ProgramOptions {
 
 /** Without a lock, the work must end soon. A stop has no limit by default. */
 const LOST_GRACE_MS = 5_000;
-/** Members are noted at this interval, because a signal can orphan them. `ps` is slow. */
-const SCAN_MS = process.platform === "linux" ? 1_000 : 5_000;
-/** The pause between two rounds of waiting grows by this much. The notice comes after 2 s. */
-const POLL_MS = 50;
-const NOTICE_ROUND = 10;
 
 type ExitEvent = [number | null, NodeJS.Signals | null];
 
@@ -49,79 +43,45 @@ export async function runProgram(
   { env, warn, lock, graceMs }: ProgramOptions,
 ): Promise<number> {
   lock?.throwIfLost();
-  const tree = new ProcessTree();
+  const tree = new ProcessTree(warn);
+  const exited = Promise.withResolvers<unknown>();
   let child: ChildProcess | undefined;
-  let exited: Promise<unknown> | undefined;
-  let [stops, isKilling] = [0, false];
-  const send = (pids: readonly number[], signal: NodeJS.Signals): void => {
-    for (const pid of pids) {
-      try {
-        process.kill(pid, signal);
-      } catch (error) {
-        const isRefused = (error as NodeJS.ErrnoException).code === "EPERM" && !isKilling;
-        if (isRefused) warn(`${signal} cannot be sent to process ${pid} of another user`);
-      }
-    }
-  };
-  const scan = (groupSignal?: NodeJS.Signals): number[] => {
-    const pids = child === undefined ? [] : tree.scan(child, groupSignal);
-    // A member can start another process between a scan and the signal.
-    if (isKilling) send(pids, "SIGKILL");
-    return pids;
-  };
-  const kill = (): void => {
-    isKilling = true;
-    scan();
-  };
-  const onLost = (): void => {
-    send(scan(), "SIGTERM");
-    setTimeout(kill, graceMs ?? LOST_GRACE_MS).unref();
-  };
+  let stops = 0;
   const stop = async (signal: NodeJS.Signals, isForGroup: Promise<boolean>): Promise<void> => {
     // As under nohup.
     if (signal === "SIGHUP" && ignores(child?.pid, signal)) return;
     const number = ++stops;
     // The signal may orphan the program's children, so they are noted first.
-    scan();
-    if (graceMs !== undefined) setTimeout(kill, graceMs).unref();
+    tree.scan();
+    if (graceMs !== undefined) tree.killAfter(graceMs);
     const groupSignal = (await isForGroup) ? signal : undefined;
-    if (!groupSignal)
-      send(
-        scan().filter((pid) => pid === child?.pid),
-        signal,
-      );
-    await exited;
+    if (groupSignal === undefined) tree.send(signal, tree.rootPids);
+    await exited.promise;
     // A repeated stop also reaches the processes that the first one has not ended.
-    if (number === stops) send(scan(number === 1 ? groupSignal : undefined), "SIGTERM");
+    if (number === stops) tree.send("SIGTERM", tree.scan(number === 1 ? groupSignal : undefined));
+  };
+  const onLost = (): void => {
+    tree.send("SIGTERM", tree.scan());
+    tree.killAfter(graceMs ?? LOST_GRACE_MS);
   };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
   const stopListening = onStopSignal((signal, isForGroup) => void stop(signal, isForGroup));
   lock?.signal.addEventListener("abort", onLost);
-  const scanner = setInterval(scan, SCAN_MS);
   try {
     child = spawn(name, args, { stdio: "inherit", env: { ...process.env, ...env, ...tree.env } });
-    exited = new Promise((resolve) => child?.on("exit", resolve));
+    tree.follow(child.on("exit", exited.resolve));
     const [code, signal] = (await once(child, "exit")) as ExitEvent;
     // SIGPIPE is the usual end of a program whose output is no longer read.
-    if (stops > 0 || (signal !== null && signal !== "SIGPIPE")) await awaitEnd(scan, warn);
+    if (stops > 0 || (signal !== null && signal !== "SIGPIPE")) await tree.awaitExit();
     // If this process was stopped, the lock may have expired without its signal aborting yet.
     lock?.throwIfLost();
     return signal === null ? (code ?? EXIT.failed) : exitCodeOf(signal);
   } catch (error) {
     throw child?.pid === undefined ? cannotRun(name, error as NodeJS.ErrnoException) : error;
   } finally {
-    if (lock?.signal.aborted) await awaitEnd(scan, warn);
-    clearInterval(scanner);
+    if (lock?.signal.aborted) await tree.awaitExit();
     lock?.signal.removeEventListener("abort", onLost);
     stopListening();
-  }
-}
-
-/** Resolves when `scan` finds no process. Names the processes once if that takes long. */
-async function awaitEnd(scan: () => number[], warn: ProgramOptions["warn"]): Promise<void> {
-  for (let round = 1, pids = scan(); pids.length > 0; round++, pids = scan()) {
-    if (round === NOTICE_ROUND) warn(`waiting for the program's processes: ${pids.join(", ")}`);
-    await sleep(Math.min(round * POLL_MS, SCAN_MS));
   }
 }
 
