@@ -115,18 +115,22 @@ function problemsOf(file: string, certificate: X509Certificate, use: Use): strin
 }
 
 function readPair(files: Pick<TlsFiles, "cert" | "key">) {
-  const cert = read(files.cert);
+  const [leaf, ...rest] = certificatesIn(files.cert, read(files.cert));
   const key = read(files.key, "key");
-  const certificates = certificatesIn(files.cert, cert);
+  // The file may end with a whole bundle. Its unusable CAs matter only if the chain names them.
+  const usable = [leaf, ...rest].filter((each) => keyProblem(each) === null);
+  const isKept = (ca: X509Certificate): boolean =>
+    usable.some((each) => each === ca || each.issuer === ca.subject);
+  const certificates: Certificates = [leaf, ...rest.filter(isKept)];
   const [problem] = certificates.flatMap((each) => keyProblem(each) ?? []);
   if (problem !== undefined) throw new OperatorError(`${files.cert} ${problem}`);
   const secret: KeyObject = parseOrThrow(files.key, "private key", () => createPrivateKey(key));
-  if (!certificates[0].checkPrivateKey(secret)) {
+  if (!leaf.checkPrivateKey(secret)) {
     throw new OperatorError(
       `the key ${files.key} does not belong to the certificate ${files.cert}`,
     );
   }
-  return { file: files.cert, certificates, pem: { cert, key } };
+  return { file: files.cert, certificates, pem: { cert: certificates.join(""), key } };
 }
 
 /** Returns PEM. The file may also be DER, which is the only form that etcd 3.6 reads. */

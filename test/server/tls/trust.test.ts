@@ -336,5 +336,9 @@ test("a key of an unknown type harms no other certificate", async () => {
   const { ask, warnings } = await clientPortWith(flags);
   expect(await ask(ann)).toBe("ann");
   expect(warnings.join()).toMatch(/"CN=theirs" in \S+ is ignored: it has a key of a type/);
+  const appended = await clientPortWith({ "cert-file": node.cert + unknown });
+  expect(await appended.ask(ann)).toBe("ann");
+  const needed = { "cert-file": bob.pem + unknown, "key-file": bob.key };
+  await expect(clientPortWith(needed)).rejects.toThrow("key of a type");
   await expect(clientPortWith({ "trusted-ca-file": unknown })).rejects.toThrow("key of a type");
 });
