@@ -1,6 +1,6 @@
 /**
  * Receives stop signals, and finds out whether they were sent to the whole process group, as by a
- * terminal, systemd or `timeout`. A signal does not tell that, so a `cat` in the group is a witness.
+ * terminal, systemd or `timeout`. A signal does not tell, so a `cat` in the group is a witness.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** `quorate lock` and `quorate watch` follow all processes of a program, which keeps its terminal. */
+/** `quorate lock` and `quorate watch` follow a program's processes, and it keeps its terminal. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";

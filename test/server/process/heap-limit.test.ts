@@ -87,7 +87,7 @@ test.each([
 ])("the memory is the limit of %s", (_, groups, files, constrained, bytes) => {
   const spy = vi.spyOn(process, "constrainedMemory").mockReturnValue(constrained);
   onTestFinished(() => spy.mockRestore());
-  const read = (path: string) =>
-    `${path === "/proc/self/cgroup" ? groups : (files[path.replace("/sys/fs/cgroup/", "")] ?? "")}\n`;
+  const all = { "/proc/self/cgroup": groups, ...files };
+  const read = (path: string) => `${all[path.replace("/sys/fs/cgroup/", "")] ?? ""}\n`;
   expect(machineMemoryBytes(read)).toBe(bytes);
 });

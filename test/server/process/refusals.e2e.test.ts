@@ -27,7 +27,8 @@ const SANDBOX = preload(`
     api[name] = (path, ...rest) => /^.(proc|sys)\\b/.test(path) ? refuse() : call(path, ...rest);
   }
   const { readdir } = fs.promises;
-  fs.promises.readdir = async (path, ...rest) => /^.proc/.test(path) ? refuse() : readdir(path, ...rest);
+  fs.promises.readdir = async (path, ...rest) =>
+    /^.proc/.test(path) ? refuse() : readdir(path, ...rest);
   syncBuiltinESMExports();`);
 
 async function serve(env: Record<string, string>, more: readonly string[] = []) {
