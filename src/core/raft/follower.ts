@@ -143,6 +143,9 @@ export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
   const isFree = core.termIsDurable && mayVote(core, false);
   const granted = m.term >= core.term && isFree && isUpToDate(core, m);
   core.reply(m.from, { type: "preVoteResponse", round: m.round, granted });
+  // Two pre-votes that cross would both succeed and split the vote, which costs several syncs.
+  if (granted && core.role.kind === "precandidate" && m.from < core.id)
+    core.becomeFollower(core.term);
 }
 
 /**

@@ -49,6 +49,11 @@ export const slowDisks: readonly Mutation[] = [
     ],
   },
   {
+    id: "E17-prevotes-cross",
+    breaks: "Two nodes whose pre-votes cross both become candidates.",
+    edits: [{ file: follower, from: "m.from < core.id", to: "m.from === core.id" }],
+  },
+  {
     id: "E17-window-waits-for-disk",
     breaks: "A follower with a full window gets no entries until its disk has synced.",
     edits: [{ file: leader, from: "overdue && !sent", to: "false" }],
