@@ -1,6 +1,7 @@
 /** Calls into the system that a node or a command can do without. */
 import { readFileSync } from "node:fs";
 import { uptime } from "node:os";
+import { join } from "node:path";
 
 /**
  * Returns null if the call fails. A sandbox can refuse any call, and those that read /proc also
@@ -17,6 +18,28 @@ export function unlessRefused<T>(call: () => T): T | null {
 /** Returns the text of a file in /proc or /sys, or "" if it cannot be read. */
 export function readSystemFile(path: string): string {
   return unlessRefused(() => readFileSync(path, "utf8")) ?? "";
+}
+
+/**
+ * The contents of a file in this process's control group and in each of its parents. `controller`
+ * selects a hierarchy of cgroup v1, and "" that of v2.
+ */
+export function readCgroups(controller: string, file: string, read = readSystemFile): string[] {
+  const line = new RegExp(`^\\d+:(?:\\w+,)*${controller}(?:,\\w+)*:(.*)`, "m");
+  const names = line.exec(read("/proc/self/cgroup"))?.[1]?.split("/") ?? [];
+  const mount = join("/sys/fs/cgroup", controller);
+  return names.map((_, at) => read(join(mount, ...names.slice(0, at + 1), file)));
+}
+
+/** The lowest CPU limit of the control groups in cores, or Infinity if there is none. */
+export function cpuLimit(read = readSystemFile): number {
+  const periods = readCgroups("cpu", "cpu.cfs_period_us", read);
+  const quotas = readCgroups("cpu", "cpu.cfs_quota_us", read);
+  const limits = [
+    ...quotas.map((quota, at) => [quota, periods[at]]),
+    ...readCgroups("", "cpu.max", read).map((text) => text.split(" ")),
+  ].map(([quota, period]) => Number(quota) / Number(period));
+  return Math.min(...limits.filter((cores) => cores > 0));
 }
 
 let bootedAt = 0;

@@ -298,9 +298,10 @@ export class Core {
   }
 
   /** The election timeout, extended for a step that waits `diskMs` for the disks of other nodes. */
-  timeoutMs(diskMs: number): number {
-    const { electionMs } = this.options;
-    return electionMs + Math.min(diskMs, EXTENSION_ELECTIONS_MAX * electionMs);
+  timeoutMs(diskMs = 0): number {
+    const { electionMs, pauseMs } = this.options;
+    const extensionMs = Math.min(diskMs, EXTENSION_ELECTIONS_MAX * electionMs);
+    return Math.max(electionMs, pauseMs?.() ?? 0) + extensionMs;
   }
 
   /**

@@ -92,7 +92,7 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   if (core.diskHangsAt(core.now)) return stepDown(core, leader);
   // Without a quorum this leader can neither commit nor read (CheckQuorum, §6.2 of the thesis).
   const silence = core.now - lastQuorumContact(core, leader, core.now);
-  if (silence >= core.options.electionMs) return core.becomeFollower(core.term);
+  if (silence >= core.timeoutMs()) return core.becomeFollower(core.term);
   onTransferTick(core, leader);
   onMembersTick(core, leader);
   if (core.now > leader.heartbeatAt + core.options.heartbeatMs) core.missedHeartbeats += 1;

@@ -15,6 +15,11 @@ export interface RaftOptions {
    */
   readonly electionMs: number;
   /**
+   * The longest pause that is normal for a process on this hardware. The node waits at least so long
+   * before it campaigns or gives up leadership. Votes and leases depend only on `electionMs`.
+   */
+  readonly pauseMs?: () => number;
+  /**
    * How long a leader may serve reads locally after a quorum has confirmed it; 0 disables the
    * lease. It must be shorter than `electionMs` by the maximum clock drift.
    */

@@ -1,4 +1,7 @@
 /** Limits that are derived from the available memory and disk space, or fixed. */
+import { memoizeFor } from "../../lib/memoize.ts";
+import { nodeClock } from "../../lib/node-clock.ts";
+import { cpuLimit } from "../../lib/node-system.ts";
 import type { Config } from "./config.ts";
 import {
   availableBytes,
@@ -155,12 +158,21 @@ export function segmentBytes(config: Config): number {
   return Math.min(bytes, SEGMENT_BYTES_MAX, config.snapshotBytes);
 }
 
+/**
+ * The CPU time of the longest usual pause, such as a garbage collection during a burst of writes. A
+ * CPU limit stretches it. Members tend to have equal limits, so a new leader would pause as long.
+ */
+const PAUSE_CPU_MS = 150;
+/** A container's limit can change while it runs. */
+const CPU_LIMIT_CACHE_MS = 2_000;
+
 export function raftOptions(config: Config, bootstrap: Configuration): Omit<RaftOptions, "random"> {
   return {
     id: config.name,
     bootstrap,
     heartbeatMs: config.heartbeatMs,
     electionMs: config.electionMs,
+    pauseMs: memoizeFor(CPU_LIMIT_CACHE_MS, nodeClock, () => PAUSE_CPU_MS / cpuLimit()),
     leaseMs: leaseMs(config),
     // If a follower stalls, a ReadIndex round asks the other followers after this delay.
     readHedgeMs: 5,

@@ -6,9 +6,9 @@
  * imports little, because everything loaded before the `execve` is loaded twice.
  */
 import { totalmem } from "node:os";
-import { basename, join } from "node:path";
+import { basename } from "node:path";
 import { getHeapStatistics } from "node:v8";
-import { readSystemFile, unlessRefused } from "../../lib/node-system.ts";
+import { readCgroups, readSystemFile, unlessRefused } from "../../lib/node-system.ts";
 
 const MIB = 1024 * 1024;
 /** The commands that build a state in memory. */
@@ -54,13 +54,8 @@ export interface LaunchContext {
 
 /** The memory of the machine, or the lowest limit of the control groups if that is less. */
 export function machineMemoryBytes(read = readSystemFile): number {
-  const groups = read("/proc/self/cgroup");
-  const valuesOf = (line: RegExp, mount: string, file: string): number[] => {
-    const names = line.exec(groups)?.[1]?.split("/") ?? [];
-    return names.map((_, at) => Number(read(join(mount, ...names.slice(0, at + 1), file))));
-  };
-  const ofV1 = (file: string) => valuesOf(/^\d+:memory:(.*)/m, "/sys/fs/cgroup/memory", file);
-  const ofV2 = (file: string) => valuesOf(/^0::(.*)/m, "/sys/fs/cgroup", file);
+  const ofV1 = (file: string): number[] => readCgroups("memory", file, read).map(Number);
+  const ofV2 = (file: string): number[] => readCgroups("", file, read).map(Number);
   // Node.js reads only the innermost group, and takes a reservation of cgroup v1 for a limit.
   const own = unlessRefused(() => process.constrainedMemory()) ?? 0;
   const limits = [

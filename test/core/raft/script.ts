@@ -182,6 +182,7 @@ class Script implements ScriptContext {
         bytes: number("windowBytes", now.window.bytes),
       },
       leaseMs: number("lease", now.leaseMs),
+      pauseMs: () => number("pause", 0),
       applyEntriesMax: number("apply", now.applyEntriesMax),
       logBytesMax: number("logBytes", now.logBytesMax),
       logMemoryBytesMax: number("logMemory", now.logMemoryBytesMax ?? Number.POSITIVE_INFINITY),

@@ -198,7 +198,7 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: "  if (silence >= core.options.electionMs) return core.becomeFollower(core.term);\n",
+        from: "  if (silence >= core.timeoutMs()) return core.becomeFollower(core.term);\n",
         to: "",
       },
     ],

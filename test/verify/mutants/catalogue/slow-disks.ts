@@ -54,6 +54,11 @@ export const slowDisks: readonly Mutation[] = [
     edits: [{ file: follower, from: "m.from < core.id", to: "m.from === core.id" }],
   },
   {
+    id: "E17-cpu-limit-ignored",
+    breaks: "A pause that is normal under a CPU limit causes an election.",
+    edits: [{ file: core, from: "Math.max(electionMs, pauseMs?.() ?? 0)", to: "electionMs" }],
+  },
+  {
     id: "E17-window-waits-for-disk",
     breaks: "A follower with a full window gets no entries until its disk has synced.",
     edits: [{ file: leader, from: "overdue && !sent", to: "false" }],
