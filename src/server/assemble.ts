@@ -109,22 +109,22 @@ export async function openNode(
     foundedAt: foundedAt({ self, peerRegistry, opened, store }),
   });
   const parts = { disk, self, peerRegistry, transport, peers, opened, store, leaders, service };
-  raftEvents.on("configuration", (now) => onConfiguration(parts, now, context));
-  logMembership(raftEvents, log);
-  raftEvents.on("status", (now, before) => onStatus(parts, { now, before }, context));
+  listenToRaft(raftEvents, parts, context);
   forwardToRaft(peerEvents, parts);
   updatePeers(parts);
   return { parts, peerEvents };
 }
 
-/** Updates of profiles are configurations too, but change nothing that the message shows. */
-function logMembership(raftEvents: RaftEvents, log: Log): void {
+function listenToRaft(raftEvents: RaftEvents, parts: NodeComponents, context: Context): void {
   let logged = "";
   raftEvents.on("configuration", (now) => {
+    onConfiguration(parts, now, context);
+    // Updates of profiles are configurations too, but change nothing that the message shows.
     const message = membershipMessage(now);
-    if (message !== logged) log.info(message);
+    if (message !== logged) context.log.info(message);
     logged = message;
   });
+  raftEvents.on("status", (now, before) => onStatus(parts, { now, before }, context));
 }
 
 function forwardToRaft(peerEvents: PeerEvents, { opened: { node } }: NodeComponents): void {

@@ -23,7 +23,7 @@ test("leases do not expire during a CORRUPT alarm, and expire once it is disarme
 
 test("the leader does not propose an expiry again while it waits for the commit", () => {
   const events = new EventQueue();
-  const clock = { after: (ms, run) => void events.after(ms, run) };
+  const clock = { after: (ms, run) => events.after(ms, run) };
   const applied: (() => void)[] = [];
   const node = {
     clusterTime: () => events.now,

@@ -15,8 +15,8 @@ export interface RaftOptions {
    */
   readonly electionMs: number;
   /**
-   * The longest pause that is normal for a process on this hardware. The node waits at least so long
-   * before it campaigns or gives up leadership. Votes and leases depend only on `electionMs`.
+   * The longest pause that is normal for a process on this hardware. The node waits at least that
+   * long before it campaigns or gives up leadership. Votes and leases depend only on `electionMs`.
    */
   readonly pauseMs?: () => number;
   /**

@@ -17,7 +17,7 @@ export interface Slowdown {
   readonly isFromStart: boolean;
 }
 
-/** Invariant I14 in steps, each of which is one slow sync or two pauses, and an election timeout. */
+/** Invariant I14 in steps. A step is an election timeout, plus one slow sync or two pauses. */
 const COMMIT_STEPS = 5;
 const ELECTION_STEPS = 20;
 const START_STEPS = 40;

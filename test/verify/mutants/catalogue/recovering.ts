@@ -182,7 +182,8 @@ export const recoveringNodes: readonly Mutation[] = [
       {
         file: progress,
         from: "if (matchIndex > this.ackedIndex) {",
-        to: "this.ackedIndex = asIndex(Math.max(this.ackedIndex, this.matchIndex));\nif (matchIndex > this.ackedIndex) {",
+        to: `this.ackedIndex = asIndex(Math.max(this.ackedIndex, this.matchIndex));
+    if (matchIndex > this.ackedIndex) {`,
       },
     ],
   },
