@@ -1,17 +1,21 @@
-/** `quorate recover`: the last resort, if a majority of the nodes is lost permanently. */
+/** `quorate recover`: the last resort, if a majority of the nodes, or the only one, is lost. */
 import type { Command } from "commander";
 import { CommandError, EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
-import type { OutputFlags } from "./output.ts";
+import { oneLine, Output, type OutputFlags } from "./output.ts";
 import { integerParser } from "./argument-parsers.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../server/config/config.ts";
 import { runOffline } from "./offline-command.ts";
-import type { RecoverOptions } from "../server/offline/recover.ts";
+import type { Loss, RecoverOptions } from "../server/offline/recover.ts";
+import { quote } from "./undo/command-line.ts";
 
 const NOTES = `
 Use this only if a majority of the nodes is lost permanently; otherwise restart the missing nodes.
 Choose the most up-to-date survivor (see committed in quorate status, or the last entry in quorate
 inspect), and never start the others again: their data belongs to the old cluster.
+
+If the only node of a cluster refuses to start because its data is damaged, this command keeps
+everything before the damage. It lists what it drops, and sets the original files aside.
 
 If every node exits with "cannot apply entry N", copy the data directory of one of them, and run
 this command on it with --before-entry N.
@@ -46,14 +50,22 @@ function recoverAndPrint(config: Config, { beforeEntry, ...flags }: Flags): Prom
   return runOffline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
     const { recover } = await import("../server/offline/recover.ts");
+    const { printDirectoryReport } = await import("./inspect-output.ts");
+    const onLoss = (loss: Loss): void => {
+      process.stderr.write(`quorate: ${oneLine(lossMessage(loss))}\n`);
+      const report = { ...loss, identity: null, configuration: null, snapshots: [], problems: [] };
+      const all = { from: 0, to: Infinity };
+      printDirectoryReport(report, all, new Output(process.stderr, flags.output));
+    };
     const { name, dataDir } = config;
-    const { cluster, lastIndex, lastTerm, wasRecovering } = await recover(config, { beforeEntry });
+    const options = { beforeEntry, onLoss };
+    const { cluster, lastIndex, lastTerm, wasRecovering } = await recover(config, options);
     const until = beforeEntry === undefined ? "" : ` before entry ${beforeEntry}`;
     const found = { last_index: lastIndex, last_term: lastTerm, was_in_doubt: wasRecovering };
     output.print(
       `${dataDir} is now a single-node cluster with the data of ${name}${until}.\n` +
         `Start it without --initial-cluster, with:\n` +
-        `  quorate serve --name ${name} --data-dir ${dataDir} …`,
+        `  quorate serve --name ${name} --data-dir ${quote(dataDir)} …`,
       { name, data_dir: dataDir, cluster, ...found },
     );
     const note = wasRecovering
@@ -65,4 +77,13 @@ function recoverAndPrint(config: Config, { beforeEntry, ...flags }: Flags): Prom
         `the other nodes of the old cluster again: add nodes with --join and empty directories\n`,
     );
   });
+}
+
+function lossMessage({ damage, lastKept, reached, entries }: Loss): string {
+  const kept = lastKept === 0 ? "NOTHING, so the store is empty" : `entries 1 to ${lastKept}`;
+  const dropped =
+    reached > lastKept
+      ? `entries ${lastKept + 1} to ${reached} and any later ones (${entries.length} readable)`
+      : "any later entries (none readable)";
+  return `${damage}. Keeping ${kept}. Dropping ${dropped}. The original files stay as *.damaged`;
 }

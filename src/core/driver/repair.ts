@@ -8,6 +8,7 @@
  */
 import { majority } from "../raft/quorum.ts";
 import type { Disk } from "../storage/disk.ts";
+import { SECTOR_BYTES } from "../storage/sector.ts";
 import { segmentSequence, setAsideDamagedFiles } from "../storage/segment.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
 import { type NodeIdentity, readIdentity, writeIdentity } from "./identity.ts";
@@ -45,10 +46,9 @@ export function openOrRepair<Result>(
     const needsLog = identity.joined && damage === null;
     tryOpen({ ...options, identity, needsLog }, (opened) => {
       if (!(opened instanceof StorageError)) return done({ opened, identity, damage });
-      const { voters } = identity;
       // Damage in the files of a fresh log comes from a disk that is still failing.
       if (!(opened instanceof DamageError) || damage !== null) return done(opened);
-      if (!canRecover(voters)) return done(cannotRecover(opened, voters));
+      if (!canRecover(identity.voters)) return done(opened);
       const { disk } = options;
       const recovering = recoveringIdentity(identity, options.newIncarnation());
       writeIdentity(disk, recovering, () =>
@@ -97,7 +97,7 @@ function tryOpen<Result>(
   try {
     // A recovering node needs its log too: it may have completed recovery without recording that
     // yet.
-    if (needsLog && !hasLog(disk)) return done(new DamageError("the log is missing"));
+    if (needsLog && !hasLog(disk)) return done(new DamageError("the log is missing or erased"));
     openNode({ ...options, recoveringAs }, done);
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
@@ -105,14 +105,9 @@ function tryOpen<Result>(
   }
 }
 
-function hasLog(disk: Disk): boolean {
-  return disk.list().some((name) => segmentSequence(name) !== null);
-}
-
-function cannotRecover({ message }: DamageError, voters: number): StorageError {
-  return new StorageError(
-    `${message}; acknowledged writes may be affected, and with ${voters} members the others ` +
-      "cannot restore them, so nothing was changed: keep this directory, and restore a backup " +
-      "into another one, or run quorate recover on a node whose data is intact",
-  );
+/** A segment that is empty or erased does not count, because it would pass for a new log. */
+export function hasLog(disk: Disk): boolean {
+  const isWritten = (name: string): boolean =>
+    disk.read(name, { offset: 0, length: SECTOR_BYTES }).some((byte) => byte !== 0);
+  return disk.list().some((name) => segmentSequence(name) !== null && isWritten(name));
 }

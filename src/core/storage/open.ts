@@ -134,7 +134,9 @@ function checkContinuity(
   const reached = newest?.meta.index ?? ZERO_POSITION.index;
   if (base.index <= reached) return;
   const cause =
-    first === undefined ? "a snapshot is missing" : `${first.name} is damaged: ${first.what}`;
+    first === undefined
+      ? "a segment or a snapshot is missing"
+      : `${first.name} is damaged: ${first.what}`;
   throw new DamageError(
     `the log begins after entry ${base.index}, but the snapshots reach only to entry ${reached}: ` +
       cause,
@@ -188,6 +190,9 @@ function repairNotes(log: RecoveredLog, found: FoundSnapshots, isReplaced: boole
       `${segmentName(sequence)} ended in an incomplete append, which was never acknowledged: ` +
         `its ${length} bytes were truncated`,
     );
+  }
+  if (log.tear === null && log.end?.bytes.length === 0) {
+    notes.push(`${segmentName(log.end.sequence)} is empty, as after a crash during its creation`);
   }
   for (const { name, what } of found.damaged) {
     notes.push(`${name} is damaged (${what}) and set aside; an older one and the log replace it`);

@@ -57,7 +57,10 @@ export function snapshotNames(disk: ReadableDisk): readonly string[] {
  * Finds the newest complete snapshot, and reads it unless it is `checked`. Throws StorageError if
  * it is of a newer version.
  */
-export function newestSnapshot(disk: Disk, checked: SnapshotFile | null = null): FoundSnapshots {
+export function newestSnapshot(
+  disk: ReadableDisk,
+  checked: SnapshotFile | null = null,
+): FoundSnapshots {
   const names = snapshotNames(disk);
   const damaged: DamagedSnapshot[] = [];
   for (const [at, name] of names.entries()) {

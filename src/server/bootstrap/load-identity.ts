@@ -8,7 +8,7 @@ import {
 import { truncatedProfile } from "../../core/raft/profile.ts";
 import { peerUrlsOf } from "../../core/raft/change.ts";
 import type { Config } from "../config/config.ts";
-import { type NodeIdentity, readIdentity, writeIdentity } from "../../core/driver/identity.ts";
+import { IDENTITY_FILE, type NodeIdentity, writeIdentity } from "../../core/driver/identity.ts";
 import { canRecover, recoverIdentity } from "../../core/driver/repair.ts";
 import { initialConfiguration, memberOf, MEMBERS_MAX } from "../../core/raft/membership.ts";
 import type { Member, NodeId } from "../../core/raft/types.ts";
@@ -27,6 +27,7 @@ import {
 } from "./join.ts";
 import type { Log } from "../process/log.ts";
 import { profileOf, newIncarnation } from "./local-identity.ts";
+import { survivorIn } from "./survivor.ts";
 
 /**
  * Reads the identity from the data directory. For a new directory, creates a founder's identity or
@@ -49,9 +50,8 @@ export async function loadOrCreateIdentity(
     initialCluster ?? new Map([[name, peerUrl]]),
     saltWithClusterToken(config),
   );
-  // Only a founder can recreate a damaged identity from its settings.
   const founders = shouldJoin(config) ? 1 : (initialCluster?.size ?? 1);
-  const { identity: found, damage } = await readOrRecover(disk, fresh, founders);
+  const { identity: found, damage } = await readOrRecover(disk, fresh, config);
   if (damage !== null)
     log.error(`${damage}; set aside as *.damaged, together with the node's old log`);
   if (found !== null && !(shouldJoin(config) && isUnusedFounder(found, disk))) {
@@ -201,9 +201,13 @@ interface IdentityReadResult {
 function readOrRecover(
   disk: Disk,
   fresh: NodeIdentity,
-  voters: number,
+  config: Config,
 ): Promise<IdentityReadResult> {
-  if (!canRecover(voters)) return Promise.resolve({ identity: readIdentity(disk), damage: null });
+  const { identity: found, damage: error } = survivorIn(disk, config);
+  // Only a founder can recreate its identity from its settings. Its cluster may have shrunk since.
+  const voters = shouldJoin(config) ? 1 : Math.min(fresh.voters, found.voters);
+  const isDamaged = error !== null && disk.list().includes(IDENTITY_FILE);
+  if (isDamaged && !canRecover(voters)) return Promise.reject(error);
   return new Promise((resolve) => {
     recoverIdentity(disk, fresh, (identity, damage) => resolve({ identity, damage }));
   });

@@ -6,9 +6,9 @@ import {
   QUARANTINE_FILE,
   type NodeIdentity,
   PEERS_FILE,
-  readIdentity,
   writeIdentity,
 } from "../../core/driver/identity.ts";
+import { hasLog } from "../../core/driver/repair.ts";
 import { type Entry, makeEntry } from "../../core/raft/entry.ts";
 import {
   configurationOf,
@@ -20,17 +20,21 @@ import type { SavedState } from "../../core/raft/options.ts";
 import { asIndex, asTerm, type ClusterTime, type Index } from "../../core/raft/types.ts";
 import type { Disk } from "../../core/storage/disk.ts";
 import { type OpenStorage, openStorage } from "../../core/storage/open.ts";
-import { segmentSequence } from "../../core/storage/segment.ts";
-import { StorageError } from "../../core/storage/storage-error.ts";
+import { salvage, type Salvaged } from "../../core/storage/salvage.ts";
+import { DamageError, StorageError } from "../../core/storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { nodeDirectoryOf } from "../bootstrap/directory/data-directory.ts";
+import { type DurableFiles, durableFiles } from "../bootstrap/directory/durable-files.ts";
+import { classifyNodeFiles } from "../bootstrap/directory/file-names.ts";
 import { identityMatchesSettings, type IdentitySettings } from "../bootstrap/load-identity.ts";
 import { newClusterId } from "../bootstrap/cluster-ids.ts";
 import { newIncarnation } from "../bootstrap/local-identity.ts";
 import { inspectSnapshot } from "../bootstrap/inspect.ts";
 import { waitUntilDurable, withLockedDisk } from "../bootstrap/offline-disk.ts";
-import { lastSkippedRevision, writeOrigin } from "../bootstrap/origin-file.ts";
+import { lastSkippedRevision, readOrigin, writeOrigin } from "../bootstrap/origin-file.ts";
+import { rebuildAdvice, type Survivor, survivorIn } from "../bootstrap/survivor.ts";
+import { replaceLog } from "./replace-log.ts";
 import { revisionBumpEntry } from "./restore.ts";
 
 /** The result of a recovery. */
@@ -43,13 +47,26 @@ export interface RecoverResult {
   readonly wasRecovering: boolean;
 }
 
-type Survivor = IdentitySettings &
+/** What a recovery is about to drop from a damaged directory. */
+export interface Loss {
+  readonly damage: string;
+  readonly lastKept: number;
+  /** The highest index that the files still mention. The log may have been longer. */
+  readonly reached: number;
+  /** The dropped entries that can still be read. */
+  readonly entries: readonly Entry[];
+}
+
+type Settings = IdentitySettings &
   Pick<Config, "dataDir"> &
   Partial<Pick<Config, "forcesNewCluster">>;
 
 export interface RecoverOptions {
   /** Drops this entry and all later ones. If omitted, the whole log is kept. */
   readonly beforeEntry?: number | undefined;
+  /** Called before a damaged directory is changed. Without it, such a directory is refused. */
+  readonly onLoss?: (loss: Loss) => void;
+  readonly files?: DurableFiles;
 }
 
 /**
@@ -57,48 +74,96 @@ export interface RecoverOptions {
  * it was never acknowledged. The cluster id changes, so messages from old members are refused.
  *
  * The identity is written first, and an interrupted command can run again. Throws StorageError if
- * the directory is in use, damaged, or belongs to another node.
+ * the directory is in use, belongs to another node, or has damage that is not accepted.
  */
 export async function recover(
-  config: Survivor,
-  { beforeEntry }: RecoverOptions = {},
+  config: Settings,
+  options: RecoverOptions = {},
 ): Promise<RecoverResult> {
   const { dataDir } = config;
+  const { beforeEntry, files = durableFiles } = options;
   if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${SURVIVOR_HINT}`);
-  return withLockedDisk(nodeDirectoryOf(dataDir), async (disk) => {
-    const survivor = survivorIn(disk, config);
-    const wasRecovering = survivor.since === null;
-    const recoveringAs = wasRecovering ? survivor.incarnation : null;
-    const opened = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
-    const { wal } = opened;
-    const kept = beforeEntry === undefined ? opened.saved : truncateFrom(opened.saved, beforeEntry);
+  const path = nodeDirectoryOf(dataDir);
+  return withLockedDisk(path, async (disk) => {
+    const { identity: survivor, damage } = checkedSurvivorIn(disk, config);
+    const found = damage ?? openIntact(disk, survivor);
+    const advice = rebuildAdvice(survivor, dataDir);
+    const opened =
+      found instanceof DamageError
+        ? acceptDamage(disk, found, { ...options, advice })
+        : { ...found, stranded: [], reached: 0 };
+    const kept = "wal" in opened ? truncateFrom(opened.saved, beforeEntry) : opened.saved;
     const saved = clampForgedValues(kept, dataDir);
-    const isChanged = saved !== kept;
     const revision = revisionReached(disk, opened);
     const { index: lastIndex, term: lastTerm } = saved.entries.at(-1) ?? saved.base;
     const at = asIndex(lastIndex + 1);
     const identity = singleMemberIdentity(survivor, saved, at);
-    // Forget the old peers, because new members may reuse their names.
-    disk.remove(PEERS_FILE);
-    await waitUntilDurable((done) => writeIdentity(disk, identity, done));
-    const origin = { cluster: survivor.cluster, generation: 0, index: lastIndex };
-    await writeOrigin(disk, { ...origin, revision: lastSkippedRevision(revision) });
+    const prepare = async (): Promise<void> => {
+      // Forget the old peers, because new members may reuse their names.
+      disk.remove(PEERS_FILE);
+      await waitUntilDurable((done) => writeIdentity(disk, identity, done));
+      if (damage !== null) return;
+      const index = Math.max(lastIndex, opened.reached);
+      const origin = { cluster: survivor.cluster, generation: 0, index };
+      await writeOrigin(disk, { ...origin, revision: lastSkippedRevision(revision) });
+    };
     const first = recoveryEntry(saved, identity);
     // Clients may have seen later revisions than this node has.
     const added = [first, revisionBumpEntry({ ...first, index: asIndex(at + 1) }, revision)];
-    const entries = isChanged ? [...saved.entries, ...added] : added;
     const hardState = { term: first.term, vote: null };
-    const reset = isChanged ? saved.base : null;
-    await waitUntilDurable((done) => wal.write({ number: 0, hardState, reset, entries }, done));
+    const log = { hardState, base: saved.base, entries: [...saved.entries, ...added] };
+    if ("wal" in opened) {
+      await prepare();
+      const [reset, entries] = saved === kept ? [null, added] : [log.base, log.entries];
+      const write = { number: 0, hardState, reset, entries };
+      await waitUntilDurable((done) => opened.wal.write(write, done));
+    } else await replaceLog(disk, { ...opened, path, files, log, prepare });
+    const wasRecovering = survivor.since === null;
     return { cluster: identity.cluster, lastIndex, lastTerm, wasRecovering };
   });
+}
+
+/** Opens the log and the snapshot as a start does, or returns their damage. */
+function openIntact(disk: Disk, { since, incarnation }: NodeIdentity): OpenStorage | DamageError {
+  if (!hasLog(disk)) return new DamageError("the log is missing or erased");
+  const recoveringAs = since === null ? incarnation : null;
+  try {
+    return openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
+  } catch (error) {
+    if (error instanceof DamageError) return error;
+    throw error;
+  }
+}
+
+/** Reports the loss, and returns what is left. `advice` is a remedy that loses nothing, if any. */
+function acceptDamage(
+  disk: Disk,
+  damage: DamageError,
+  { beforeEntry, onLoss, advice }: RecoverOptions & { readonly advice: string | null },
+): Salvaged {
+  if (onLoss === undefined) throw damage;
+  const left = salvage(disk);
+  const { base, entries } = left.saved;
+  const firstLost = base.index + entries.length + 1;
+  if (advice !== null && beforeEntry === undefined) {
+    throw new StorageError(
+      `${damage.message}. ${advice}. If no other member has intact data, add --before-entry ` +
+        `${firstLost} to keep what precedes the damage`,
+    );
+  }
+  const saved = beforeEntry === firstLost ? left.saved : truncateFrom(left.saved, beforeEntry);
+  const stranded = [...entries.slice(saved.entries.length), ...left.stranded];
+  const lastKept = base.index + saved.entries.length;
+  onLoss({ damage: damage.message, lastKept, reached: left.reached, entries: stranded });
+  return { ...left, saved, stranded };
 }
 
 /**
  * Returns the saved state without the entries from `index` on. On disk, the next write replaces
  * those entries.
  */
-function truncateFrom(saved: SavedState, index: number): SavedState {
+function truncateFrom(saved: SavedState, index: number | undefined): SavedState {
+  if (index === undefined) return saved;
   const { snapshot, base, entries } = saved;
   const last = (entries.at(-1) ?? base).index;
   if (index > last) {
@@ -118,24 +183,25 @@ function truncateFrom(saved: SavedState, index: number): SavedState {
 }
 
 /**
- * Returns the highest revision in the snapshot or in a later `bump` command. The log is not applied
- * to find the exact revision, because applying it may fail.
+ * Returns the highest revision in the snapshot, in a `bump` command or in the origin, which
+ * outlasts a lost `bump`. The log is not applied to find the exact revision, because that may fail.
  */
-function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): number {
+function revisionReached(disk: Disk, left: Omit<Salvaged, "damagedSnapshots">): number {
+  const { snapshotName, saved, stranded } = left;
   let revision = 0;
   const problem = catchMalformed(() => {
     if (snapshotName !== null) ({ revision } = inspectSnapshot(disk, snapshotName));
   });
   if (problem !== null)
     throw new StorageError(`${snapshotName} cannot be read: ${problem.message}`);
-  for (const { kind, data } of saved.entries) {
+  for (const { kind, data } of [...saved.entries, ...stranded]) {
     catchMalformed(() => {
       const command =
         kind === "command" && decodeType(data) === "bump" ? decodeCommand(data) : null;
       if (command?.type === "bump") revision = Math.max(revision, command.revision);
     });
   }
-  return revision;
+  return Math.max(revision, readOrigin(disk)?.revision ?? 0);
 }
 
 /**
@@ -173,11 +239,12 @@ function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: Saved
 
 const SURVIVOR_HINT = "use the --data-dir of a surviving node";
 
-function survivorIn(disk: Disk, config: Survivor): NodeIdentity {
+function checkedSurvivorIn(disk: Disk, config: Settings): Survivor {
   const { dataDir } = config;
-  const found = readIdentity(disk);
-  const hasLog = disk.list().some((file) => segmentSequence(file) !== null);
-  if (found === null || !found.joined || !hasLog) {
+  const isNode = ["complete", "no-identity"].includes(classifyNodeFiles(disk.list()));
+  const survivor = survivorIn(disk, config);
+  const found = survivor.identity;
+  if (!isNode || !found.joined) {
     throw new StorageError(`${dataDir} is not a node's data directory: ${SURVIVOR_HINT}`);
   }
   // With etcd's --force-new-cluster, the survivor can get any name.
@@ -189,7 +256,7 @@ function survivorIn(disk: Disk, config: Survivor): NodeIdentity {
       `${dataDir} is quarantined because its state diverged: use another node`,
     );
   }
-  return found;
+  return survivor;
 }
 
 /** Half of the safe integer range. Only forged messages can raise a term or time this far. */

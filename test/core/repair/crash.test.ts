@@ -17,7 +17,7 @@ import {
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Millis } from "../../../src/lib/clock.ts";
 import type { NodeId } from "../../../src/core/raft/types.ts";
-import { StorageError } from "../../../src/core/storage/storage-error.ts";
+import { DamageError, StorageError } from "../../../src/core/storage/storage-error.ts";
 import { SimDisk } from "../../verify/sim/disk.ts";
 import { everyPath } from "../../verify/sim/exhaustive.ts";
 import { DiskScheduler } from "../storage/fixtures.ts";
@@ -212,8 +212,7 @@ test.each([1, 2])(
     const start = new Start(disk, VOTERS.slice(0, count));
     start.scheduler.settle();
     const { result } = start;
-    const message = result instanceof StorageError ? result.message : "it starts";
-    expect(message).toMatch(/with \d members the others cannot restore them/);
+    expect(result).toBeInstanceOf(DamageError);
     expect(start.disk.list().map((name) => [name, start.disk.read(name)])).toEqual(before);
   },
 );

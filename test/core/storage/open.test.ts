@@ -99,7 +99,7 @@ test("a gap between snapshot and log is fatal", () => {
   for (const index of [6, 8]) rig.disk.corrupt(snapshotName(meta(index, 1)), null);
   expect(() => openRig(rig.disk)).toThrow(
     "the log begins after entry 6, but the snapshots reach only to entry 0: " +
-      "a snapshot is missing",
+      "a segment or a snapshot is missing",
   );
 });
 

@@ -146,6 +146,8 @@ test("recover refuses a wrong name or an unusable directory, and changes nothing
   writeFileSync(join(dataDir, snapshot), "damaged");
   await expect(recovered()).rejects.toThrow(/\.snap is damaged/);
   rmSync(join(dataDir, "wal-0000000000000001.log"));
+  await expect(recovered()).rejects.toThrow("the log is missing");
+  for (const file of [snapshot, "identity.json"]) rmSync(join(dataDir, file));
   await expect(recovered()).rejects.toThrow(/is not a node's data directory/);
   await expect(recovered()).rejects.toThrow(StorageError);
 });

@@ -5,7 +5,7 @@ import type { Config } from "../../config/config.ts";
 import { IDENTITY_FILE } from "../../../core/driver/identity.ts";
 import type { Log } from "../../process/log.ts";
 import { makePrivate, describeFsError } from "../../../core/storage/node-files.ts";
-import { StorageError } from "../../../core/storage/storage-error.ts";
+import { DamageError, StorageError } from "../../../core/storage/storage-error.ts";
 import { describeDirectory, readLayoutVersion } from "./contents.ts";
 import { type DurableFiles, durableFiles } from "./durable-files.ts";
 import { shouldJoin } from "../join.ts";
@@ -71,7 +71,8 @@ async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> 
     const contents = await describeDirectory(paths, { convertsEtcdData, signal });
     const decision = decideStartup(contents, settings);
     if (decision.action === "refuse") {
-      throw new StorageError(refusalMessage(decision.refusal, paths, contents));
+      const message = refusalMessage(decision.refusal, paths, contents);
+      throw new (decision.refusal === "no-identity" ? DamageError : StorageError)(message);
     }
     if (decision.action === "repair") {
       await runRepair(decision.repair, paths, options);

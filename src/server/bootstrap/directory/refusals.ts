@@ -34,8 +34,8 @@ export function refusalMessage(
       `the conversion in ${quorate} is unfinished, and etcd's data is gone: put it back, or ` +
       `move ${member} away to start with an empty member`,
     "no-identity":
-      `${inMember === null ? dataDir : quorate} has a log or a snapshot, but no identity.json, ` +
-      "so it is not a Quorate data directory: put that file back, or choose an empty --data-dir",
+      `${inMember === null ? dataDir : quorate} has a log or a snapshot, but no identity.json: ` +
+      "put that file back if you have it",
     "was-joining":
       `${dataDir} belongs to a node that was about to join a cluster: start it with --join ` +
       `again (or --initial-cluster-state existing), or remove ${JOIN_FILE} from ` +

@@ -1,0 +1,51 @@
+/** Finds out whose data a possibly damaged directory holds, and who else has that data. */
+import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../../core/driver/identity.ts";
+import { canRecover } from "../../core/driver/repair.ts";
+import { decodeConfiguration, initialConfiguration } from "../../core/raft/membership.ts";
+import type { ReadableDisk } from "../../core/storage/disk.ts";
+import { salvage } from "../../core/storage/salvage.ts";
+import { DamageError } from "../../core/storage/storage-error.ts";
+import type { Config } from "../config/config.ts";
+
+export interface Survivor {
+  readonly identity: NodeIdentity;
+  /** Why the identity was rebuilt from the log, or null. A rebuilt one has no cluster id. */
+  readonly damage: DamageError | null;
+}
+
+type Settings = Pick<Config, "name"> & Partial<Pick<Config, "initialCluster">>;
+
+/** If the identity file is lost, the settings supply what the log does not tell. */
+export function survivorIn(disk: ReadableDisk, settings: Settings): Survivor {
+  try {
+    const identity = readIdentity(disk);
+    if (identity === null) throw new DamageError(`${IDENTITY_FILE} is missing`);
+    return { identity, damage: null };
+  } catch (damage) {
+    if (!(damage instanceof DamageError)) throw damage;
+    return { identity: rebuiltIdentity(disk, settings), damage };
+  }
+}
+
+function rebuiltIdentity(disk: ReadableDisk, { name, initialCluster }: Settings): NodeIdentity {
+  const { saved, stranded } = salvage(disk);
+  const entry = [...saved.entries, ...stranded].findLast(({ kind }) => kind === "config");
+  const newest = entry ? decodeConfiguration(entry.data) : saved.snapshot?.configuration;
+  const bootstrap = newest ?? initialConfiguration(initialCluster ?? new Map([[name, ""]]));
+  const { members, voters } = bootstrap;
+  const own = members.find((each) => members.length === 1 || each.profile?.name === name);
+  const known = { id: own?.id ?? name, voters: voters.length, bootstrap };
+  return { ...known, cluster: "", incarnation: "", joined: true, since: 0 };
+}
+
+/** Says how a damaged node gets its data from other members. Returns null if there are none. */
+export function rebuildAdvice({ voters, joined }: NodeIdentity, dataDir: string): string | null {
+  const rebuild = `move ${dataDir} away, and start this node with an empty --data-dir`;
+  if (!joined) return `This node has never served a request: ${rebuild}`;
+  if (voters === 1) return null;
+  return canRecover(voters)
+    ? `The other members have the data. To rebuild this node, ${rebuild}, and with --join if ` +
+        "its flags name no other current member"
+    : "The other member has the data. Make it a cluster of one with quorate recover. To rebuild " +
+        `this node, then ${rebuild} and --join`;
+}
