@@ -8,10 +8,14 @@
  */
 import type { Clock } from "./clock.ts";
 
+/** A burst delays requests by this much at most, which is about one iteration of a busy node. */
 const BURST_MS_MAX = 50;
-/** After a quiet time, bursts may take this long in total before cooldowns begin. */
+/**
+ * After a quiet time, ten bursts may follow each other before cooldowns begin, so that the clients
+ * of a restarted node reconnect at full speed.
+ */
 const CREDIT_MS = 500;
-/** The time budget for held work per iteration. */
+/** The time budget for held work per iteration: half of that for inline work, which runs too. */
 const RELEASE_MS = 10;
 
 export class AcceptBursts {
@@ -32,7 +36,6 @@ export class AcceptBursts {
     return this.#phase === "burst";
   }
 
-  /** Must be called for each step of a new connection that needs its own iteration. */
   onArrival(): void {
     this.#hasArrival = true;
     if (this.#phase !== "idle" || this.#clock.now() < this.#cooldownEndsAt) return;

@@ -16,8 +16,6 @@ const SLICES_MS = 2;
 const SLICES_MAX = 64;
 /** The time budget per iteration for work that runs immediately instead of in a slice. */
 const INLINE_MS = 20;
-/** The only kind of slice that also runs during an accept burst. */
-export const HANDSHAKE = "a TLS handshake";
 
 /**
  * Each slice has its own deferred call. So promises that a slice resolves continue before the next
@@ -27,7 +25,9 @@ export class Scheduler {
   /** The clock for requests. Exceptions in its timers are reported and do not stop the node. */
   readonly clock: Clock;
   readonly guard: RequestGuard;
-  readonly bursts: AcceptBursts;
+  private readonly bursts: AcceptBursts;
+  /** The kinds of slices that also run during an accept burst. */
+  private readonly arrivals = new Set<string>();
   private readonly loop: Clock;
   /** Labels the work that starts, so that event loop stalls can be attributed to it. */
   readonly onWork: (what: string) => void;
@@ -65,6 +65,17 @@ export class Scheduler {
     else queue.push(run);
     this.size += 1;
     if (this.posted < SLICES_MAX) this.post();
+  }
+
+  /** Must be called for each step of a new connection that needs its own iteration. */
+  onArrival(): void {
+    this.bursts.onArrival();
+  }
+
+  /** Like `defer`, for work that sets up a new connection. No accept burst holds it back. */
+  deferArrival(what: string, run: () => void): void {
+    this.arrivals.add(what);
+    this.defer(what, run);
   }
 
   /** Like `Clock.defer`, but runs before all slices. Used for Raft. */
@@ -140,7 +151,7 @@ export class Scheduler {
     this.slicesEndAt ??= now + SLICES_MS;
     if (now >= this.slicesEndAt) return;
     for (const [what, queue] of this.queues) {
-      if (this.bursts.isActive && what !== HANDSHAKE) continue;
+      if (this.bursts.isActive && !this.arrivals.has(what)) continue;
       const run = queue.shift();
       this.size -= 1;
       this.queues.delete(what);

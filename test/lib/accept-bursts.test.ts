@@ -1,6 +1,6 @@
 /** How a simulated event loop is shared between new connections, established clients and Raft. */
 import { expect, test } from "vitest";
-import { HANDSHAKE, Scheduler } from "../../src/lib/scheduler.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
 
 /** Like libuv, each iteration accepts at most one connection. Each client has one request open. */
 function simulate({ queued, clients, untilMs }) {
@@ -23,8 +23,8 @@ function simulate({ queued, clients, untilMs }) {
   for (slice(); ms < untilMs; ms += 0.1, seen.iterations++) {
     if (seen.accepted < queued) {
       seen.accepted += 1;
-      scheduler.bursts.onArrival();
-      scheduler.defer(HANDSHAKE, () => seen.handshakes++);
+      scheduler.onArrival();
+      scheduler.deferArrival("a handshake", () => seen.handshakes++);
     }
     for (const client of readable.splice(0)) {
       if (scheduler.mayStart()) serve(client);

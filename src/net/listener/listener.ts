@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from "node:n
 import { setImmediate } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import { nodeClock } from "../../lib/node-clock.ts";
-import { HANDSHAKE, Scheduler } from "../../lib/scheduler.ts";
+import { Scheduler } from "../../lib/scheduler.ts";
 import { TransientMap, TransientSet } from "../../lib/transient-map.ts";
 import { guardConnection } from "./client.ts";
 import type { ConnectionLimit } from "./connection-limits.ts";
@@ -94,7 +94,7 @@ export class Listener {
       },
       (tcp) => {
         this.#acceptCount += 1;
-        this.#scheduler.bursts.onArrival();
+        this.#scheduler.onArrival();
         this.#guarded(tcp, () => this.#admit(tcp, expects) && next(tcp));
       },
     );
@@ -170,7 +170,7 @@ export class Listener {
         return () => {
           this.#closeAfter(tcp, HANDSHAKE_MS);
           this.#handshakes.push({ tcp, start });
-          this.#scheduler.defer(HANDSHAKE, this.#startNextHandshake);
+          this.#scheduler.deferArrival("a TLS handshake", this.#startNextHandshake);
         };
       });
     };
@@ -182,7 +182,7 @@ export class Listener {
    */
   readonly #startNextHandshake = (): void => {
     const next = this.#handshakes.pop();
-    if (this.#handshakes.length > 0) this.#scheduler.bursts.onArrival();
+    if (this.#handshakes.length > 0) this.#scheduler.onArrival();
     if (next?.tcp.destroyed === false) next.start(next.tcp);
   };
 
