@@ -75,8 +75,6 @@ const PAGE_KEYS = 1_000;
 const BATCH_KEYS_MAX = 128;
 const BATCH_BYTES_MAX = 1024 * 1024;
 const TOO_LARGE = 413;
-/** Only the message tells this denial from that of a key, which stops the undo. */
-const LEASE_DENIED = /to write every key of the lease/;
 /** The server takes the ids of the leases of TTLs from this one on. */
 const TTL_LEASE_ID_MIN = 2 ** 52;
 /** The shortest TTL that the API accepts. */
@@ -264,11 +262,27 @@ async function write(send: Send, batch: readonly Step[]): Promise<StepResult | n
   } catch (error) {
     const { code, status } = error as { code?: unknown; status?: unknown };
     if (code === "LEASE_NOT_FOUND") return "lease_ended";
-    if (code === "PERMISSION_DENIED" && LEASE_DENIED.test(String(error))) return "lease_denied";
+    if (code === "PERMISSION_DENIED" && batch.some(({ lease }) => lease !== null)) {
+      await checkKeysAreWritable(send, batch);
+      return "lease_denied";
+    }
     if (code === "NO_SPACE" && batch.length > 1) return null;
     if (status === TOO_LARGE) return "too_large";
     throw error;
   }
+}
+
+/**
+ * Tells the denial of a lease from that of a key, which stops the undo. The server checks the
+ * permissions of a transaction even if its comparison fails, as this one always does.
+ */
+async function checkKeysAreWritable(send: Send, batch: readonly Step[]): Promise<void> {
+  const steps = batch.map((step) => ({
+    ...step,
+    lease: null,
+    modRevision: Number.MAX_SAFE_INTEGER,
+  }));
+  await send("POST", "/v1/txn", { compare: steps.map(compareOf), success: steps.map(operationOf) });
 }
 
 function compareOf({ key, modRevision }: Step) {
