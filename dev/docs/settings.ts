@@ -11,7 +11,7 @@ const GROUPS: Readonly<Record<string, RegExp>> = {
   "Backups and restores": /^(backup-|restore-|ignore-backups)/,
   "Storage and history": /^(snapshot-|(disk-)?quota-bytes|history-|auto-compaction)/,
   "Limits for clients": /^(value-bytes|max-txn-ops|client-(requests|watches))$/,
-  Timing: /^(heartbeat-ms|election-ms|lease-drift|watch-progress-ms)$/,
+  Timing: /^(heartbeat-ms|election-ms|lease-drift|watch-progress-ms|stop-timeout)$/,
   "TLS for clients": /^((cert|key|trusted-ca)-file$|client-(cert|crl)-|auto-tls$)/,
   "TLS between nodes": /^peer-(?!listen|url)/,
   "TLS on both ports": /^(auto-tls-days|tls-|cipher-suites|allow-plain|insecure)/,

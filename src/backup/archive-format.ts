@@ -62,6 +62,14 @@ export interface Origin {
   readonly revision: number;
 }
 
+/** What a restored cluster saw of its origin when it first reached the location. */
+export interface Sighting {
+  /** The date of the origin's newest backup, which only identifies that backup. */
+  readonly at: number;
+  /** Whether the origin was inferred, because the restored file did not name it. */
+  readonly isGuess: boolean;
+}
+
 /** Parts and labels are in the order of `comparePoints`. Seals are grouped `byDate`. */
 export interface Listing {
   readonly parts: readonly Part[];
@@ -69,6 +77,7 @@ export interface Listing {
   readonly seals: ReadonlyMap<number, readonly Seal[]>;
   readonly starts: readonly Start[];
   readonly origin: Origin | null;
+  readonly sighting: Sighting | null;
 }
 
 const PART = /^(\d{6,})-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)\.log$/;
@@ -76,6 +85,7 @@ const LABEL = /^backup-(\d+)-(\d{16})-(\d+)-([0-9a-f]{8})-(\d+)-(\d+)\.label$/;
 const SEAL = /^backup-(\d+)-(\d+)-([0-9a-z]+)\.seal$/;
 const START = /^generation-(\d+)-(gap|fork)\.start$/;
 const ORIGIN = /^from-([\w-]+)-(\d+)-(\d+)-(\d+)\.origin$/;
+const SIGHTING = /^parent-(\d+)-(known|guess)\.seen$/;
 /** Parts sort before this name, and all other files after it. */
 export const AFTER_PARTS = "backup";
 const MAGIC = Buffer.from("QARC");
@@ -102,6 +112,11 @@ export type Place = Pick<Point, "generation" | "index">;
 
 export function comparePoints(one: Place, other: Place): number {
   return one.generation - other.generation || one.index - other.index;
+}
+
+/** Whether a generation is recorded to have another log than the one before it. */
+export function beginsFork(starts: readonly Start[], generation: number): boolean {
+  return starts.some((start) => start.generation === generation && start.isFork);
 }
 
 /** Groups files by the date of their backup. A location may have years of them. */
@@ -135,6 +150,10 @@ export function startName({ generation, isFork }: Omit<Start, "name">): string {
 
 export function originName({ cluster, generation, index, revision }: Origin): string {
   return `from-${cluster}-${generation}-${index}-${revision}.origin`;
+}
+
+export function sightingName({ at, isGuess }: Sighting): string {
+  return `parent-${at / 1_000}-${isGuess ? "guess" : "known"}.seen`;
 }
 
 export function parseOrigin(name: string): Origin | null {
@@ -181,12 +200,14 @@ export async function parseListing(
   await pause?.();
   const starts = others.flatMap((name) => parseStart(name) ?? []);
   const [origin = null] = others.sort().flatMap((name) => parseOrigin(name) ?? []);
+  const [, seen, kind] = others.map((name) => SIGHTING.exec(name)).find(Boolean) ?? [];
   return {
     parts: parts.keysArray(),
     labels: labels.keysArray(),
     seals: byDate(seals),
     starts,
     origin,
+    sighting: seen === undefined ? null : { at: 1_000 * Number(seen), isGuess: kind === "guess" },
   };
 }
 

@@ -1,6 +1,6 @@
 /** Removes old full backups, and the files of the log archive that only they have needed. */
 import { archiveFolder, byDate, comparePoints, type Listing } from "./archive-format.ts";
-import { type ArchivePlace, list, listBackups, soundBackups } from "./archive-survey.ts";
+import { type ArchivePlace, list, placeBackups, soundBackups } from "./archive-survey.ts";
 import type { PlacedBackup } from "./backup-order.ts";
 import { reasonOf } from "./target.ts";
 
@@ -29,7 +29,7 @@ export async function prune(
 ): Promise<void> {
   const { target, cluster } = place;
   const listing = await list(place, "");
-  const all = await listBackups(place, listing.labels);
+  const all = await placeBackups(place, await target.list(), listing.labels);
   const kept = oldestKept(soundBackups(all, listing.seals), retention);
   if (kept === undefined) return;
   const position = all.indexOf(kept);

@@ -3,12 +3,9 @@
  */
 import type { Clock } from "../lib/clock.ts";
 import type { Entry } from "../core/raft/entry.ts";
-import type { RaftLog } from "../core/raft/log.ts";
+import { ENTRY_OVERHEAD_BYTES, type RaftLog } from "../core/raft/log.ts";
 import { asIndex, type SnapshotMeta } from "../core/raft/types.ts";
 import type { EntryId } from "./archive-format.ts";
-
-/** The memory of an entry's objects. */
-const ENTRY_OVERHEAD_BYTES = 300;
 
 /** What the queue reads of Raft's core. */
 export interface LogSource {
@@ -20,6 +17,9 @@ export class ArchiveQueue {
   readonly #bytesMax: number;
   readonly #clock: Clock;
   #entries: Entry[] = [];
+  /** The revision after each entry, or a lower one inside a batch of applied entries. */
+  #revisions: number[] = [];
+  #lastRevision = 0;
   /** The queue begins after this index. */
   #base = 0;
   #baseId: EntryId | null = null;
@@ -29,6 +29,8 @@ export class ArchiveQueue {
   #lastAt = 0;
   /** The memory that the entries take. */
   bytes = 0;
+  /** The entries that were released as archived reach at least this revision. */
+  releasedRevision = 0;
 
   /** When the queue grows beyond `bytesMax`, it drops its oldest entries. */
   constructor(bytesMax: number, clock: Clock) {
@@ -49,8 +51,8 @@ export class ArchiveQueue {
     return this.#waitingSince === null ? 0 : this.#clock.now() - this.#waitingSince;
   }
 
-  /** Takes the entries that were applied since the last call. */
-  collect({ log, snapshot }: LogSource): void {
+  /** Takes the entries that were applied since the last call, which have led to `revision`. */
+  collect({ log, snapshot }: LogSource, revision: number): void {
     if (log.applied === this.lastIndex) return;
     if (log.base.index > this.lastIndex) {
       // The node has started from a snapshot, or has installed one.
@@ -61,9 +63,10 @@ export class ArchiveQueue {
     for (let index = this.lastIndex + 1; index <= log.applied; index++) {
       const entry = log.entryAt(asIndex(index));
       this.#entries.push(entry);
+      this.#revisions.push(index === log.applied ? revision : this.#lastRevision);
       this.bytes += entry.bytes.length + ENTRY_OVERHEAD_BYTES;
     }
-    this.#lastAt = this.#clock.now();
+    [this.#lastAt, this.#lastRevision] = [this.#clock.now(), revision];
     this.#waitingSince ??= this.#firstAt();
     while (this.bytes > this.#bytesMax) this.#drop(Math.ceil(this.#entries.length / 4));
   }
@@ -82,6 +85,7 @@ export class ArchiveQueue {
   /** Drops the entries up to `index`, which are archived. */
   release(index: number): void {
     if (index < this.#base) return;
+    this.releasedRevision = this.#revisions[index - this.#base - 1] ?? this.releasedRevision;
     this.#drop(index - this.#base);
     this.#waitingSince = this.#entries.length === 0 ? null : this.#firstAt();
   }
@@ -91,6 +95,7 @@ export class ArchiveQueue {
   }
 
   #drop(count: number): void {
+    this.#revisions.splice(0, count);
     for (const entry of this.#entries.splice(0, count)) {
       this.bytes -= entry.bytes.length + ENTRY_OVERHEAD_BYTES;
       this.#base = entry.index;

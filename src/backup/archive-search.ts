@@ -2,15 +2,15 @@
  * Passes through every revision that a line of timelines has, for `quorate history`. It applies the
  * cluster's compactions too, so it needs no more memory than a node did.
  */
-import { KvStore } from "../core/kv/store.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import type { OperatorError } from "../lib/operator-error.ts";
 import { comparePoints, type Place } from "./archive-format.ts";
 import type { ReadBackupOptions } from "./backup-content.ts";
-import { readStored } from "./backup-file.ts";
-import { type PlacedBackup, placeOf } from "./backup-order.ts";
+import type { PlacedBackup } from "./backup-order.ts";
 import { identitiesOf, MissingKeyError } from "./decryption.ts";
+import { applyPart, loadState, type ReplayState } from "./log-replay.ts";
 import { readPartsAfter } from "./part-reader.ts";
-import { applyEntry, isDamage } from "./replay.ts";
+import { isDamage } from "./replay.ts";
 import { pathOf } from "./target.ts";
 import type { Timeline } from "./timelines.ts";
 
@@ -47,7 +47,8 @@ export async function* searchArchive(
     if (loaded === null) continue;
     const { store } = loaded;
     yield { timeline, store, last };
-    reached = yield* follow({ timeline, store, last }, loaded.place, options);
+    yield* follow({ timeline, store, last }, loaded, options);
+    reached = { generation: loaded.lastGeneration, index: loaded.meta.index };
     if (store.revision >= options.last && last === options.last) return;
     if (store.revision > last) {
       const advice = `for those, use --from ${pathOf(timeline.target, backup.name)}`;
@@ -68,41 +69,32 @@ async function findStart(timeline: Timeline, options: SearchOptions): Promise<nu
   return null;
 }
 
-/** Applies the parts after `place` up to the first hole, and returns the place that it reached. */
+/** Applies the parts after a backup, up to the first hole. */
 async function* follow(
   step: SearchStep & { readonly timeline: Timeline },
-  place: Place,
+  state: ReplayState,
   options: SearchOptions,
-): AsyncGenerator<SearchStep, Place> {
+): AsyncGenerator<SearchStep, void> {
   const { timeline, store, last } = step;
-  let { index } = place;
-  for await (const read of readPartsAfter(timeline, place, identitiesOf(options))) {
-    const { part, entries, problem } = read;
+  for await (const read of readPartsAfter(timeline, state, identitiesOf(options))) {
     if (store.revision > last) break;
-    if (problem !== null) skip(problem, options);
-    if (problem !== null || part.first > index + 1 || part.index <= index) continue;
-    for (const entry of entries.slice(index + 1 - part.first)) {
+    const entries = applyPart(state, read);
+    for (let isDone = false; !isDone; ) {
       const { revision } = store;
-      applyEntry(store, entry);
+      isDone = entries.next().done === true;
       if (store.revision !== revision) yield step;
     }
-    index = part.index;
-    if (store.digest !== read.digest)
-      options.onWarning?.(`${read.file} does not lead to the state that it records`);
   }
-  return { ...place, index };
+  if (state.problem !== null) skip(state.problem, options);
+  if (state.mismatch !== null) options.onWarning?.(state.mismatch.message);
 }
 
-async function load(
-  { target, listing }: Timeline,
+function load(
+  timeline: Timeline,
   backup: PlacedBackup,
   options: SearchOptions,
-): Promise<{ readonly store: KvStore; readonly place: Place } | null> {
-  const read = await readStored(target, backup, options).catch((error: OperatorError) =>
-    skip(error, options),
-  );
-  if (!(read?.store instanceof KvStore)) return null;
-  return { store: read.store, place: placeOf(backup, read.meta.index, listing) };
+): Promise<ReplayState | null> {
+  return loadState(timeline, backup, options).catch((error: OperatorError) => skip(error, options));
 }
 
 /** The search continues after a damaged file, or one with an old key. Throws any other error. */

@@ -18,6 +18,9 @@ const REPLAY_BYTES = 512 * MIB;
 /** How many ticks a node waits for each node ranked before it to begin a backup, and to end it. */
 const PATIENCE_TICKS = { begin: 3, end: 30 };
 
+/** The same wait during a stop. Members often stop together, and one backup serves them all. */
+const STOP_PATIENCE_MS = 1_000;
+
 export interface BackupSettings {
   /** The interval between full backups. */
   readonly backupMs: number;
@@ -27,6 +30,8 @@ export interface BackupSettings {
   readonly keep: number;
   /** The memory for entries that are not archived yet. */
   readonly queueBytesMax: number;
+  /** The ids of clusters whose backups are no reason to warn of a fork. */
+  readonly ignored?: readonly string[];
   /** Tests use smaller limits. */
   readonly replayBytes?: number;
   readonly surveyMs?: number;
@@ -79,8 +84,8 @@ export type Step =
 /** `neededMs` is how long `needOf` has had its present result. */
 export function nextStep(situation: Situation, neededMs: number): Step {
   const { task, rank, end, isStopping, isBackingOff, isPruneDue } = situation;
-  if (task === null && !isStopping) {
-    if (isPruneDue) return { kind: "prune" };
+  if (task === null) {
+    if (isPruneDue && !isStopping) return { kind: "prune" };
     const need = needOf(situation);
     const mayBackUp = need !== null && rank !== null && !isBackingOff;
     if (mayBackUp && neededMs >= patienceMs(situation, need)) return { kind: "backUp", need };
@@ -116,7 +121,11 @@ export function hasBase({ survey, end }: Pick<Situation, "survey" | "end">): boo
 }
 
 /** How long this node leaves a backup to the others. */
-export function patienceMs({ settings, survey, rank, voters }: Situation, need: Need): number {
+export function patienceMs(situation: Situation, need: Need): number {
+  const { settings, survey, rank, voters, isStopping } = situation;
+  // A stopping node makes only a backup without which its last writes could not be restored.
+  const isUrgent = need !== "regular" && need !== "size";
+  if (isStopping) return isUrgent ? (rank ?? voters) * STOP_PATIENCE_MS : Number.POSITIVE_INFINITY;
   const tickMs = tickMsOf(settings);
   const endMs = need === "regular" ? settings.backupMs : PATIENCE_TICKS.end * tickMs;
   const eachMs = survey.isBackupPending ? endMs : PATIENCE_TICKS.begin * tickMs;

@@ -1,10 +1,12 @@
 /** Finds out from the names and sizes of a location's files what can be restored from it. */
+import type { Clock } from "../lib/clock.ts";
 import {
   AFTER_PARTS,
   archiveFolder,
   byDate,
   comparePoints,
   HEADER_BYTES,
+  beginsFork,
   type Label,
   type Listing,
   NAMES_PER_SLICE,
@@ -13,7 +15,8 @@ import {
   sortKeyOf,
 } from "./archive-format.ts";
 import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
-import { type BackupTarget, backupName, backupsOf } from "./target.ts";
+import { type BackupTarget, backupName, clusterIdOfBackup, type StoredBackup } from "./target.ts";
+import { describeTimeline, headsOf, listTimelines, newestOf, type Timeline } from "./timelines.ts";
 
 /** The archive of one cluster, as a node reads it. */
 export interface ArchivePlace {
@@ -36,39 +39,80 @@ export interface Survey {
   readonly damage: string | null;
   /** Whether a node has begun a backup after the base. It may have failed since. */
   readonly isBackupPending: boolean;
+  /** Whether there are backups of another cluster, or of another log of this one. */
+  readonly isShared: boolean;
 }
 
 /** The end of an archive. */
 export interface Tail {
   /** The last point of the newest generation; null if the archive is empty. */
   readonly end: Point | null;
+  /** The entries that the previous generation lacks to reach the newest; null if there are none. */
+  readonly gap: { readonly after: Point; readonly until: number } | null;
   /** Changes whenever a backup begins or is complete. */
   readonly backupNames: string;
   readonly hasOrigin: boolean;
 }
 
+/** What a node last saw of the location. */
+export interface View extends Tail {
+  readonly survey: Survey;
+  readonly surveyedAt: number;
+  /** When each backup was made, on the monotonic clock. */
+  readonly madeAt: ReadonlyMap<string, number>;
+}
+
+export async function viewOf(
+  place: ArchivePlace,
+  { tail, before }: { readonly tail: Tail; readonly before: View | null },
+  { clock, wallClock }: { readonly clock: Clock; readonly wallClock: () => number },
+): Promise<View> {
+  const surveyedAt = clock.now();
+  const found = await survey(place);
+  // A date can only tell an age since the last survey, as it may come from a wrong clock.
+  const earliest = before?.surveyedAt ?? Number.NEGATIVE_INFINITY;
+  const dated = (at: number) => Math.max(earliest, clock.now() - Math.max(0, wallClock() - at));
+  const madeAt = new Map(
+    found.backups.map(({ name, at }) => [name, before?.madeAt.get(name) ?? dated(at)]),
+  );
+  return { ...tail, survey: found, surveyedAt, madeAt };
+}
+
 /** Lists only the files from the `known` end on, unless that end has vanished. */
 export async function findTail(place: ArchivePlace, known: Point | null): Promise<Tail> {
-  const { parts, labels, seals, origin } = await list(
+  const { parts, labels, seals, starts, origin } = await list(
     place,
     known === null ? "" : sortKeyOf(known),
   );
-  const last = parts.at(-1);
-  const generation = Math.max(last?.generation ?? 0, labels.at(-1)?.generation ?? 0);
-  const start = labels.find((label) => label.generation === generation) ?? null;
-  const end = last?.generation === generation ? last : start;
+  const end = endOf({ parts, labels }, Number.POSITIVE_INFINITY);
   if (known !== null && (end === null || comparePoints(end, known) < 0))
     return findTail(place, null);
   await place.pause();
   const names = labels.map(({ name, at }) => `${name} ${seals.get(at)?.length}`);
-  return { end, backupNames: names.join(), hasOrigin: origin !== null };
+  const newest = end?.generation ?? 0;
+  const until = labels.find(({ generation }) => generation === newest)?.index ?? 0;
+  // The previous generation's end is listed only if the listing began before the newest one.
+  const isListed = (known?.generation ?? 0) < newest;
+  const after = isListed && !beginsFork(starts, newest) ? endOf({ parts, labels }, newest) : null;
+  const gap = after !== null && after.index < until ? { after, until } : null;
+  return { end, gap, backupNames: names.join(), hasOrigin: origin !== null };
+}
+
+/** The last point of the newest generation before `limit`. */
+function endOf({ parts, labels }: Pick<Listing, "parts" | "labels">, limit: number): Point | null {
+  const isBefore = ({ generation }: Point): boolean => generation < limit;
+  const last = parts.findLast(isBefore);
+  const generation = Math.max(last?.generation ?? 0, labels.findLast(isBefore)?.generation ?? 0);
+  const start = labels.find((label) => label.generation === generation) ?? null;
+  return last?.generation === generation ? last : start;
 }
 
 export async function survey(place: ArchivePlace): Promise<Survey> {
   const { target, cluster } = place;
   // A seal is written after its backup, so it is listed first.
-  const { labels, seals } = await list(place, AFTER_PARTS);
-  const all = await listBackups(place, labels);
+  const { labels, seals, starts } = await list(place, AFTER_PARTS);
+  const files = await target.list();
+  const all = await placeBackups(place, files, labels);
   const backups = soundBackups(all, seals);
   const sealsOf = ({ at }: Pick<Label, "at">) => seals.get(at) ?? [];
   // A backup lacks its seal for a moment, or if an earlier release made it.
@@ -88,7 +132,45 @@ export async function survey(place: ArchivePlace): Promise<Survey> {
     hasHole: hole !== null,
     damage: lost === undefined ? hole : `${backupName(cluster, lost.at)} is missing or truncated`,
     isBackupPending: later.some(({ at }) => !stored.has(at)),
+    isShared: files.length > all.length || starts.some((start) => start.isFork),
   };
+}
+
+/** Another user's archive counts as empty, or it would stop this node's backups. */
+export function timelinesAt(
+  place: ArchivePlace,
+  listOne = (each: ArchivePlace): Promise<Listing> => list(each, ""),
+): Promise<readonly Timeline[]> {
+  return listTimelines(place.target, (cluster) =>
+    listOne({ ...place, cluster }).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "EACCES") throw error;
+      return parseListing([]);
+    }),
+  );
+}
+
+/** Describes the other timelines that a restore could take for the current one, or returns null. */
+export async function findFork(
+  place: ArchivePlace,
+  ignored: readonly string[],
+): Promise<string | null> {
+  // The parts since its last backup show where a cluster ends.
+  const all = await timelinesAt(place, async (other) => {
+    const { labels, seals } = await list(other, AFTER_PARTS);
+    const last = labels.findLast(({ at }) => seals.has(at));
+    return list(other, last === undefined ? "" : sortKeyOf(last));
+  });
+  const own = all.filter(({ cluster }) => cluster === place.cluster);
+  const generation = Math.max(...own.map((each) => newestOf(each).generation));
+  const others = headsOf(all.filter(({ cluster }) => !ignored.includes(cluster))).filter(
+    (each) => !own.includes(each) || newestOf(each).generation < generation,
+  );
+  if (own.length === 0 || others.length === 0) return null;
+  const sides = others.map(describeTimeline).join(" and ");
+  return (
+    `${place.target.text} has a fork, so a restore needs the name of a backup to select this ` +
+    `cluster. If the other side is abandoned, move its files away: ${sides}`
+  );
 }
 
 /**
@@ -139,11 +221,13 @@ async function findHole(place: ArchivePlace, base: Label): Promise<string | null
   return reached === last ? null : `the part with log entry ${reached + 1} is missing or truncated`;
 }
 
-export async function listBackups(
-  { target, cluster, pause }: ArchivePlace,
+/** Selects this cluster's among the backups of a location, and orders them. */
+export async function placeBackups(
+  { cluster, pause }: ArchivePlace,
+  files: readonly StoredBackup[],
   labels: readonly Label[],
 ): Promise<readonly PlacedBackup[]> {
-  const stored = await backupsOf(target, cluster);
+  const stored = files.filter((backup) => clusterIdOfBackup(backup) === cluster);
   await pause();
   const backups = inLogOrder(stored, labels);
   await pause();

@@ -19,12 +19,12 @@ import {
   fingerprintOf,
   labelName,
   type Origin,
-  originName,
   type Point,
   partName,
   sealName,
   startName,
 } from "./archive-format.ts";
+import { flushArchive, type Progress } from "./archive-flush.ts";
 import { prune } from "./archive-pruning.ts";
 import { ArchiveQueue, type LogSource } from "./archive-queue.ts";
 import {
@@ -40,9 +40,17 @@ import {
   surveyMsOf,
   tickMsOf,
 } from "./archive-steps.ts";
-import { type ArchivePlace, findTail, type Survey, survey, type Tail } from "./archive-survey.ts";
-import { uploadBackup } from "./backup-upload.ts";
+import {
+  type ArchivePlace,
+  findFork,
+  findTail,
+  timelinesAt,
+  type View,
+  viewOf,
+} from "./archive-survey.ts";
+import { unusedSecond, uploadBackup } from "./backup-upload.ts";
 import { type BackupTarget, backupName, reasonOf, type StoredBackup } from "./target.ts";
+import { originMarksOf } from "./timelines.ts";
 
 /** The longest delay before a backup is attempted again. */
 const RETRY_MS = 5 * 60_000;
@@ -53,7 +61,7 @@ const BEGIN_TIMEOUT_MS = 30_000;
 export interface BackupSource {
   readonly core: LogSource;
   readonly node: Pick<RaftNode<unknown>, "whenReached">;
-  readonly store: Pick<KvStore, "digest" | "bumpRevision">;
+  readonly store: Pick<KvStore, "digest" | "revision" | "bumpRevision">;
   readonly backups: Pick<Backups, "begin">;
   /** See `backupRankOf`. */
   rank(): number | null;
@@ -78,18 +86,12 @@ export interface ArchiverDeps {
   /** Returns Unix milliseconds. It only names backups, and tells their age after a restart. */
   readonly wallClock: () => number;
   readonly log: Log;
+  /** Resolves when the next slice of long work may run. */
+  readonly pause: () => Promise<void>;
   /** Asks for a tick before the next regular one. */
   tickNow(): void;
   /** Fires at shutdown. */
   readonly signal: AbortSignal;
-}
-
-/** What a node last saw of the location. */
-interface View extends Tail {
-  readonly survey: Survey;
-  readonly surveyedAt: number;
-  /** When each backup was made, on the monotonic clock. */
-  readonly madeAt: ReadonlyMap<string, number>;
 }
 
 export class Archiver implements BackupHealth {
@@ -105,6 +107,10 @@ export class Archiver implements BackupHealth {
   #foreignGeneration: number | null = null;
   #task: Situation["task"] = null;
   #isPruneDue = false;
+  #isStopping = false;
+  /** The last entry of a backup that ended during the stop, which has no time to list it. */
+  #lastBackupIndex = 0;
+  #forkCheckedAt = Number.NEGATIVE_INFINITY;
   #backoff = { delayMs: 0, until: 0 };
   /** The value of `divergences` when this node last began a backup that then succeeded. */
   #coveredDivergences = 0;
@@ -124,7 +130,7 @@ export class Archiver implements BackupHealth {
     let bytesAtTick = 0;
     const collect = (): void => {
       if (signal.aborted) return;
-      queue.collect(source.core);
+      queue.collect(source.core, source.store.revision);
       source.node.whenReached(asIndex(queue.lastIndex + 1), collect);
       bytesAtTick = Math.min(bytesAtTick, queue.bytes);
       if (queue.bytes < bytesAtTick + partBytesOf(settings)) return;
@@ -164,27 +170,48 @@ export class Archiver implements BackupHealth {
     return this.#warned.has("target") || ms > surveyMsOf(settings) ? Math.max(0, ms) : 0;
   }
 
-  /** Archives the queue now, whatever the rank. Resolves after `timeoutMs` at the latest. */
-  async flush(timeoutMs: number): Promise<void> {
-    if (this.#queue.bytes === 0) return;
-    const timeout = Promise.withResolvers<void>();
-    const cancel = this.#deps.clock.after(timeoutMs, timeout.resolve);
-    await Promise.race([this.tick({ isStopping: true }), timeout.promise]).finally(cancel);
+  /** Archives now, whatever the rank. See `flushArchive`. */
+  async flush(drained: Promise<void>, timeoutMs: number): Promise<void> {
+    const { source, settings, clock, log } = this.#deps;
+    if (settings.partMs === 0 || source.isQuarantined()) return;
+    this.#isStopping = true;
+    const applied = () => ({ index: this.#queue.lastIndex, revision: source.store.revision });
+    const steps = { applied, restorable: () => this.#restorable(), tick: () => this.#tick() };
+    await flushArchive({ ...steps, clock, log, drained, timeoutMs });
+  }
+
+  #restorable(): Progress {
+    const view = this.#view;
+    const base = {
+      index: this.#lastBackupIndex,
+      revision: view?.survey.base?.label?.revision ?? 1,
+    };
+    if (view === null || !hasBase(view) || view.survey.hasHole) return base;
+    const end = view.end?.index ?? 0;
+    // Without a leader, a node cannot catch up with an archive that its peers have continued.
+    const isBehind = end > this.#queue.lastIndex && this.#deps.source.rank() === null;
+    const index = Math.max(base.index, isBehind || !this.#lacks(view.end) ? end : 0);
+    return { index, revision: Math.max(base.revision, this.#queue.releasedRevision) };
   }
 
   /** Must be called every `tickMsOf`. An upload or prune continues after it has resolved. */
-  async tick({ isStopping = false } = {}): Promise<void> {
-    const { source, target, clock, log } = this.#deps;
+  async tick(): Promise<void> {
+    if (!this.#isStopping) await this.#tick();
+  }
+
+  async #tick(): Promise<void> {
+    const { source, target, clock, log, pause } = this.#deps;
     // A backup with a provisional id would never be pruned, and `quorate restore` would find
     // backups of two clusters.
     const cluster = source.clusterId();
     if (cluster === null || source.isQuarantined()) return;
-    const place = { target, cluster, pause: () => this.#pause() };
+    const place = { target, cluster, pause };
     try {
       this.#unansweredSince ??= clock.now();
       if (!this.#isIdle) await this.#look(place);
       this.#unansweredSince = null;
-      await this.#act(place, isStopping);
+      await this.#act(place);
+      await this.#checkForFork(place);
       if (this.#warned.delete("target")) log.info(`${target.text} is reachable again`);
     } catch (error) {
       if (!this.#isFailure(error)) return;
@@ -201,20 +228,30 @@ export class Archiver implements BackupHealth {
     return this.#queue.bytes === 0 && !this.#isPruneDue && needOf(this.#situationIn(view)) === null;
   }
 
-  async #act(place: ArchivePlace, isStopping: boolean): Promise<void> {
-    const situation = { ...this.#situationIn(must(this.#view, "no listing")), isStopping };
+  async #checkForFork(place: ArchivePlace): Promise<void> {
+    const { settings, clock } = this.#deps;
+    if (this.#isStopping || clock.now() - this.#forkCheckedAt < surveyMsOf(settings)) return;
+    if (this.#view?.survey.isShared !== true || this.#view.survey.base === null) return;
+    this.#forkCheckedAt = clock.now();
+    this.#warnOnce("fork", await findFork(place, settings.ignored ?? []));
+  }
+
+  async #act(place: ArchivePlace): Promise<void> {
+    const situation = this.#situationIn(must(this.#view, "no listing"));
     const step = nextStep(situation, this.#noteNeed(situation));
     switch (step.kind) {
       case "wait":
         return;
-      case "append":
-        return this.#append(place, step.after);
+      case "append": {
+        const end = await this.#append(place, step.after);
+        return this.#setView({ ...must(this.#view, "no listing"), end });
+      }
       case "prune":
         this.#begin("prune", () => this.#prune(place));
-        return this.#act(place, isStopping);
+        return this.#act(place);
       case "backUp":
         this.#begin("backUp", () => this.#backUp(place, step.need));
-        return this.#act(place, isStopping);
+        return this.#act(place);
     }
   }
 
@@ -236,8 +273,8 @@ export class Archiver implements BackupHealth {
       hasDivergence: source.divergences() > this.#coveredDivergences,
       task: this.#task,
       isPruneDue: this.#isPruneDue,
-      isBackingOff: clock.now() < this.#backoff.until,
-      isStopping: false,
+      isBackingOff: clock.now() < this.#backoff.until && !this.#isStopping,
+      isStopping: this.#isStopping,
     };
   }
 
@@ -258,7 +295,7 @@ export class Archiver implements BackupHealth {
     const alone = `no other member is making backups in ${target.text}: check their --backup-to`;
     this.#warnOnce("damage", found.damage && `in the backups in ${target.text}, ${found.damage}`);
     this.#warnOnce("recipients", found.hasOtherRecipients ? other : null);
-    if (isAlone) this.#warnOnce("alone", alone);
+    if (isAlone && !this.#isStopping) this.#warnOnce("alone", alone);
     return neededMs;
   }
 
@@ -266,34 +303,30 @@ export class Archiver implements BackupHealth {
   async #look(place: ArchivePlace): Promise<void> {
     const { source, settings, clock } = this.#deps;
     const before = this.#view;
-    const known = before?.end ?? null;
-    const tail = await findTail(place, known);
+    const tail = await findTail(place, before?.end ?? null);
     const origin = tail.hasOrigin ? null : source.origin();
-    if (origin !== null) await this.#write(place, originName(origin), []);
-    // The node that began a generation lacked some entries. This one may still have them.
-    if (before !== null && known !== null && (tail.end?.generation ?? 0) > known.generation) {
-      const step = nextStep({ ...this.#situationIn(before), isStopping: true }, 0);
-      if (step.kind === "append") await this.#append(place, step.after);
+    if (origin !== null) {
+      const others = (await timelinesAt(place)).filter(({ cluster }) => cluster !== place.cluster);
+      for (const mark of originMarksOf(origin, others)) await this.#write(place, mark, []);
     }
-    const isCurrent =
+    // The node that began a generation lacked some entries. This one may still have them.
+    const { gap } = tail;
+    if (gap !== null && !this.#lacks(gap.after) && this.#queue.lastIndex > gap.after.index) {
+      const { index } = await this.#append(place, gap.after);
+      // The later entries are needed to continue the new generation.
+      this.#queue.release(Math.min(index, gap.until));
+    }
+    const isUnchanged =
       before?.backupNames === tail.backupNames &&
       clock.now() - before.surveyedAt < surveyMsOf(settings) &&
       this.#need === null;
-    this.#setView(isCurrent ? { ...before, ...tail } : await this.#survey(place, tail));
-  }
-
-  async #survey(place: ArchivePlace, tail: Tail): Promise<View> {
-    const { clock, wallClock } = this.#deps;
-    const surveyedAt = clock.now();
-    const found = await survey(place);
-    const before = this.#view;
-    // A date can only tell an age since the last survey, as it may come from a wrong clock.
-    const earliest = before?.surveyedAt ?? Number.NEGATIVE_INFINITY;
-    const byDate = (at: number) => Math.max(earliest, clock.now() - Math.max(0, wallClock() - at));
-    const madeAt = new Map(
-      found.backups.map(({ name, at }) => [name, before?.madeAt.get(name) ?? byDate(at)]),
+    // A stopping node has no time for a survey, unless it cannot append without one.
+    const isHurried = this.#isStopping && before?.survey.hasOtherRecipients === false;
+    const isCurrent =
+      before !== null && (isUnchanged || (isHurried && hasBase({ ...before, ...tail })));
+    this.#setView(
+      isCurrent ? { ...before, ...tail } : await viewOf(place, { tail, before }, this.#deps),
     );
-    return { ...tail, survey: found, surveyedAt, madeAt };
   }
 
   #setView(view: View): void {
@@ -301,7 +334,9 @@ export class Archiver implements BackupHealth {
     if (view.end !== null && !this.#lacks(view.end)) this.#queue.release(view.end.index);
   }
 
-  async #append(place: ArchivePlace, after: Point): Promise<void> {
+  /** Archives the entries after `after`, and resolves to the new end. */
+  async #append(place: ArchivePlace, after: Point): Promise<Point> {
+    this.#queue.release(after.index);
     const entries = [...this.#queue.entries];
     const last = must(entries.at(-1), "nothing to archive");
     assert(entries[0]?.index === after.index + 1, "a part would leave a hole");
@@ -313,7 +348,7 @@ export class Archiver implements BackupHealth {
       fingerprint: this.#fingerprint(last),
     };
     await this.#write(place, partName(part), encodePart(entries, this.#deps.source.store.digest));
-    this.#setView({ ...must(this.#view, "no listing"), end: part });
+    return part;
   }
 
   /** Runs long work beside the ticks, so that the log is still archived. */
@@ -350,7 +385,7 @@ export class Archiver implements BackupHealth {
   async #upload(place: ArchivePlace): Promise<StoredBackup> {
     const { source, target, settings, clock, signal } = this.#deps;
     const rank = source.rank() ?? 0;
-    const at = await this.#unusedSecond();
+    const at = await unusedSecond(this.#deps, this.#view?.backupNames ?? "");
     const name = backupName(place.cluster, at);
     // The listing must precede the read barrier: only then is an unknown end a real gap.
     const { end } = must(this.#view, "no listing");
@@ -372,20 +407,12 @@ export class Archiver implements BackupHealth {
           return (source.rank() ?? rank) > rank ? "another node has taken over the backup" : null;
         },
       });
+      if (this.#isStopping) this.#lastBackupIndex = backup.position?.index ?? 0;
       await this.#write(place, sealName({ at, bytes, recipients: target.recipients }), []);
       return { name, at, bytes };
     } finally {
       backup.release();
     }
-  }
-
-  /** Names have whole seconds, and a backup must not replace another one. */
-  async #unusedSecond(): Promise<number> {
-    const { clock, wallClock } = this.#deps;
-    const at = 1_000 * Math.floor(wallClock() / 1_000);
-    if (this.#view?.backupNames.includes(`-${at / 1_000}.label`) !== true) return at;
-    await new Promise<void>((resolve) => clock.after(at + 1_000 - wallClock(), resolve));
-    return this.#unusedSecond();
   }
 
   /**
@@ -448,10 +475,6 @@ export class Archiver implements BackupHealth {
 
   #ageOf({ madeAt }: View, { name }: StoredBackup): number {
     return this.#deps.clock.now() - must(madeAt.get(name), "a backup without an age");
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#deps.clock.defer(resolve));
   }
 
   /** Returns false for an error that the shutdown has caused. Rethrows a bug. */

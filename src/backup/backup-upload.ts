@@ -65,3 +65,15 @@ export async function uploadBackup(upload: Upload): Promise<number> {
     upload.signal.removeEventListener("abort", stop);
   }
 }
+
+/** Names have whole seconds, and a backup must not replace one of those in `backupNames`. */
+export async function unusedSecond(
+  { clock, wallClock }: { readonly clock: Clock; readonly wallClock: () => number },
+  backupNames: string,
+): Promise<number> {
+  for (;;) {
+    const at = 1_000 * Math.floor(wallClock() / 1_000);
+    if (!backupNames.includes(`-${at / 1_000}.label`)) return at;
+    await new Promise<void>((resolve) => clock.after(at + 1_000 - wallClock(), resolve));
+  }
+}

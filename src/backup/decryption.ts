@@ -25,19 +25,27 @@ export interface KeyOptions {
   readonly identityFile?: string | undefined;
   /** The keys of `identityFile`, for a caller that reads more than once. */
   readonly identities?: Identities;
+  /** How the caller's flags `to` and `identity` begin, for the advice in messages. */
+  readonly flagPrefix?: string;
 }
 
-export function identitiesOf({ identities, identityFile }: KeyOptions): Identities {
-  return identities ?? new Identities(identityFile);
+export function flagOf(name: "to" | "identity", { flagPrefix = "--" }: KeyOptions): string {
+  return flagPrefix + name;
+}
+
+export function identitiesOf(options: KeyOptions): Identities {
+  return options.identities ?? new Identities(options.identityFile, flagOf("identity", options));
 }
 
 /** The secret keys of an identity file. It is read once, as it may be a pipe. */
 export class Identities {
   readonly #path: string | undefined;
+  readonly #flag: string;
   #decrypter: Promise<Decrypter> | null = null;
 
-  constructor(path: string | undefined) {
+  constructor(path: string | undefined, flag = "--identity") {
     this.#path = path;
+    this.#flag = flag;
   }
 
   /** Decrypts the stream if it is encrypted. Rejects with OperatorError if no key fits. */
@@ -55,9 +63,11 @@ export class Identities {
   async *#decrypt(pieces: AsyncIterable<Buffer>, file: string): AsyncGenerator<Buffer> {
     const path = this.#path;
     if (path === undefined) {
-      throw new MissingKeyError(`${file} is encrypted: give its secret key with --identity FILE`);
+      throw new MissingKeyError(
+        `${file} is encrypted: give its secret key with ${this.#flag} FILE`,
+      );
     }
-    const decrypter = await (this.#decrypter ??= readIdentities(path));
+    const decrypter = await (this.#decrypter ??= readIdentities(path, this.#flag));
     let readError: Error | undefined;
     async function* source(): AsyncGenerator<Buffer> {
       try {
@@ -81,8 +91,8 @@ export class Identities {
 }
 
 /** Reads a file as `age-keygen` writes it. Errors never repeat its contents. */
-async function readIdentities(path: string): Promise<Decrypter> {
-  const lines = readIdentityFile(path).split("\n");
+async function readIdentities(path: string, flag: string): Promise<Decrypter> {
+  const lines = readIdentityFile(path, flag).split("\n");
   const decrypter = new (await import("age-encryption")).Decrypter();
   const keys = [...lines.map((line) => line.trim()).entries()].filter(([, line]) => {
     return line !== "" && !line.startsWith("#");
@@ -100,9 +110,9 @@ async function readIdentities(path: string): Promise<Decrypter> {
   return decrypter;
 }
 
-function readIdentityFile(path: string): string {
+function readIdentityFile(path: string, flag: string): string {
   if (/AGE-SECRET-KEY-\S{50}/i.test(path)) {
-    throw new OperatorError("--identity needs a file that contains the secret key, not the key");
+    throw new OperatorError(`${flag} needs a file that contains the secret key, not the key`);
   }
   try {
     const bytes = readFileBytes(path);
@@ -111,7 +121,7 @@ function readIdentityFile(path: string): string {
   } catch (cause) {
     throw new OperatorError((cause as Error).message, { cause });
   }
-  throw new OperatorError(`${path} is itself encrypted: use --identity <(age --decrypt ${path})`);
+  throw new OperatorError(`${path} is itself encrypted: use ${flag} <(age --decrypt ${path})`);
 }
 
 /** Returns the first bytes of a stream, and an iterator over the whole stream. */

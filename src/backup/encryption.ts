@@ -33,6 +33,7 @@ export async function encryptedTarget(
     list: () => target.list(),
     names: (folder, after) => target.names(folder, after),
     sizes: (folder, after) => target.sizes(folder, after),
+    storedAt: (name) => target.storedAt(name),
     read: (name) => target.read(name),
     remove: (name) => target.remove(name),
     async write(name, source, signal) {

@@ -81,6 +81,10 @@ export class FolderTarget implements BackupTarget {
     await syncDirectory(folder);
   }
 
+  async storedAt(name: string): Promise<number | null> {
+    return (await this.#stat(name))?.mtimeMs ?? null;
+  }
+
   async read(name: string): Promise<Readable> {
     return createReadStream(this.#pathOf(name));
   }

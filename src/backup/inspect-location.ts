@@ -1,12 +1,19 @@
 /** Verifies all files of one timeline in a `--backup-to` location, and finds what they restore. */
 import { KvStore } from "../core/kv/store.ts";
 import { OperatorError } from "../lib/operator-error.ts";
-import { byDate, comparePoints, type Part } from "./archive-format.ts";
+import {
+  beginsFork,
+  byDate,
+  comparePoints,
+  type Listing,
+  type Part,
+  type Place,
+} from "./archive-format.ts";
 import { isWhole } from "./archive-survey.ts";
 import { readStored } from "./backup-file.ts";
 import { type PlacedBackup, placeOf } from "./backup-order.ts";
 import { type Identities, MissingKeyError } from "./decryption.ts";
-import { readParts } from "./part-reader.ts";
+import { partsAfter, readParts } from "./part-reader.ts";
 import { isDamage, reachOf } from "./replay.ts";
 import { replay } from "./replay-line.ts";
 import { backupName, reasonOf } from "./target.ts";
@@ -76,14 +83,16 @@ class Inspection {
         this.#damage.push(`${backupName(cluster, label.at)} is missing`);
     }
     const parts = await this.#usableParts(
-      listing.parts.filter((p) => comparePoints(p, oldest) > 0),
+      listing.parts.filter(
+        (part) => part.generation > oldest.generation || part.index > oldest.index,
+      ),
     );
     const periods: Period[] = [];
     for (let rest = backups.filter(({ status }) => status !== "damaged"); rest[0] !== undefined; ) {
-      const chain = chainFrom(rest[0], parts);
+      const chain = chainFrom(rest[0], { ...listing, parts });
       periods.push(await this.#periodOf(rest[0], chain));
-      const end = chain.at(-1);
-      rest = rest.slice(1).filter((later) => end === undefined || comparePoints(later, end) > 0);
+      const end = endOf(rest[0], chain, listing);
+      rest = rest.slice(1).filter((later) => chain.length === 0 || comparePoints(later, end) > 0);
     }
     return { backups, periods, damage: this.#damage, encrypted: this.#encrypted.size };
   }
@@ -126,7 +135,7 @@ class Inspection {
 
   async #periodOf(from: CheckedBackup, chain: readonly Part[]): Promise<Period> {
     const { listing, backups } = this.#timeline;
-    const end = chain.at(-1) ?? from;
+    const end = endOf(from, chain, listing);
     const later = listing.parts.find((part) => comparePoints(part, end) > 0);
     if (later?.generation === end.generation && later.first > end.index + 1)
       this.#damage.push(`the log entries ${end.index + 1} to ${later.first - 1} are missing`);
@@ -139,8 +148,14 @@ class Inspection {
 
   /** Replays a whole period, which verifies the state digest in each of its parts. */
   async #replay(backup: PlacedBackup, parts: readonly Part[]): Promise<Moment> {
-    const labels = backup.label === null ? [] : [backup.label];
-    const listing = { ...this.#timeline.listing, parts, labels };
+    const all = this.#timeline.listing;
+    const end = endOf(backup, parts, all);
+    // Labels and overlapping parts can show that two generations have one log. Without its seal, a
+    // label does not make the replay expect another backup.
+    const own = all.parts.filter(
+      (part) => part.generation <= end.generation && part.index <= end.index,
+    );
+    const listing = { ...all, parts: own, seals: new Map() };
     const period = { ...this.#timeline, backups: [backup], listing, parent: null };
     try {
       const { store } = await replay(period, "latest", { identities: this.#identities });
@@ -160,12 +175,24 @@ class Inspection {
 }
 
 /** The parts that continue a backup without a hole. */
-function chainFrom(backup: PlacedBackup, parts: readonly Part[]): readonly Part[] {
+function chainFrom(backup: PlacedBackup, listing: Listing): readonly Part[] {
   const chain: Part[] = [];
-  for (const part of parts) {
+  for (const part of partsAfter(listing, backup)) {
     const { index } = chain.at(-1) ?? backup;
-    const isNext = part.first <= index + 1 && part.index > index;
-    if (isNext && part.generation === backup.generation) chain.push(part);
+    if (part.first <= index + 1 && part.index > index) chain.push(part);
   }
   return chain;
+}
+
+/** The end of a chain, in the last generation that has begun by then. */
+function endOf(backup: Place, chain: readonly Part[], { labels, starts }: Listing): Place {
+  const { index } = chain.at(-1) ?? backup;
+  const begun = labels.filter(
+    (each) => each.index <= index && !beginsFork(starts, each.generation),
+  );
+  const places = chain.length === 0 ? [] : [...chain, ...begun];
+  return {
+    generation: places.reduce((max, each) => Math.max(max, each.generation), backup.generation),
+    index,
+  };
 }

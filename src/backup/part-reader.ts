@@ -4,7 +4,17 @@ import type { Entry } from "../core/raft/entry.ts";
 import { must } from "../lib/assert.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { OperatorError } from "../lib/operator-error.ts";
-import { archiveFolder, decodePart, type Part, type Place } from "./archive-format.ts";
+import {
+  archiveFolder,
+  beginsFork,
+  comparePoints,
+  decodePart,
+  type EntryId,
+  fingerprintOf,
+  type Listing,
+  type Part,
+  type Place,
+} from "./archive-format.ts";
 import type { Identities } from "./decryption.ts";
 import { reasonOf } from "./target.ts";
 import type { Timeline } from "./timelines.ts";
@@ -24,14 +34,56 @@ export interface ReadPart {
   readonly problem: OperatorError | null;
 }
 
-/** Reads the parts of one generation that have entries after `place`. */
-export function readPartsAfter(
+/**
+ * The parts that may continue a log after `place`, by their last index. Another generation can
+ * continue it too: a node begins one if it lacks entries, which its peers may then still archive.
+ */
+export function partsAfter({ parts, starts }: Listing, { generation, index }: Place): Part[] {
+  const later = parts.filter((part) => part.index > index);
+  let reached = index;
+  return later
+    .sort((one, other) => one.index - other.index)
+    .filter((part) => {
+      const isFork = part.generation > generation && beginsFork(starts, part.generation);
+      const fits = part.first <= reached + 1 && !isFork;
+      if (fits) reached = part.index;
+      return fits || part.generation === generation;
+    });
+}
+
+/** Reads the parts after the entry `meta`, but none that is from another log. */
+export async function* readPartsAfter(
   timeline: Timeline,
-  { generation, index }: Place,
+  from: {
+    readonly generation: number;
+    readonly meta: EntryId;
+    readonly store: { readonly bumpRevision: number };
+  },
   identities: Identities,
-): AsyncIterable<ReadPart> {
-  const isAfter = (part: Part): boolean => part.generation === generation && part.index > index;
-  return readParts(timeline, timeline.listing.parts.filter(isAfter), identities);
+): AsyncGenerator<ReadPart, void> {
+  const { listing } = timeline;
+  const own = new Set([from.generation]);
+  let last = from.meta;
+  // Two logs that agree in one entry agree in all earlier ones.
+  function hasLast({ part, entries }: ReadPart): boolean {
+    const entry = entries[last.index - part.first];
+    if (entry !== undefined) return entry.term === last.term && entry.time === last.time;
+    const fingerprint = fingerprintOf(last, from.store.bumpRevision);
+    return [...listing.labels, ...listing.parts].some((each) => {
+      return (
+        comparePoints(each, { ...part, index: last.index }) === 0 &&
+        each.fingerprint === fingerprint
+      );
+    });
+  }
+  const parts = partsAfter(listing, { generation: from.generation, index: last.index });
+  for await (const read of readParts(timeline, parts, identities)) {
+    const { generation, first } = read.part;
+    if (!own.has(generation) && !hasLast(read)) continue;
+    own.add(generation);
+    if (first <= last.index + 1) last = read.entries.at(-1) ?? last;
+    yield read;
+  }
 }
 
 export async function* readParts(
@@ -52,7 +104,7 @@ export async function* readParts(
   const started: Promise<ReadPart>[] = [];
   for (const [at, { offset }] of parts.entries()) {
     for (const next of parts.slice(at + started.length, at + AHEAD.parts)) {
-      if (next.offset - offset > AHEAD.bytes) break;
+      if (Math.abs(next.offset - offset) > AHEAD.bytes) break;
       started.push(read(next));
     }
     yield await must(started.shift(), "no archive file to download");

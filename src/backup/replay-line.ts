@@ -5,7 +5,7 @@ import { comparePoints } from "./archive-format.ts";
 import type { ReadBackupOptions, RestorePoint } from "./backup-content.ts";
 import { readStored } from "./backup-file.ts";
 import { type PlacedBackup, placeOf } from "./backup-order.ts";
-import { identitiesOf } from "./decryption.ts";
+import { flagOf, identitiesOf } from "./decryption.ts";
 import {
   describeState,
   type Goal,
@@ -36,8 +36,9 @@ export async function replay(
     return await replayLine(timeline, { time, revision }, { ...options, identities });
   } catch (error) {
     const mayBeTime = revision >= UNIX_SECONDS.min && revision < UNIX_SECONDS.max;
+    const flag = flagOf("to", options);
     if (mayBeTime && error instanceof OperatorError)
-      error.message += `. A number is a revision: for a Unix time, use --to @${revision}`;
+      error.message += `. A number is a revision: for a Unix time, use ${flag} @${revision}`;
     throw error;
   }
 }
@@ -66,7 +67,7 @@ async function replayLine(
   throw new OperatorError(
     `that time is in the gap before the first backup of cluster ${cluster}. The last state ` +
       `before that is ${describeState(store.revision, time)}: use ${file} ` +
-      `with --to ${store.revision}. The next state is in ${backups[0]?.name}`,
+      `with ${flagOf("to", options)} ${store.revision}. The next state is in ${backups[0]?.name}`,
   );
 }
 

@@ -1,10 +1,6 @@
 /** Rebuilds the state at a time or revision from a full backup and the log archive after it. */
 import { type LogRange, WallClocks } from "../core/kv/mvcc/wall-clocks.ts";
-import { KvStore } from "../core/kv/store.ts";
-import type { Entry } from "../core/raft/entry.ts";
-import { decodeConfiguration } from "../core/raft/membership.ts";
-import type { Configuration } from "../core/raft/types.ts";
-import { AssertionError } from "../lib/assert.ts";
+import type { KvStore } from "../core/kv/store.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { formatTime } from "../lib/node-time.ts";
 import { OperatorError } from "../lib/operator-error.ts";
@@ -12,6 +8,7 @@ import { ambiguityMessage } from "../service/history.ts";
 import { isOneLog, joinClocks, type LogClocks, readClocks } from "./archive-clocks.ts";
 import {
   archiveFolder,
+  beginsFork,
   byDate,
   comparePoints,
   type EntryId,
@@ -19,9 +16,9 @@ import {
   type Place,
 } from "./archive-format.ts";
 import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
-import { readStored } from "./backup-file.ts";
-import { type PlacedBackup, placeOf } from "./backup-order.ts";
-import { type Identities, identitiesOf } from "./decryption.ts";
+import type { PlacedBackup } from "./backup-order.ts";
+import { flagOf, type Identities, identitiesOf } from "./decryption.ts";
+import { applyPart, loadState, type ReplayState as State } from "./log-replay.ts";
 import { type ReadPart, readPartsAfter } from "./part-reader.ts";
 import { pathOf } from "./target.ts";
 import { beginningOf, type Timeline } from "./timelines.ts";
@@ -37,21 +34,6 @@ export class TooEarlyError extends OperatorError {}
 export interface Goal {
   readonly time: number | null;
   readonly revision: number;
-}
-
-/** A state that is being rebuilt. */
-interface State {
-  readonly backup: PlacedBackup;
-  readonly generation: number;
-  readonly store: KvStore;
-  meta: EntryId;
-  configuration: Configuration | undefined;
-  /** Whether the digest of any part has matched, which shows that the backup is sound. */
-  isConfirmed: boolean;
-  /** The refusal for a part whose digest did not match, unless a later part's has matched since. */
-  mismatch: OperatorError | null;
-  /** Why the next part cannot be read, or null. */
-  problem: string | null;
 }
 
 export class Replay {
@@ -133,13 +115,8 @@ export class Replay {
 
   /** Returns null if the backup is damaged. */
   async #load(backup: PlacedBackup): Promise<State | null> {
-    const { target, listing } = this.#timeline;
     try {
-      const { file, store, meta } = await readStored(target, backup, this.#options);
-      if (!(store instanceof KvStore)) throw new OperatorError(`${file} is a snapshot of etcd`);
-      const { generation } = placeOf(backup, meta.index, listing);
-      const loaded = { backup, generation, store, meta, configuration: meta.configuration };
-      return { ...loaded, isConfirmed: false, mismatch: null, problem: null };
+      return await loadState(this.#timeline, backup, this.#options);
     } catch (error) {
       if (isDamage(error)) return this.#reject(error, backup, "is damaged");
       throw error;
@@ -195,42 +172,15 @@ export class Replay {
   /** Applies entries until `isDone`, and then returns true. Returns false if none are left. */
   async #apply(state: State, isDone: (next: EntryId) => boolean): Promise<boolean> {
     for await (const read of this.#partsAfter(state)) {
-      const { part, problem, bytes } = read;
-      // Skip parts that are already applied or would leave a gap. Parts may overlap, so a later one
-      // may still fit.
-      if (part.first > state.meta.index + 1 || part.index <= state.meta.index) continue;
-      state.problem = problem === null ? null : (state.problem ?? problem.message);
-      this.#options.onProgress?.("replayed", (this.#replayedBytes += bytes));
-      if (problem === null && this.#applyPart(state, read, isDone)) return true;
+      this.#options.onProgress?.("replayed", (this.#replayedBytes += read.bytes));
+      for (const next of applyPart(state, read, `. ${this.#lastRestorable(state)}`))
+        if (isDone(next)) return true;
     }
     return false;
   }
 
-  #applyPart(state: State, read: ReadPart, isDone: (next: EntryId) => boolean): boolean {
-    const { store } = state;
-    const advice = this.#lastRestorable(state);
-    try {
-      for (const entry of read.entries) {
-        if (entry.index <= state.meta.index) continue;
-        if (isDone(entry)) return true;
-        applyEntry(store, entry);
-        if (entry.kind === "config") state.configuration = decodeConfiguration(entry.data);
-        state.meta = entry;
-      }
-    } catch (cause) {
-      if (!(cause instanceof AssertionError)) throw cause;
-      throw new OperatorError(`cannot replay ${read.file}: ${cause.message}. ${advice}`, { cause });
-    }
-    if (store.digest === read.digest) [state.isConfirmed, state.mismatch] = [true, null];
-    else {
-      const text = `${read.file} does not lead to the state that it records. ${advice}`;
-      state.mismatch ??= new OperatorError(text);
-    }
-    return false;
-  }
-
-  #partsAfter({ generation, meta }: State): AsyncIterable<ReadPart> {
-    return readPartsAfter(this.#timeline, { generation, index: meta.index }, this.#identities);
+  #partsAfter(state: State): AsyncIterable<ReadPart> {
+    return readPartsAfter(this.#timeline, state, this.#identities);
   }
 
   /** Throws OperatorError unless the state is the requested one, or the last of the archive. */
@@ -265,9 +215,9 @@ export class Replay {
 
   /** Throws OperatorError if the replay has ended at a gap, and not at the end of the archive. */
   #describeEnd(state: State): string {
-    const { store, generation, meta } = state;
-    const here = { generation, index: meta.index };
-    const problem = state.problem ?? this.#describeGap(state, here);
+    const { store, lastGeneration, meta } = state;
+    const here = { generation: lastGeneration, index: meta.index };
+    const problem = state.problem?.message ?? this.#describeGap(state, here);
     const last = describeState(store.revision, this.#timeOf(store));
     if (problem === null) return `${this.#name} ends with ${last}`;
     const next = this.#timeline.backups.find((each) => comparePoints(each, here) > 0)?.label;
@@ -278,12 +228,15 @@ export class Replay {
   /** Returns null if the location has nothing after `here`. */
   #describeGap({ backup, store }: State, here: Place): string | null {
     const { target, cluster, listing, backups } = this.#timeline;
-    // The loss of a cluster can interrupt a backup before the parts have caught up with its label.
+    // The loss of a cluster can interrupt a backup. Its label then promises nothing, and the replay
+    // may have found all entries of its generation in another one.
     const stored = byDate(backups);
-    const isInterrupted = ({ generation, at }: Label): boolean =>
-      generation === here.generation && !stored.has(at) && !listing.seals.has(at);
+    const isInterrupted = ({ at }: Label): boolean => !stored.has(at) && !listing.seals.has(at);
+    const isMissed = ({ generation, index }: Place): boolean =>
+      index > here.index ||
+      (generation > here.generation && beginsFork(listing.starts, generation));
     const starts = [
-      ...listing.parts.map((part) => ({ ...part, index: part.first - 1 })),
+      ...listing.parts.filter(isMissed).map((part) => ({ ...part, index: part.first - 1 })),
       ...backups.filter(({ label }) => label === null),
       ...listing.labels.filter((label) => !isInterrupted(label)),
     ];
@@ -313,7 +266,8 @@ export class Replay {
 
   #lastRestorable({ store }: State): string {
     const last = describeState(store.revision, this.#timeOf(store));
-    return `The last state before that is ${last}: use --to ${store.revision}`;
+    const flag = flagOf("to", this.#options);
+    return `The last state before that is ${last}: use ${flag} ${store.revision}`;
   }
 
   /** The time of the store's revision, corrected by later clocks if they were read. */
@@ -325,12 +279,6 @@ export class Replay {
     const { text } = this.#timeline.target;
     return new TooEarlyError(`the cluster in ${text} did not record times yet: use a revision`);
   }
-}
-
-export function applyEntry(store: KvStore, { kind, data, time }: Entry): void {
-  if (kind === "command") store.apply(data, time);
-  // A node frees compacted history in the background.
-  store.purge(Number.POSITIVE_INFINITY);
 }
 
 /** Whether reading a backup or a part failed because of its contents. */

@@ -4,6 +4,7 @@ import type { Readable } from "node:stream";
 import {
   DeleteObjectCommand,
   GetObjectCommand,
+  HeadObjectCommand,
   ListObjectsCommand,
   type ListObjectsOutput,
   paginateListObjectsV2,
@@ -73,6 +74,11 @@ class S3Target implements BackupTarget {
 
   async write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
     return upload(await this.#client(), { ...this.#object(name), Body: source }, signal);
+  }
+
+  async storedAt(name: string): Promise<number | null> {
+    const head = await (await this.#client()).send(new HeadObjectCommand(this.#object(name)));
+    return head.LastModified?.getTime() ?? null;
   }
 
   read(name: string): Promise<Readable> {

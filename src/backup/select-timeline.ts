@@ -2,9 +2,11 @@
 import { statSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { AmbiguousArgumentError, OperatorError } from "../lib/operator-error.ts";
+import { archiveFolder } from "./archive-format.ts";
 import type { ReadBackupOptions, RestorePoint } from "./backup-content.ts";
 import { explained } from "./backup-file.ts";
 import type { PlacedBackup } from "./backup-order.ts";
+import { flagOf } from "./decryption.ts";
 import { isS3, openTarget, splitObject } from "./open-target.ts";
 import { parseBackupName, pathOf } from "./target.ts";
 import {
@@ -29,13 +31,17 @@ export function timelinesIn(location: string): Promise<readonly Timeline[]> {
  * Selects in the location `from`, or in the one that contains the scheduled backup `from`. Returns
  * null for any other file, and for a location without backups. Rejects with OperatorError.
  */
-export function findTimeline(from: string, options: ReadBackupOptions): Promise<Timeline | null> {
+export function findTimeline(
+  from: string,
+  options: ReadBackupOptions,
+  list = timelinesIn,
+): Promise<Timeline | null> {
   return explained(from, async () => {
     const mayBeLocation = from !== "-" && (isS3(from) || statSync(from).isDirectory());
     const [folder, name] = isS3(from) ? splitObject(from) : [dirname(from), basename(from)];
     if (parseBackupName(name, 0) === null)
-      return mayBeLocation ? selectTimeline(await timelinesIn(from), { from }, options) : null;
-    const all = await timelinesIn(folder).catch((error: Error) => {
+      return mayBeLocation ? selectTimeline(await list(from), { from }, options) : null;
+    const all = await list(folder).catch((error: Error) => {
       if (options.to !== undefined) throw error;
       // The file alone can be read without the permission to list its neighbors.
       options.onWarning?.(`the location may have later writes than ${name}: ${error.message}`);
@@ -47,18 +53,18 @@ export function findTimeline(from: string, options: ReadBackupOptions): Promise<
 
 /**
  * Selects the timeline with the backup `name`, or else the end of the only line of restores. Warns
- * about the data that this leaves out. Throws OperatorError.
+ * about the data that this leaves out. Rejects with OperatorError.
  */
-export function selectTimeline(
+export async function selectTimeline(
   all: readonly Timeline[],
   { from, name }: { readonly from: string; readonly name?: string },
   options: ReadBackupOptions,
-): Timeline | null {
+): Promise<Timeline | null> {
   const { cluster, to, onWarning = () => {} } = options;
   const isNamed = (backup: PlacedBackup): boolean => backup.name === name;
   const timeline =
     name === undefined
-      ? onlyHead(all, from, options)
+      ? await onlyHead(all, from, options)
       : all.find(({ backups }) => backups.some(isNamed));
   if (timeline === undefined) return null;
   const named = timeline.backups.find(isNamed);
@@ -69,7 +75,8 @@ export function selectTimeline(
     );
   const files = [...timeline.listing.parts, ...timeline.backups];
   if (to === undefined && files.some(({ index }) => index > backup.index)) {
-    const advice = "for them, restore or undo with --to latest, a time or a revision";
+    const flag = flagOf("to", options);
+    const advice = `for them, restore or undo with ${flag} latest, a time or a revision`;
     onWarning(`the log archive has later writes than ${backup.name}: ${advice}`);
   }
   const earlier = timeline.parent?.timeline;
@@ -83,17 +90,17 @@ export function selectTimeline(
   return { ...timeline, named };
 }
 
-function onlyHead(
+async function onlyHead(
   all: readonly Timeline[],
   from: string,
   { cluster, to, ignored = [] }: ReadBackupOptions,
-): Timeline | undefined {
+): Promise<Timeline | undefined> {
   const own = all.filter((each) => each.cluster === cluster);
   const allowed = all.filter((each) => !ignored.includes(each.cluster));
   if (allowed.length === 0 && all.length > 0)
     throw new OperatorError(`--ignore-backups lists all clusters in ${from}: leave one to restore`);
   const heads = headsOf(own.length > 0 ? own : allowed);
-  if (heads.length > 1) throw forkError(from, heads, to);
+  if (heads.length > 1) throw forkError(from, await byLastUse(heads), to);
   // Without a label, only its date tells where a backup belongs.
   const newest = heads[0]?.backups.at(-1);
   if (newest?.label === null && newest.at > Date.now() + CLOCK_SKEW_MS) {
@@ -105,6 +112,28 @@ function onlyHead(
   return heads[0];
 }
 
+/**
+ * Puts the timeline that was written last first. Two clusters share no log, and a date of a backup
+ * can be hours old or wrong, so the location's own clock orders them.
+ */
+async function byLastUse(heads: readonly Timeline[]): Promise<readonly Timeline[]> {
+  const usedAt = new Map<string, number>();
+  for (const head of heads) {
+    const { target, cluster, listing } = head;
+    const { name, at } = newestOf(head);
+    const parts = listing.parts.slice(-1).map((part) => `${archiveFolder(cluster)}/${part.name}`);
+    const times = await Promise.all(
+      [name, ...parts].map((each) => target.storedAt(each).catch(() => null)),
+    );
+    usedAt.set(cluster, Math.max(usedAt.get(cluster) ?? 0, ...times.map((time) => time ?? at)));
+  }
+  const timeOf = ({ cluster }: Timeline): number => usedAt.get(cluster) ?? 0;
+  return heads.toSorted(
+    (one, other) =>
+      timeOf(other) - timeOf(one) || newestOf(other).generation - newestOf(one).generation,
+  );
+}
+
 function forkError(
   from: string,
   heads: readonly Timeline[],
@@ -112,13 +141,16 @@ function forkError(
 ): OperatorError {
   const isEarlier = ({ at, label }: PlacedBackup): boolean =>
     to === "latest" || ("at" in to ? at <= +to.at : (label?.revision ?? 0) <= to.revision);
-  const choices = heads
-    .toSorted((one, other) => newestOf(one).at - newestOf(other).at)
-    .map((head) => {
-      const [label, value] = [describeTimeline(head), pathOf(head.target, newestOf(head).name)];
-      if (lineOf(head).some(({ backups }) => backups.some(isEarlier))) return { label, value };
-      return { label: `the latest state of ${label}, which begins later`, value, to: "latest" };
-    });
+  const choices = heads.map((head, position) => {
+    const label = describeTimeline(head) + (position === 0 ? ", which was in use last" : "");
+    const choice = {
+      label,
+      value: pathOf(head.target, newestOf(head).name),
+      cluster: head.cluster,
+    };
+    if (lineOf(head).some(({ backups }) => backups.some(isEarlier))) return choice;
+    return { ...choice, label: `the latest state of ${label}, as it begins later`, to: "latest" };
+  });
   return new AmbiguousArgumentError(
     `${from} has ${heads.length} timelines, and none continues the others: name a backup of one`,
     { argument: from, choices },

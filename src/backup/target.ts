@@ -27,6 +27,8 @@ export interface BackupTarget {
   sizes(folder: string, after: string): Promise<ReadonlyMap<string, number>>;
   /** Atomic: the backup appears under `name` only after the whole source has been written. */
   write(name: string, source: Readable, signal: AbortSignal): Promise<void>;
+  /** When a file was stored, by the clock of the location, or null if it does not tell. */
+  storedAt(name: string): Promise<number | null>;
   read(name: string): Promise<Readable>;
   remove(name: string): Promise<void>;
 }
@@ -66,12 +68,4 @@ export function parseBackupName(name: string, bytes: number): StoredBackup | nul
 
 export function clusterIdOfBackup({ name }: StoredBackup): string {
   return NAME.exec(name)?.[1] ?? "";
-}
-
-/** Lists the backups of one cluster. */
-export async function backupsOf(
-  target: BackupTarget,
-  cluster: string,
-): Promise<readonly StoredBackup[]> {
-  return (await target.list()).filter((backup) => clusterIdOfBackup(backup) === cluster);
 }

@@ -4,7 +4,16 @@
  */
 import { must } from "../lib/assert.ts";
 import { formatTime } from "../lib/node-time.ts";
-import { archiveFolder, type Listing, type Place, parseListing } from "./archive-format.ts";
+import {
+  archiveFolder,
+  beginsFork,
+  type Listing,
+  type Origin,
+  originName,
+  type Place,
+  parseListing,
+  sightingName,
+} from "./archive-format.ts";
 import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
 import { type BackupTarget, clusterIdOfBackup } from "./target.ts";
 
@@ -33,13 +42,20 @@ export interface Parent {
   readonly hasEnded: boolean;
 }
 
+/** The origin of a restore from a file that names no cluster, such as a snapshot of etcd. */
+export const UNKNOWN_CLUSTER = "unknown";
+
 type Draft = { -readonly [Field in keyof Timeline]: Timeline[Field] };
 
 /** Lists all timelines of a target. A parent precedes its children. */
-export async function listTimelines(target: BackupTarget): Promise<readonly Timeline[]> {
+export async function listTimelines(
+  target: BackupTarget,
+  list = async (cluster: string): Promise<Listing> =>
+    parseListing(await target.names(archiveFolder(cluster), "")),
+): Promise<readonly Timeline[]> {
   const all: Draft[] = [];
   for (const [cluster, stored] of Map.groupBy(await target.list(), clusterIdOfBackup)) {
-    const listing = await parseListing(await target.names(archiveFolder(cluster), ""));
+    const listing = await list(cluster);
     all.push(...split({ target, cluster, listing, backups: inLogOrder(stored, listing.labels) }));
   }
   for (const timeline of all) {
@@ -65,7 +81,7 @@ function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups
     const [next = Number.POSITIVE_INFINITY] = groups[at + 1] ?? [];
     const isOwn = ({ generation }: Place): boolean => generation >= first && generation < next;
     const [parts, labels] = [listing.parts.filter(isOwn), listing.labels.filter(isOwn)];
-    const isFork = listing.starts.some((each) => each.generation === first && each.isFork);
+    const isFork = beginsFork(listing.starts, first);
     const before = isFork ? undefined : timelines.at(-1);
     // An earlier release looked up revisions in all generations.
     const lastRevision = listing.starts.some(({ generation }) => generation < first) ? 0 : Infinity;
@@ -94,18 +110,46 @@ function cutsOf({ parts, labels, starts }: Listing): readonly number[] {
 }
 
 function findParent(child: Timeline, all: readonly Timeline[]): Parent | null {
-  const { origin } = child.listing;
-  if (origin === null) return null;
-  const isSource = ({ generation }: Place): boolean => [0, generation].includes(origin.generation);
-  const [timeline, second] = all.filter(({ cluster, backups }) => {
-    return cluster === origin.cluster && backups.some(isSource);
-  });
-  if (timeline === undefined || second !== undefined || lineOf(timeline).includes(child))
-    return null;
-  // An idle parent adds only backups. A wrong date can cause a refusal, but no wrong choice.
-  const hasLaterBackup = newestOf(timeline).at > (child.backups[0]?.at ?? 0);
+  const { origin, sighting } = child.listing;
+  const timeline = origin && sourceOf(origin, all);
+  if (!timeline || lineOf(timeline).includes(child)) return null;
+  // An idle parent adds only backups. Before 0.6.0, only dates tell which of them are later.
+  // A wrong date can cause a refusal, but no wrong choice.
+  const hasLaterBackup = newestOf(timeline).at > ((sighting ?? child.backups[0])?.at ?? 0);
   const hasEnded = lastIndexOf(timeline) <= origin.index && !hasLaterBackup;
+  // A guessed parent that goes on is more likely an unrelated cluster.
+  if (!hasEnded && sighting?.isGuess === true) return null;
   return { timeline, lastRevision: origin.revision, hasEnded };
+}
+
+function sourceOf(origin: Origin, all: readonly Timeline[]): Timeline | undefined {
+  const isSource = ({ generation }: Place): boolean => [0, generation].includes(origin.generation);
+  return onlyOf(
+    all.filter(({ cluster, backups }) => cluster === origin.cluster && backups.some(isSource)),
+  );
+}
+
+function onlyOf(timelines: readonly Timeline[]): Timeline | undefined {
+  return timelines.length === 1 ? timelines[0] : undefined;
+}
+
+/**
+ * The files in which a restored cluster records its origin, given the timelines of `others`. They
+ * say where the parent ends now, so it has been replaced unless it goes on beside its child.
+ */
+export function originMarksOf(origin: Origin, others: readonly Timeline[]): readonly string[] {
+  const named = sourceOf(origin, others);
+  // A file names no cluster, or possibly an ancestor of the one that made it.
+  const isRelated = ({ cluster, listing }: Timeline): boolean =>
+    [cluster, listing.origin?.cluster, UNKNOWN_CLUSTER].includes(origin.cluster);
+  const heads = origin.generation === 0 ? headsOf(others) : [];
+  const parent = onlyOf(heads.filter((head) => lineOf(head).some(isRelated))) ?? named;
+  if (parent === undefined) return [originName(origin)];
+  const { at, generation } = newestOf(parent);
+  const isGuess = parent !== named;
+  const index = Math.max(lastIndexOf(parent), isGuess ? 0 : origin.index);
+  const seen = { ...origin, cluster: parent.cluster, generation, index };
+  return [sightingName({ at, isGuess }), originName(seen)];
 }
 
 /** A timeline and those that it was restored from, oldest first. */

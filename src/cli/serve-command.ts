@@ -89,7 +89,8 @@ export async function start(
   if (isService && !hasTls) {
     process.on("SIGHUP", () => log.info("SIGHUP: there are no certificates to reload"));
   }
+  const stop = { timeoutSeconds: config.stopTimeout };
   return hasTls || isService
-    ? runUntilSignal(log, begin, ["SIGINT", "SIGTERM"])
-    : runUntilSignal(log, begin);
+    ? runUntilSignal(log, begin, { ...stop, signals: ["SIGINT", "SIGTERM"] })
+    : runUntilSignal(log, begin, stop);
 }

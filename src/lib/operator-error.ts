@@ -7,7 +7,7 @@ export interface Ambiguity {
   /** The argument as the operator has given it. */
   readonly argument: string;
   /** The values that can take its place. `to` replaces a value of --to that would be refused. */
-  readonly choices: readonly { label: string; value: string; to?: string }[];
+  readonly choices: readonly { label: string; value: string; cluster?: string; to?: string }[];
 }
 
 /** An argument has several meanings. The command line prints a command for each. */

@@ -3,6 +3,7 @@ import { type BackupSettings, backupRankOf, tickMsOf } from "../backup/archive-s
 import { Archiver, type BackupSource } from "../backup/archiver.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { nodeClock } from "../lib/node-clock.ts";
+import { nextSlice } from "../net/request/slices.ts";
 import type { Context } from "./context.ts";
 import type { NodeId } from "../core/raft/types.ts";
 import type { Config } from "./config/config.ts";
@@ -15,7 +16,7 @@ import { publicClusterId } from "./members/cluster-id.ts";
 export function startBackups(
   parts: NodeComponents,
   target: BackupTarget,
-  { config, log, jobs }: Context,
+  { config, log, jobs, requests }: Context,
 ): void {
   const settings = backupSettingsOf(config);
   const job = jobs.every("the backups", tickMsOf(settings), () => archiver.tick());
@@ -26,6 +27,7 @@ export function startBackups(
     clock: nodeClock,
     wallClock: () => Date.now(),
     log,
+    pause: () => nextSlice(requests.scheduler, "the log archive"),
     tickNow: job.run,
     signal: jobs.signal,
   });
@@ -67,6 +69,7 @@ function backupSettingsOf(config: Config): BackupSettings {
     backupMs: durationMs(config.backupEvery),
     partMs: durationMs(config.backupLogEvery),
     keep: config.backupKeep,
+    ignored: config.ignoreBackups,
     queueBytesMax: memoryAllowances().backup,
   };
 }

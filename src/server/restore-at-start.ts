@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupContent, ReadBackupOptions } from "../backup/backup-content.ts";
-import { Identities } from "../backup/decryption.ts";
+import { identitiesOf } from "../backup/decryption.ts";
 import { findTimeline, timelinesIn } from "../backup/select-timeline.ts";
 import { describeTimeline, headsOf, type Timeline } from "../backup/timelines.ts";
 import type { Member } from "../core/raft/types.ts";
@@ -58,21 +58,28 @@ export async function startFromBackups(
 ): Promise<NodeIdentity> {
   const { config, gate, log } = options;
   const { restoreFrom, restoreTo, backupTo } = config;
-  const existing = backupTo === null || ignoresAll(config) ? [] : await timelinesIn(backupTo);
+  // All steps must see the same files, and a listing can take long.
+  const listings = new Map<string, readonly Timeline[]>();
+  const list: typeof timelinesIn = async (location) => {
+    const timelines = listings.get(location) ?? (await timelinesIn(location));
+    listings.set(location, timelines);
+    return timelines;
+  };
+  const existing = backupTo === null || ignoresAll(config) ? [] : await list(backupTo);
   if (restoreFrom === null) {
     checkNothingIsLeft(existing, config);
     return empty;
   }
   const isOwnLocation = restoreFrom === backupTo;
   const mayBeFirst = isOwnLocation && (restoreTo ?? "latest") === "latest";
-  if (mayBeFirst && (await timelinesIn(restoreFrom)).length === 0) {
+  if (mayBeFirst && (await list(restoreFrom)).length === 0) {
     log.warn(`--restore-from ${restoreFrom} has no backup yet: starting an empty cluster`);
     return empty;
   }
   gate.waitsFor = "the restore of a backup";
   log.info(`${describeEmpty(config)}: restoring from ${restoreFrom}`);
-  const { content, members } = await readSource(restoreFrom, options).catch((error: unknown) =>
-    explainAsSettings(error, existing, config),
+  const { content, members } = await readSource(restoreFrom, list, options).catch(
+    (error: unknown) => explainAsSettings(error, existing, config),
   );
   try {
     const sharesBackups =
@@ -118,21 +125,28 @@ function checkNothingIsLeft(
 /** Also returns the last known members, which may have joined after the restored state. */
 async function readSource(
   from: string,
+  list: typeof timelinesIn,
   { config, log, signal }: Options,
 ): Promise<{ readonly content: BackupContent; readonly members: readonly Member[] }> {
+  const keys = { identityFile: config.restoreIdentity ?? undefined, flagPrefix: "--restore-" };
   const reading: ReadBackupOptions = {
-    identities: new Identities(config.restoreIdentity ?? undefined),
+    ...keys,
+    identities: identitiesOf(keys),
     ignored: config.ignoreBackups,
     onProgress: () => signal.throwIfAborted(),
   };
   const membersOf = ({ meta }: BackupContent): readonly Member[] | undefined =>
     meta.configuration?.members;
-  const timeline = await findTimeline(from, { ...reading, to: config.restoreTo ?? undefined });
+  const timeline = await findTimeline(
+    from,
+    { ...reading, to: config.restoreTo ?? undefined },
+    list,
+  );
   const to = config.restoreTo ?? (timeline === null || timeline.named ? undefined : "latest");
   const latest =
     timeline === null || to === "latest"
       ? undefined
-      : await readRestorable(from, { ...reading, to: "latest" }).then(
+      : await readRestorable(from, { ...reading, to: "latest" }, list).then(
           membersOf,
           (error: unknown) => {
             // Damage to the latest state may be the reason to restore an earlier one.
@@ -140,14 +154,9 @@ async function readSource(
             return undefined;
           },
         );
-  const onWarning = (line: string): void => log.warn(asSettings(line));
-  const content = await readRestorable(from, { ...reading, to, onWarning });
+  const onWarning = (line: string): void => log.warn(line);
+  const content = await readRestorable(from, { ...reading, to, onWarning }, list);
   return { content, members: latest ?? membersOf(content) ?? [] };
-}
-
-/** Replaces the flags of `quorate restore` in a message by those of a node. */
-function asSettings(message: string): string {
-  return message.replace(/(?<=^| )--(to|identity)\b/g, "--restore-$1");
 }
 
 function explainAsSettings(
@@ -155,12 +164,11 @@ function explainAsSettings(
   existing: readonly Timeline[],
   { restoreTo }: Config,
 ): never {
-  if (error instanceof OperatorError) error.message = asSettings(error.message);
   if (!(error instanceof AmbiguousArgumentError)) throw error;
   const ids = [...new Set(existing.map(({ cluster }) => cluster))];
-  const choices = error.ambiguity.choices.map(({ label, value, to }) => {
+  const choices = error.ambiguity.choices.map(({ label, value, cluster, to }) => {
     const point = to ?? formatRestorePoint(restoreTo ?? "latest");
-    const ignored = ids.filter((id) => !value.includes(id)).join() || "none";
+    const ignored = ids.filter((id) => id !== cluster).join() || "none";
     const flags = `--restore-from=${value} --restore-to=${point} --ignore-backups=${ignored}`;
     return `For ${label}: ${flags}`;
   });

@@ -14,7 +14,7 @@
 import { prepareDataDirectory } from "./bootstrap/directory/data-directory.ts";
 import { listen, reserveAddresses, attachTlsOptions } from "./bootstrap/listen.ts";
 import { ROLLBACK_REASON } from "../service/cluster/rollback-detection.ts";
-import { DRAIN_TIMEOUT_MS, STOP_NOTICE_MS } from "./config/sizing.ts";
+import { STOP_NOTICE_MS } from "./config/sizing.ts";
 import type { RunningServer } from "./process/lifetime.ts";
 import type { Log } from "./process/log.ts";
 import { Gate } from "../service/gate.ts";
@@ -33,8 +33,8 @@ import { createPeerPort, type PeerPort } from "./peer-port.ts";
 import { setUpQuarantine } from "./quarantine.ts";
 import { checkRootPassword } from "./root-password.ts";
 
-/** How long a shutdown waits for the last writes to reach the log archive. */
-const ARCHIVE_FLUSH_MS = 1_500;
+/** The end of `--stop-timeout`, which is left for closing the peer port and the log on disk. */
+const CLOSING_MS = 750;
 
 export interface ServeOptions extends StartOptions {
   /** The result of `checkOpenPorts`. */
@@ -119,21 +119,29 @@ function startServing(
   startBackgroundJobs(parts, gate, context);
 }
 
-async function shutDown(
-  parts: NodeComponents,
-  ports: Ports,
-  { log, jobs }: Context,
-): Promise<void> {
+async function shutDown(parts: NodeComponents, ports: Ports, context: Context): Promise<void> {
   const { service, transport, opened } = parts;
-  await resignLeadership(parts, log);
-  await ports.clients.announceStop(STOP_NOTICE_MS);
-  ports.gate.stop();
-  service.watches.close();
-  service.locks.close();
-  await ports.clients.close(DRAIN_TIMEOUT_MS);
-  await service.backups.scheduled?.flush(ARCHIVE_FLUSH_MS);
+  const { config, jobs } = context;
+  // Archiving begins at once, so that slow clients and a slow location share the time.
+  const drained = stopServing(parts, ports, context);
+  const archiveMs = 1_000 * config.stopTimeout - CLOSING_MS;
+  await Promise.all([drained, service.backups.scheduled?.flush(drained, archiveMs)]);
   jobs.stop();
   await ports.peerPort.app.close();
   await transport.close();
   await new Promise<void>((resolve) => opened.node.commitRecorder.finish(resolve));
+}
+
+async function stopServing(
+  parts: NodeComponents,
+  ports: Ports,
+  { config, log }: Context,
+): Promise<void> {
+  await resignLeadership(parts, log);
+  await ports.clients.announceStop(STOP_NOTICE_MS);
+  ports.gate.stop();
+  parts.service.watches.close();
+  parts.service.locks.close();
+  // The other half is for the steps before, and for archiving the last writes.
+  await ports.clients.close((1_000 * config.stopTimeout) / 2);
 }

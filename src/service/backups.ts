@@ -54,7 +54,7 @@ export interface BackupHealth {
   readonly restorableAgeMs: number | null;
   /** Like `restorableAgeMs`, but grows while nothing can be restored. Null without an archive. */
   readonly lagMs: number | null;
-  flush(timeoutMs: number): Promise<void>;
+  flush(drained: Promise<void>, timeoutMs: number): Promise<void>;
 }
 
 export interface BackupDeps {

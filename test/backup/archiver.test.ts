@@ -3,11 +3,14 @@ import { readdirSync, renameSync, rmSync, statSync, truncateSync, writeFileSync 
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { parseListing } from "../../src/backup/archive-format.ts";
+import { Identities } from "../../src/backup/decryption.ts";
 import { encryptedTarget } from "../../src/backup/encryption.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
+import { inspectLocation } from "../../src/backup/inspect-location.ts";
 import { readStore } from "../../src/backup/read-store.ts";
+import { timelinesIn } from "../../src/backup/select-timeline.ts";
 import { Jobs } from "../../src/lib/node-jobs.ts";
 import { temporaryFolder } from "../server/bootstrap/data-dirs.ts";
 import { Lab, type LabOptions, putOf, within } from "../service/lab.ts";
@@ -24,6 +27,7 @@ async function start(
     folder = temporaryFolder(),
     settings = {},
     recipientOf = () => null,
+    source: overrides = {},
     ...options
   }: LabOptions = {},
 ) {
@@ -42,7 +46,7 @@ async function start(
   /** The state digest right after each revision, on the node that applied it first. */
   const digests = new Map<number, string>();
   const lines: string[] = [];
-  const archivers = new Map();
+  const [archivers, starters, stops] = [new Map(), new Map(), new Map()];
   const divergences = new Map<string, number>();
   await lab.leader();
   for (const { id, node, core, store, service } of lab.nodes) {
@@ -69,10 +73,18 @@ async function start(
       rank: () => ranks.get(id),
       voters: () => names.length,
       divergences: () => divergences.get(id) ?? 0,
+      ...overrides,
     };
     const recipient = recipientOf(id);
     const used = recipient === null ? target : await encryptedTarget(target, [recipient]);
-    archivers.set(id, startArchiver({ source, target: used, settings, jobs, lines }));
+    starters.set(id, () => {
+      const own = new Jobs();
+      jobs.onStop(() => own.stop());
+      stops.get(id)?.stop();
+      stops.set(id, own);
+      archivers.set(id, startArchiver({ source, target: used, settings, jobs: own, lines }));
+    });
+    starters.get(id)();
   }
   const lags = () => [...archivers.values()].map(({ lagMs }) => lagMs);
   const archived = () => until("the archive is complete", () => lags().every((ms) => ms === 0));
@@ -105,6 +117,7 @@ async function start(
   return {
     lab,
     archivers,
+    restart: (id: string) => starters.get(id)(),
     divergences,
     folder,
     faults,
@@ -210,18 +223,103 @@ test.for([false, true])(
   },
 );
 
-test("at shutdown, a node flushes its archive queue out of turn, or times out", async () => {
-  const cluster = await start(["n1"]);
-  const archive = cluster.archivers.get("n1");
-  cluster.ranks.set("n1", 1e9);
-  const last = await cluster.write();
-  await archive.flush(60_000);
-  await cluster.expectRestorable(last);
+test("a restarted peer fills the gap before a new generation", async () => {
+  const cluster = await start(THREE, { snapshotEntries: 10 });
+  const { lab, faults, ranks, restart } = cluster;
+  const { id, core } = await lab.follower();
+  const peer = (await lab.leader()).id;
+  for (const each of THREE) faults.set(each, "refused");
+  restart(peer);
+  lab.cut(id);
+  const before = core.log.applied;
+  const missed = await cluster.write();
+  await cluster.write(40);
+  lab.heal();
+  await until("the follower has installed the snapshot", () => core.log.base.index > before + 10);
+  ranks.set(id, 0);
+  faults.delete(id);
+  await until("a new generation", () => cluster.archivers.get(id).lagMs === 0);
+  faults.set(id, "refused");
+  await cluster.write(3);
+  faults.delete(peer);
+  await until("the peer is up to date", () => cluster.archivers.get(peer).lagMs === 0);
+  await cluster.expectRestorable(missed);
+  expect((await cluster.listing()).starts).toHaveLength(2);
+  const [timeline] = await timelinesIn(cluster.folder);
+  const report = await inspectLocation(timeline, new Identities(undefined), () => {});
+  expect([report.periods.length, report.damage]).toEqual([1, []]);
+});
 
-  cluster.faults.set("n1", "hanging");
-  await cluster.write();
-  await archive.flush(10);
-  expect(archive.lagMs).toBeGreaterThan(0);
+describe("a stopping node", () => {
+  async function stopping(options = {}) {
+    const cluster = await start(["n1"], options);
+    cluster.ranks.set("n1", 1e9);
+    const flush = (ms = 60_000, drained = Promise.resolve()) =>
+      cluster.archivers.get("n1").flush(drained, ms);
+    const warnings = () => cluster.lines.filter((line) => line.includes("may be missing"));
+    return { ...cluster, flush, warnings };
+  }
+
+  test("archives out of turn, also the writes that end during the stop", async () => {
+    const cluster = await stopping();
+    const drained = Promise.withResolvers<void>();
+    const first = await cluster.write();
+    const flushed = cluster.flush(60_000, drained.promise);
+    await eventually(() => cluster.expectRestorable(first));
+    const last = await cluster.write();
+    drained.resolve();
+    await flushed;
+    await cluster.expectRestorable(last);
+    expect(cluster.warnings()).toEqual([]);
+  });
+
+  test("tries again if the location refuses", async () => {
+    const cluster = await stopping();
+    cluster.faults.set("n1", "refused");
+    const last = await cluster.write();
+    const flushed = cluster.flush();
+    await until("a failure", () => cluster.lines.join().includes("the target is down"));
+    cluster.faults.clear();
+    await flushed;
+    await cluster.expectRestorable(last);
+  });
+
+  test.for(["refused", "hanging"])("names the revisions that are missing (%s)", async (fault) => {
+    const cluster = await stopping();
+    cluster.faults.set("n1", fault);
+    const [first, last] = [await cluster.write(), await cluster.write(3)];
+    await cluster.flush(10);
+    expect(cluster.warnings()).toEqual([expect.stringContaining(`revisions ${first} to ${last} `)]);
+  });
+
+  test("makes a full backup if it cannot continue the archive", async () => {
+    const cluster = await stopping({ settings: { queueBytesMax: 20_000 } });
+    cluster.faults.set("n1", "refused");
+    const last = await cluster.write(30, "x".repeat(1_000));
+    cluster.ranks.set("n1", 0);
+    const flushed = cluster.flush();
+    cluster.faults.clear();
+    await flushed;
+    await cluster.expectRestorable(last);
+    expect(cluster.warnings()).toEqual([]);
+  });
+});
+
+test("a running node warns of a fork, but not of the cluster that it has replaced", async () => {
+  const settings = { surveyMs: 50 };
+  const old = await start(["n1"], { settings });
+  const { folder } = old;
+  const isForkWarning = (line: string) => line.includes("has a fork");
+  const origin = { cluster: "abcd", generation: 0, index: 1, revision: 1 };
+  const source = { clusterId: () => "ef01", origin: () => origin };
+  const restored = await start(["n1"], { folder, settings, source });
+  const last = await restored.writeArchived(5);
+  expect((await readStore(folder, "latest")).revision).toBe(last);
+  expect(restored.lines.filter(isForkWarning)).toEqual([]);
+
+  await old.writeArchived();
+  await until("both warn", () => [old, restored].every(({ lines }) => lines.some(isForkWarning)));
+  expect(restored.lines.find(isForkWarning)).toContain("cluster abcd");
 });
 
 test("a large log archive triggers an extra full backup, and older backups are kept", async () => {
@@ -263,7 +361,7 @@ test("a cluster with the same id but a different log starts a new timeline", asy
   expect((await later.listing()).labels.map(({ generation }) => generation)).toEqual([1, 2]);
   const { ambiguity } = await readStore(later.folder, "latest").catch((error) => error);
   const sides = await Promise.all(ambiguity.choices.map(({ value }) => readStore(value, "latest")));
-  expect(sides.map(({ revision }) => revision)).toEqual([lost, last]);
+  expect(sides.map(({ revision }) => revision)).toEqual([last, lost]);
 });
 
 test("without an archive, each generation still has a start, and is no new timeline", async () => {
@@ -350,7 +448,7 @@ test("when a node with a new recipient takes over, that key alone restores", asy
   cluster.ranks.set("n2", 1e6);
   const { parts } = await cluster.listing();
   const last = await cluster.write();
-  await cluster.archivers.get("n1").flush(60_000);
+  await cluster.archivers.get("n1").flush(Promise.resolve(), 100);
   expect((await cluster.listing()).parts).toEqual(parts);
   cluster.ranks.set("n2", 0);
   await until("n2 has archived", () => cluster.lags()[1] === 0);

@@ -125,6 +125,38 @@ test("a backup that the loss of the cluster has interrupted is no gap", async ()
   expect(await revisionAt("latest")).toBe(5);
 });
 
+describe("a generation whose backup is unfinished", () => {
+  /** The first generation ends with revision 7, which is entry 14. The second has the rest. */
+  async function unfinished(start: number, options = {}) {
+    const sample = await archive();
+    rmSync(sample.parts[9]);
+    await sample.beginGeneration(start, options);
+    return { ...sample, finish: () => sample.writePart(start + 1, 2) };
+  }
+
+  test.for([12, 14])("continues the previous one from entry %i", async (start) => {
+    const { folder, revisionAt, finish } = await unfinished(start);
+    expect(await revisionAt("latest")).toBe(7);
+    await finish();
+    const points = ["latest", { revision: 8 }, at(85)];
+    expect(await Promise.all(points.map((to) => revisionAt(to)))).toEqual([9, 8, 8]);
+    const report = JSON.parse((await inProcess(["inspect", folder])).stdout);
+    expect(report).toMatchObject({ periods: [{ to: { revision: 9 } }], gaps: [], damage: [] });
+    const { stdout } = await inProcess(["history", "a", "--from", folder]);
+    expect(stdout).toContain("abcd 9");
+  });
+
+  test.for([
+    ["entries are missing", 16, {}],
+    ["its log differs", 14, { bumpRevision: 1 }],
+    ["it is a fork", 14, { isFork: true }],
+  ])("is a gap if %s", async ([, start, options]) => {
+    const { revisionAt, finish } = await unfinished(start, options);
+    await finish();
+    await expect(revisionAt("latest")).rejects.toThrow("use --to 7");
+  });
+});
+
 const pruneTo = (target, keep: number) =>
   prune(
     { target, cluster: "abcd", pause: async () => {} },

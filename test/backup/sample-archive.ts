@@ -3,7 +3,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { expect } from "vitest";
-import { encodePart, labelName, partName } from "../../src/backup/archive-format.ts";
+import {
+  encodePart,
+  fingerprintOf,
+  labelName,
+  partName,
+  startName,
+} from "../../src/backup/archive-format.ts";
 import { encryptedTarget } from "../../src/backup/encryption.ts";
 import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
@@ -50,8 +56,16 @@ export async function archive({
     offset: 0,
     fingerprint: "00000000",
   });
-  const writePart = (first: number) => {
-    const name = `quorate-${cluster}.archive/${partName({ ...point(), first })}`;
+  /** Begins the next generation at `index`, with a backup that is never finished. */
+  const beginGeneration = async (index: number, { bumpRevision = 0, isFork = false } = {}) => {
+    const next = { generation: generation + 1, index, offset: 0, revision: 0, at: NOON };
+    const fingerprint = fingerprintOf(entries[index - 1], bumpRevision);
+    for (const name of [startName({ ...next, isFork }), labelName({ ...next, fingerprint })])
+      await write(`quorate-${cluster}.archive/${name}`, []);
+  };
+  const writePart = (first: number, inGeneration = generation) => {
+    const part = { ...point(), generation: inGeneration, first };
+    const name = `quorate-${cluster}.archive/${partName(part)}`;
     return write(name, encodePart(entries.slice(first - 1), store.digest));
   };
   const [backups, labels, parts, digests] = [{}, {}, {}, {}];
@@ -95,6 +109,7 @@ export async function archive({
     parts,
     add,
     writePart,
+    beginGeneration,
     warnings,
     revisionAt,
   };

@@ -1,16 +1,18 @@
 /** Writes the files of clusters that are restored from each other, or rolled back. */
 import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import {
   archiveFolder,
   encodePart,
   labelName,
-  originName,
   partName,
   startName,
 } from "../../src/backup/archive-format.ts";
+import { readStored } from "../../src/backup/backup-file.ts";
+import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readBackup } from "../../src/backup/read-backup.ts";
 import { backupName } from "../../src/backup/target.ts";
+import { listTimelines, originMarksOf } from "../../src/backup/timelines.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { makeEntry } from "../../src/core/raft/entry.ts";
@@ -62,10 +64,16 @@ function run({ folder, cluster, generation, second, store, meta, marks = [], fir
         time += 10_000;
         return append(put("k", value));
       }),
-    async restore(id, to, { at, keeps = false }) {
-      const read = await readBackup(backup, { to });
+    /** `to` may be "file", which restores the first backup as a file from outside the location. */
+    async restore(id, to, { at, keeps = false, isOldRelease = false }) {
+      const target = new FolderTarget(folder);
+      const read =
+        to === "file"
+          ? await readStored(target, { name: basename(backup) }, {})
+          : await readBackup(backup, { to });
+      const marks = originMarksOf(originOf(read, keeps), await listTimelines(target));
       const own = {
-        marks: [originName(originOf(read, keeps))],
+        marks: isOldRelease ? marks.slice(-1) : marks,
         first: keeps ? [] : [{ type: "bump", revision: 0 }],
       };
       return run({ ...read, ...own, folder, cluster: id, generation: 1, second: at });

@@ -57,6 +57,19 @@ test("a failed backup is retried with a backoff, even if the wall clock is set b
   expect(write.mock.calls.length).toBeLessThan(10);
 });
 
+test("a restored cluster makes backups even if it may not list its parent's archive", async () => {
+  const files = new Set([backupName("ef01", NOON)]);
+  const origin = () => ({ cluster: "ef01", generation: 1, index: 5, revision: 5 });
+  const names = async (folder: string) => {
+    if (folder.includes("ef01")) throw Object.assign(new Error("denied"), { code: "EACCES" });
+    return [...files].flatMap((path) => (path.startsWith(folder) ? [path.split("/")[1]] : []));
+  };
+  const { backups, lines } = start({ files, source: { origin }, target: { names } });
+  await vi.advanceTimersByTimeAsync(5 * MINUTE);
+  expect(backups()).toHaveLength(2);
+  expect(lines.join()).not.toContain("failed");
+});
+
 test("pruning continues past an old backup that cannot be removed", async () => {
   const [locked, old] = [0, 1_000].map((at) => backupName("abcd", at));
   const files = new Set([locked, old]);

@@ -23,6 +23,7 @@ export function startArchiver({ source, target, settings, jobs, lines }): Archiv
     clock: nodeClock,
     wallClock: () => Date.now(),
     log: { info: note, warn: note },
+    pause: () => new Promise((resolve) => nodeClock.defer(resolve)),
     tickNow: job.run,
     signal: jobs.signal,
   });

@@ -1,5 +1,5 @@
 /** Locations with several timelines: lines of restores, forks and rollbacks. */
-import { rmSync, writeFileSync } from "node:fs";
+import { rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
@@ -37,6 +37,9 @@ async function revisionsOffered(folder, to) {
     revisions.push(JSON.parse((await inProcess(command.split(" "))).stdout).revision);
   return revisions;
 }
+
+/** A file system's clock may be too coarse to order the files of a test. */
+const storeLast = (file) => utimesSync(file, new Date(), new Date(Date.now() + 60_000));
 
 async function line({ keeps = false } = {}) {
   const a = firstCluster();
@@ -94,6 +97,21 @@ describe("a line of restores", () => {
     expect(bump).toBeGreaterThan((await readStore(c.backup, "latest")).revision);
   });
 
+  test("includes restores from single files, although their clusters wrote later", async () => {
+    const a = firstCluster();
+    const b = await a.restore("bb", "file", { at: 100 });
+    b.write("b1");
+    (await b.restore("cc", "file", { at: 200 })).write("c1");
+    const values = await Promise.all(["latest", at(25)].map((to) => valueAt(a.folder, to)));
+    expect(values).toEqual(["c1", "a3"]);
+  });
+
+  test("includes a cluster whose clock is behind that of its parent", async () => {
+    const a = firstCluster();
+    (await a.restore("bb", "latest", { at: -1_000 })).write("b1");
+    expect(await valueAt(a.folder, "latest")).toBe("b1");
+  });
+
   test("is listed by inspect", async () => {
     const { stdout } = await inProcess(["inspect", (await line()).folder]);
     expect(jsonLines(stdout)).toMatchObject([
@@ -108,23 +126,43 @@ describe("a fork is refused with a working command for each side", () => {
   test("after two restores of one timeline", async () => {
     const a = firstCluster();
     await a.restore("bb", { revision: 2 }, { at: 100 });
-    await a.restore("cc", { revision: 3 }, { at: 200 });
-    expect(await revisionsOffered(a.folder, "latest")).toEqual([1e9 + 2, 1e9 + 3]);
+    storeLast((await a.restore("cc", { revision: 3 }, { at: 200 })).backup);
+    expect(await revisionsOffered(a.folder, "latest")).toEqual([1e9 + 3, 1e9 + 2]);
     expect(await valueAt(a.folder, "latest", { ignored: ["cc"] })).toBe("a2");
   });
 
   test("if the old cluster has written since the restore", async () => {
     const a = firstCluster();
     await a.restore("bb", "latest", { at: 100 });
-    a.write("a5");
+    storeLast(a.write("a5")[0]);
     expect(await revisionsOffered(a.folder, "latest")).toEqual([5, 1e9 + 4]);
+    const { stderr } = await inProcess(["restore", a.folder, "--dry-run"]);
+    expect(stderr.match(/^For .*in use.*/gm)).toEqual([expect.stringContaining("For cluster aa")]);
+  });
+
+  test.for([false, true])(
+    "if the idle old cluster has made a backup (before 0.6.0: %s)",
+    async (isOldRelease) => {
+      const a = firstCluster();
+      await a.restore("bb", "latest", { at: 20, isOldRelease });
+      storeLast(a.backUp());
+      expect(await revisionsOffered(a.folder, "latest")).toEqual([4, 1e9 + 4]);
+    },
+  );
+
+  test("if a file without a cluster id is restored beside a cluster that goes on", async () => {
+    const a = firstCluster();
+    const b = await a.restore("bb", "file", { at: 100 });
+    storeLast(a.write("a5")[0]);
+    expect(await revisionsOffered(a.folder, "latest")).toEqual([5, 1e9 + 1]);
+    await expect(valueAt(b.backup, at(25))).rejects.toThrow("does not reach back");
   });
 
   test("after a rollback", async () => {
     const a = firstCluster();
     await a.rollBack(2, { at: 100, record: "fork" });
-    expect(await revisionsOffered(a.folder, "latest")).toEqual([4, 2]);
-    expect(await revisionsOffered(a.folder, iso(25))).toEqual([3, 2]);
+    expect(await revisionsOffered(a.folder, "latest")).toEqual([2, 4]);
+    expect(await revisionsOffered(a.folder, iso(25))).toEqual([2, 3]);
   });
 
   test.for(["-uann:secret", "-u ann:secret", "--user=ann:secret"])(

@@ -109,6 +109,15 @@ test("a log archive in a folder restores the exact state at random revisions", a
   await expectRestores(folder, await runUnderFaults(new Prng("folder"), { "backup-to": folder }));
 });
 
+test("a cluster that stops before its first backup makes one", async () => {
+  const folder = temporaryFolder();
+  const settings = { "backup-to": folder, "backup-log-every": "1h", "stop-timeout": "60s" };
+  await using cluster = await Cluster.start({ settings });
+  const { headers } = await put(await cluster.leader(), "last", "write");
+  await Promise.all(cluster.members.map((member) => member.stop()));
+  expect((await readStore(folder, "latest")).revision).toBe(Number(headers["quorate-revision"]));
+});
+
 test("a clean shutdown archives the last writes", async () => {
   const folder = temporaryFolder();
   const settings = { "backup-to": folder, "backup-log-every": "1s" };

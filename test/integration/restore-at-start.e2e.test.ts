@@ -148,6 +148,34 @@ test("an emptied member recovers after quorate restore, but not with another tok
   expect(await get(n2, "k")).toBe("v");
 }, 120_000);
 
+test("a member that is restored after the others have started is told how to join", async () => {
+  const { cluster, folder, settings } = await create(3);
+  const [n1, n2, n3] = cluster.members;
+  await startAll(cluster, settings);
+  await putAndArchive(cluster, folder, "old");
+  await lose(n1, n2, n3);
+  const initialCluster = new Map(cluster.members.map(({ name, peerUrl }) => [name, peerUrl]));
+  const restoreAt = ({ name, dataDir, peerUrl }, to?) =>
+    restore(folder, { name, dataDir, peerUrl, initialCluster, initialClusterToken: null }, { to });
+  for (const member of [n1, n2]) {
+    await restoreAt(member, "latest");
+    member.start(settings);
+  }
+  await until("two members serve", async () => (await n1.isReady()) && n2.isReady());
+  await putAndArchive(cluster, folder, "new");
+  for (const to of ["latest", undefined])
+    await expect(restoreAt(n3, to)).rejects.toThrow("start it empty: quorate serve --name n3");
+  n3.start(settings);
+  await cluster.ready();
+  expect(await get(n3, "k")).toBe("new");
+
+  // Once it has run, the same command restores it after another loss.
+  await until("n3 is recorded", async () => {
+    const dataDir = join(cluster.folder, "trial");
+    return restoreAt({ name: "n3", dataDir, peerUrl: n3.peerUrl }).catch(() => false);
+  });
+}, 120_000);
+
 test("one set of flags works on the first day, after a recovery, and after a loss", async () => {
   const { cluster, folder, settings } = await create(3);
   const [n1] = cluster.members;

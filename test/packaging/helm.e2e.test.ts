@@ -102,6 +102,11 @@ describe.skipIf(helm(["version"]).error !== undefined)("the Helm chart", () => {
     expect(pod.terminationGracePeriodSeconds).toBe(grace);
   });
 
+  test("adds --stop-timeout to the grace period", () => {
+    const pod = render({ settings: { "stop-timeout": 60 } })("StatefulSet").spec.template.spec;
+    expect(pod.terminationGracePeriodSeconds).toBe(71);
+  });
+
   test("sets the priority class, the topology spread and the image digest", () => {
     const digest = `sha256:${"ab".repeat(32)}`;
     const zone = { maxSkew: 1, topologyKey: "zone", whenUnsatisfiable: "DoNotSchedule" };

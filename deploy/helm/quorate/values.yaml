@@ -77,6 +77,7 @@ serviceMonitor:
   labels: {}
 
 # Further settings of `quorate serve`, such as { quota-bytes: 512MiB, log-level: debug }.
+# Give stop-timeout as a number of seconds, which extends the grace period of the pods.
 settings: {}
 
 # RollingUpdate restarts one pod at a time, even if another is down: check first that all are ready.

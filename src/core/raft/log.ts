@@ -13,7 +13,7 @@ import {
 } from "./types.ts";
 
 /** The heap that an entry takes besides its bytes: one object and two views. */
-const ENTRY_OVERHEAD_BYTES = 300;
+export const ENTRY_OVERHEAD_BYTES = 300;
 
 /** Limits of one append message. It always holds at least one entry. */
 export interface BatchLimits {

@@ -4,7 +4,7 @@
  */
 import { type Origin, originName, parseOrigin } from "../../backup/archive-format.ts";
 import type { BackupContent } from "../../backup/backup-content.ts";
-import { lastIndexOf, newestOf } from "../../backup/timelines.ts";
+import { lastIndexOf, newestOf, UNKNOWN_CLUSTER } from "../../backup/timelines.ts";
 import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { KvStore } from "../../core/kv/store.ts";
 import { type Disk, replaceFile } from "../../core/storage/disk.ts";
@@ -12,11 +12,10 @@ import { byteString } from "../../lib/bytes.ts";
 import { ORIGIN_FILE } from "./directory/file-names.ts";
 import { waitUntilDurable } from "./offline-disk.ts";
 
-/** Returns null if the backup does not tell which cluster has made it. */
 export function originOf(
   { timeline, store, meta }: BackupContent,
   keepsRevisions: boolean,
-): Origin | null {
+): Origin {
   const revision = keepsRevisions ? store.revision : lastSkippedRevision(store.revision);
   if (timeline !== undefined) {
     const { generation } = newestOf(timeline);
@@ -24,7 +23,7 @@ export function originOf(
     return { cluster: timeline.cluster, generation, index, revision };
   }
   const ids = store instanceof KvStore ? store.clusterIds : null;
-  return ids && { cluster: ids.drawn, generation: 0, index: meta.index, revision };
+  return { cluster: ids?.drawn ?? UNKNOWN_CLUSTER, generation: 0, index: meta.index, revision };
 }
 
 /** The last revision that a bump from `revision` certainly skips. */

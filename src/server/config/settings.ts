@@ -431,6 +431,13 @@ export const settings = {
     byDefault: "stdout",
     parse: stringList(),
   },
+  stopTimeout: {
+    value: "seconds",
+    help: "The time limit for a stop, in which the node ends requests and archives its writes.",
+    // Docker sends SIGKILL after 10 s.
+    byDefault: "9",
+    parse: durationInUnit("s", 2, 3_600),
+  },
   statusSeconds: {
     value: "seconds",
     help: "The interval between status lines in the log, or 0 for none.",

@@ -31,8 +31,6 @@ const DISK_SHARE = 1 / 32;
 const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
 /** The maximum share of the disk for history, which is what the default quota leaves free. */
 const HISTORY_DISK_SHARE = 1 / 8;
-/** The drain timeout at shutdown. It is fixed, because Docker kills the process after 10 s. */
-export const DRAIN_TIMEOUT_MS = 4_500;
 /** How long a stopping node still serves open connections. deploy/proxy relies on this value. */
 export const STOP_NOTICE_MS = 500;
 

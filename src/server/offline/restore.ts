@@ -2,7 +2,8 @@
 import { relative } from "node:path";
 import { encodeCommand } from "../../core/kv/commands/command.ts";
 import { downgradedChunks } from "../../core/kv/snapshot/downgrade.ts";
-import { relativesOf } from "../../backup/timelines.ts";
+import { relativesOf, type Timeline } from "../../backup/timelines.ts";
+import { flagOf, identitiesOf } from "../../backup/decryption.ts";
 import { FIXED_RULES } from "../../core/kv/rules.ts";
 import { KvStore } from "../../core/kv/store.ts";
 import { type Entry, type EntryFields, makeEntry } from "../../core/raft/entry.ts";
@@ -62,22 +63,57 @@ export async function restore(
   config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster" | "initialClusterToken">,
   options: RestoreOptions = {},
 ): Promise<RestoreResult> {
-  const content = await readRestorable(from, options);
+  const identities = identitiesOf(options);
+  const content = await readRestorable(from, { ...options, identities });
   try {
+    await checkIsNotLate(content, config, { identities });
     return await writeRestored(content, config, options);
   } finally {
     content.close?.();
   }
 }
 
+/**
+ * Members that were restored earlier may be running. Their new backups then lead to a state that
+ * no other member was restored to. It lacks this member's profile, as the member has never run.
+ */
+async function checkIsNotLate(
+  { file, timeline, meta }: BackupContent,
+  { name, dataDir, initialCluster }: Parameters<typeof restore>[1],
+  options: ReadBackupOptions,
+): Promise<void> {
+  if (!timeline?.listing.origin || timeline.named || !initialCluster) return;
+  const hasRunIn = ({ configuration }: typeof meta): readonly NodeId[] =>
+    (configuration?.members ?? []).filter(({ profile }) => profile).map(({ id }) => id);
+  const same = meta.configuration?.members.filter(
+    (each) => initialCluster.get(each.id) === each.peerUrl,
+  );
+  const isSameList = initialCluster.size > 1 && same?.length === initialCluster.size;
+  if (!isSameList || hasRunIn(meta).includes(name)) return;
+  // The member may have joined after the requested state.
+  const latest = await readSelected(file, timeline, { ...options, to: "latest" }).catch(() => null);
+  const hasRun = hasRunIn(latest?.meta ?? meta);
+  if (hasRun.length === 0 || hasRun.includes(name)) return;
+  const list = [...initialCluster].map(([id, url]) => `${id}=${url}`).join();
+  throw new OperatorError(
+    `cluster ${timeline.cluster} was already restored and started at ${hasRun.join(" and ")}, so ` +
+      `${name} needs no restore. It gets the data from them if you start it empty: quorate serve ` +
+      `--name ${name} --data-dir ${dataDir} --initial-cluster ${list} … If that cluster is ` +
+      `lost too, restore every member from ${file} with the same --to`,
+  );
+}
+
 /** Reads and verifies the state that a restore would write. Rejects with OperatorError. */
 export async function readRestorable(
   from: string,
   options: RestoreOptions,
+  list?: (location: string) => Promise<readonly Timeline[]>,
 ): Promise<BackupContent> {
-  const timeline = await findTimeline(from, options);
+  const timeline = await findTimeline(from, options, list);
   if (options.to !== undefined && timeline === null && !isDirectory(from))
-    throw new OperatorError(`--to needs the location of --backup-to, and ${from} is none`);
+    throw new OperatorError(
+      `${flagOf("to", options)} needs the location of --backup-to, and ${from} is none`,
+    );
   const content = await readSelected(from, timeline, options);
   const { store, earlyEnd } = content;
   if (earlyEnd) options.onWarning?.(`${earlyEnd}: any later write is lost`);
@@ -113,8 +149,7 @@ export async function writeRestored(
   const meta = { ...backedUp, configuration: identity.bootstrap };
   await withLockedDisk(config.dataDir, async (disk) => {
     checkIsEmpty(disk, config.dataDir);
-    const origin = originOf(content, keepRevisions);
-    if (origin !== null) await writeOrigin(disk, origin);
+    await writeOrigin(disk, originOf(content, keepRevisions));
     const log = keepRevisions
       ? { hardState: { term: meta.term, vote: null }, entries: [] }
       : firstLog(meta, { name, members: [...founders.keys()] }, highestRevisionOf(content));

@@ -13,8 +13,11 @@ export interface RunningServer {
   stop(): Promise<void>;
 }
 
-/** Longer than a graceful shutdown, but less than the 10 s after which Docker sends SIGKILL. */
-const STOP_TIMEOUT_MS = 9_000;
+export interface StopOptions {
+  /** After this long, a stop ends the process with an error. */
+  readonly timeoutSeconds: number;
+  readonly signals?: readonly NodeJS.Signals[];
+}
 
 /**
  * Calls `begin` to start the server, waits for one of `signals`, stops the server and exits with 0.
@@ -25,22 +28,20 @@ const STOP_TIMEOUT_MS = 9_000;
 export async function runUntilSignal(
   log: Log,
   begin: (signal: AbortSignal) => Promise<RunningServer>,
-  signals: readonly NodeJS.Signals[] = SHUTDOWN_SIGNALS,
+  { timeoutSeconds, signals = SHUTDOWN_SIGNALS }: StopOptions,
 ): Promise<never> {
   process.on("exit", exitDespiteHungThreads);
   process.on("uncaughtException", (error) => failStop(log, error));
   // Without a listener, SIGUSR1 makes Node.js open its debugger port.
   process.on("SIGUSR1", () => log.info("SIGUSR1 is ignored"));
+  const late = `shutdown did not finish within ${timeoutSeconds} s: check that the disk responds`;
   const abort = new AbortController();
   const stopping = new Promise<void>((resolve) => {
     for (const name of signals) {
       process.on(name, () => {
         if (abort.signal.aborted) process.exit(exitCodeOf(name));
         log.info(`${name}: shutting down gracefully`);
-        setTimeout(
-          () => failStop(log, new OperatorError(STOP_TIMEOUT_MESSAGE)),
-          STOP_TIMEOUT_MS,
-        ).unref();
+        setTimeout(() => failStop(log, new OperatorError(late)), 1_000 * timeoutSeconds).unref();
         abort.abort();
         resolve();
       });
@@ -56,9 +57,6 @@ export async function runUntilSignal(
   log.info("stopped");
   process.exit(0);
 }
-
-const STOP_TIMEOUT_MESSAGE =
-  `shutdown did not finish within ${STOP_TIMEOUT_MS / 1_000} s: ` + "check that the disk responds";
 
 /**
  * Node.js joins its worker threads on exit, but a thread can hang in a write to a failed disk or in

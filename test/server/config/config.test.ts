@@ -108,6 +108,7 @@ test("the defaults configure a single node on loopback", () => {
     logLevel: "info",
     logFormat: "auto",
     statusSeconds: 10,
+    stopTimeout: 9,
     ...NATIVE_BEHAVIOR,
     walDir: null,
     quotaCountsLikeEtcd: false,

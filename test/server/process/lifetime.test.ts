@@ -37,7 +37,7 @@ test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)(
   "%s shuts down gracefully and exits with 0",
   async (name) => {
     const stop = vi.fn(() => Promise.resolve());
-    const ended = runUntilSignal(log, () => Promise.resolve({ stop }));
+    const ended = runUntilSignal(log, () => Promise.resolve({ stop }), { timeoutSeconds: 9 });
     signal(name);
     await expect(ended).rejects.toThrow(new Ended("0"));
     expect(stop).toHaveBeenCalledOnce();
@@ -49,10 +49,19 @@ test.each<[string, () => Promise<RunningServer>]>([
   ["startup", () => new Promise(() => {})],
   ["shutdown", () => Promise.resolve({ stop: () => new Promise(() => {}) })],
 ])("if %s hangs, SIGTERM exits with 1 before Docker's 10 s timeout", async (_what, begin) => {
-  void runUntilSignal(log, begin);
+  void runUntilSignal(log, begin, { timeoutSeconds: 9 });
   signal("SIGTERM");
   await vi.advanceTimersByTimeAsync(8_000);
   expect(exit).not.toHaveBeenCalledWith(1);
   await expect(vi.advanceTimersByTimeAsync(2_000)).rejects.toThrow(new Ended("1"));
   expect(lines.at(-1)).toBe("shutdown did not finish within 9 s: check that the disk responds");
+});
+
+test("a longer --stop-timeout lets a slow shutdown finish", async () => {
+  const stop = () => new Promise<void>((resolve) => setTimeout(resolve, 20_000));
+  const ended = runUntilSignal(log, () => Promise.resolve({ stop }), { timeoutSeconds: 30 });
+  signal("SIGTERM");
+  const exited = expect(ended).rejects.toThrow(new Ended("0"));
+  await vi.advanceTimersByTimeAsync(21_000);
+  await exited;
 });

@@ -43,7 +43,8 @@ spec:
       serviceAccountName: {{ quote . }}
       {{- end }}
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: {{ add 15 .Values.shutdownDelaySeconds }}
+      {{- $stopSeconds := get (default dict .Values.settings) "stop-timeout" | default 9 }}
+      terminationGracePeriodSeconds: {{ add 6 $stopSeconds .Values.shutdownDelaySeconds }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}

@@ -87,7 +87,7 @@ export const archive: readonly Mutation[] = [
     breaks: "A replay jumps over a missing part.",
     edits: [
       {
-        file: "src/backup/replay.ts",
+        file: "src/backup/log-replay.ts",
         from: "part.first > state.meta.index + 1 || part.index",
         to: "part.index",
       },
@@ -100,8 +100,8 @@ export const archive: readonly Mutation[] = [
     edits: [
       {
         file: "src/backup/replay.ts",
-        from: "state.problem ?? this.#describeGap(state, here)",
-        to: "state.problem",
+        from: "state.problem?.message ?? this.#describeGap(state, here)",
+        to: "state.problem?.message ?? null",
       },
     ],
     tests: ["test/backup/replay.test.ts", "test/verify/sim/archive.test.ts"],
@@ -109,7 +109,7 @@ export const archive: readonly Mutation[] = [
   {
     id: "A3-digest-is-ignored",
     breaks: "A replay does not compare its digest with that of each part.",
-    edits: [{ file: "src/backup/replay.ts", from: "store.digest === read.digest", to: "true" }],
+    edits: [{ file: "src/backup/log-replay.ts", from: "store.digest === read.digest", to: "true" }],
     tests: ["test/backup/replay.test.ts"],
   },
   {
