@@ -1,9 +1,11 @@
 /**
- * Loses a simulated cluster several times. It returns from a restore, or from older copies of its
- * disks. Every answer of the location must be exact or refused, and all that an inspection lists
- * must be restorable.
+ * Loses a simulated cluster several times, at any moment: during faults, uploads and clean stops.
+ * It returns from a restore, or from older copies of its disks. Every answer of the location must
+ * be exact, and it may refuse only a state that it lacks. The operator follows the advice at forks.
  */
 import { basename } from "node:path";
+import type { Archiver } from "../../../src/backup/archiver.ts";
+import { readStored } from "../../../src/backup/backup-file.ts";
 import { Identities } from "../../../src/backup/decryption.ts";
 import { inspectLocation } from "../../../src/backup/inspect-location.ts";
 import { replay } from "../../../src/backup/replay-line.ts";
@@ -13,11 +15,12 @@ import { encodeCommand } from "../../../src/core/kv/commands/command.ts";
 import { downgradedChunks } from "../../../src/core/kv/snapshot/downgrade.ts";
 import { makeEntry } from "../../../src/core/raft/entry.ts";
 import { assert } from "../../../src/lib/assert.ts";
-import { OperatorError } from "../../../src/lib/operator-error.ts";
+import { AmbiguousArgumentError, OperatorError } from "../../../src/lib/operator-error.ts";
 import { writeInitialState } from "../../../src/server/bootstrap/initial-state.ts";
 import { originOf } from "../../../src/server/bootstrap/origin-file.ts";
 import { key } from "../../core/kv/fixtures.ts";
 import type { Prng } from "../../support/prng.ts";
+import { heldBy } from "./archive-oracle.ts";
 import type { SimLocation } from "./backup-location.ts";
 import { SimDisk } from "./disk.ts";
 import type { EventQueue } from "./events.ts";
@@ -26,11 +29,15 @@ import type { SimNode } from "./sim-node.ts";
 export const START = Date.UTC(2026, 4, 4, 12);
 /** A logged clock may drift by 10 ms, and is rounded. */
 export const TOLERANCE_MS = 12;
+const STOP_MS = 8_000;
+const LAST_FAULTS = ["crash", "crash", "partition", "target", "target", "target"];
 
 /** The life of a cluster between two disasters. */
 export interface Era {
   readonly cluster: string;
-  readonly origin: ReturnType<typeof originOf>;
+  readonly origin: ReturnType<typeof originOf> | null;
+  /** A diverged writer makes the replay refuse intact files. */
+  hasDiverged?: boolean;
   readonly startedAt: number;
   /** The true state after each revision. It was written between `sentAt` and `appliedAt`. */
   readonly truth: Map<
@@ -46,7 +53,12 @@ export interface Victim {
   readonly location: SimLocation;
   readonly events: EventQueue;
   readonly random: Prng;
-  readonly result: { exact: number; refused: number; restores: number; rollbacks: number };
+  readonly archivers: ReadonlyMap<string, Archiver>;
+  readonly lines: readonly string[];
+  readonly result: Record<
+    "exact" | "refused" | "restores" | "rollbacks" | "stops" | "forks",
+    number
+  >;
   inject(fault: string): void;
   run(ms: number, isWriting: boolean): Promise<void>;
   awaitHealthy(): Promise<void>;
@@ -58,8 +70,6 @@ export const valueOf = (store): number => Number(Buffer.from(store.get(key("now"
 export class Disasters {
   readonly #victim: Victim;
   readonly #copies = [];
-  /** The era in which each file was written. */
-  readonly #writers = new Map<string, Era>();
   /** Whether each restore so far has continued the latest cluster. */
   #isOneLine = true;
 
@@ -69,20 +79,20 @@ export class Disasters {
 
   async run(): Promise<void> {
     const victim = this.#victim;
-    const { random, nodes, eras } = victim;
+    const { random, nodes, location } = victim;
     for (let left = random.between(2, 4); left > 0; left--) {
-      await victim.run(random.between(0, 500), true);
-      this.#copies.push({ era: eras.at(-1), disks: nodes.map(({ disk }) => disk.copy()) });
-      // Nothing could reveal a rollback that loses only writes which were never archived.
-      for (const { size } = eras.at(-1).truth; eras.at(-1).truth.size < size + 3; )
-        await victim.run(random.between(100, 1_500), true);
-      await victim.awaitHealthy();
-      await victim.run(random.between(0, 300), true);
-      for (const node of nodes) node.stop("power");
+      const isRollback = random.chance(40);
+      if (isRollback) await this.#copyDisks();
+      await this.#strike();
+      location.era++;
       await victim.run(random.between(1_000, 5_000), false);
-      if (random.chance(40)) this.#rollBack();
+      await this.#checkLatest();
+      await this.#checkHeld(victim.eras.length - 1);
+      if (isRollback) this.#rollBack();
       else await this.#restore();
       for (const node of nodes) node.start();
+      // The next disaster may strike before the first backup.
+      if (left > 1 && random.chance(30)) continue;
       victim.inject(random.pick(["none", "crash", "partition", "target"]));
       await victim.run(3_100, random.chance(70));
       await victim.awaitHealthy();
@@ -95,9 +105,84 @@ export class Disasters {
     await this.#checkAll();
   }
 
+  async #copyDisks(): Promise<void> {
+    const victim = this.#victim;
+    const { random, nodes, eras } = victim;
+    await victim.run(random.between(0, 500), true);
+    this.#copies.push({ era: eras.at(-1), disks: nodes.map(({ disk }) => disk.copy()) });
+    // Nothing could reveal a rollback that loses only writes which were never archived.
+    for (const { size } = eras.at(-1).truth; eras.at(-1).truth.size < size + 3; )
+      await victim.run(random.between(100, 1_500), true);
+    await victim.awaitHealthy();
+  }
+
+  /** Ends all nodes while faults are active. */
+  async #strike(): Promise<void> {
+    const victim = this.#victim;
+    const { random, nodes, location } = victim;
+    const faults = random.below(5);
+    const targetFault = random.pick([null, "slow", "clogged", "clogged"]);
+    await victim.run(random.between(0, 1_000), true);
+    for (const { id } of targetFault === null ? [] : nodes) location.faults.set(id, targetFault);
+    for (let left = faults; left > 0; left--) {
+      victim.inject(random.pick(LAST_FAULTS));
+      await victim.run(random.between(0, 2_500), true);
+    }
+    if (random.chance(40)) await this.#stop(faults === 0 && targetFault !== "clogged");
+    victim.trace("all nodes are lost");
+    for (const node of nodes) if (node.isRunning) node.stop("power");
+    location.faults.clear();
+  }
+
+  /** Stops all nodes cleanly. Each archives what it has acknowledged, or says what is missing. */
+  async #stop(isCalm: boolean): Promise<void> {
+    const victim = this.#victim;
+    const { random, nodes, archivers, events, lines, location, eras } = victim;
+    const stopped = [];
+    const since = lines.length;
+    victim.trace("all nodes begin to stop");
+    for (const node of nodes.filter(({ isUp }) => isUp)) {
+      const { store } = node.life;
+      const drained = Promise.withResolvers<void>();
+      let revision = null;
+      events.after(random.below(1_000), () => {
+        revision = store.revision;
+        drained.resolve();
+      });
+      void archivers
+        .get(node.id)
+        .flush(drained.promise, STOP_MS)
+        .then(() => {
+          stopped.push({ id: node.id, revision });
+          node.stop("kill");
+        });
+    }
+    await victim.run(random.below(1_000), true);
+    // The power may fail during the stop.
+    await victim.run(random.chance(25) ? random.below(2_000) : STOP_MS + 100, false);
+    location.showAll();
+    const held = await heldBy(location, eras.length - 1);
+    for (const { id, revision } of stopped) {
+      const warning = lines
+        .slice(since)
+        .find((line) => line.includes(`${id}: `) && line.includes("may be missing"));
+      const [, first = revision + 1, last = revision] =
+        /revisions (\d+) to (\d+)/.exec(warning) ?? [];
+      const isWritten = [...eras.at(-1).truth].some(
+        ([each, { sentAt }]) => each < Number(first) && sentAt > eras.at(-1).startedAt,
+      );
+      const isHeld = !isWritten || held.some(({ to }) => to >= Number(first) - 1);
+      assert(isHeld && Number(last) >= revision, `${id} has stopped, and lost writes in silence`);
+      assert(
+        !isCalm || !isWritten || warning === undefined || held.some(({ to }) => to >= revision),
+        `${id} has not archived its writes`,
+      );
+      victim.result.stops++;
+    }
+  }
+
   #begin({ cluster, origin }, disks): void {
     const { eras, nodes, events } = this.#victim;
-    this.#noteWriters();
     eras.push({ cluster, origin, startedAt: events.now, truth: new Map() });
     for (const [at, node] of nodes.entries()) node.disk.restoreFiles(disks[at]);
   }
@@ -112,8 +197,13 @@ export class Disasters {
   }
 
   async #restore(): Promise<void> {
-    const { random, nodes, eras, events, result, trace } = this.#victim;
+    const { random, nodes, eras, events, location, result, trace } = this.#victim;
     let content = null;
+    const last = this.#lastEra();
+    const file = random.chance(25) && random.pick(await location.reader.list());
+    // A single file, as from `quorate backup`, does not tell which cluster has made it.
+    if (file && location.files.get(file.name).isIntact)
+      content = await readStored(location.reader, file, {});
     while (content === null) content = await this.#ask(await this.#drawName(), this.#drawPoint());
     const keeps = random.chance(30);
     const { index, term, time } = content.meta;
@@ -136,20 +226,56 @@ export class Disasters {
       disks.push(disk.copy());
     }
     trace(`revision ${content.store.revision} of ${content.file} is restored (kept: ${keeps})`);
-    // A parent with a backup from the future seems to be running still.
-    const isDatedAhead = content.timeline.backups.at(-1).at > START + events.now;
-    this.#isOneLine &&= this.#eraOf(content.file) === eras.at(-1) && !isDatedAhead;
+    this.#isOneLine &&= content.timeline === undefined || this.#eraOf(content.file) === last;
     this.#begin({ cluster: `c${eras.length}`, origin: originOf(content, keeps) }, disks);
     result.restores++;
   }
 
+  /** The last era that has made a backup. */
+  #lastEra(): Era {
+    const { location, eras } = this.#victim;
+    const backups = [...location.files].filter(([name]) => name.endsWith(".backup"));
+    return eras[Math.max(...backups.map(([, { era }]) => era))];
+  }
+
+  /** The location, or the first advice at a fork, must lead to all that the last cluster stored. */
   async #checkLatest(): Promise<void> {
+    const { location, eras } = this.#victim;
+    const era = this.#lastEra();
+    const held = (await heldBy(location, eras.indexOf(era))).at(-1);
+    const { forks } = this.#victim.result;
     const answer = await this.#ask(undefined, "latest");
-    assert(answer !== null || !this.#isOneLine, "a single line of restores is not followed");
-    const { revision } = this.#victim.nodes[0].life.store;
-    const isLatest =
-      answer?.store.revision === revision && this.#eraOf(answer.file) === this.#victim.eras.at(-1);
-    assert(answer === null || isLatest, "the latest state is from an abandoned timeline");
+    // Only the first member knows the origin, and it may have been down.
+    const names = [...location.files.keys()];
+    const has = (cluster: string, end: string): boolean =>
+      names.some((name) => name.startsWith(`quorate-${cluster}`) && name.endsWith(end));
+    this.#isOneLine &&= eras.every(
+      ({ cluster, origin }) => !origin || has(cluster, ".origin") || !has(cluster, ".backup"),
+    );
+    assert(!this.#isOneLine || forks === this.#victim.result.forks, "a line of restores is a fork");
+    // A rolled back cluster without a backup shows that the location's state is not the latest.
+    const isUnfinished = eras
+      .slice(eras.indexOf(era) + 1)
+      .some((each) => each.cluster === era.cluster);
+    if (answer === null)
+      return assert(held.isBeforeHole || isUnfinished, "the latest state is refused");
+    assert(this.#eraOf(answer.file) === era, "the latest state is from an abandoned timeline");
+    assert(answer.store.revision >= held.to, `the location has revision ${held.to} too`);
+  }
+
+  /** Every revision that follows from the files of an era must be restorable. */
+  async #checkHeld(era: number): Promise<void> {
+    const { location, random, eras } = this.#victim;
+    const all = eras[era].hasDiverged ? [] : await heldBy(location, era);
+    for (const { name, from, to } of all.slice(-3)) {
+      for (const revision of [random.between(from, to), to]) {
+        const answer = await this.#ask(name, { revision });
+        assert(
+          answer !== null,
+          `revision ${revision} of ${name} is refused, but the location has it`,
+        );
+      }
+    }
   }
 
   async #checkAll(): Promise<void> {
@@ -157,6 +283,9 @@ export class Disasters {
     for (let left = 20; left > 0; left--)
       await this.#ask(await this.#drawName(), this.#drawPoint());
     for (const timeline of await listTimelines(location.reader)) {
+      // If a rollback has left only a backup without its label, no name tells the two logs apart.
+      const eras = new Set(timeline.backups.map(({ name }) => this.#eraOf(name)));
+      if (eras.size > 1 && timeline.backups.some(({ label }) => label === null)) continue;
       const { periods } = await inspectLocation(timeline, new Identities(undefined), () => {});
       for (const { from, to } of periods) {
         const last = to.revision ?? from.revision;
@@ -197,16 +326,16 @@ export class Disasters {
     let answer = null;
     try {
       const all = await listTimelines(location.reader);
-      const timeline = selectTimeline(all, { from: "the location", name }, options);
+      const timeline = await selectTimeline(all, { from: "the location", name }, options);
       answer = timeline && (await replay(timeline, to, options));
     } catch (error) {
       if (!(error instanceof OperatorError)) throw error;
       trace(`${what}: ${error.message}`);
+      if (error instanceof AmbiguousArgumentError) return this.#followAdvice(error, to);
     }
-    const isRefused = answer === null || answer.earlyEnd !== null;
-    result[isRefused ? "refused" : "exact"]++;
-    if (isRefused) return null;
-    const problem = this.#problemOf(answer, name, to);
+    result[answer === null ? "refused" : "exact"]++;
+    if (answer === null) return null;
+    const problem = await this.#problemOf(answer, name, to);
     assert(
       problem === null,
       `${what} has revision ${answer.store.revision} from ${answer.file}: ${problem}`,
@@ -214,7 +343,22 @@ export class Disasters {
     return answer;
   }
 
-  #problemOf({ store, file }, name: string | undefined, to): string | null {
+  /** Runs the command for each side, and returns the state of the one that is marked as in use. */
+  async #followAdvice({ ambiguity }: AmbiguousArgumentError, to) {
+    this.#victim.result.forks++;
+    let marked = null;
+    for (const choice of ambiguity.choices) {
+      const answer = await this.#ask(basename(choice.value), choice.to ?? to);
+      if (choice.label.includes("in use")) marked = answer;
+    }
+    return marked;
+  }
+
+  async #problemOf(
+    { store, file, earlyEnd },
+    name: string | undefined,
+    to,
+  ): Promise<string | null> {
     const [era, value] = [this.#eraOf(file), valueOf(store)];
     const named = name === undefined ? era : this.#eraOf(name);
     if (store.revision !== (to.revision ?? store.revision)) return "that is another revision";
@@ -228,6 +372,12 @@ export class Disasters {
     const time = to.at.getTime() - START;
     const next = [...era.truth].find(([revision]) => revision > store.revision)?.[1];
     if (value > time + TOLERANCE_MS) return "it was written later";
+    // The restore warns that it is the end of the archive, which it must then be.
+    if (earlyEnd !== null) {
+      const held = await heldBy(this.#victim.location, this.#victim.eras.indexOf(era));
+      const own = held.find((each) => each.name === basename(file));
+      return store.revision >= own.to ? null : "the location has more";
+    }
     if ((next?.appliedAt ?? time) < time - TOLERANCE_MS) return "it was outdated";
     // The date of a backup has whole seconds, and an outage lasts longer.
     const running = this.#victim.eras.findLast(({ startedAt }) => startedAt <= time + 1_000);
@@ -235,13 +385,7 @@ export class Disasters {
   }
 
   #eraOf(file: string): Era {
-    this.#noteWriters();
-    return this.#writers.get(basename(file));
-  }
-
-  #noteWriters(): void {
     const { location, eras } = this.#victim;
-    for (const name of location.files.keys())
-      if (!this.#writers.has(name)) this.#writers.set(name, eras.at(-1));
+    return eras[location.files.get(basename(file)).era];
   }
 }

@@ -5,7 +5,7 @@ import { ArchiveRun } from "./archive-run.ts";
 const { values } = parseArgs({
   options: { seeds: { type: "string", default: "500" }, from: { type: "string", default: "1" } },
 });
-const totals = { seeds: 0, exact: 0, refused: 0, restores: 0, rollbacks: 0 };
+const totals = { seeds: 0, exact: 0, refused: 0, restores: 0, rollbacks: 0, stops: 0, forks: 0 };
 for (; totals.seeds < Number(values.seeds); totals.seeds++) {
   const seed = String(Number(values.from) + totals.seeds);
   const run = new ArchiveRun(seed);

@@ -1,8 +1,8 @@
 /**
  * Simulates three nodes that keep backups and a log archive, while nodes crash, clocks jump, one
  * node diverges and the location fails. It checks two properties. A restore gives the exact state,
- * or is refused. After the faults end, the latest state becomes restorable in bounded time.
- * Then the whole cluster is lost several times: see archive-disasters.ts.
+ * and is refused only if the location lacks it. After the faults end, the latest state becomes
+ * restorable in bounded time. Then the cluster is lost several times: see archive-disasters.ts.
  */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { backupRankOf, surveyMsOf, tickMsOf } from "../../../src/backup/archive-steps.ts";
@@ -16,6 +16,7 @@ import { OperatorError } from "../../../src/lib/operator-error.ts";
 import { put } from "../../core/kv/fixtures.ts";
 import { Prng } from "../../support/prng.ts";
 import { Disasters, type Era, START, TOLERANCE_MS, valueOf } from "./archive-disasters.ts";
+import { heldBy } from "./archive-oracle.ts";
 import { SimLocation } from "./backup-location.ts";
 import { EventQueue } from "./events.ts";
 import { SimNetwork } from "./network.ts";
@@ -30,6 +31,7 @@ const FAULTS_MS = 10_000;
 /** The time for a repair, besides the interval between surveys. */
 const REPAIR_MS = 30_000;
 const FAULTS = ["crash", "crash", "partition", "clock", "clock", "target", "file", "diverge"];
+const TARGET_FAULTS = ["down", "down", "unconfirmed", "slow", "late", "clogged", "hanging"];
 
 /** How many requests gave a state or were refused, and how the cluster came back. */
 export interface ArchiveResult {
@@ -37,6 +39,8 @@ export interface ArchiveResult {
   refused: number;
   restores: number;
   rollbacks: number;
+  stops: number;
+  forks: number;
 }
 
 export class ArchiveRun {
@@ -52,7 +56,14 @@ export class ArchiveRun {
   readonly #archivers = new Map<string, Archiver>();
   readonly #clockErrors = new Map<string, number>();
   readonly #eras: Era[] = [{ cluster: "abcd", origin: null, startedAt: 0, truth: new Map() }];
-  readonly #result: ArchiveResult = { exact: 0, refused: 0, restores: 0, rollbacks: 0 };
+  readonly #result: ArchiveResult = {
+    exact: 0,
+    refused: 0,
+    restores: 0,
+    rollbacks: 0,
+    stops: 0,
+    forks: 0,
+  };
   #diverged: SimNode | null = null;
   #mayDiverge: boolean;
   #isWriting = true;
@@ -130,6 +141,8 @@ export class ArchiveRun {
       events: this.#events,
       random: this.#random,
       result: this.#result,
+      archivers: this.#archivers,
+      lines: this.lines,
       inject: (fault) => this.#inject(fault),
       run: async (ms, isWriting) => {
         this.#isWriting = isWriting;
@@ -196,6 +209,7 @@ export class ArchiveRun {
       wallClock: () => this.#wallClockOf(node),
       log: { info: log, warn: log },
       clock,
+      pause: () => new Promise((resolve) => clock.defer(resolve)),
       tickNow,
       signal: new AbortController().signal,
     });
@@ -227,7 +241,8 @@ export class ArchiveRun {
     this.#trace(`${fault} at ${node.id}`);
     if (fault === "crash" && node.isRunning) {
       node.stop(random.pick(["kill", "power"]));
-      later(() => node.isRunning || node.start());
+      const { era } = this.#location;
+      later(() => node.isRunning || era !== this.#location.era || node.start());
     } else if (fault === "partition") {
       const at = IDS.indexOf(node.id);
       this.#network.partition(linksWhere(IDS.length, (from, to) => from === at || to === at));
@@ -236,13 +251,14 @@ export class ArchiveRun {
       this.#clockErrors.set(node.id, random.pick([1, -1]) * random.between(600_000, 86_400_000));
       later(() => this.#clockErrors.delete(node.id));
     } else if (fault === "target") {
-      const kind = random.pick(["down", "down", "unconfirmed", "slow", "late"]);
+      const kind = random.pick(TARGET_FAULTS);
       for (const id of random.chance(50) ? IDS : [node.id]) this.#location.faults.set(id, kind);
       later(() => this.#location.faults.clear());
     } else if (fault === "file") {
       this.#trace(this.#location.damage());
     } else if (fault === "diverge" && node.isUp && this.#mayDiverge) {
       [this.#diverged, this.#mayDiverge] = [node, false];
+      this.#eras.at(-1).hasDiverged = true;
       const { store } = node.life;
       store.apply(encodeCommand(put("stray", "bit")), store.clusterTime);
     }
@@ -309,7 +325,13 @@ export class ArchiveRun {
       if (!(error instanceof OperatorError)) throw error;
       this.#trace(`restore to ${JSON.stringify(to)}: ${error.message}`);
     });
-    if (!replayed || replayed.earlyEnd !== null) {
+    const held = this.#eras[0].hasDiverged ? [] : await heldBy(this.#location, 0);
+    if (!replayed) {
+      const isHeld =
+        to === "latest"
+          ? held.at(-1)?.isBeforeHole === false
+          : held.some((each) => each.from <= to.revision && to.revision <= each.to);
+      assert(!isHeld, `a restore to ${JSON.stringify(to)} is refused, but the location has it`);
       this.#result.refused++;
       return null;
     }
@@ -322,13 +344,16 @@ export class ArchiveRun {
     assert(revision === (to.revision ?? revision), what);
     // A backup may have further commands that have not changed the revision.
     if (commands === own?.commands) assert(digest === own.digest, `${what}, with another digest`);
+    if (to === "latest" || replayed.earlyEnd !== null)
+      assert(revision >= (held.at(-1)?.to ?? 0), `${what}, but the location has more`);
     if (to.at instanceof Date) {
       const time = to.at.getTime() - START;
       assert((own?.sentAt ?? 0) <= time + TOLERANCE_MS, `${what}, which was written later`);
-      assert((next?.appliedAt ?? time) >= time - TOLERANCE_MS, `${what}, which was outdated`);
+      const isCurrent = (next?.appliedAt ?? time) >= time - TOLERANCE_MS;
+      assert(isCurrent || replayed.earlyEnd !== null, `${what}, which was outdated`);
     }
     this.#result.exact++;
-    return revision;
+    return replayed.earlyEnd === null ? revision : null;
   }
 
   async #runFor(ms: number): Promise<void> {

@@ -6,11 +6,24 @@ import type { Clock } from "../../../src/lib/clock.ts";
 import type { Prng } from "../../support/prng.ts";
 import type { EventQueue } from "./events.ts";
 
-/** An `unconfirmed` write takes effect, but its response is lost. */
-export type TargetFault = "down" | "unconfirmed" | "slow" | "late";
+/**
+ * An `unconfirmed` write takes effect, but its response is lost. While the location is `clogged`,
+ * it responds at once, except to the uploads of parts and backups.
+ */
+export type TargetFault = "down" | "unconfirmed" | "slow" | "late" | "clogged" | "hanging";
+
+interface File {
+  readonly bytes: Buffer;
+  readonly storedAt: number;
+  readonly listedFrom: number;
+  readonly era: number;
+  readonly isIntact: boolean;
+}
 
 export class SimLocation {
-  readonly files = new Map<string, { readonly bytes: Buffer; readonly listedFrom: number }>();
+  readonly files = new Map<string, File>();
+  /** Counts the disasters, so that each file belongs to one life of the cluster. */
+  era = 0;
   /** The fault that each node's calls meet. */
   readonly faults = new Map<string, TargetFault>();
   readonly #events: EventQueue;
@@ -26,17 +39,34 @@ export class SimLocation {
     const names = [...this.files.keys()];
     if (names.length === 0) return "nothing is lost";
     const name = this.#random.pick(this.#random.chance(60) ? names.slice(-8) : names);
-    const { bytes, listedFrom } = this.files.get(name);
+    const { bytes, ...rest } = this.files.get(name);
     const length = this.#random.pick([null, 0, bytes.length >> 1, bytes.length - 1]);
     if (length === null || bytes.length === 0) this.files.delete(name);
-    else this.files.set(name, { bytes: bytes.subarray(0, length), listedFrom });
+    else this.files.set(name, { bytes: bytes.subarray(0, length), ...rest, isIntact: false });
     return `${name} is ${length === null ? "lost" : `truncated to ${length} bytes`}`;
+  }
+
+  /** Ends the delay of all files that are listed late. */
+  showAll(): void {
+    for (const [path, file] of this.files) this.files.set(path, { ...file, listedFrom: 0 });
+  }
+
+  *writtenIn(era: number): Generator<[string, File & { readonly isListed: boolean }]> {
+    for (const [path, file] of this.files)
+      if (file.era === era)
+        yield [path, { ...file, isListed: file.listedFrom <= this.#events.now }];
   }
 
   /** The target of one process. Its calls never return once that process has exited. */
   targetOf(id: string, clock: Clock): BackupTarget {
-    return this.#target(id, async () => {
-      const ms = this.#random.between(1, this.faults.get(id) === "slow" ? 400 : 10);
+    return this.#target(id, async (uploaded = "") => {
+      const cloggedMs = uploaded.endsWith(".backup")
+        ? 8_000
+        : uploaded.endsWith(".log")
+          ? 2_000
+          : 10;
+      const limits = { slow: 400, clogged: cloggedMs, hanging: 15_000 };
+      const ms = this.#random.between(1, limits[this.faults.get(id)] ?? 10);
       await new Promise<void>((resolve) => clock.after(ms, resolve));
       if (this.faults.get(id) === "down") throw new Error("the target is down");
     });
@@ -47,7 +77,7 @@ export class SimLocation {
     return this.#target("", async () => {});
   }
 
-  #target(id: string, roundTrip: () => Promise<void>): BackupTarget {
+  #target(id: string, roundTrip: (uploaded?: string) => Promise<void>): BackupTarget {
     const sizes = async (prefix: string, after: string) => {
       await roundTrip();
       const listed = [...this.files].flatMap(([path, { bytes, listedFrom }]) => {
@@ -65,6 +95,7 @@ export class SimLocation {
         [...(await sizes("", ""))].flatMap(([name, bytes]) => parseBackupName(name, bytes) ?? []),
       names: async (folder, after) => [...(await sizes(`${folder}/`, after)).keys()],
       sizes: (folder, after) => sizes(`${folder}/`, after),
+      storedAt: async (name) => this.files.get(name).storedAt,
       read: async (name) => Readable.from([this.files.get(name).bytes]),
       remove: async (name) => {
         await roundTrip();
@@ -72,10 +103,16 @@ export class SimLocation {
       },
       write: async (name, source, signal) => {
         const bytes = await buffer(source);
-        await roundTrip();
+        await roundTrip(name);
         signal.throwIfAborted();
         const delayMs = this.faults.get(id) === "late" ? this.#random.below(1_500) : 0;
-        this.files.set(name, { bytes, listedFrom: this.#events.now + delayMs });
+        this.files.set(name, {
+          bytes,
+          era: this.era,
+          isIntact: true,
+          storedAt: this.#events.now,
+          listedFrom: this.#events.now + delayMs,
+        });
         if (this.faults.get(id) === "unconfirmed") throw new Error("no response");
       },
     };
