@@ -4,6 +4,7 @@ import { type Command, Option } from "commander";
 import type { Caller } from "../client/caller.ts";
 import { isTransient, QuorateError } from "../client/error.ts";
 import { LinkedController } from "../client/linked-controller.ts";
+import { unlessRefused } from "../lib/node-system.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine, Output } from "./output.ts";
 import { sessionAction, type Session, withCommonOptions } from "./session.ts";
@@ -157,14 +158,14 @@ function draw(print: Screen): void {
 function readKeys(end: () => void): () => void {
   const { stdin } = process;
   // Raw mode disables line buffering and echo.
-  if (stdin.isTTY) stdin.setRawMode(true);
+  if (stdin.isTTY) unlessRefused(() => stdin.setRawMode(true));
   const onKey = (keys: Buffer) => {
     const text = keys.toString();
     if (text.includes("q") || text.includes(CTRL_C)) end();
   };
   stdin.on("data", onKey);
   return () => {
-    if (stdin.isTTY) stdin.setRawMode(false);
+    if (stdin.isTTY) unlessRefused(() => stdin.setRawMode(false));
     stdin.off("data", onKey).pause();
   };
 }

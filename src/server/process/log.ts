@@ -1,6 +1,7 @@
 /** The server's non-blocking logger: readable text on a terminal, JSON otherwise. */
 import { existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import "./hostname-fallback.ts";
 import { type DestinationStream, type Logger, pino, stdTimeFunctions } from "pino";
 import { prettyFactory } from "pino-pretty";
 import { InputError } from "../../lib/node-text.ts";

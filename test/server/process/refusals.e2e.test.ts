@@ -15,12 +15,12 @@ const SANDBOX = preload(`
   import os from "node:os";
   import { syncBuiltinESMExports } from "node:module";
   const refuse = () => { throw Object.assign(new Error("refused"), { code: "EPERM" }); };
-  const names = "uptime userInfo homedir totalmem networkInterfaces";
+  const names = "uptime hostname userInfo homedir totalmem networkInterfaces";
   for (const name of names.split(" ")) os[name] = refuse;
-  // The logging library of a node needs the host name.
-  if (!process.argv.includes("serve")) os.hostname = refuse;
   process.memoryUsage = Object.assign(() => refuse(), { rss: refuse });
   process.constrainedMemory = process.cpuUsage = process.threadCpuUsage = refuse;
+  const keyboard = { isTTY: true, setRawMode: refuse };
+  if (process.argv.includes("top")) Object.assign(process.stdin, keyboard);
   process.report.getReport = fs.statfsSync = refuse;
   for (const [api, name] of [[fs, "readFileSync"], [fs, "readdirSync"], [fs, "writeFileSync"]]) {
     const call = api[name];
@@ -55,6 +55,8 @@ test("a node and commands work although the system refuses all that is optional"
     const { ended } = new CliProcess(["-e", url, ...args], { env: SANDBOX });
     expect(await ended).toMatchObject({ code: 0, stderr: "" });
   }
+  const top = new CliProcess(["-e", url, "top"], { env: SANDBOX, terminal: true, input: "q" });
+  expect(await top.ended).toMatchObject({ code: 0, stderr: "" });
   for (const path of ["/metrics", "/v1/overview"]) {
     expect([path, (await fetch(url + path)).status]).toEqual([path, 200]);
   }
