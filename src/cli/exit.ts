@@ -1,4 +1,5 @@
 /** Exit codes, the errors that map to them, and interruption by signals. */
+import { isatty } from "node:tty";
 import { SHUTDOWN_SIGNALS, exitCodeOf } from "../server/process/signals.ts";
 
 export const EXIT = {
@@ -47,10 +48,18 @@ export class Interrupted extends Error {
   }
 }
 
+/**
+ * The path of `nohup` if it has started this process, or null. Node.js undoes its effect, but bash
+ * and zsh export the path of the command that they run.
+ */
+export const NOHUP = process.env["_"]?.endsWith("/nohup") && !isatty(1) ? process.env["_"] : null;
+
 /** Runs `work` with an AbortSignal. A termination signal aborts it with an Interrupted error. */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const ending = new AbortController();
-  const end = (name: NodeJS.Signals) => ending.abort(new Interrupted(name));
+  const end = (name: NodeJS.Signals) => {
+    if (name !== "SIGHUP" || NOHUP === null) ending.abort(new Interrupted(name));
+  };
   for (const name of SHUTDOWN_SIGNALS) process.on(name, end);
   try {
     return await work(ending.signal);

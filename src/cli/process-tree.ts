@@ -1,11 +1,12 @@
 /**
- * Finds and signals the processes that a program has started.
+ * Runs a program, and finds and signals the processes that it has started.
  *
  * Node.js can create a process group only in a new session, which has no terminal. So processes are
  * found by their parents, and orphans by an ID in their environment.
  */
-import { type ChildProcess, spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -20,6 +21,8 @@ interface ProcessInfo {
   readonly environment: () => string;
 }
 
+type Exit = [code: number | null, signal: NodeJS.Signals | null];
+
 /** Members are noted at this interval, because a signal can orphan them. `ps` is slow. */
 const SCAN_MS = process.platform === "linux" ? 1_000 : 5_000;
 /** The pause between two rounds of waiting grows by this much. The notice comes after 2 s. */
@@ -31,28 +34,28 @@ export class ProcessTree {
   readonly #id = randomUUID();
   /** The start time of each member in the last scan. It stays a member when its parent exits. */
   #seen = new Map<number, number>();
-  /** The program itself, while it runs. */
-  rootPids: readonly number[] = [];
-  #isKilling = false;
-  /** The program needs these variables. They keep the IDs of enclosing commands. */
-  readonly env = {
-    QUORATE_RUN_IDS: `${process.env["QUORATE_RUN_IDS"] ?? ""} ${this.#id}`.trim(),
-    // Tells `env -u QUORATE_RUN_IDS`, which exempts a process, from `env -i` and sudo.
-    QUORATE_RUN: "1",
-  };
+  /** The pid of the program, while it runs. */
+  root: number | undefined;
 
   constructor(warn: (text: string) => void) {
     this.#warn = warn;
   }
 
-  follow(root: ChildProcess): void {
-    if (root.pid === undefined) return;
-    this.rootPids = [root.pid];
+  /** Runs the program with inherited stdio until it exits. Rejects if it cannot be started. */
+  async run([name = "", ...args]: readonly string[], given: NodeJS.ProcessEnv): Promise<Exit> {
+    // The IDs of enclosing commands are kept.
+    const ids = `${process.env["QUORATE_RUN_IDS"] ?? ""} ${this.#id}`.trim();
+    // QUORATE_RUN tells `env -u QUORATE_RUN_IDS`, which exempts a process, from `env -i` and sudo.
+    const env = { ...process.env, ...given, QUORATE_RUN_IDS: ids, QUORATE_RUN: "1" };
+    const child = spawn(name, args, { stdio: "inherit", env });
+    this.root = child.pid;
     const scanner = setInterval(() => this.scan(), SCAN_MS);
-    root.on("exit", () => {
-      this.rootPids = [];
+    try {
+      return (await once(child, "exit")) as Exit;
+    } finally {
+      this.root = undefined;
       clearInterval(scanner);
-    });
+    }
   }
 
   /**
@@ -60,42 +63,44 @@ export class ProcessTree {
    * the group of this command. Parents come first, so that a script starts no next command.
    */
   scan(groupSignal?: NodeJS.Signals): number[] {
-    const members = new Set(this.rootPids);
+    const members = new Set(this.root === undefined ? [] : [this.root]);
     const all = process.platform === "linux" ? listFromProc() : listFromPs();
     const self = all.find(({ pid }) => pid === process.pid);
     const younger = all.filter(({ started }) => started >= (self?.started ?? 0));
     younger.sort((a, b) => a.started - b.started || a.pid - b.pid);
-    const [seen, reached] = [new Map<number, number>(), new Set<number>()];
-    for (const { pid, parent, group, started, environment } of younger) {
+    const seen = new Map<number, number>();
+    for (const { pid, parent, started, environment } of younger) {
       const variables = environment();
       const isKin = members.has(parent) || this.#seen.get(pid) === started;
       if (!variables.includes(this.#id) && (!isKin || variables.includes("QUORATE_RUN="))) continue;
       members.add(pid);
       seen.set(pid, started);
-      if (groupSignal && group === self?.group && !ignores(pid, groupSignal)) reached.add(pid);
     }
     if (self !== undefined) this.#seen = seen;
-    // A member can start another process between a scan and the signal.
-    if (this.#isKilling) this.send("SIGKILL", members);
-    return [...members].filter((pid) => !reached.has(pid));
+    if (groupSignal === undefined) return [...members];
+    const outside = new Set(all.filter(({ group }) => group !== self?.group).map(({ pid }) => pid));
+    return [...members].filter((pid) => outside.has(pid) || ignores(pid, groupSignal));
   }
 
-  send(signal: NodeJS.Signals, pids: Iterable<number>): void {
-    for (const pid of pids) {
-      try {
-        process.kill(pid, signal);
-      } catch (error) {
-        const isRefused = (error as NodeJS.ErrnoException).code === "EPERM" && !this.#isKilling;
-        if (isRefused) this.#warn(`${signal} cannot be sent to process ${pid} of another user`);
-      }
+  /** Returns false if the process has exited, or belongs to another user. */
+  send(signal: NodeJS.Signals, pid: number): boolean {
+    try {
+      return process.kill(pid, signal);
+    } catch (error) {
+      const isRefused = (error as NodeJS.ErrnoException).code === "EPERM";
+      if (isRefused) this.#warn(`${signal} cannot be sent to process ${pid} of another user`);
+      return false;
     }
   }
 
-  killAfter(ms: number): void {
-    setTimeout(() => {
-      this.#isKilling = true;
-      this.scan();
-    }, ms).unref();
+  terminate(groupSignal?: NodeJS.Signals): void {
+    for (const pid of this.scan(groupSignal)) this.send("SIGTERM", pid);
+  }
+
+  async killAfter(ms: number): Promise<void> {
+    await sleep(ms, null, { ref: false });
+    // A member can start another process between the scan and the signal.
+    while (this.scan().filter((pid) => this.send("SIGKILL", pid)).length > 0) await sleep(POLL_MS);
   }
 
   /** Resolves when no member is left. Names the members once if that takes long. */

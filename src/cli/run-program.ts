@@ -1,9 +1,7 @@
 /** Runs the program after `--` as a child process, with the exit codes of a shell. */
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
 import type { Lock } from "../client/index.ts";
 import { exitCodeOf } from "../server/process/signals.ts";
-import { CommandError, EXIT } from "./exit.ts";
+import { CommandError, EXIT, NOHUP } from "./exit.ts";
 import { ignores, ProcessTree } from "./process-tree.ts";
 import { onStopSignal } from "./stop-signals.ts";
 
@@ -19,8 +17,6 @@ export interface ProgramOptions {
 
 /** Without a lock, the work must end soon. A stop has no limit by default. */
 const LOST_GRACE_MS = 5_000;
-
-type ExitEvent = [number | null, NodeJS.Signals | null];
 
 /**
  * Splits a command's arguments at `--`. Commander removes that separator, so its position is taken
@@ -39,45 +35,43 @@ export function splitAtDashes(args: readonly string[], line: readonly string[]) 
  * with CommandError if the program cannot be started, and with LOCK_LOST.
  */
 export async function runProgram(
-  [name = "", ...args]: readonly string[],
+  words: readonly string[],
   { env, warn, lock, graceMs }: ProgramOptions,
 ): Promise<number> {
   lock?.throwIfLost();
   const tree = new ProcessTree(warn);
-  const exited = Promise.withResolvers<unknown>();
-  let child: ChildProcess | undefined;
   let stops = 0;
   const stop = async (signal: NodeJS.Signals, isForGroup: Promise<boolean>): Promise<void> => {
-    // As under nohup.
-    if (signal === "SIGHUP" && ignores(child?.pid, signal)) return;
+    if (signal === "SIGHUP" && (NOHUP !== null || ignores(tree.root, signal))) return;
     const number = ++stops;
     // The signal may orphan the program's children, so they are noted first.
     tree.scan();
-    if (graceMs !== undefined) tree.killAfter(graceMs);
+    if (graceMs !== undefined) void tree.killAfter(graceMs);
     const groupSignal = (await isForGroup) ? signal : undefined;
-    if (groupSignal === undefined) tree.send(signal, tree.rootPids);
-    await exited.promise;
-    // A repeated stop also reaches the processes that the first one has not ended.
-    if (number === stops) tree.send("SIGTERM", tree.scan(number === 1 ? groupSignal : undefined));
+    const root = tree.scan(groupSignal).find((pid) => pid === tree.root);
+    if (root !== undefined) tree.send(signal, root);
+    await exited;
+    // A second Ctrl-C ends all, because only Linux tells that background jobs ignore it.
+    const isForAll = signal === "SIGINT" && number > 1;
+    if (number === stops) tree.terminate(isForAll ? undefined : groupSignal);
   };
   const onLost = (): void => {
-    tree.send("SIGTERM", tree.scan());
-    tree.killAfter(graceMs ?? LOST_GRACE_MS);
+    tree.terminate();
+    void tree.killAfter(graceMs ?? LOST_GRACE_MS);
   };
   // Handlers are installed before the spawn, so that an early signal cannot orphan the child.
   const stopListening = onStopSignal((signal, isForGroup) => void stop(signal, isForGroup));
   lock?.signal.addEventListener("abort", onLost);
+  const exited = tree.run(NOHUP === null ? words : [NOHUP, ...words], env);
   try {
-    child = spawn(name, args, { stdio: "inherit", env: { ...process.env, ...env, ...tree.env } });
-    tree.follow(child.on("exit", exited.resolve));
-    const [code, signal] = (await once(child, "exit")) as ExitEvent;
+    const [code, signal] = await exited.catch((error) => {
+      throw cannotRun(words[0] ?? "", error as NodeJS.ErrnoException);
+    });
     // SIGPIPE is the usual end of a program whose output is no longer read.
     if (stops > 0 || (signal !== null && signal !== "SIGPIPE")) await tree.awaitExit();
     // If this process was stopped, the lock may have expired without its signal aborting yet.
     lock?.throwIfLost();
     return signal === null ? (code ?? EXIT.failed) : exitCodeOf(signal);
-  } catch (error) {
-    throw child?.pid === undefined ? cannotRun(name, error as NodeJS.ErrnoException) : error;
   } finally {
     if (lock?.signal.aborted) await tree.awaitExit();
     lock?.signal.removeEventListener("abort", onLost);

@@ -50,6 +50,25 @@ function lose(name: string) {
   return fixture.call(["del", "--prefix", `locks/${name}/`]);
 }
 
+/** Reports each SIGTERM, and exits at the end of its input. */
+const WORKER = `"${process.execPath}" -e "process.on('SIGTERM', () => console.log('signal'));
+  process.stdin.on('end', process.exit).resume(); console.log('pid ' + process.pid + '.')"`;
+/** What bash exports to a command that it starts through nohup. */
+const UNDER_NOHUP = { _: "/usr/bin/nohup" };
+
+/** Runs the command in a process group of its own. The script may contain the word WORKER. */
+function lockInGroup(name: string, script: string, env = {}) {
+  const program = ["sh", "-c", script.replace("WORKER", WORKER)];
+  const args = [PROGRAM, "-e", fixture.endpoints, "lock", name, "--", ...program];
+  const child = spawn(process.execPath, args, { env: { ...cleanEnv(), ...env }, detached: true });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  const output = { stdout: "", stderr: "" };
+  child.stdout.on("data", (text) => (output.stdout += text));
+  child.stderr.on("data", (text) => (output.stderr += text));
+  const signalGroup = (signal: NodeJS.Signals) => process.kill(-Number(child.pid), signal);
+  return { child, output, closed: once(child, "close").then(([code]) => code), signalGroup };
+}
+
 describe.runIf(process.platform === "linux")("the processes of a program", () => {
   test.for(["proc", "ps"])("end on a lost lock, and no others do (%s)", async (name, { skip }) => {
     skip(name === "ps" && !has("ps"), "no ps");
@@ -141,22 +160,16 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
 
   test.each([
     ["the program of a stopped group", "exec WORKER", true],
+    ["a program that has left a stopped group", "exec setsid WORKER", true],
     ["a child in a stopped group", "WORKER; true", true],
     ["a child outside a stopped group", "setsid WORKER; true", true],
     ["a child of a stopped command", "WORKER; true", false],
   ])("%s gets one signal, and cleans up under the lock", async (_, script, isForGroup) => {
-    const worker = `process.on('SIGTERM', () => console.log('signal'));
-      process.stdin.on('end', process.exit).resume(); console.log('pid ' + process.pid + '.')`;
-    const line = script.replace("WORKER", `"${process.execPath}" -e "${worker}"`);
-    const words = ["-e", fixture.endpoints, "lock", "group", "--", "sh", "-c", line];
-    const child = spawn(process.execPath, [PROGRAM, ...words], { env: cleanEnv(), detached: true });
-    onTestFinished(() => void child.kill("SIGKILL"));
-    const [output, closed] = [{ stdout: "" }, once(child, "close")];
-    child.stdout.on("data", (text) => (output.stdout += text));
+    const { child, output, closed, signalGroup } = lockInGroup("group", script);
     await workersOf(output);
     // As `timeout` does it.
     child.kill("SIGTERM");
-    if (isForGroup) process.kill(-Number(child.pid), "SIGTERM");
+    if (isForGroup) signalGroup("SIGTERM");
     await until("the worker has a signal", () => output.stdout.includes("signal"));
     await sleep(1_000);
     expect(await isHeld("group")).toBe(true);
@@ -164,6 +177,34 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
     await closed;
     expect(output.stdout.match(/signal/g)).toHaveLength(1);
     expect(await isHeld("group")).toBe(false);
+  });
+
+  test("get one signal from a stop that follows a reload", async () => {
+    const script = "trap 'echo reloaded' HUP; exec 3<&0; WORKER <&3 & wait; wait";
+    const { child, output, closed, signalGroup } = lockInGroup("reload", script);
+    await workersOf(output);
+    child.kill("SIGHUP");
+    await until("the program has the signal", () => output.stdout.includes("reloaded"));
+    signalGroup("SIGTERM");
+    await until("the command waits", () => output.stderr.includes("waiting for"));
+    child.stdin.end();
+    await closed;
+    expect(output.stdout.match(/signal/g)).toHaveLength(1);
+  });
+
+  test("survive a hangup of their group if the command runs under nohup", async () => {
+    const script = "echo started; read line; echo finished";
+    const { child, output, closed, signalGroup } = lockInGroup("hangup", script, UNDER_NOHUP);
+    await until("the program runs", () => output.stdout.includes("started"));
+    const next = lockInGroup("hangup", "echo next", UNDER_NOHUP);
+    await until("the next command waits", async () => {
+      return (await fixture.call(["lock", "list"])).stdout.includes('"waiting":1');
+    });
+    signalGroup("SIGHUP");
+    next.signalGroup("SIGHUP");
+    child.stdin.end();
+    expect([await closed, output.stdout]).toEqual([0, "started\nfinished\n"]);
+    expect([await next.closed, next.output.stdout]).toEqual([0, "next\n"]);
   });
 
   test("end when a watch is interrupted", async () => {
@@ -214,6 +255,18 @@ describe.runIf(has("script"))("at a terminal", () => {
       130,
       expect.stringContaining("cleaned"),
     ]);
+  });
+
+  test("a second Ctrl-C ends the children that outlast the first", async () => {
+    const child = "process.on('SIGINT', () => {}); setTimeout(() => {}, 600_000)";
+    const script = `"${process.execPath}" -e "${child}; console.log('pid ' + process.pid + '.')"`;
+    const terminal = lockAtTerminal("again", `${script} & wait`);
+    const pids = await workersOf(terminal);
+    terminal.type("\x03");
+    await until("the command waits", () => terminal.stdout.includes("waiting for"));
+    terminal.type("\x03");
+    expect(await terminal.code).toBe(130);
+    expect(pids.filter(isRunning)).toEqual([]);
   });
 
   test("Ctrl-C arrives once, and the program decides when to exit", async () => {

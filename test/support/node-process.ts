@@ -24,10 +24,10 @@ export function throwOnInternalError(line: string): void {
 
 /**
  * Keeps only QUORATE_TIMEOUT from the QUORATE_* variables, and drops extra CAs, which slow down
- * startup.
+ * startup. It also drops `_`, which would tell commands that they run under nohup.
  */
 export function cleanEnv(): NodeJS.ProcessEnv {
-  const isKept = (name: string) => !/^(QUORATE_(?!TIMEOUT$)|NODE_EXTRA_CA_CERTS$)/.test(name);
+  const isKept = (name: string) => !/^(QUORATE_(?!TIMEOUT$)|NODE_EXTRA_CA_CERTS$|_$)/.test(name);
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => isKept(name)));
 }
 
