@@ -31,6 +31,8 @@ const SANDBOX = preload(`
     /^.proc/.test(path) ? refuse() : readdir(path, ...rest);
   syncBuiltinESMExports();`);
 
+const SMALL_HEAP = "--max-old-space-size=256 --max-semi-space-size=1";
+
 async function serve(env: Record<string, string>, more: readonly string[] = []) {
   const [client, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const flags = ["--data-dir", temporaryFolder(), "--client-listen", client, "--peer-listen", peer];
@@ -75,7 +77,9 @@ test("a relative path in a removed working directory is refused in one line", as
 });
 
 test("a memory limit of 256 MiB gives a quarter of what an empty node leaves", async () => {
-  const { node, url } = await serve(preload("process.constrainedMemory = () => 2 ** 28"));
+  const { NODE_OPTIONS } = preload("process.constrainedMemory = () => 2 ** 28");
+  // In a real container of this size, V8 chooses a small young generation itself.
+  const { node, url } = await serve({ NODE_OPTIONS: `${NODE_OPTIONS} ${SMALL_HEAP}` });
   await whenReady(node);
   await until("the quota is 54 MiB", async () => {
     return (await (await fetch(`${url}/v1/status`)).json()).space.quota === 54 * 2 ** 20;
