@@ -39,6 +39,8 @@ export function drawSlowdown(random: Prng, drawn: SwarmOptions) {
     nodes: random.pick([3, 3, 4, 5, 7]),
     spares: 0,
     lossPercent: 0,
+    // Late duplicates of its heartbeats would keep a dead leader alive.
+    repeatDelayMaxMs: 10,
     linkMessagesMax: 1_000,
     slowDiskPercent: 0,
     roomMs: 0,
