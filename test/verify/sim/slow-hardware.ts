@@ -24,6 +24,8 @@ const START_STEPS = 40;
 const STEADY_STEPS = 12;
 /** How long a slow process runs between two pauses. */
 const RUN_MS = 15;
+/** All processes become slow within this time. One that stayed fast would rightly take over. */
+const ONSET_MS = 100;
 
 /** Draws a slowdown, and removes the faults that would excuse a cluster for stopping. */
 export function drawSlowdown(random: Prng, drawn: SwarmOptions) {
@@ -105,7 +107,7 @@ export class SlowHardware {
         node.pause(ms, false);
         events.after(ms + RUN_MS, pause);
       };
-      if (slowdown.of === "all processes") events.after(random.below(slowdown.ms), pause);
+      if (slowdown.of === "all processes") events.after(random.below(ONSET_MS), pause);
       else if (slowdown.of === "all disks" || at % 2 === 0)
         node.diskFaults.extraSyncMs = () => (this.isSlow ? drawMs() : 0);
     }
