@@ -1,5 +1,6 @@
 /** The follower role: appends the leader's entries, votes, and campaigns on election timeout. */
 import { must } from "../../lib/assert.ts";
+import type { Millis } from "../../lib/clock.ts";
 import { campaign, onElectionTimeout } from "./candidate.ts";
 import type { Core } from "./core.ts";
 import type { RaftLog } from "./log.ts";
@@ -143,9 +144,16 @@ export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
   const isFree = core.termIsDurable && mayVote(core, false);
   const granted = m.term >= core.term && isFree && isUpToDate(core, m);
   core.reply(m.from, { type: "preVoteResponse", round: m.round, granted });
-  // Two pre-votes that cross would both succeed and split the vote, which costs several syncs.
-  if (granted && core.role.kind === "precandidate" && m.from < core.id)
-    core.becomeFollower(core.term);
+  if (granted) giveWay(core, m.from);
+}
+
+/**
+ * Two pre-votes at about the same time would both succeed and split the vote, which costs several
+ * syncs. The delay is shorter than any election timeout, so a node that cannot win blocks no other.
+ */
+function giveWay(core: Core, to: NodeId): void {
+  core.electionAt = Math.max(core.electionAt, core.now + core.options.heartbeatMs) as Millis;
+  if (core.role.kind === "precandidate" && to < core.id) core.becomeFollower(core.term);
 }
 
 /**

@@ -51,7 +51,12 @@ export const slowDisks: readonly Mutation[] = [
   {
     id: "E17-prevotes-cross",
     breaks: "Two nodes whose pre-votes cross both become candidates.",
-    edits: [{ file: follower, from: "m.from < core.id", to: "m.from === core.id" }],
+    edits: [{ file: follower, from: "to < core.id", to: "to === core.id" }],
+  },
+  {
+    id: "E17-campaigns-after-granting",
+    breaks: "A node asks for pre-votes just after it has granted one.",
+    edits: [{ file: follower, from: "core.now + core.options.heartbeatMs", to: "core.now" }],
   },
   {
     id: "E17-cpu-limit-ignored",
