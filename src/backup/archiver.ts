@@ -324,9 +324,11 @@ export class Archiver implements BackupHealth {
     const isHurried = this.#isStopping && before?.survey.hasOtherRecipients === false;
     const isCurrent =
       before !== null && (isUnchanged || (isHurried && hasBase({ ...before, ...tail })));
-    this.#setView(
-      isCurrent ? { ...before, ...tail } : await viewOf(place, { tail, before }, this.#deps),
-    );
+    const view = isCurrent
+      ? { ...before, ...tail }
+      : await viewOf(place, { tail, before }, this.#deps);
+    // The first tick of a stop may run beside a regular one, whose result is then newer.
+    if (this.#view === before) this.#setView(view);
   }
 
   #setView(view: View): void {

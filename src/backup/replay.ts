@@ -229,9 +229,11 @@ export class Replay {
   #describeGap({ backup, store }: State, here: Place): string | null {
     const { target, cluster, listing, backups } = this.#timeline;
     // The loss of a cluster can interrupt a backup. Its label then promises nothing, and the replay
-    // may have found all entries of its generation in another one.
+    // may have found all entries of its generation in another one. Two backups that began in
+    // the same second have one name, and only the one that was loaded exists.
     const stored = byDate(backups);
-    const isInterrupted = ({ at }: Label): boolean => !stored.has(at) && !listing.seals.has(at);
+    const isInterrupted = ({ at }: Label): boolean =>
+      at === backup.at || (!stored.has(at) && !listing.seals.has(at));
     const isMissed = ({ generation, index }: Place): boolean =>
       index > here.index ||
       (generation > here.generation && beginsFork(listing.starts, generation));

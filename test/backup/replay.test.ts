@@ -146,6 +146,11 @@ describe("a generation whose backup is unfinished", () => {
     expect(stdout).toContain("abcd 9");
   });
 
+  test("is no gap if it began in the same second as the newest backup", async () => {
+    const { revisionAt } = await unfinished(14, { at: NOON + 60_000 });
+    expect(await revisionAt("latest")).toBe(7);
+  });
+
   test.for([
     ["entries are missing", 16, {}],
     ["its log differs", 14, { bumpRevision: 1 }],

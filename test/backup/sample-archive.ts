@@ -57,8 +57,11 @@ export async function archive({
     fingerprint: "00000000",
   });
   /** Begins the next generation at `index`, with a backup that is never finished. */
-  const beginGeneration = async (index: number, { bumpRevision = 0, isFork = false } = {}) => {
-    const next = { generation: generation + 1, index, offset: 0, revision: 0, at: NOON };
+  const beginGeneration = async (
+    index: number,
+    { bumpRevision = 0, isFork = false, at = NOON } = {},
+  ) => {
+    const next = { generation: generation + 1, index, offset: 0, revision: 0, at };
     const fingerprint = fingerprintOf(entries[index - 1], bumpRevision);
     for (const name of [startName({ ...next, isFork }), labelName({ ...next, fingerprint })])
       await write(`quorate-${cluster}.archive/${name}`, []);

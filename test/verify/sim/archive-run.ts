@@ -320,17 +320,18 @@ export class ArchiveRun {
 
   /** Returns the restored revision, or null after a refusal. */
   async #checkRestore(to): Promise<number | null> {
-    const location = (await listTimelines(this.#location.reader)).at(-1);
+    const held = this.#eras[0].hasDiverged ? [] : await heldBy(this.#location, 0);
+    const holder = held.findLast((each) => each.from <= to.revision && to.revision <= each.to);
+    // A generation whose start is lost counts as another timeline, so the operator names a backup.
+    const all = await listTimelines(this.#location.reader);
+    const location =
+      all.find(({ backups }) => backups.some(({ name }) => name === holder?.name)) ?? all.at(-1);
     const replayed = await (location && replay(location, to, {}))?.catch((error: unknown) => {
       if (!(error instanceof OperatorError)) throw error;
       this.#trace(`restore to ${JSON.stringify(to)}: ${error.message}`);
     });
-    const held = this.#eras[0].hasDiverged ? [] : await heldBy(this.#location, 0);
     if (!replayed) {
-      const isHeld =
-        to === "latest"
-          ? held.at(-1)?.isBeforeHole === false
-          : held.some((each) => each.from <= to.revision && to.revision <= each.to);
+      const isHeld = to === "latest" ? held.at(-1)?.isBeforeHole === false : holder !== undefined;
       assert(!isHeld, `a restore to ${JSON.stringify(to)} is refused, but the location has it`);
       this.#result.refused++;
       return null;

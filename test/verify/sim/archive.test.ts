@@ -3,8 +3,11 @@ import { expect, test } from "vitest";
 import { sized } from "../../support/sized.ts";
 import { ArchiveRun } from "./archive-run.ts";
 
-/** A peer filled a gap that was a rollback. A replay skipped the parts that followed a rollback. */
-const REGRESSIONS = ["31", "55"];
+/**
+ * A peer filled a gap that was a rollback. A replay skipped the parts that followed a rollback. A
+ * slow listing from before a stop made the node see a gap.
+ */
+const REGRESSIONS = ["31", "55", "240"];
 const SEEDS = [...Array.from({ length: sized(2, 30) }, (_, at) => String(at + 1)), ...REGRESSIONS];
 
 test.for(SEEDS)("restores are complete, and the archive heals (seed %s)", async (seed) => {
