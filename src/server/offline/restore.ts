@@ -19,6 +19,7 @@ import { readSelected } from "../../backup/read-backup.ts";
 import { findTimeline } from "../../backup/select-timeline.ts";
 import { OperatorError } from "../../lib/operator-error.ts";
 import { writeInitialState } from "../bootstrap/initial-state.ts";
+import { ORIGIN_FILE } from "../bootstrap/directory/file-names.ts";
 import { isDirectory, memberPathsOf } from "../bootstrap/directory/member-directory.ts";
 import { withLockedDisk } from "../bootstrap/offline-disk.ts";
 
@@ -207,7 +208,9 @@ export function revisionBumpEntry(
 
 function checkIsEmpty(disk: Disk, dataDir: string): void {
   const { quorate } = memberPathsOf(dataDir);
-  const [first] = isDirectory(quorate) ? [relative(dataDir, quorate)] : disk.list();
+  // A restore that ran out of space has left only its origin.
+  const names = disk.list().filter((name) => name !== ORIGIN_FILE);
+  const [first] = isDirectory(quorate) ? [relative(dataDir, quorate)] : names;
   if (first === undefined) return;
   throw new StorageError(
     `${dataDir} is not empty (it contains ${first}): use a new --data-dir, or move it away`,
