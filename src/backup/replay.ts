@@ -186,7 +186,7 @@ export class Replay {
   /** Throws OperatorError unless the state is the requested one, or the last of the archive. */
   #finish(state: State, { isReached, first }: { isReached: boolean; first: number }): Replayed {
     const { store, backup, meta, configuration } = state;
-    const { target, named } = this.#timeline;
+    const { target, named, listing } = this.#timeline;
     const { time, revision } = this.#goal;
     if (time !== null && store.times.oldest === null) throw this.#noTimesError();
     if (time !== null && first !== store.revision)
@@ -197,6 +197,9 @@ export class Replay {
     const end = isReached || time === backup.at ? null : this.#describeEnd(state);
     if (end !== null && Number.isFinite(revision))
       throw new OperatorError(`${end}: use that revision or an earlier one${this.#hint}`);
+    const begun = listing.labels.at(-1)?.revision ?? 0;
+    if (end !== null && begun > store.revision)
+      this.#options.onWarning?.(`${end}, but an unfinished backup had begun at revision ${begun}`);
     if (named !== undefined && named.generation !== state.generation) {
       this.#options.onWarning?.(
         `the log archive has a gap between ${named.name} and ${backup.name}: if the cluster's ` +

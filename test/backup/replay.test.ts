@@ -120,9 +120,10 @@ test("if a backup is damaged, the restore replays the archive from an older back
 });
 
 test("a backup that the loss of the cluster has interrupted is no gap", async () => {
-  const { backups, parts, revisionAt } = await archive();
+  const { backups, parts, revisionAt, warnings } = await archive();
   for (const file of [backups[6], parts[7], parts[9]]) rmSync(file);
   expect(await revisionAt("latest")).toBe(5);
+  expect(warnings).toEqual([expect.stringContaining("unfinished backup had begun at revision 6")]);
 });
 
 describe("a generation whose backup is unfinished", () => {
