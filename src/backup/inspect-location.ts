@@ -155,7 +155,7 @@ class Inspection {
     const own = all.parts.filter(
       (part) => part.generation <= end.generation && part.index <= end.index,
     );
-    const listing = { ...all, parts: own, seals: new Map() };
+    const listing = { ...all, parts: own, starts: [], seals: new Map() };
     const period = { ...this.#timeline, backups: [backup], listing, parent: null };
     try {
       const { store } = await replay(period, "latest", { identities: this.#identities });

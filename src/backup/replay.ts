@@ -14,6 +14,7 @@ import {
   type EntryId,
   type Label,
   type Place,
+  type Start,
 } from "./archive-format.ts";
 import type { BackupContent, ReadBackupOptions } from "./backup-content.ts";
 import type { PlacedBackup } from "./backup-order.ts";
@@ -240,10 +241,13 @@ export class Replay {
     const isMissed = ({ generation, index }: Place): boolean =>
       index > here.index ||
       (generation > here.generation && beginsFork(listing.starts, generation));
+    const hasLostLabel = ({ generation, isFork }: Start): boolean =>
+      isFork && !listing.labels.some((label) => label.generation === generation);
     const starts = [
       ...listing.parts.filter(isMissed).map((part) => ({ ...part, index: part.first - 1 })),
       ...backups.filter(({ label }) => label === null),
       ...listing.labels.filter((label) => !isInterrupted(label)),
+      ...listing.starts.filter(hasLostLabel).map((start) => ({ ...start, index: 0 })),
     ];
     const [next] = starts
       .filter((each) => comparePoints(each, here) > 0 && !this.#foreign.has(each.generation))

@@ -79,14 +79,16 @@ function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups
   for (const [at, [first, backups]] of groups.entries()) {
     // The files of a log without a backup stay in the timeline before it, and show as a gap there.
     const [next = Number.POSITIVE_INFINITY] = groups[at + 1] ?? [];
-    const isOwn = ({ generation }: Place): boolean => generation >= first && generation < next;
+    const isOwn = ({ generation }: Pick<Place, "generation">): boolean =>
+      generation >= first && generation < next;
     const [parts, labels] = [listing.parts.filter(isOwn), listing.labels.filter(isOwn)];
-    const isFork = beginsFork(listing.starts, first);
+    const starts = listing.starts.filter(isOwn);
+    const isFork = beginsFork(starts, first);
     const before = isFork ? undefined : timelines.at(-1);
     // An earlier release looked up revisions in all generations.
     const lastRevision = listing.starts.some(({ generation }) => generation < first) ? 0 : Infinity;
     const parent = before && { timeline: before, lastRevision, hasEnded: true };
-    const own = { backups, listing: { ...listing, parts, labels }, parent: parent ?? null };
+    const own = { backups, listing: { ...listing, parts, labels, starts }, parent: parent ?? null };
     timelines.push({ ...files, ...own, isFork, all: [] });
   }
   return timelines;
@@ -98,7 +100,9 @@ function split(files: Pick<Timeline, "target" | "cluster" | "listing" | "backups
  * its start.
  */
 function cutsOf({ parts, labels, starts }: Listing): readonly number[] {
-  const generations = Map.groupBy([...labels, ...parts], ({ generation }) => generation);
+  // A fork may have lost its only label.
+  const forks = starts.filter(({ isFork }) => isFork).map((start) => ({ ...start, index: 0 }));
+  const generations = Map.groupBy([...labels, ...parts, ...forks], ({ generation }) => generation);
   const recorded = Map.groupBy(starts, ({ generation }) => generation);
   const cuts = [...generations].filter(([generation, [first]]) => {
     const isRepeated = ({ index }: Place): boolean => index > (first?.index ?? 0);

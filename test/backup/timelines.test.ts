@@ -1,5 +1,5 @@
 /** Locations with several timelines: lines of restores, forks and rollbacks. */
-import { rmSync, utimesSync, writeFileSync } from "node:fs";
+import { readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
@@ -198,6 +198,17 @@ test("a rollback that an earlier release has archived needs no named backup", as
     "a3",
     "n3",
   ]);
+});
+
+test("a rollback that has lost its only label is not mixed with the earlier log", async () => {
+  const a = firstCluster();
+  const next = await a.rollBack(2, { at: 100, record: "fork" });
+  const archived = join(a.folder, "quorate-aa.archive");
+  for (const name of readdirSync(archived).filter((each) => /^(backup-)?000002-/.test(each)))
+    rmSync(join(archived, name));
+  expect(await valueAt(next.backup, "latest")).toBe("a2");
+  expect(await valueAt(a.folder, { revision: 4 })).toBe("a4");
+  await expect(valueAt(a.folder, "latest")).rejects.toThrow("use --to 4");
 });
 
 test("a generation that has lost its start is not taken for a gap", async () => {

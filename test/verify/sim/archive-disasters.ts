@@ -283,9 +283,6 @@ export class Disasters {
     for (let left = 20; left > 0; left--)
       await this.#ask(await this.#drawName(), this.#drawPoint());
     for (const timeline of await listTimelines(location.reader)) {
-      // If a rollback has left only a backup without its label, no name tells the two logs apart.
-      const eras = new Set(timeline.backups.map(({ name }) => this.#eraOf(name)));
-      if (eras.size > 1 && timeline.backups.some(({ label }) => label === null)) continue;
       const { periods } = await inspectLocation(timeline, new Identities(undefined), () => {});
       for (const { from, to } of periods) {
         const last = to.revision ?? from.revision;
