@@ -180,6 +180,7 @@ export class Caller {
         if (isTransient(error)) this.#failOver(turn);
         if (await this.#backOff(pending, error)) continue;
         if (isTransient(error)) await Promise.all(pending.slow);
+        signal.throwIfAborted();
         throw combineFailures(failures, call);
       }
     }
@@ -391,10 +392,10 @@ function keepSlowAttempt<Body>(
   attempt: Promise<Body>,
   timeout: QuorateError,
 ): void {
-  const { failures, call, late } = pending;
+  const { failures, call, late, signal } = pending;
   failures.push(timeout);
   const onError = (error: unknown): void => {
-    if (!(error instanceof QuorateError)) return;
+    if (signal.aborted || !(error instanceof QuorateError)) return;
     failures[failures.indexOf(timeout)] = error;
     if (isTransient(error)) return;
     // The latest attempt may still be running.

@@ -4,6 +4,7 @@ import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { Caller } from "../../src/client/caller.ts";
+import { QuorateError } from "../../src/client/error.ts";
 import { until } from "../support/until.ts";
 
 const READ = { kind: "read", method: "GET", path: "/" } as const;
@@ -93,6 +94,22 @@ test("a call waits for its slow attempt after the later ones have failed", async
   await Promise.allSettled(Array.from({ length: CALLS }, () => caller.call(READ)));
   respond(held[0], "first");
   expect(await slow).toBe("first");
+});
+
+test("a call that waits for its slow attempt rejects with the reason of its signal", async () => {
+  let count = 0;
+  const url = await serve((response) => count++ > 0 && response.destroy());
+  const caller = new Caller({ endpoints: [url], timeoutMs: 20_000 });
+  onTestFinished(() => caller.close());
+  const stop = new AbortController();
+  const result = caller.call(WRITE, { hedgeMs: 20, signal: stop.signal }).catch((error) => error);
+  await until("the node has a second attempt", () => count >= 2);
+  // Other calls use up the retry budget, so only the slow attempt is left.
+  await Promise.allSettled(Array.from({ length: CALLS }, () => caller.call(READ)));
+  // The signal of a lost lock has such a reason. It says nothing about this write.
+  const facts = { code: "LEASE_NOT_FOUND", outcome: "not_applied", retryable: false } as const;
+  stop.abort(new QuorateError("the lock is lost", facts));
+  expect(await result).toBe(stop.signal.reason);
 });
 
 test("a call that cannot be repeated gets its whole timeout", async () => {
