@@ -1,7 +1,6 @@
 /** `quorate export`: prints the keys at one revision, in the format of `quorate import json`. */
 import { Buffer } from "node:buffer";
 import type { Command } from "commander";
-import { QuorateError } from "../client/error.ts";
 import type { QuorateClient } from "../client/index.ts";
 import {
   type EtcdGateway,
@@ -12,6 +11,7 @@ import {
   gatewayPrefixRange,
 } from "./etcd-gateway.ts";
 import { CommandError, EXIT_CODES, interruptible } from "./exit.ts";
+import { noLeaderError } from "./no-leader.ts";
 import { outputOption } from "./global-options.ts";
 import { historyAt } from "./history.ts";
 import { truncate, type ListItem, Output, valueToJson } from "./output.ts";
@@ -69,9 +69,7 @@ async function explainFailure(
   signal: AbortSignal,
 ): Promise<never> {
   if (!(error instanceof CommandError)) throw error;
-  const call = { kind: "once", method: "GET", path: "/v1/cluster/leader" } as const;
-  const cause = await caller.call(call, { signal }).catch((failure: unknown) => failure);
-  throw cause instanceof QuorateError && cause.code === "NO_LEADER" ? cause : error;
+  throw (await noLeaderError(caller, { signal })) ?? error;
 }
 
 /** Prints the keys with a prefix. Rejects with CommandError or QuorateError. */

@@ -2,6 +2,7 @@
 import { Argument, type Command } from "commander";
 import type { ClusterStatus, Member } from "../client/index.ts";
 import { replaceMember } from "./member-replacement.ts";
+import { noLeaderError } from "./no-leader.ts";
 import type { ListItem } from "./output.ts";
 import { readMember, readUrl } from "./argument-parsers.ts";
 import { sessionAction, type Session, withExamples } from "./session.ts";
@@ -114,9 +115,11 @@ function addMemberAdd(member: Command): void {
 }
 
 /** Prints a row for each member. */
-async function list({ client, output }: Session): Promise<void> {
+async function list({ client, caller, output, warn }: Session): Promise<void> {
   const { members, leader } = await client.cluster.status();
   output.lines(members.map((member) => lineOf(member, leader)));
+  const error = leader === null ? await noLeaderError(caller) : null;
+  if (error !== null) warn(error.message);
 }
 
 function lineOf(member: Member, leader: string | null): ListItem {

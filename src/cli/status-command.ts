@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import type { EndpointStatus, NodeStatus } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
+import { noLeaderError } from "./no-leader.ts";
 import type { Row } from "./output.ts";
 import { sessionAction, type Session, messageWithHint, withCommonOptions } from "./session.ts";
 import { formatLocalTime } from "./times.ts";
@@ -23,13 +24,14 @@ Exit codes: 0 all endpoints respond; 6 some do not; 3 none does; 2 usage error.`
 }
 
 /** Prints a row for each endpoint. Returns a nonzero exit code if any does not respond. */
-async function status({ client, output, warn }: Session): Promise<number> {
+async function status({ client, caller, output, warn }: Session): Promise<number> {
   const all = await client.status();
   const refusals = all.flatMap(({ error }) => (error !== null && error.status > 0 ? [error] : []));
   // If every node rejected the request, as for a wrong password, reports that error only once.
   if (refusals[0] !== undefined && refusals.length === all.length) throw refusals[0];
   output.table(all.map(rowOf));
-  for (const { endpoint, error } of all) {
+  for (const { endpoint, status: found, error: failure } of all) {
+    const error = found?.leader === null ? await noLeaderError(caller, { endpoint }) : failure;
     // A connection error names its endpoint already.
     if (error !== null) warn(`${error.status > 0 ? `${endpoint}: ` : ""}${messageWithHint(error)}`);
   }

@@ -40,6 +40,10 @@ test("a first start lists the members once, and a lost quorum is named everywher
     expect(stderr, command[0]).toMatch(NO_QUORUM);
     expect(code).not.toBe(0);
   }
+  for (const command of [["status"], ["member", "list"]]) {
+    const result = await quorate([...command, "--endpoints", survivor.url]);
+    expect(result).toMatchObject({ code: 0, stderr: expect.stringMatching(NO_QUORUM) });
+  }
   expect(logged("warn", NO_QUORUM)).toHaveLength(1);
 
   other.start();
