@@ -94,7 +94,8 @@ function openState<Result>(
 ): void {
   const open = ({ newest, readSegments }: ReadFiles) => {
     const storage = orStorageError(() => {
-      return openStorage(options.disk, { ...options, checked: newest?.file ?? null, readSegments });
+      const checked = newest?.file ?? null;
+      return openStorage(options.disk, { ...options, id: options.raft.id, checked, readSegments });
     });
     if (storage instanceof StorageError || storage.snapshotName === null) return done(storage);
     const restore = (loaded: Loaded | StorageError) => {

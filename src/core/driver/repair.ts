@@ -97,7 +97,7 @@ function tryOpen<Result>(
   try {
     // A recovering node needs its log too: it may have completed recovery without recording that
     // yet.
-    if (needsLog && !hasLog(disk)) return done(new DamageError("the log is missing or erased"));
+    if (needsLog) requireLog(disk);
     openNode({ ...options, recoveringAs }, done);
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
@@ -106,8 +106,9 @@ function tryOpen<Result>(
 }
 
 /** A segment that is empty or erased does not count, because it would pass for a new log. */
-export function hasLog(disk: Disk): boolean {
+export function requireLog(disk: Disk): void {
   const isWritten = (name: string): boolean =>
     disk.read(name, { offset: 0, length: SECTOR_BYTES }).some((byte) => byte !== 0);
-  return disk.list().some((name) => segmentSequence(name) !== null && isWritten(name));
+  if (disk.list().some((name) => segmentSequence(name) !== null && isWritten(name))) return;
+  throw new DamageError("the log is missing or erased");
 }

@@ -5,7 +5,15 @@
  * Nothing is modified unless both are usable. Torn appends and obsolete files are then removed
  * before the first write to the log.
  */
-import { type HardState, type Index, ZERO_POSITION, type Position } from "../raft/types.ts";
+import { quorumReached } from "../raft/quorum.ts";
+import {
+  type Configuration,
+  type HardState,
+  type Index,
+  type NodeId,
+  ZERO_POSITION,
+  type Position,
+} from "../raft/types.ts";
 import type { SavedState } from "../raft/options.ts";
 import type { CommitRecord } from "./commit-record.ts";
 import { coveredSegments } from "./covered-segments.ts";
@@ -41,6 +49,8 @@ export interface OpenStorageOptions extends WalOptions {
    * votes or acknowledged entries to lose.
    */
   readonly recoveringAs?: string | null;
+  /** This node. With it, a snapshot can reveal that the only voter has lost the end of its log. */
+  readonly id?: NodeId;
   /** A snapshot that the caller has read and checked, so that it is not read again. */
   readonly checked?: SnapshotFile | null;
   /** Segments that the caller has read. The map is emptied. */
@@ -62,6 +72,11 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
 
   const snapshot = newest?.meta ?? null;
   const isReplaced = snapshot !== null && !containsPosition(log, snapshot);
+  // The only voter gets no snapshot from a leader, and applies only what its own log has.
+  const isOwn = snapshot !== null && isOnlyVoter(snapshot.configuration, options.id);
+  if (isReplaced && isOwn && recoveringAs === null) {
+    throw new DamageError(`the end of the log is missing: it does not reach ${newest?.name}`);
+  }
   const base = isReplaced ? { index: snapshot.index, term: snapshot.term } : log.base;
   const entries = isReplaced ? [] : log.entries;
   const hardState = withSnapshotTerm(log.hardState, snapshot);
@@ -141,6 +156,10 @@ function checkContinuity(
     `the log begins after entry ${base.index}, but the snapshots reach only to entry ${reached}: ` +
       cause,
   );
+}
+
+function isOnlyVoter(configuration: Configuration, id: NodeId | undefined): boolean {
+  return quorumReached(configuration, (voter) => (voter === id ? 1 : 0)) > 0;
 }
 
 /** Whether the log has the last entry of the snapshot. If not, the log is older. */

@@ -8,7 +8,7 @@ import {
   PEERS_FILE,
   writeIdentity,
 } from "../../core/driver/identity.ts";
-import { hasLog } from "../../core/driver/repair.ts";
+import { requireLog } from "../../core/driver/repair.ts";
 import { type Entry, makeEntry } from "../../core/raft/entry.ts";
 import {
   configurationOf,
@@ -124,11 +124,14 @@ export async function recover(
 }
 
 /** Opens the log and the snapshot as a start does, or returns their damage. */
-function openIntact(disk: Disk, { since, incarnation }: NodeIdentity): OpenStorage | DamageError {
-  if (!hasLog(disk)) return new DamageError("the log is missing or erased");
+function openIntact(
+  disk: Disk,
+  { id, since, incarnation }: NodeIdentity,
+): OpenStorage | DamageError {
   const recoveringAs = since === null ? incarnation : null;
   try {
-    return openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
+    requireLog(disk);
+    return openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, id, recoveringAs });
   } catch (error) {
     if (error instanceof DamageError) return error;
     throw error;

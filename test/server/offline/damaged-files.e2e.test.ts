@@ -159,6 +159,15 @@ describe.each(["serve", "etcd"] as const)("a lone node of quorate %s", (command)
     expect(await expectKeys(await start(command, dataDir), count)).toBeGreaterThan(seenRevision);
   });
 
+  test("a snapshot that is ahead of the log reveals that the last segments are lost", async () => {
+    const { dataDir, directory } = copy();
+    for (const file of ["wal-3", "wal-4", "wal-5"]) harm(pathOf(directory, file), "missing");
+    const { node } = await start(command, dataDir);
+    await node.kill();
+    expect((await runAdvised(refusalOf(node))).stderr).toContain("the end of the log is missing");
+    expect(await expectKeys(await start(command, dataDir), 25)).toBeGreaterThan(seenRevision);
+  });
+
   if (command === "etcd") {
     test.each(["damaged", "empty"] as const)(
       "with layout.json %s, its advice works",
