@@ -30,8 +30,9 @@ async function status({ client, caller, output, warn }: Session): Promise<number
   // If every node rejected the request, as for a wrong password, reports that error only once.
   if (refusals[0] !== undefined && refusals.length === all.length) throw refusals[0];
   output.table(all.map(rowOf));
-  for (const { endpoint, status: found, error: failure } of all) {
-    const error = found?.leader === null ? await noLeaderError(caller, { endpoint }) : failure;
+  for (const { endpoint, status: found, error } of all) {
+    const noLeader = found?.leader === null ? await noLeaderError(caller, { endpoint }) : null;
+    if (noLeader !== null) warn(`${endpoint}: ${noLeader.message}`);
     // A connection error names its endpoint already.
     if (error !== null) warn(`${error.status > 0 ? `${endpoint}: ` : ""}${messageWithHint(error)}`);
   }
