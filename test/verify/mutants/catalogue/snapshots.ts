@@ -286,8 +286,8 @@ export const snapshots: readonly Mutation[] = [
     edits: [
       {
         file: repair,
-        from: "needsLog && !hasLog(disk)",
-        to: "needsLog && disk.list().length === 0",
+        from: "if (needsLog) requireLog(disk);",
+        to: "if (needsLog && disk.list().length === 0) requireLog(disk);",
       },
     ],
     tests: repairTests,
