@@ -206,8 +206,8 @@ function repairNotes(log: RecoveredLog, found: FoundSnapshots, isReplaced: boole
   if (log.tear !== null) {
     const { sequence, length } = log.tear;
     notes.push(
-      `${segmentName(sequence)} ended in an incomplete append, which was never acknowledged: ` +
-        `its ${length} bytes were truncated`,
+      `${segmentName(sequence)} ended in an incomplete append: its ${length} bytes were ` +
+        "truncated. They were never acknowledged, unless the disk has lost synced data",
     );
   }
   if (log.tear === null && log.end?.bytes.length === 0) {

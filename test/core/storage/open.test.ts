@@ -212,8 +212,8 @@ describe("an incomplete append", () => {
     rig.disk.corrupt(segmentName(2), torn);
     const next = openRig(rig.disk);
     expect(next.storage.notes).toEqual([
-      `${segmentName(2)} ended in an incomplete append, which was never acknowledged: ` +
-        "its 1024 bytes were truncated",
+      `${segmentName(2)} ended in an incomplete append: its 1024 bytes were truncated. ` +
+        "They were never acknowledged, unless the disk has lost synced data",
     ]);
     writeNow(next, { entries: entries(9, 9, 1) });
     expect(next.disk.read(segmentName(2))).toEqual(whole);

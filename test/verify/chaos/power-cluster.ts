@@ -24,7 +24,7 @@ const MULTI_NODE = { ...SETTINGS, "heartbeat-ms": 25, "election-ms": 200 };
 const READY_MS = 60_000;
 /** Matches errors and signs of damage or data loss, none of which a power cut may cause. */
 const DAMAGE_OR_ERROR = /^error|damage|set aside|this node is recovering/;
-const TORN = /incomplete append, which was never acknowledged/g;
+const TORN = /ended in an incomplete append/g;
 const SNAPSHOT = /"snapshot \d+ saved/g;
 
 export class PowerCluster {
