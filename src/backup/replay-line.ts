@@ -78,11 +78,12 @@ async function placeByContents(
 ): Promise<readonly PlacedBackup[]> {
   const placed: PlacedBackup[] = [];
   for (const backup of backups) {
-    // Those before the first label are from an earlier release, and can be many.
-    const isLost = backup.label === null && (backup.index > 0 || backup === named);
+    // Those before the first label are from an earlier release, and can be many. They have no seal.
+    const isAfterLabel =
+      (backup.index > 0 || backup === named) && backups.some(({ label }) => label);
+    const isLost = backup.label === null && (isAfterLabel || listing.seals.has(backup.at));
     try {
-      const read =
-        isLost && backups.some(({ label }) => label) && (await readStored(target, backup, options));
+      const read = isLost && (await readStored(target, backup, options));
       placed.push(read ? { ...backup, ...placeOf(backup, read.meta.index, listing) } : backup);
     } catch (error) {
       if (!isDamage(error)) throw error;

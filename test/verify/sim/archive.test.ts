@@ -5,9 +5,10 @@ import { ArchiveRun } from "./archive-run.ts";
 
 /**
  * A peer filled a gap that was a rollback. A replay skipped the parts that followed a rollback. A
- * slow listing from before a stop made the node see a gap. A rollback lost its only label.
+ * slow listing from before a stop made the node see a gap. A rollback lost its only label. So
+ * did a backup that was dated before all others.
  */
-const REGRESSIONS = ["31", "55", "240", "220"];
+const REGRESSIONS = ["31", "55", "240", "220", "468"];
 const SEEDS = [...Array.from({ length: sized(2, 30) }, (_, at) => String(at + 1)), ...REGRESSIONS];
 
 test.for(SEEDS)("restores are complete, and the archive heals (seed %s)", async (seed) => {
