@@ -27,7 +27,8 @@ export async function flushArchive(flush: Flush): Promise<void> {
   const { clock, log } = flush;
   let last: Progress | undefined;
   const drained = flush.drained.then(() => void (last = flush.applied()));
-  const isSafe = (): boolean => flush.restorable().index >= (last ?? flush.applied()).index;
+  const goal = (): Progress => last ?? flush.applied();
+  const isSafe = (): boolean => flush.restorable().index >= goal().index;
   const isDone = (): boolean => isLate || (last !== undefined && isSafe());
   let isLate = false;
   const timeout = Promise.withResolvers<void>();
@@ -41,11 +42,21 @@ export async function flushArchive(flush: Flush): Promise<void> {
     if (!isDone()) await Promise.race([delay(), last === undefined ? drained : timeout.promise]);
   }
   cancel();
-  if (isSafe()) return;
-  const [from, to] = [flush.restorable().revision + 1, (last ?? flush.applied()).revision];
+  const warning = describeMissing(flush.restorable(), goal());
+  if (warning !== null) log.warn(warning);
+  // With a short timeout, the node may still acknowledge writes.
+  await drained;
+  const final = describeMissing(flush.restorable(), goal());
+  if (final !== null && final !== warning) log.warn(final);
+}
+
+/** Returns null if the location has everything up to `goal`. */
+function describeMissing(restorable: Progress, goal: Progress): string | null {
+  if (restorable.index >= goal.index) return null;
+  const [from, to] = [restorable.revision + 1, goal.revision];
   const what = from > to ? `the log entries after revision ${to}` : `revisions ${from} to ${to}`;
-  log.warn(
+  return (
     `${what} may be missing in --backup-to, because this node could not archive them within ` +
-      "--stop-timeout: keep its data directory until a member has archived them",
+    "--stop-timeout: keep its data directory until a member has archived them"
   );
 }

@@ -292,6 +292,19 @@ describe("a stopping node", () => {
     expect(cluster.warnings()).toEqual([expect.stringContaining(`revisions ${first} to ${last} `)]);
   });
 
+  test("names a write that is acknowledged after the time for archiving has ended", async () => {
+    const cluster = await stopping();
+    cluster.faults.set("n1", "refused");
+    const drained = Promise.withResolvers<void>();
+    const first = await cluster.write();
+    const flushed = cluster.flush(10, drained.promise);
+    await until("the time has ended", () => cluster.warnings().length > 0);
+    const last = await cluster.write();
+    drained.resolve();
+    await flushed;
+    expect(cluster.warnings().at(-1)).toContain(`revisions ${first} to ${last} `);
+  });
+
   test("makes a full backup if it cannot continue the archive", async () => {
     const cluster = await stopping({ settings: { queueBytesMax: 20_000 } });
     cluster.faults.set("n1", "refused");
