@@ -16,7 +16,14 @@ import {
 } from "./archive-format.ts";
 import { inLogOrder, type PlacedBackup } from "./backup-order.ts";
 import { type BackupTarget, backupName, clusterIdOfBackup, type StoredBackup } from "./target.ts";
-import { describeTimeline, headsOf, listTimelines, newestOf, type Timeline } from "./timelines.ts";
+import {
+  describeTimeline,
+  headsOf,
+  lineOf,
+  listTimelines,
+  newestOf,
+  type Timeline,
+} from "./timelines.ts";
 
 /** The archive of one cluster, as a node reads it. */
 export interface ArchivePlace {
@@ -166,11 +173,25 @@ export async function findFork(
     (each) => !own.includes(each) || newestOf(each).generation < generation,
   );
   if (own.length === 0 || others.length === 0) return null;
-  const sides = others.map(describeTimeline).join(" and ");
   return (
     `${place.target.text} has a fork, so a restore needs the name of a backup to select this ` +
-    `cluster. If the other side is abandoned, move its files away: ${sides}`
+    `cluster. The other side is ${others.map(describeTimeline).join(" and ")}. ` +
+    adviseOnFork(own, others)
   );
+}
+
+function adviseOnFork(own: readonly Timeline[], others: readonly Timeline[]): string {
+  const line = own.flatMap(lineOf);
+  // A retired cluster's parent would take its place, unless this cluster still continues it.
+  const retired = others
+    .filter((other) => !own.includes(other))
+    .flatMap((other) =>
+      lineOf(other).filter((each) => line.includes(other) || !line.includes(each)),
+    );
+  if (retired.length === 0)
+    return "It is from before a rollback, and ends when its backups are pruned";
+  const prefixes = [...new Set(retired.map(({ cluster }) => `quorate-${cluster}`))].join(" or ");
+  return `If it is abandoned, move the files that begin with ${prefixes} to another place`;
 }
 
 /**

@@ -3,6 +3,8 @@ import { readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { findFork } from "../../src/backup/archive-survey.ts";
+import { FolderTarget } from "../../src/backup/folder-target.ts";
 import { readStore } from "../../src/backup/read-store.ts";
 import { formatChoices } from "../../src/cli/choices.ts";
 import { inProcess } from "../cli/in-process.ts";
@@ -190,6 +192,31 @@ test.for(["fork", "gap", "nothing"])(
     ]);
   },
 );
+
+describe("a running node's advice at a fork", () => {
+  const adviceOf = (folder, cluster) =>
+    findFork({ target: new FolderTarget(folder), cluster, pause: async () => {} }, []);
+
+  test("names all clusters that must be retired to end the fork", async () => {
+    const a = firstCluster();
+    const b = await a.restore("bb", "latest", { at: 100 });
+    await b.restore("cc", "latest", { at: 200 });
+    b.write("b1");
+    expect(await adviceOf(a.folder, "bb")).toContain("begin with quorate-cc to another place");
+    expect(await adviceOf(a.folder, "cc")).toContain("begin with quorate-aa or quorate-bb to");
+    for (const name of readdirSync(a.folder).filter((each) => /^quorate-(aa|bb)/.test(each)))
+      rmSync(join(a.folder, name), { recursive: true });
+    expect(await adviceOf(a.folder, "cc")).toBeNull();
+  });
+
+  test("does not retire its own cluster after a rollback", async () => {
+    const a = firstCluster();
+    await a.rollBack(2, { at: 100, record: "fork" });
+    const advice = await adviceOf(a.folder, "aa");
+    expect(advice).not.toContain("move");
+    expect(advice).toContain("before a rollback");
+  });
+});
 
 test("a rollback that an earlier release has archived needs no named backup", async () => {
   const a = firstCluster();
