@@ -35,6 +35,9 @@ import { checkRootPassword } from "./root-password.ts";
 
 /** The end of `--stop-timeout`, which is left for closing the peer port and the log on disk. */
 const CLOSING_MS = 750;
+/** Within these shares of the rest, the transfer and all requests end. Archiving has all of it. */
+const TRANSFER_SHARE = 0.45;
+const SERVING_SHARE = 0.6;
 
 export interface ServeOptions extends StartOptions {
   /** The result of `checkOpenPorts`. */
@@ -137,11 +140,12 @@ async function stopServing(
   ports: Ports,
   { config, log }: Context,
 ): Promise<void> {
-  await resignLeadership(parts, log);
+  const timeoutMs = 1_000 * config.stopTimeout - CLOSING_MS;
+  const endsAt = performance.now() + SERVING_SHARE * timeoutMs;
+  await resignLeadership(parts, TRANSFER_SHARE * timeoutMs, log);
   await ports.clients.announceStop(STOP_NOTICE_MS);
   ports.gate.stop();
   parts.service.watches.close();
   parts.service.locks.close();
-  // The other half is for the steps before, and for archiving the last writes.
-  await ports.clients.close((1_000 * config.stopTimeout) / 2);
+  await ports.clients.close(Math.max(0, endsAt - performance.now()));
 }

@@ -169,3 +169,12 @@ test("a stopping node serves a gRPC put that crosses its GOAWAY", async () => {
   await node.stop();
   expect(await until("the put ends", () => late.status)).toMatchObject({ code: 0 });
 });
+
+test("a leader whose peers are frozen stops within --stop-timeout", async () => {
+  await using three = await Cluster.start({
+    settings: { "stop-timeout": "4s", "election-ms": 2_500 },
+  });
+  const leader = await three.leader();
+  for (const follower of await three.followers()) follower.process.signal("SIGSTOP");
+  expect(await leader.stop()).toMatchObject({ code: 0 });
+});

@@ -12,8 +12,6 @@ import { throttled } from "../process/throttle.ts";
 
 /** How often a node checks whether the configuration has its address. */
 const CHECK_INTERVAL_MS = 1_000;
-/** Fixed, as the transfers must fit into the time that a service manager allows for a stop. */
-const TRANSFER_MS = 2_000;
 /** On a busy machine, the first transfer may take too long. */
 const TRANSFER_ATTEMPTS = 2;
 
@@ -49,13 +47,15 @@ export function publishPeerUrl(
 /** Transfers leadership before shutdown, so that the cluster need not wait for an election. */
 export async function resignLeadership(
   { opened, service }: NodeComponents,
+  timeoutMs: number,
   log: Log,
 ): Promise<void> {
   for (let attempt = 1; attempt <= TRANSFER_ATTEMPTS; attempt++) {
     const { role, configuration } = opened.node.status();
     if (role !== "leader" || configuration.voters.length === 1) return;
     try {
-      const leader = await service.members.transfer(null, internalCall(TRANSFER_MS));
+      const call = internalCall(timeoutMs / TRANSFER_ATTEMPTS);
+      const leader = await service.members.transfer(null, call);
       return log.info(`${leader} is the new leader`);
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;

@@ -113,7 +113,7 @@ export async function readRestorable(
   const timeline = await findTimeline(from, options, list);
   if (options.to !== undefined && timeline === null && !isDirectory(from))
     throw new OperatorError(
-      `${flagOf("to", options)} needs the location of --backup-to, and ${from} is none`,
+      `${flagOf("to", options)} needs the location of --backup-to, and ${from} has no backups`,
     );
   const content = await readSelected(from, timeline, options);
   const { store, earlyEnd } = content;
