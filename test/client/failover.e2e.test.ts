@@ -137,9 +137,9 @@ test("a write is retried only while its idempotency key is retained", async () =
     code: "NO_ANSWER",
     outcome: "unknown",
   });
-  // Each attempt waits for the full timeout in its header.
-  expect(timeoutsMs.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(WRITE_RETRY_MAX_MS);
-  expect(timeoutsMs.length).toBeGreaterThan(1);
+  // The second attempt begins halfway through the first, and both end at the same time.
+  expect(timeoutsMs[0]).toBeLessThanOrEqual(WRITE_RETRY_MAX_MS);
+  expect(timeoutsMs[1]).toBeLessThanOrEqual(WRITE_RETRY_MAX_MS / 2);
   // The last retry may be delayed in transit by another `WRITE_RETRY_MAX_MS`.
   expect(2 * WRITE_RETRY_MAX_MS).toBeLessThanOrEqual(RESPONSE_MIN_MS);
   server.close();
