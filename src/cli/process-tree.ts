@@ -55,6 +55,8 @@ export class ProcessTree {
     } finally {
       this.root = undefined;
       clearInterval(scanner);
+      // The exit can be reported just before the signal to the group that caused it.
+      await sleep(child.exitCode === 0 ? 0 : POLL_MS);
     }
   }
 

@@ -185,7 +185,11 @@ describe.runIf(process.platform === "linux")("the processes of a program", () =>
     await workersOf(output);
     child.kill("SIGHUP");
     await until("the program has the signal", () => output.stdout.includes("reloaded"));
+    // A command that was not running meanwhile may learn of the program's exit before the signal.
+    child.kill("SIGSTOP");
     signalGroup("SIGTERM");
+    await until("the worker has the signal", () => output.stdout.includes("signal"));
+    child.kill("SIGCONT");
     await until("the command waits", () => output.stderr.includes("waiting for"));
     child.stdin.end();
     await closed;
