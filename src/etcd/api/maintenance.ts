@@ -64,7 +64,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
         throw etcdError("badTransferee");
       }
       if (target !== backend.name) await service.members.transfer(target, call);
-      return { header: backend.headerWithoutRevision() };
+      return {}; // etcd sends no header here.
     },
 
     async downgrade({ action }, { call }) {

@@ -119,6 +119,11 @@ test("invalid changes fail with etcd's errors", async () => {
   expect(members).toContainEqual(expect.objectContaining({ ID, peerURLs: [urlB] }));
 });
 
+test("MoveLeader responds without a header, as in etcd", async () => {
+  const { backend, invoke } = await start(["n1"], {}, 1);
+  expect((await invoke("moveLeader", { targetID: backend.idOf("n1") })).header).toBeUndefined();
+});
+
 test("a voter that is down blocks member additions, and can be removed immediately", async () => {
   const { leader, backend, invoke, add } = await start(["n1", "n2", "n3"], {}, 1);
   const down = await lab.follower();
