@@ -1,4 +1,5 @@
 /** The errors of the client. */
+import type { ErrorCode } from "./error-code.ts";
 
 /**
  * `not_applied`: the request has not taken effect and never will. `unknown`: it may take effect.
@@ -6,7 +7,7 @@
 export type Outcome = "not_applied" | "unknown";
 
 export interface ErrorFields {
-  readonly code: string;
+  readonly code: ErrorCode;
   readonly outcome: Outcome;
   readonly retryable: boolean;
   /** The HTTP status. Omitted if no node responded. */
@@ -21,13 +22,8 @@ export interface ErrorFields {
  */
 export class QuorateError extends Error {
   override readonly name = "QuorateError";
-  /**
-   * A server error code, such as `VERSION_MISMATCH`, or a client error code: `UNREACHABLE` (no
-   * endpoint accepts connections), `NO_ANSWER` (timeout or broken connection), `BAD_ANSWER` (the
-   * response is not from a Quorate node), `NOT_JSON` (the value is not valid JSON), `LOCK_LOST` and
-   * `LEASE_LOST` (not renewed in time), or `CLOSED` (the client was closed).
-   */
-  readonly code: string;
+  /** A code of the server, such as `VERSION_MISMATCH`, or of the client, such as `NO_ANSWER`. */
+  readonly code: ErrorCode;
   readonly outcome: Outcome;
   /** Whether the same request may succeed a little later. The client has retried already. */
   readonly retryable: boolean;

@@ -12,6 +12,7 @@ export type {
 } from "./cluster.ts";
 export type { CampaignOptions, Election, Leader, Leadership } from "./election.ts";
 export { type Outcome, QuorateError } from "./error.ts";
+export type { ErrorCode } from "./error-code.ts";
 export type { Entries, Followed } from "./follow.ts";
 export type { Lease, LeaseKeys, Leases, LeaseState } from "./leases.ts";
 export type { CountOptions, ListAllOptions, ListOptions, Page, RangeOptions } from "./lists.ts";
