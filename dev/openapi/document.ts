@@ -8,12 +8,12 @@ import {
   type ZodOpenApiPathItemObject,
 } from "zod-openapi";
 import type { Method } from "../../src/http/route.ts";
-import { watchEvent } from "../../src/http/openapi/responses.ts";
-import { errorBody } from "../../src/http/openapi/status-responses.ts";
 import { routesOf } from "../../src/http/server.ts";
 import { Gate } from "../../src/service/gate.ts";
+import { adaptToGenerators } from "./generators.ts";
 import { bodyOf, curlExample, headerParameters, type Operation, parametersOf } from "./requests.ts";
 import { responseHeaders, responsesOf } from "./responses.ts";
+import { errorBody, watchEvent } from "./shared-schemas.ts";
 import { Histogram } from "../../src/lib/histogram.ts";
 
 const { serviceRoutes, nodeRoutes } = routesOf(new Gate(), {
@@ -32,8 +32,8 @@ export const OPERATIONS: readonly Operation[] = [...serviceRoutes, ...nodeRoutes
 const DESCRIPTION =
   "A linearizable key-value store. Every node accepts every request. Every error reports the " +
   "outcome of the write: `not_applied` if it is certain that nothing changed, otherwise " +
-  "`unknown`. Unknown parameters and fields are rejected. HEAD returns the same headers as " +
-  "GET, without the body.";
+  "`unknown`. Unknown parameters and fields are rejected. Later releases may add fields and " +
+  "error codes to responses. HEAD returns the same headers as GET, without the body.";
 
 const SECURITY_SCHEMES = {
   password: {
@@ -75,21 +75,8 @@ export function openApiDocument(version: string): ReturnType<typeof createDocume
       securitySchemes: SECURITY_SCHEMES,
     },
   });
-  describeDefaults(document);
+  adaptToGenerators(document);
   return document;
-}
-
-/** Moves the default of each field into its description, as generators take it for required. */
-function describeDefaults(node: unknown): void {
-  if (typeof node !== "object" || node === null) return;
-  const { properties = {} } = node as { properties?: Record<string, Record<string, unknown>> };
-  for (const field of Object.values(properties)) {
-    if (!("default" in field)) continue;
-    const text = `${JSON.stringify(field["default"])} by default`;
-    field["description"] = [field["description"], text].filter(Boolean).join("; ");
-    delete field["default"];
-  }
-  Object.values(node).forEach(describeDefaults);
 }
 
 function describe(operation: Operation, method: Method): ZodOpenApiOperationObject {
@@ -102,6 +89,8 @@ function describe(operation: Operation, method: Method): ZodOpenApiOperationObje
     description: description === undefined ? shell : `${description}\n\n${shell}`,
     tags: [tag],
     ...("isPublic" in operation && { security: [] }),
+    // Java gets a builder for each call, instead of a method with up to 23 arguments.
+    "x-group-parameters": true,
     "x-codeSamples": [{ lang: "Shell", source: request }],
     ...parametersOf(operation),
     ...(body !== undefined && { requestBody: bodyOf(body, operation) }),

@@ -3,10 +3,10 @@ import type { z } from "zod";
 import type { ZodOpenApiResponseObject, ZodOpenApiResponsesObject } from "zod-openapi";
 import { type Code, STATUS_CODES } from "../../src/http/errors.ts";
 import { NODE_HEADERS, RESPONSE_HEADERS, type ResponseHeader } from "../../src/http/headers.ts";
-import { errorOf } from "../../src/http/openapi/status-responses.ts";
 import { REFUSALS } from "../../src/core/kv/commands/result.ts";
 import { refusalError } from "../../src/service/refusals.ts";
 import type { Operation } from "./requests.ts";
+import { errorOf } from "./shared-schemas.ts";
 
 const JSON_TYPE = "application/json";
 
@@ -96,13 +96,11 @@ function failure(
   return { status, description: codes.join(", "), headers, content, codes };
 }
 
-/** Errors refer to one shared schema, because generating hundreds of separate ones is slow. */
+/** All errors share one schema, so a generated client has one type for them. */
 function contentOf({ content, codes }: DescribedResponse) {
   if (codes.length === 0) {
     const described = Object.entries(content).map(([type, schema]) => [type, { schema }]);
     return Object.fromEntries(described);
   }
-  const error = { $ref: "#/components/schemas/Error" };
-  const schema = { allOf: [error, { properties: { code: { enum: codes } } }] };
-  return { [JSON_TYPE]: { schema } };
+  return { [JSON_TYPE]: { schema: { $ref: "#/components/schemas/Error" } } };
 }

@@ -7,6 +7,11 @@ import { parseTime } from "../lib/node-time.ts";
 import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 import { LIST_ENTRIES_MAX, WAIT_MAX_MS } from "./limits.ts";
 
+/** Replaces a schema in the OpenAPI document, where the parser's own input would say too little. */
+function documentedAs(schema: object): z.GlobalMeta {
+  return { "x-documented-as": schema };
+}
+
 /** `name`, `name=true` or `name=false`. */
 export function flag() {
   return z
@@ -14,11 +19,7 @@ export function flag() {
     .refine((text) => text === "" || parseBoolean(text) !== null, "use true or false")
     .optional()
     .transform((text) => text === "" || parseBoolean(text ?? "") === true)
-    .meta({
-      override: ({ jsonSchema }: { readonly jsonSchema: { type?: unknown } }) => {
-        jsonSchema.type = "boolean";
-      },
-    });
+    .meta(documentedAs({ type: "boolean" }));
 }
 
 /** A non-negative integer, such as a revision, optionally within `bounds`. */
@@ -31,7 +32,7 @@ export function wholeNumber(bounds?: { readonly min: number; readonly max: numbe
     .regex(/^\d{1,16}$/, message)
     .transform(Number)
     .refine((number) => number >= min && number <= max, message)
-    .describe(bounds === undefined ? "a whole number" : `from ${min} to ${max}`);
+    .meta(documentedAs({ type: "integer", minimum: min, maximum: max }));
 }
 
 /** A key or a key prefix of at least `bytesMin` bytes. */
@@ -53,7 +54,7 @@ export function duration(bounds: { readonly minMs: number; readonly maxMs: numbe
     .refine((ms) => ms >= minMs && ms <= maxMs, message)
     .meta({
       description: `a duration such as 500ms, 2.5s or 1m, from ${minMs} to ${maxMs} ms`,
-      pattern: String.raw`^([0-9]{1,15}(\.[0-9]{1,9})? ?(ms|s|m|h|d) ?)+$`,
+      "x-duration": bounds,
     });
 }
 
@@ -68,10 +69,11 @@ export const ttl = z
   .union([z.number(), z.string().regex(/^\d{1,10}(\.\d{1,9})?$/, TTL_MESSAGE)], TTL_MESSAGE)
   .transform((seconds) => Math.ceil(Number(seconds) * 1_000))
   .refine((ms) => ms >= TTL_MIN_MS && ms <= TTL_MAX_MS, TTL_MESSAGE)
+  .meta(documentedAs({ type: "number", minimum: TTL_MIN_MS / 1_000, maximum: TTL_MAX_MS / 1_000 }))
   .describe("a number of seconds, which may be fractional, from 0.1 s to a hundred years");
 
 /** A TTL, or `keep` to keep the key's current lease. */
-export const ttlOrKeep = z.union([z.literal("keep"), ttl], TTL_MESSAGE);
+export const ttlOrKeep = z.union([z.literal("keep"), ttl], TTL_MESSAGE).meta({ id: "TtlOrKeep" });
 
 const LEASE_MESSAGE = "use a lease id, which is a positive whole number";
 
@@ -86,7 +88,7 @@ export const leaseIdText = z
 /** A lease id in a body. Ids from 2^53 on are strings, because JSON parsers round them. */
 export const leaseId = z
   .union([z.int().min(1), leaseIdText.refine((id) => typeof id === "bigint")], LEASE_MESSAGE)
-  .describe("the id of a lease; a string of digits from 2^53 on");
+  .meta(documentedAs({ $ref: "#/components/schemas/LeaseId" }));
 
 /** Parameters of every request that has a timeout. */
 export const commonParams = {

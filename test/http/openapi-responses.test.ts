@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { OPERATIONS } from "../../dev/openapi/document.ts";
 import { RESPONSE_HEADERS } from "../../src/http/headers.ts";
-import { watchEvent } from "../../src/http/openapi/responses.ts";
+import { watchEvent } from "../../dev/openapi/shared-schemas.ts";
 import { Lab } from "../service/lab.ts";
 import { type Case, errors, JSON_A, locked, successes } from "./openapi-cases.ts";
 import { callOperation, described, expectDocumented, operation } from "./openapi-check.ts";

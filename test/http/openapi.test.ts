@@ -284,11 +284,12 @@ test("the request schemas are as strict as the server, and leave defaulted field
   expect("two words").not.toMatch(new RegExp(parameters["Idempotency-Key"].schema.pattern));
   const timeout = paths["/v1/txn"].post.parameters.find(({ name }) => name === "timeout");
   const isTimeout = (text: string) => new RegExp(timeout.schema.pattern).test(text);
-  expect(["2.5s", "1m30s", "soon", "5"].map(isTimeout)).toEqual([true, true, false, false]);
-  expect(schemas.Quota.anyOf.flatMap(({ required }) => required)).toEqual([
+  expect(["2.5s", "1m", "61s", "5"].map(isTimeout)).toEqual([true, true, false, false]);
+  expect([...schemas.Quota.if.required, ...schemas.Quota.else.required]).toEqual([
     "max_bytes",
     "max_keys",
   ]);
+  expect(schemas.PutRequest.additionalProperties).toBe(false);
   // Type generators make a field with a default required.
   expect(JSON.stringify(schemas.TxnRequest)).not.toContain('"default":');
 });

@@ -5,19 +5,22 @@
 import { z } from "zod";
 import { component } from "./common.ts";
 
-const revision = z
+export const revision = z
   .int()
   .nonnegative()
   .describe("the store's revision, which increases by one with each write that changes data");
-const encoding = z.enum(["utf8", "base64"]).describe("base64 if the bytes are not valid text");
-const metadata = {
+export const encoding = z
+  .enum(["utf8", "base64"])
+  .describe("base64 if the bytes are not valid text");
+export const metadata = {
   version: z.int().min(1).describe("1 when the key is created, then 2, 3, …"),
   create_revision: revision,
   mod_revision: revision,
 };
 const leaseId = z
-  .union([z.int().min(1), z.string()])
-  .describe("the id of a lease; a string from 2^53 on, because JSON parsers round such numbers");
+  .union([z.int().min(1), z.string().regex(/^[1-9]\d{15,19}$/)])
+  .describe("the id of a lease; a string from 2^53 on, because JSON parsers round such numbers")
+  .meta({ id: "LeaseId" });
 const expiry = {
   lease: leaseId.optional(),
   ttl_ms: z
@@ -31,7 +34,7 @@ const cursor = z
   .string()
   .nullable()
   .describe("the cursor for the next page; null on the last page");
-const named = {
+export const named = {
   key: z.string(),
   key_encoding: z.literal("base64").optional(),
 };
@@ -77,7 +80,7 @@ export const counter = component("Counter", "A counter after the increment.", {
   ...metadata,
 });
 
-export const list = component("List", "Keys in bytewise order, at one revision.", {
+export const list = component("KeyList", "Keys in bytewise order, at one revision.", {
   items: z.array(keyItem),
   prefixes: z.array(
     z.union([z.string(), z.strictObject({ key: z.string(), encoding: z.literal("base64") })]),
@@ -209,21 +212,3 @@ export const contentHash = component("ContentHash", "A hash of the keyspace at a
     .describe("the same on every node that has the same keys at this revision"),
   compact_revision: z.int().nonnegative().describe("the oldest revision that can be read"),
 });
-
-/** The data of all watch events except errors. */
-export const watchEvent = z
-  .union([
-    z.strictObject({
-      ...named,
-      value: z.string(),
-      encoding,
-      ...metadata,
-      prev: z.unknown().optional().describe("with prev=true: the previous state of the key"),
-    }),
-    z.strictObject({ ...named, mod_revision: revision, prev: z.unknown().optional() }),
-    z.strictObject({ revision }),
-  ])
-  .meta({
-    id: "WatchEvent",
-    description: "The data of a put, delete, expire or progress event.",
-  });

@@ -1,29 +1,7 @@
-/** OpenAPI schemas for errors, node status and versions. */
+/** OpenAPI schemas for the status and the version of a node. */
 import { z } from "zod";
-import { type Code, STATUS_CODES } from "../errors.ts";
 import { component } from "./common.ts";
 import { historySince } from "./responses.ts";
-
-/** All codes, in the order of their statuses. */
-const CODES = Object.keys(STATUS_CODES) as [Code, ...Code[]];
-
-export const errorBody = component("Error", "An error, and its outcome for a write.", {
-  code: z.enum(CODES),
-  error: z.string().describe("a human-readable description"),
-  retryable: z.boolean().describe("whether the same request may succeed later"),
-  outcome: z
-    .enum(["not_applied", "unknown"])
-    .describe("not_applied: nothing was changed; unknown: the write may or may not be applied"),
-  leader: z.string().nullable().describe("the name of the leader, if known"),
-  term: z.int().nonnegative(),
-  request_id: z.string(),
-  details: z.record(z.string(), z.union([z.string(), z.number(), z.boolean(), z.null()])),
-});
-
-/** The body of an error that has one of these codes. */
-export function errorOf(codes: readonly Code[]) {
-  return z.intersection(errorBody, z.looseObject({ code: z.enum(codes) }));
-}
 
 const count = z.int().nonnegative();
 

@@ -70,7 +70,7 @@ const tokenView = {
   purpose: z.string(),
   expires_in_ms: z.int().nonnegative(),
 };
-export const newToken = component("NewToken", "A new token. Its secret is returned only once.", {
+export const newToken = component("IssuedToken", "A new token. Only this has its secret.", {
   ...tokenView,
   token: z.string(),
 });

@@ -48,7 +48,7 @@ export const adminRoutes = [
         description: "a snapshot, as a stream",
         headers: [...READ_RESPONSE_HEADERS, "Quorate-Revision", "Content-Disposition"],
         content: {
-          "application/octet-stream": z.string().describe("the bytes of a snapshot"),
+          "application/octet-stream": z.string().meta({ format: "binary" }),
         },
       },
     },

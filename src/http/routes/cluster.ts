@@ -37,7 +37,7 @@ const name = z
   .describe(`the member name: ${MEMBER_RULE}`);
 const peerUrl = z.string().describe("the URL at which other nodes reach it, without a path");
 
-const memberBody = component("NewMember", "A member to add.", {
+const memberBody = component("MemberRequest", "A member to add.", {
   name,
   peer_url: peerUrl,
   role: z
@@ -211,7 +211,7 @@ export const clusterRoutes = [
     summary: "Transfer leadership",
     description:
       "Transfers to the target, or to the member with the newest log. The body is optional.",
-    body: component("NewLeader", "The new leader; by default, the most up-to-date voter.", {
+    body: component("LeaderRequest", "The new leader; by default, the most up-to-date voter.", {
       target: name.optional(),
     }),
     isBodyOptional: true,

@@ -20,6 +20,7 @@ const REVISIONS_MAX = 400;
 
 const revisions = z
   .string()
+  .meta({ pattern: `^[0-9]{1,15}(,[0-9]{1,15}){0,${REVISIONS_MAX - 1}}$` })
   .transform((text) => parseList(text, (item) => (/^\d{1,16}$/.test(item) ? Number(item) : null)))
   .refine(
     (list) => list !== null && list.length <= REVISIONS_MAX && list.every(Number.isSafeInteger),

@@ -45,7 +45,7 @@ const PREFIX = "/v1/kv/";
 const PATH = "/v1/kv/{key}";
 const BYTES_TYPE = "application/octet-stream";
 const INCREMENT = "/increment";
-const bytes = z.string().describe("the raw bytes of the value");
+const bytes = z.string().meta({ format: "binary", description: "the raw bytes of the value" });
 
 const kvBody = component("PutRequest", "Like Value, but accepts any bytes in base64.", {
   ...putFields,

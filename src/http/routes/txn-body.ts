@@ -5,6 +5,7 @@ import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../core/kv/commands
 import { type KeyRange, prefixRange } from "../../core/kv/mvcc/query.ts";
 import { validateTxn } from "../../core/kv/commands/validate-txn.ts";
 import { parseKey, parsePrefix, parseValue } from "../body.ts";
+import { component } from "../openapi/common.ts";
 import { leaseId, ttlOrKeep } from "../params.ts";
 import { invalidParam } from "../request.ts";
 import { leaseFromOptions } from "./keys.ts";
@@ -16,7 +17,7 @@ export const encoding = z
 /** `key_encoding` applies to the key, and `encoding` to the value. */
 const named = { key: z.string(), key_encoding: encoding.optional() };
 
-const compareSchema = z.strictObject({
+const compareSchema = component("Compare", "A condition on one attribute of a key.", {
   ...named,
   op: z.enum(["=", "!=", "<", ">"]).default("="),
   version: number.optional(),
@@ -28,7 +29,7 @@ const compareSchema = z.strictObject({
   exists: z.boolean().optional(),
 });
 
-const putSchema = z.strictObject({
+const putSchema = component("PutOperation", "Writes a key.", {
   ...named,
   value: z.string(),
   encoding: encoding.optional(),
@@ -37,7 +38,7 @@ const putSchema = z.strictObject({
   prev: z.boolean().default(false),
 });
 
-const getSchema = z.strictObject({
+const getSchema = component("GetOperation", "Reads a key or a prefix.", {
   key: z.string().optional(),
   key_encoding: encoding.optional(),
   prefix: z.string().optional(),
@@ -46,8 +47,11 @@ const getSchema = z.strictObject({
   count_only: z.boolean().default(false),
 });
 
-const deleteSchema = z.strictObject({ ...named, prev: z.boolean().default(false) });
-const deletePrefixSchema = z.strictObject({
+const deleteSchema = component("DeleteOperation", "Deletes a key.", {
+  ...named,
+  prev: z.boolean().default(false),
+});
+const deletePrefixSchema = component("DeletePrefixOperation", "Deletes the keys with a prefix.", {
   prefix: z.string().min(1),
   prev: z.boolean().default(false),
 });
@@ -55,16 +59,23 @@ const deletePrefixSchema = z.strictObject({
 /** The fields of an increment, besides its key. */
 export const incrementFields = { by: z.int().default(1), initial: z.int().default(0) };
 
-const operationSchema = z.union(
-  [
-    z.strictObject({ put: putSchema }),
-    z.strictObject({ get: getSchema }),
-    z.strictObject({ delete: deleteSchema }),
-    z.strictObject({ delete_prefix: deletePrefixSchema }),
-    z.strictObject({ increment: z.strictObject({ ...named, ...incrementFields }) }),
-  ],
-  "an operation is one of put, get, delete, delete_prefix and increment",
-);
+const incrementSchema = component("IncrementOperation", "Adds to a counter.", {
+  ...named,
+  ...incrementFields,
+});
+
+const operationSchema = z
+  .union(
+    [
+      z.strictObject({ put: putSchema }),
+      z.strictObject({ get: getSchema }),
+      z.strictObject({ delete: deleteSchema }),
+      z.strictObject({ delete_prefix: deletePrefixSchema }),
+      z.strictObject({ increment: incrementSchema }),
+    ],
+    "an operation is one of put, get, delete, delete_prefix and increment",
+  )
+  .meta({ id: "Operation" });
 
 function list<Part extends z.ZodType>(part: Part) {
   const error = ({ input }: { readonly input?: unknown }) =>

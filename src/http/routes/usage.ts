@@ -35,10 +35,6 @@ const QUOTAS = "/v1/quotas";
 const PREFIX_ERRORS = ["INVALID_KEY", "KEY_TOO_LONG"] as const;
 
 const limit = z.int().nonnegative().nullable().default(null);
-const hasLimit = (name: string) => ({
-  required: [name],
-  properties: { [name]: { type: "integer" } },
-});
 
 export const usageRoutes = [
   route({
@@ -148,7 +144,8 @@ export const usageRoutes = [
       .meta({
         id: "Quota",
         description: "A quota, with at least one limit.",
-        anyOf: [hasLimit("max_bytes"), hasLimit("max_keys")],
+        if: { required: ["max_bytes"], properties: { max_bytes: { type: "integer" } } },
+        else: { required: ["max_keys"], properties: { max_keys: { type: "integer" } } },
       }),
     successes: { 200: json(quotaChange) },
     errors: [...WRITE_ERRORS, ...PREFIX_ERRORS],

@@ -21,6 +21,7 @@ import { SseSink } from "./sse-sink.ts";
 
 const eventKinds = z
   .string()
+  .meta({ pattern: "^(put|delete|expire)(,(put|delete|expire))*$" })
   .transform((text) => parseList(text, (kind) => kind) ?? [text])
   .pipe(z.array(z.enum(EVENT_KINDS, "use put, delete and expire, separated by commas")))
   .transform((kinds): ReadonlySet<EventKind> => new Set(kinds))
