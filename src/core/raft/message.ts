@@ -6,7 +6,8 @@ import type { HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
 
 /**
  * A message between two nodes. The network may lose, repeat, delay or reorder it. `term` is the
- * sender's term when it sent the message, so a receiver recognises old ones.
+ * sender's term when it sent the message, so a receiver recognises old ones. The comments
+ * name the RPC of the Raft paper that each message belongs to.
  */
 export type Message = {
   readonly from: NodeId;
@@ -17,23 +18,25 @@ export type Message = {
 export type MessageOf<T extends Message["type"]> = Extract<Message, { type: T }>;
 
 export type MessageBody =
-  /** Asks for a vote in `term + 1`, without effect on the receiver (§9.6 of the thesis). */
+  /** A trial RequestVote for `term + 1`, without effect on the receiver (§9.6 of the thesis). */
   | {
       readonly type: "preVote";
       readonly round: number;
       readonly lastIndex: Index;
       readonly lastTerm: Term;
     }
-  /** `round` is that of the request, so that a response to an older campaign is not counted. */
+  /** Its result. `round` is that of the request, so that no older campaign's vote is counted. */
   | { readonly type: "preVoteResponse"; readonly round: number; readonly granted: boolean }
-  /** `isTransfer`: the leader has asked the candidate to campaign. */
+  /** RequestVote. `isTransfer`: the leader has asked the candidate to campaign. */
   | {
       readonly type: "vote";
       readonly lastIndex: Index;
       readonly lastTerm: Term;
       readonly isTransfer: boolean;
     }
+  /** The result of RequestVote. */
   | { readonly type: "voteResponse"; readonly granted: boolean }
+  /** AppendEntries. */
   | {
       readonly type: "append";
       readonly prevIndex: Index;
@@ -41,7 +44,7 @@ export type MessageBody =
       readonly entries: readonly Entry[];
       readonly commit: Index;
     }
-  /** The follower's log matches the leader's up to `matchIndex`, and is durable. */
+  /** AppendEntries succeeded: the log matches the leader's up to `matchIndex`, and is durable. */
   | {
       readonly type: "appended";
       readonly matchIndex: Index;
@@ -54,8 +57,8 @@ export type MessageBody =
    */
   | { readonly type: "appendedNonVoting"; readonly matchIndex: Index }
   /**
-   * The log has no entry of `prevTerm` at `prevIndex`. `hint` is the last index where both logs may
-   * agree, and `hintTerm` the term of the entry there.
+   * AppendEntries failed: the log has no entry of `prevTerm` at `prevIndex`. `hint` is the last
+   * index where both logs may agree, and `hintTerm` the term of the entry there.
    */
   | {
       readonly type: "appendRejected";
@@ -63,18 +66,18 @@ export type MessageBody =
       readonly hint: Index;
       readonly hintTerm: Term;
     }
-  /** `readSeq` is the newest read round, which a response confirms (read-index.ts). */
+  /** An empty AppendEntries. Its response confirms the read round `readSeq` (read-index.ts). */
   | { readonly type: "heartbeat"; readonly commit: Index; readonly readSeq: number }
   | { readonly type: "heartbeatResponse"; readonly readSeq: number }
   /** The response of a recovering node to a heartbeat (recovering.ts). */
   | { readonly type: "recoveryRequest"; readonly incarnation: string }
   /** Asks the receiver to campaign at once (§3.10 of the thesis). There is no response. */
   | { readonly type: "timeoutNow" }
-  /** Sends a commit index without an append. There is no response. */
+  /** The `leaderCommit` of AppendEntries alone. There is no response. */
   | { readonly type: "commit"; readonly commit: Index }
-  /** A snapshot from the leader, which the receiver's driver has already stored and verified. */
+  /** The end of InstallSnapshot: the receiver's driver has stored and verified all chunks. */
   | { readonly type: "snapshot"; readonly meta: SnapshotMeta }
-  /** The response to a leader of an older term. It steps down when it sees the newer term. */
+  /** The result of AppendEntries or InstallSnapshot from an older term. The leader steps down. */
   | { readonly type: "higherTerm" };
 
 /** The inputs of a node, besides `propose` and `read`. */

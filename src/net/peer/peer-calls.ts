@@ -95,7 +95,7 @@ export const PEER_CALLS = {
     request: checksummed(schemas.claim),
     reply: flag,
   }),
-  /** Sends a snapshot chunk, possibly a duplicate. The handler may retain the request's buffer. */
+  /** InstallSnapshot: a chunk, possibly a duplicate. The handler may retain its buffer. */
   snapshot: call({
     path: "/raft/v1/snapshot",
     bytesMax: SNAPSHOT_CHUNK_BYTES_MAX + KIB,
