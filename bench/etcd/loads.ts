@@ -12,6 +12,9 @@ export interface Measured {
   /** In milliseconds. */
   readonly p50: number;
   readonly p99: number;
+  /** Only `runLoad` measures these two. */
+  readonly p999?: number;
+  readonly longest?: number;
   /** The CPU time of all servers per operation, in microseconds. */
   readonly cpu: number;
   /** The MiB that a node wrote to disk. */
@@ -22,12 +25,12 @@ interface Counted extends Omit<Measured, "cpu" | "written"> {
   readonly count: number;
 }
 
-const HTTP_WORKS = ["write", "read", "guess", "arrive"] as const;
+const ONE_NODE_WORKS = ["write", "read", "guess", "arrive", "fill-keys", "overwrite-keys"] as const;
 
 export interface Load {
-  /** See load/main.go. HTTP loads go to one node, and gRPC loads to all. */
+  /** See load/main.go. `ONE_NODE_WORKS` go to the leader, and the others to all nodes. */
   readonly work:
-    | (typeof HTTP_WORKS)[number]
+    | (typeof ONE_NODE_WORKS)[number]
     | "create"
     | "update"
     | "list"
@@ -44,7 +47,7 @@ export interface Load {
 }
 
 async function endpointsOf(cluster: ServerCluster, { work, isAtFollower }: Load): Promise<string> {
-  if (!HTTP_WORKS.some((each) => each === work)) return cluster.urls.join(",");
+  if (!ONE_NODE_WORKS.some((each) => each === work)) return cluster.urls.join(",");
   const leader = await cluster.leader();
   return cluster.urls[isAtFollower === true ? cluster.after(leader) : leader] as string;
 }

@@ -17,6 +17,8 @@ const FORMATS = {
   rate: { label: ", per second", unit: "" },
   p50: { label: ", median", unit: "ms" },
   p99: { label: ", p99", unit: "ms" },
+  p999: { label: ", p99.9", unit: "ms" },
+  longest: { label: ", longest", unit: "ms" },
   time: { label: "", unit: "ms" },
   memory: { label: "", unit: "MiB" },
   written: { label: ", written by a node", unit: "MiB" },
@@ -29,15 +31,16 @@ const figuresOf = ({ scenario }: Result) => Object.keys(scenario.goals) as Figur
 const valuesOf = (rounds: readonly Figures[], figure: Figure) =>
   rounds.map((figures) => figures[figure] ?? Number.NaN);
 
+type Server = "quorate" | "etcd" | "consul";
+
 /** Each round has its own ratio, because both servers met the same conditions in it. */
-function ratiosOf({ quorate, etcd }: Result, figure: Figure): readonly number[] {
-  const theirs = valuesOf(etcd, figure);
-  return valuesOf(quorate, figure).map((own, round) => own / (theirs[round] ?? Number.NaN));
+function ratiosOf(result: Result, figure: Figure, other: Server = "etcd"): readonly number[] {
+  const theirs = valuesOf(result[other], figure);
+  return valuesOf(result.quorate, figure).map((own, round) => own / (theirs[round] ?? Number.NaN));
 }
 
 /** The median and the range. */
-function ratioText(result: Result, figure: Figure): string {
-  const ratios = ratiosOf(result, figure);
+function ratioText(ratios: readonly number[]): string {
   const [middle, least, most] = [median(ratios), Math.min(...ratios), Math.max(...ratios)];
   // A second decimal is shown only if the rounds agree that closely, or the ratio is small.
   const digits = most - least < 0.1 || middle < 0.3 ? 2 : 1;
@@ -49,22 +52,18 @@ interface Row extends Result {
   readonly figure: keyof typeof FORMATS;
 }
 
-type Server = "quorate" | "etcd" | "consul";
 type Cell = (row: Row) => string;
 /** The cells by their headings. */
 type Columns = Readonly<Record<string, Cell>>;
 
-function printed(row: Row, server: Server): number {
-  return Number(median(valuesOf(row[server], row.figure)).toPrecision(2));
-}
-
 function amountOf(server: Server): Cell {
-  return (row) => `${text(printed(row, server))} ${FORMATS[row.figure].unit}`.trim();
+  return (row) => {
+    return `${text(median(valuesOf(row[server], row.figure)))} ${FORMATS[row.figure].unit}`.trim();
+  };
 }
 
-/** Divides the rounded figures, so that the ratio agrees with its two columns. */
 function ratioTo(server: Server): Cell {
-  return (row) => (printed(row, "quorate") / printed(row, server)).toPrecision(2);
+  return (row) => ratioText(ratiosOf(row, row.figure, server));
 }
 
 const RATE_COLUMNS: Columns = {
@@ -72,8 +71,7 @@ const RATE_COLUMNS: Columns = {
   "Quorate, per second": amountOf("quorate"),
   "etcd, per second": amountOf("etcd"),
   Ratio: ratioTo("etcd"),
-  "Rate, by round": (row) => ratioText(row, "rate"),
-  "CPU, by round": (row) => ratioText(row, "cpu"),
+  "CPU ratio": (row) => ratioText(ratiosOf(row, "cpu")),
 };
 
 const FIGURE_COLUMNS: Columns = {
@@ -81,7 +79,6 @@ const FIGURE_COLUMNS: Columns = {
   Quorate: amountOf("quorate"),
   etcd: amountOf("etcd"),
   Ratio: ratioTo("etcd"),
-  "By round": (row) => ratioText(row, row.figure),
 };
 
 const CONSUL_COLUMNS: Columns = {
@@ -109,8 +106,8 @@ export function tablesOf(results: readonly Result[]): string {
   const { rates = [], http = [], others = [] } = groups;
   const hasConsul = http.some(({ consul }) => consul.length > 0);
   const tables = [
-    tableOf(RATE_COLUMNS, rates),
     tableOf({ ...FIGURE_COLUMNS, ...(hasConsul ? CONSUL_COLUMNS : {}) }, http),
+    tableOf(RATE_COLUMNS, rates),
     tableOf(FIGURE_COLUMNS, others),
   ];
   return tables.filter((table) => table !== "").join("\n\n");

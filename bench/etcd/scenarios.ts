@@ -7,10 +7,22 @@ import { compactedMiB, failoverMs, idlePercent, restartMs } from "./states.ts";
 const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const OBJECTS = Number(process.env["OBJECTS"] ?? 20_000);
 const LARGE_OBJECTS = Number(process.env["LARGE_OBJECTS"] ?? 150_000);
+const KEYS = Number(process.env["KEYS"] ?? 1_000_000);
+const KEYS_SECONDS = Number(process.env["KEYS_SECONDS"] ?? 60);
 /** At 20 puts a second, a shorter load has too few events for a p99. */
 const WATCH_SECONDS = Math.max(SECONDS, 5);
 
-export type Figure = "rate" | "cpu" | "p50" | "p99" | "time" | "memory" | "written" | "idle";
+export type Figure =
+  | "rate"
+  | "cpu"
+  | "p50"
+  | "p99"
+  | "p999"
+  | "longest"
+  | "time"
+  | "memory"
+  | "written"
+  | "idle";
 export type Figures = Partial<Record<Figure, number>>;
 type Measure = (cluster: ServerCluster) => Promise<Figures>;
 
@@ -55,24 +67,33 @@ function load(work: Load["work"], clients: number, ...flags: readonly string[]):
   return (cluster) => runLoad(cluster, { work, clients, seconds: SECONDS, flags });
 }
 
-/** The loads on a set of Kubernetes objects, which the first of them creates. */
-function kubernetes(objects: number, bytes: number, updates: number) {
-  const flags = [`--objects=${objects}`, `--object-bytes=${bytes}`, `--updates=${updates}`];
+/** `create` fills each cluster once. `after` makes another measurement wait for that. */
+function dataSet(fill: Measure) {
   const created = new WeakMap<ServerCluster, Figures>();
   const create: Measure = async (cluster) => {
-    const figures = created.get(cluster) ?? (await load("create", 64, ...flags)(cluster));
+    const figures = created.get(cluster) ?? (await fill(cluster));
     created.set(cluster, figures);
     return figures;
   };
-  const withObjects = (measure: Measure): Measure => {
+  const after = (measure: Measure): Measure => {
     return (cluster) => create(cluster).then(() => measure(cluster));
   };
+  return { create, after };
+}
+
+const memory: Measure = async ({ residentMiB }) => ({ memory: residentMiB });
+const restart: Measure = async (cluster) => ({ time: await restartMs(cluster) });
+
+/** The loads on a set of Kubernetes objects, which the first of them creates. */
+function kubernetes(objects: number, bytes: number, updates: number) {
+  const flags = [`--objects=${objects}`, `--object-bytes=${bytes}`, `--updates=${updates}`];
+  const { create, after: withObjects } = dataSet(load("create", 64, ...flags));
   return {
     create,
     update: withObjects(load("update", 64, ...flags)),
     list: withObjects(load("list", 1, ...flags)),
     mixed: withObjects(load("mixed", 20, ...flags)),
-    memory: withObjects(async ({ residentMiB }) => ({ memory: residentMiB })),
+    memory: withObjects(memory),
     compacted: withObjects(async (cluster) => {
       await load("update", 64, ...flags)(cluster);
       return { memory: await compactedMiB(cluster) };
@@ -80,7 +101,7 @@ function kubernetes(objects: number, bytes: number, updates: number) {
     restartAfter: (quietMs: number) =>
       withObjects(async (cluster) => {
         await sleep(quietMs);
-        return { time: await restartMs(cluster) };
+        return restart(cluster);
       }),
   };
 }
@@ -142,6 +163,26 @@ const LARGE: Stage = {
   ]),
 };
 
+const manyKeys = dataSet(load("fill-keys", 8, `--keys=${KEYS}`));
+
+const steadyPuts: Measure = async (cluster) => {
+  const puts = { work: "overwrite-keys", clients: 2_000, flags: [`--keys=${KEYS}`] } as const;
+  // The keys were created in transactions, so the code for single puts is still cold.
+  await runLoad(cluster, { ...puts, seconds: 5 });
+  return runLoad(cluster, { ...puts, seconds: KEYS_SECONDS });
+};
+
+const MANY_KEYS: Stage = {
+  name: "a million keys",
+  isFresh: true,
+  scenarios: prefixed("Million keys", [
+    scenario("load", manyKeys.create, { rate: 1.2 }),
+    scenario("2,000 puts a second", manyKeys.after(steadyPuts), { p999: 0.5, longest: 0.5 }),
+    scenario("memory", manyKeys.after(memory), { memory: 1.1 }),
+    scenario("restart", manyKeys.after(restart), { time: 0.8 }),
+  ]),
+};
+
 const MUTUAL_TLS: Stage = {
   name: "mutual TLS",
   hasTls: true,
@@ -186,5 +227,6 @@ export const STAGES: readonly Stage[] = [
   DISTANCE,
   FAILOVER,
   AT_REST,
+  MANY_KEYS,
   LARGE,
 ];

@@ -1,5 +1,4 @@
-/** The tables of `make bench-etcd`, as it prints them and as the manual has them. */
-import { readFileSync } from "node:fs";
+/** The tables of `make bench-etcd`. */
 import { expect, test } from "vitest";
 import { missedGoals, type Result, tablesOf } from "../../bench/etcd/report.ts";
 import { type Figures, STAGES } from "../../bench/etcd/scenarios.ts";
@@ -16,47 +15,34 @@ function resultsOf(names: RegExp, consul: readonly Figures[] = []): Result[] {
   );
 }
 
-/** Each ratio in the Markdown tables, with the quotient of its two columns. */
-function ratiosIn(markdown: string) {
-  const divisors = Object.entries({ Ratio: "etcd", "Ratio to Consul": "Consul" });
-  return markdown.split("\n\n").flatMap((block) => {
-    const [headings = [], , ...rows] = block
-      .trim()
-      .split("\n")
-      .map((line) => line.split("|"));
-    const present = divisors.filter(([heading]) => headings.includes(heading));
-    return rows.flatMap((cells) => {
-      const number = (heading: string) => {
-        const cell = cells[headings.findIndex((each) => each.split(",")[0] === heading)] ?? "";
-        return Number(cell.replaceAll(/[^\d.]/g, ""));
-      };
-      return present.map(([heading, server]) => ({
-        name: `${cells[1]}: ${heading}`,
-        ratio: number(heading),
-        quotient: Number((number("Quorate") / number(server)).toPrecision(2)),
-      }));
-    });
-  });
-}
-
 test("HTTP loads have their own table, which alone has Consul's columns", () => {
   expect(tablesOf(resultsOf(/^(Put|HTTP: POST), 64/, CONSUL)).split("\n")).toEqual([
-    "|Load|Quorate, per second|etcd, per second|Ratio|Rate, by round|CPU, by round|",
+    "|Figure|Quorate|etcd|Ratio|Consul|Ratio to Consul|",
     "|---|--:|--:|--:|--:|--:|",
-    "|Put, 64 clients|1,400|950|1.5|1.52 (1.52 to 1.52)|0.50 (0.50 to 0.50)|",
+    "|HTTP: POST, 64 clients, per second|1,400|950|1.52 (1.52 to 1.52)|2,000|0.71 (0.71 to 0.71)|",
+    "|HTTP: POST, 64 clients, p99|20 ms|10 ms|2.00 (2.00 to 2.00)|8 ms|2.50 (2.50 to 2.50)|",
     "",
-    "|Figure|Quorate|etcd|Ratio|By round|Consul|Ratio to Consul|",
-    "|---|--:|--:|--:|--:|--:|--:|",
-    "|HTTP: POST, 64 clients, per second|1,400|950|1.5|1.52 (1.52 to 1.52)|2,000|0.70|",
-    "|HTTP: POST, 64 clients, p99|20 ms|10 ms|2.0|2.00 (2.00 to 2.00)|8 ms|2.5|",
+    "|Load|Quorate, per second|etcd, per second|Ratio|CPU ratio|",
+    "|---|--:|--:|--:|--:|",
+    "|Put, 64 clients|1,400|950|1.52 (1.52 to 1.52)|0.50 (0.50 to 0.50)|",
   ]);
 });
 
 test("Consul's columns are left out if it was skipped", () => {
   expect(tablesOf(resultsOf(/new connections/)).split("\n")).toEqual([
-    "|Figure|Quorate|etcd|Ratio|By round|",
-    "|---|--:|--:|--:|--:|",
-    "|HTTP: 1,000 new connections, p99|20 ms|10 ms|2.0|2.00 (2.00 to 2.00)|",
+    "|Figure|Quorate|etcd|Ratio|",
+    "|---|--:|--:|--:|",
+    "|HTTP: 1,000 new connections, p99|20 ms|10 ms|2.00 (2.00 to 2.00)|",
+  ]);
+});
+
+test("a ratio is the median of the rounds' ratios, with their range", () => {
+  const rounds = (...times: number[]) => times.map((time) => ({ p999: time, longest: time }));
+  const [result] = resultsOf(/2,000 puts/);
+  const table = tablesOf([{ ...result, quorate: rounds(10, 20, 90), etcd: rounds(20, 10, 30) }]);
+  expect(table.split("\n").slice(2)).toEqual([
+    "|Million keys: 2,000 puts a second, p99.9|20 ms|20 ms|2.0 (0.5 to 3.0)|",
+    "|Million keys: 2,000 puts a second, longest|20 ms|20 ms|2.0 (0.5 to 3.0)|",
   ]);
 });
 
@@ -64,13 +50,4 @@ test("goals compare Quorate with etcd only", () => {
   expect(missedGoals(resultsOf(/POST, 64/, CONSUL))).toEqual([
     "missed: HTTP: POST, 64 clients: p99 is 2.00 times etcd's, goal 1.5",
   ]);
-});
-
-test.each([
-  ["report", tablesOf(resultsOf(/^HTTP|^Put|beside lists/, CONSUL))],
-  ["manual", readFileSync(new URL("../../docs/BENCHMARKS.md", import.meta.url), "utf8")],
-])("each ratio in the %s is the quotient of its columns", (_, markdown) => {
-  const ratios = ratiosIn(markdown);
-  expect(ratios.length).toBeGreaterThan(20);
-  expect(ratios.filter(({ ratio, quotient }) => ratio !== quotient)).toEqual([]);
 });

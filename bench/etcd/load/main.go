@@ -32,6 +32,7 @@ var loads = map[string]func(){
 	"fan-out": fanOut, "write": writeByHTTP, "read": readByHTTP, "guess": guessPasswords,
 	"watch-delay": watchDelay, "steady": steady, "crowd": crowd, "arrive": arriveAtBusyNode,
 	"burst": burst, "trickle": trickle, "hold-leases": holdLeases,
+	"fill-keys": fillKeys, "overwrite-keys": overwriteKeys,
 	"paced-put":   pacedRequests(etcd.OpPut("paced", smallValue)),
 	"paced-range": pacedRequests(etcd.OpGet("paced")),
 }
@@ -115,8 +116,12 @@ func (r *run) print(operations int) {
 	count := operations * len(r.latencies)
 	rate := float64(count) / time.Since(r.start).Seconds()
 	slices.Sort(r.latencies)
-	ms := func(percent int) float64 { return r.latencies[len(r.latencies)*percent/100].Seconds() * 1000 }
-	figures := map[string]any{"count": count, "rate": rate, "p50": ms(50), "p99": ms(99)}
+	ms := func(permille int) float64 {
+		return r.latencies[min(len(r.latencies)*permille/1000, len(r.latencies)-1)].Seconds() * 1000
+	}
+	figures := map[string]any{
+		"count": count, "rate": rate, "p50": ms(500), "p99": ms(990), "p999": ms(999), "longest": ms(1000),
+	}
 	check(json.NewEncoder(os.Stdout).Encode(figures))
 }
 
