@@ -38,7 +38,7 @@ async function fillRegistry(url: string): Promise<void> {
   for (const body of [
     { prefix: "/registry/configmaps/", each_child: true, max_bytes: 5_000_000 },
     { prefix: "/registry/events/", max_keys: 4_000 },
-    { prefix: "/registry/pods/", each_child: true, max_bytes: 1_500_000 },
+    { prefix: "/registry/pods/", each_child: true, max_keys: 250 },
   ]) {
     await call(`${url}/v1/quotas`, { method: "PUT", body });
   }

@@ -113,6 +113,8 @@ async function takeAll(page: Page, cluster: Cluster, revision: number): Promise<
   await takeDialog(page, "token", "New token");
   await page.evaluate('location.hash = "#/cluster"');
   await (await cluster.leader()).kill();
+  // The notice about the console's failover would cover the footer.
+  await page.addStyleTag({ content: ".notice { display: none }" });
   await show("election", "#/cluster", ".ring .vote text");
   await page.evaluate('location.hash = "#/users"');
   await takeSignIn(page);
