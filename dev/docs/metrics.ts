@@ -1,4 +1,4 @@
-/** The table of metrics, read from `/metrics` of a real node. */
+/** The metrics, read from `/metrics` of a real node. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,10 +8,16 @@ import { code, prose, table } from "./markdown.ts";
 
 export async function metrics(): Promise<string> {
   const families = (await scrape()).matchAll(/^# HELP (\S+) (.*)\n# TYPE \1 (\w+)$/gm);
-  const rows = [...families]
-    .sort(([, a = ""], [, b = ""]) => (a < b ? -1 : 1))
-    .map(([, name = "", help = "", type = ""]) => [code(name), type, prose(help)]);
-  return table(["Metric", "Type", "Description"], rows);
+  const all = [...families]
+    .map(([, name = "", help = "", type = ""]) => ({ name, help, type }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const { own = [], others = [] } = Object.groupBy(all, ({ name }) => {
+    return name.startsWith("quorate_") ? "own" : "others";
+  });
+  const rows = own.map(({ name, help, type }) => [code(name), type, prose(help)]);
+  const names = others.map(({ name }) => code(name)).join(", ");
+  const text = `These have the usual names of etcd, gRPC and Prometheus's libraries: ${names}.`;
+  return `${table(["Metric", "Type", "Description"], rows)}\n\n${text}`;
 }
 
 /** A node describes all metrics, including those that have no samples yet. */

@@ -1,6 +1,7 @@
 /**
  * A seeded property test of undo against a real node, with plain keys, TTLs, leases, both kinds of
- * lock, prefix quotas and a nearly full cluster.
+ * lock, prefix quotas and a nearly full cluster. An undo must reach the earlier state or write
+ * nothing. Its revert must restore the later state, and no lock may change hands.
  */
 import { expect, onTestFinished, test } from "vitest";
 import { applySteps, keysAt, stepsBetween } from "../../src/client/undo.ts";

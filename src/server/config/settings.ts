@@ -289,7 +289,7 @@ export const settings = {
   },
   historySeconds: {
     value: "seconds",
-    help: "How long to keep history, or 0 until a compaction. If unset, up to a day if it fits.",
+    help: "Time to keep history, or 0 until a compaction. While it is small, the default is a day.",
     // Lets a watcher that was disconnected for a few minutes resume without missing events.
     byDefault: "300",
     parse: durationInUnit("s", 0, 366 * 86_400),
@@ -357,7 +357,7 @@ export const settings = {
   restoreIdentity: file("The secret keys of age with which --restore-from decrypts."),
   ignoreBackups: {
     value: "cluster,…",
-    help: "Start a new cluster despite backups of these clusters in --backup-to: ids, all or none.",
+    help: "Clusters whose backups in --backup-to must not block a first start: ids, all or none.",
     byDefault: "all, or none with --restore-from",
     parse: clusterIds(),
     unset: [],
@@ -371,7 +371,7 @@ export const settings = {
   },
   clientWatches: {
     value: "count",
-    help: "The maximum number of watches per address. The node's total is a tenth higher.",
+    help: "The maximum number of watches per address. All addresses together may have 10% more.",
     byDefault: "100000",
     parse: wholeNumber(10, 100_000_000),
   },

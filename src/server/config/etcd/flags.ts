@@ -82,7 +82,7 @@ const table = {
   "listen-metrics-urls": mapped("text", "metricsListen"),
   "heartbeat-interval": mapped("number", "heartbeatMs", "The default is 100, the minimum 10."),
   "election-timeout": mapped("number", "electionMs", "The default is 1000, the minimum 50."),
-  "quota-backend-bytes": mapped("number", "quotaBytes", "Data counts at most as much as in etcd."),
+  "quota-backend-bytes": mapped("number", "quotaBytes", "Data that fits in etcd fits here too."),
   "max-request-bytes": mapped("number", "valueBytes", "The maximum is 8 MiB."),
   "max-txn-ops": mapped("number", "maxTxnOps", "The maximum is 10000."),
   "max-concurrent-streams": accepted("number", "Quorate limits streams by their memory."),
