@@ -3,9 +3,12 @@
  */
 import type { Clock } from "../lib/clock.ts";
 import type { Entry } from "../core/raft/entry.ts";
-import { ENTRY_OVERHEAD_BYTES, type RaftLog } from "../core/raft/log.ts";
+import type { RaftLog } from "../core/raft/log.ts";
 import { asIndex, type SnapshotMeta } from "../core/raft/types.ts";
 import type { EntryId } from "./archive-format.ts";
+
+/** The heap that a queued entry takes besides its bytes: one object and two views. */
+const ENTRY_OVERHEAD_BYTES = 300;
 
 /** What the queue reads of Raft's core. */
 export interface LogSource {

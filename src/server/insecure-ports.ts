@@ -8,7 +8,6 @@ import { memberPathsOf } from "./bootstrap/directory/member-directory.ts";
 import { INSECURE_FILE } from "./bootstrap/directory/file-names.ts";
 import { decodeType } from "../core/kv/commands/command.ts";
 import { mayIncludeFirstRelease } from "../core/kv/state.ts";
-import { unappliedCommands } from "../core/driver/restart.ts";
 import { replaceFile, RESERVE_FILE } from "../core/storage/disk.ts";
 import type { NodeComponents } from "./components.ts";
 import { type Config, ConfigError } from "./config/config.ts";
@@ -63,5 +62,5 @@ function missingTlsMessage(config: Config): string | null {
 
 function isFromFirstRelease({ self, store, opened }: NodeComponents): boolean {
   if (!self.joined || !mayIncludeFirstRelease(store)) return false;
-  return !unappliedCommands(opened.raft).some((data) => LATER_COMMANDS.has(decodeType(data)));
+  return !opened.raft.core.log.hasUnappliedCommand((data) => LATER_COMMANDS.has(decodeType(data)));
 }

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Config } from "./config/config.ts";
 import { timeoutsFor } from "../lib/timeouts.ts";
-import { hasRestoredState, isReplaying, unappliedCommands } from "../core/driver/restart.ts";
+import { hasRestoredState, isReplaying } from "../core/driver/restart.ts";
 import type { Jobs } from "../lib/node-jobs.ts";
 import { callWithTimeout, internalCall } from "../net/request/call.ts";
 import { asServiceError, ServiceError } from "../net/request/errors.ts";
@@ -78,7 +78,7 @@ function queueRequests(gate: Gate, defer: (run: () => void) => void, timeoutMs: 
 /** After a crash, an auth command that is not reapplied yet may already have been in effect. */
 function mayLackPermissions({ opened, store }: NodeComponents): boolean {
   if (opened.commit?.isFinal === true && !isReplaying(opened)) return false;
-  return unappliedCommands(opened.raft).some((command) => store.typeOf(command) === "auth");
+  return opened.raft.core.log.hasUnappliedCommand((command) => store.typeOf(command) === "auth");
 }
 
 /** `--root-password`, as long as authentication is disabled. */

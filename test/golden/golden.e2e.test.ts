@@ -100,7 +100,7 @@ describe.each(versions)("the data directories written by %s", (version) => {
       const { saved, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
       await waitUntilDurable((done) => wal.write(null, done));
       const snapshot = must(saved.snapshot, "the snapshot is missing");
-      const behind = saved.entries.filter(({ index }) => index > snapshot.index);
+      const behind = [...saved.entries].filter(({ index }) => index > snapshot.index);
       // Entries after the snapshot ensure that the log format is tested too.
       expect(behind.length).toBeGreaterThan(3);
       expect(store.revision).toBeLessThan(expected.revision);

@@ -19,7 +19,7 @@ async function commandsOf(commit: string) {
   return withLockedDisk(folder, async (disk) => {
     const { saved, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
     await waitUntilDurable((done) => wal.write(null, done));
-    return saved.entries.filter(({ kind }) => kind === "command");
+    return [...saved.entries].filter(({ kind }) => kind === "command");
   });
 }
 

@@ -52,6 +52,8 @@ export interface StateMachine<Result> {
   readonly heldBytes: number;
   /** The part of `heldBytes` that the last change deleted. The next change frees that memory. */
   readonly lastDeletedBytes: number;
+  /** The operations on keys that this process has applied. One command can have many. */
+  readonly operations?: Readonly<Record<"put" | "increment" | "delete" | "get", number>>;
   /** An immutable view of the present state. */
   freeze(): FrozenState;
   /** Called at startup, and when the log in memory has dropped its old entries. */

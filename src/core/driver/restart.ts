@@ -1,6 +1,5 @@
 /** Decides what a restarted node may serve before it hears from a leader. */
 import type { Raft } from "../raft/raft.ts";
-import { asIndex } from "../raft/types.ts";
 import type { CommitRecord } from "../storage/commit-record.ts";
 
 export interface RestartedNode {
@@ -21,14 +20,4 @@ export function isReplaying({ raft, commit }: RestartedNode): boolean {
 export function hasRestoredState(node: RestartedNode): boolean {
   const { recovering, isRolledBack } = node.raft.core;
   return node.commit !== null && !isReplaying(node) && recovering === null && !isRolledBack;
-}
-
-/** The encoded commands in the log that are not applied yet, in order. */
-export function unappliedCommands({ core: { log } }: Raft): readonly Uint8Array[] {
-  const commands: Uint8Array[] = [];
-  for (let index = log.applied + 1; index <= log.lastIndex; index++) {
-    const { kind, data } = log.entryAt(asIndex(index));
-    if (kind === "command") commands.push(data);
-  }
-  return commands;
 }

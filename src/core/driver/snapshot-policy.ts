@@ -17,14 +17,13 @@ export interface SnapshotThresholds {
 }
 
 export interface SnapshotInputs {
-  /** The in-memory log's size, the size of its unapplied part, and the size limit for writes. */
+  /** The size of the log in memory, and of its unapplied part. */
   readonly logBytes: number;
   readonly unappliedBytes: number;
-  readonly logBytesMax: number;
-  /** The memory of the log, as a share of its limit. */
-  readonly logMemoryShare: number;
-  /** The number of entries that were applied since the last snapshot. */
+  readonly isLogHalfFull: boolean;
+  /** The entries that were applied since the last snapshot, and their operations on keys. */
   readonly entries: number;
+  readonly operations: number;
   /** The size of the last snapshot's file. */
   readonly snapshotBytes: number;
   /** The memory of the state now, and at the last snapshot. */
@@ -32,6 +31,18 @@ export interface SnapshotInputs {
   readonly savedStateBytes: number;
   /** For how long the log has hardly grown. See `LogGrowth`. */
   readonly quietMs: number;
+  readonly isBurst: boolean;
+}
+
+/** A snapshot that is being written. */
+export interface SnapshotProgress {
+  /** `LogGrowth.totalBytes` when it began. */
+  readonly fromBytes: number;
+  readonly writtenBytes: number;
+  /** An upper bound on its final size. */
+  readonly stateBytes: number;
+  /** How much the log can still grow. */
+  readonly roomBytes: number;
 }
 
 /** The change since the last snapshot must reach this share of its size. */
@@ -43,10 +54,14 @@ const CHANGE_SHARE = 1 / 4;
 const GAIN_FACTOR = 1.5;
 /** Replaying an entry takes at least as long as loading this many bytes of a snapshot. */
 const ENTRY_COST_BYTES = 2 * 1024;
+/** The same for an operation of a transaction, which takes as long as loading a few small keys. */
+const OPERATION_COST_BYTES = 1024;
 /** Replaying a byte of the log takes about twice as long as loading one of a snapshot. */
 const REPLAY_FACTOR = 2;
 /** A log is quiet if it has grown by less than this in this time, which outlasts a short lull. */
 const QUIET = { bytes: 1024 * 1024, ms: 20_000 };
+/** A burst ends once the log grows by less than this share in this time: after 160 s if steady. */
+const BURST = { share: 1 / 16, ms: 10_000 };
 /** A quiet node takes a snapshot if a restart would take this many times longer without it. */
 const QUIET_GAIN_FACTOR = 1.25;
 /** While clients write, a snapshot pauses for this long after each slice of 4 ms. */
@@ -64,15 +79,18 @@ const TRAILING_SHARE = 1 / 4;
  * saved.
  */
 export function isSnapshotDue(limits: SnapshotThresholds, inputs: SnapshotInputs): boolean {
-  const { logBytes, entries, stateBytes, savedStateBytes } = inputs;
+  const { entries, stateBytes, savedStateBytes } = inputs;
+  if (inputs.isLogHalfFull) return true;
+  // A snapshot replaces only the applied entries.
+  const logBytes = inputs.logBytes - inputs.unappliedBytes;
   const isLong = logBytes >= limits.logBytes || entries >= limits.entries;
-  if (isLong && logBytes >= inputs.logBytesMax / 2) return true;
-  if (inputs.logMemoryShare >= (isLong ? 1 / 2 : 1)) return true;
   const changeMin = inputs.snapshotBytes * CHANGE_SHARE;
   const hasGrown = isLong && logBytes >= changeMin;
   if (limits.isAdaptive !== true) return hasGrown;
   const hasShrunk = savedStateBytes - stateBytes >= Math.max(limits.logBytes, changeMin);
-  const logCost = logBytes - inputs.unappliedBytes + entries * ENTRY_COST_BYTES;
+  // A bulk load is not slowed by snapshots that its next seconds would make obsolete.
+  const operationsCost = inputs.isBurst ? 0 : inputs.operations * OPERATION_COST_BYTES;
+  const logCost = logBytes + Math.max(entries * ENTRY_COST_BYTES, operationsCost);
   if ((hasGrown || hasShrunk) && savedStateBytes + logCost >= stateBytes * GAIN_FACTOR) return true;
   const isQuiet = inputs.quietMs >= QUIET.ms && inputs.unappliedBytes < QUIET.bytes;
   const restartCost = savedStateBytes + logCost + (REPLAY_FACTOR - 1) * logBytes;
@@ -86,6 +104,7 @@ export class LogGrowth {
   private logBytes = 0;
   private grewAt = Number.NEGATIVE_INFINITY;
   private quiet = { since: 0, totalBytes: Number.NEGATIVE_INFINITY };
+  private calm = this.quiet;
 
   note(logBytes: number, now: number): void {
     if (logBytes > this.logBytes) this.grewAt = now;
@@ -93,6 +112,13 @@ export class LogGrowth {
     this.logBytes = logBytes;
     if (this.totalBytes - this.quiet.totalBytes >= QUIET.bytes)
       this.quiet = { since: now, totalBytes: this.totalBytes };
+    if (this.totalBytes - this.calm.totalBytes > logBytes * BURST.share)
+      this.calm = { since: now, totalBytes: this.totalBytes };
+  }
+
+  /** Whether the log grows quickly for its size. */
+  isBurst(now: number): boolean {
+    return now - this.calm.since < BURST.ms;
   }
 
   quietMs(now: number): number {
@@ -100,25 +126,21 @@ export class LogGrowth {
   }
 
   /**
-   * Whether a snapshot should leave the next moment to clients. It began at `fromBytes` of growth.
-   * Under full load it never pauses, so that it ends before the log is full.
+   * Whether a snapshot should leave the next moment to clients. It must end before the log is full,
+   * so it never pauses under full load, or if the log has too little room.
    */
-  shouldRest(
-    snapshot: { readonly fromBytes: number; readonly writtenBytes: number },
-    now: number,
-  ): boolean {
+  shouldRest(snapshot: SnapshotProgress, now: number): boolean {
     const isAhead = snapshot.writtenBytes >= LEAD_FACTOR * (this.totalBytes - snapshot.fromBytes);
-    return isAhead && now - this.grewAt < 2 * REST_MS;
+    const hasRoom = snapshot.stateBytes - snapshot.writtenBytes < LEAD_FACTOR * snapshot.roomBytes;
+    return isAhead && hasRoom && now - this.grewAt < 2 * REST_MS;
   }
 }
 
 /** The last entry that the log in memory may drop once the snapshot at `index` is saved. */
 export function compactionIndex(log: RaftLog, index: Index, limits: SnapshotThresholds): Index {
   const lowest = Math.max(0, index - limits.trailingEntries);
-  let bytes = 0;
-  for (let at = index; at > Math.max(lowest, log.base.index); at--) {
-    bytes += log.entryAt(at).bytes.length;
-    if (bytes > limits.logBytes * TRAILING_SHARE) return at;
-  }
+  const bytesMax = log.bytesAfter(index) + limits.logBytes * TRAILING_SHARE;
+  for (let at = index; at > Math.max(lowest, log.base.index); at--)
+    if (log.bytesAfter(at - 1) > bytesMax) return at;
   return asIndex(lowest);
 }

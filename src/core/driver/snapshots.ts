@@ -66,7 +66,7 @@ export interface SnapshotDeps {
   readonly headroom: Pick<Headroom, "canSave" | "shouldSave">;
   readonly machine: Pick<
     StateMachine<unknown>,
-    "freeze" | "restorer" | "settle" | "clear" | "heldBytes" | "onLogCompacted"
+    "freeze" | "restorer" | "settle" | "clear" | "heldBytes" | "operations" | "onLogCompacted"
   >;
   readonly transport: Transport;
   readonly limits: SnapshotLimits;
@@ -90,8 +90,6 @@ interface Healing {
 const READ_BYTES = 32 * 1024;
 /** The backoff after a snapshot that did not fit on the disk. */
 const DISK_FULL_BACKOFF_MS = 10_000;
-/** A snapshot no longer yields to clients once the log has this share of its memory. */
-const REST_MEMORY_SHARE_MAX = 5 / 8;
 const UNLIMITED = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };
 
 /** A received snapshot that is durable and checked, and that Raft may install in the next turn. */
@@ -99,6 +97,17 @@ interface Prepared {
   readonly meta: SnapshotMeta;
   /** Holds the loaded state, or is null if the state must still be loaded from the file. */
   readonly restorer: Restorer | null;
+}
+
+/** The memory of a state, and the operations that have led to it. */
+interface StateFigures {
+  readonly bytes: number;
+  readonly operations: number;
+}
+
+function figuresOf({ heldBytes, operations: counts }: SnapshotDeps["machine"]): StateFigures {
+  const operations = counts ? counts.put + counts.increment + counts.delete + counts.get : 0;
+  return { bytes: heldBytes, operations };
 }
 
 export class Snapshots {
@@ -112,8 +121,8 @@ export class Snapshots {
   private incoming: IncomingSnapshot | null = null;
   private incomingCount = 0;
   private prepared: Prepared[] = [];
-  /** The memory of the state at the newest snapshot. */
-  private savedStateBytes: number;
+  /** The state machine's figures at the newest snapshot. */
+  private saved: StateFigures;
   private logBase: Index | null = null;
   private isStopped = false;
   private readonly growth = new LogGrowth();
@@ -121,7 +130,7 @@ export class Snapshots {
   /** The state machine must hold the state of the newest snapshot. */
   constructor(deps: SnapshotDeps) {
     this.deps = deps;
-    this.savedStateBytes = deps.machine.heldBytes;
+    this.saved = figuresOf(deps.machine);
   }
 
   /**
@@ -190,7 +199,7 @@ export class Snapshots {
   /** Drops the entries before the newest snapshot if the log uses much memory. */
   private compactLargeLog({ core }: Raft): boolean {
     const { log, snapshot } = core;
-    const isLarge = log.bytes >= this.deps.limits.logBytes || core.logMemoryShare >= 1 / 2;
+    const isLarge = log.bytes >= this.deps.limits.logBytes || core.isLogHalfFull;
     if (snapshot === null || !isLarge) return false;
     if (snapshot.index <= log.base.index || snapshot.index > log.durable) return false;
     if (this.isRetainedForFollower(core)) return false;
@@ -205,9 +214,8 @@ export class Snapshots {
    * half the snapshot's size. Until then a new snapshot could not shorten the log.
    */
   private isRetainedForFollower(core: Core): boolean {
-    const { log, snapshot, options, role } = core;
-    if (snapshot === null || role.kind !== "leader") return false;
-    if (log.bytes >= options.logBytesMax / 2 || core.logMemoryShare >= 1 / 2) return false;
+    const { log, snapshot, role } = core;
+    if (snapshot === null || role.kind !== "leader" || core.isLogHalfFull) return false;
     const { limits, store } = this.deps;
     const isLong = log.lastIndex - log.base.index >= limits.entries;
     if (isLong && log.bytes >= (store.newest?.bytes ?? 0) / 2) return false;
@@ -224,19 +232,20 @@ export class Snapshots {
   }
 
   private isDue({ core }: Raft): boolean {
-    const { log, snapshot, options } = core;
+    const { log, snapshot } = core;
     const { limits, store, machine } = this.deps;
     const isDue = isSnapshotDue(limits, {
       logBytes: log.bytes,
       unappliedBytes: log.unappliedBytes,
-      logBytesMax: options.logBytesMax,
-      logMemoryShare: core.logMemoryShare,
+      isLogHalfFull: core.isLogHalfFull,
       entries: log.applied - (snapshot?.index ?? 0),
+      operations: figuresOf(machine).operations - this.saved.operations,
       snapshotBytes: store.newest?.bytes ?? 0,
       stateBytes: machine.heldBytes,
-      savedStateBytes: this.savedStateBytes,
+      savedStateBytes: this.saved.bytes,
       // A snapshot that only shortens restarts is not attempted again on a full disk.
       quietMs: this.pausedUntil > 0 ? 0 : this.growth.quietMs(core.now),
+      isBurst: this.growth.isBurst(core.now),
     });
     return isDue && !this.isRetainedForFollower(core);
   }
@@ -337,7 +346,7 @@ export class Snapshots {
     const { restorer } = must(prepared, `snapshot ${meta.index} is not ready`);
     this.stopSaving();
     (restorer ?? this.load(meta)).commit();
-    this.savedStateBytes = this.deps.machine.heldBytes;
+    this.saved = figuresOf(this.deps.machine);
     this.deps.onEvent({ type: "installed", index: meta.index });
   }
 
@@ -362,7 +371,7 @@ export class Snapshots {
   private save({ core }: Raft, meta: SnapshotMeta, done: () => void): void {
     const { store, machine, limits, now, onEvent, wal } = this.deps;
     const startedAt = now();
-    const { heldBytes } = machine;
+    const figures = figuresOf(machine);
     const compactTo = compactionIndex(core.log, meta.index, limits);
     let frozen: FrozenState | null = machine.freeze();
     const thaw = () => {
@@ -380,7 +389,7 @@ export class Snapshots {
       }
       const { bytes } = file;
       this.pausedUntil = 0;
-      if (isWanted) this.savedStateBytes = heldBytes;
+      if (isWanted) this.saved = figures;
       wal.release(store.releasable);
       onEvent({ type: "saved", index: meta.index, bytes, ms: now() - startedAt });
       this.enqueue({ type: "snapshotSaved", meta, compactTo, isUrgent: false });
@@ -402,12 +411,14 @@ export class Snapshots {
 
   /** Lets a snapshot yield to clients, unless someone waits for it or space is running out. */
   private pacer(core: Core): (writtenBytes: number, next: () => void) => void {
-    const { headroom, now, after } = this.deps;
+    const { headroom, machine, now, after } = this.deps;
+    const stateBytes = machine.heldBytes;
     const fromBytes = this.growth.totalBytes;
     return (writtenBytes, next) => {
       const isUrgent = this.healing !== null || this.requests.length > 0 || headroom.shouldSave;
-      const mayRest = !isUrgent && core.logMemoryShare < REST_MEMORY_SHARE_MAX;
-      if (mayRest && this.growth.shouldRest({ fromBytes, writtenBytes }, now()))
+      const roomBytes = core.options.logBytesMax - core.log.bytes;
+      const snapshot = { fromBytes, writtenBytes, stateBytes, roomBytes };
+      if (!isUrgent && this.growth.shouldRest(snapshot, now()))
         after(REST_MS, () => this.isStopped || next());
       else next();
     };

@@ -172,9 +172,9 @@ export class Core {
     return this.role.kind === "follower" ? this.role.leader : null;
   }
 
-  /** The memory of the log, as a share of its limit. */
-  get logMemoryShare(): number {
-    return this.log.memoryBytes / (this.options.logMemoryBytesMax ?? Number.POSITIVE_INFINITY);
+  /** Whether the log must be shortened now. The other half is for the writes during a snapshot. */
+  get isLogHalfFull(): boolean {
+    return this.log.bytes >= this.options.logBytesMax / 2;
   }
 
   /**

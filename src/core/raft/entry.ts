@@ -104,17 +104,22 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   if (getU32(bytes, 0) !== crc32c(bytes.subarray(4))) {
     throw new MalformedError("entry checksum is wrong");
   }
+  const entry = viewEntry(bytes);
+  if (entry.kind === "config") decodeConfiguration(entry.data);
+  if (entry.kind === "recovery") decodeRecoveryRequest(entry.data);
+  return entry;
+}
+
+/** Like `decodeEntry`, for bytes whose length, checksum and data need no check. */
+export function viewEntry(bytes: Uint8Array): Entry {
   const kind = KINDS[bytes[8] ?? 0];
   if (kind === undefined) throw new NewerFormatError(`an entry of kind ${bytes[8]}`);
-  const data = bytes.subarray(ENTRY_HEADER_BYTES);
-  if (kind === "config") decodeConfiguration(data);
-  if (kind === "recovery") decodeRecoveryRequest(data);
   return {
     index: getU64(bytes, 9) as Index,
     term: getU64(bytes, 17) as Term,
     time: getU64(bytes, 25) as ClusterTime,
     kind,
-    data,
+    data: bytes.subarray(ENTRY_HEADER_BYTES),
     bytes,
   };
 }

@@ -7,9 +7,6 @@ import type { RaftLog } from "./log.ts";
 import type { MessageOf } from "./message.ts";
 import { asIndex, type Index, type NodeId, type Position, type Term } from "./types.ts";
 
-/** Above the limit for proposals, so that among equal nodes the leader refuses writes first. */
-const LOG_MEMORY_SHARE_MAX = 1.125;
-
 /** Campaigns when the election timer has run out. Candidates use the same timer. */
 export function onFollowerTick(core: Core): void {
   if (core.now < core.electionAt) return;
@@ -38,7 +35,7 @@ export function onAppend(core: Core, m: MessageOf<"append">): void {
     return core.reply(m.from, { type: "appendRejected", prevIndex: m.prevIndex, hint, hintTerm });
   }
   // A full log waits for the snapshot that shortens it. The leader sends the entries again.
-  if (core.isSavingSnapshot && core.logMemoryShare >= LOG_MEMORY_SHARE_MAX) return;
+  if (core.isSavingSnapshot && log.bytes > core.options.logBytesMax) return;
   for (const entry of m.entries) {
     if (log.has(entry.index, entry.term)) continue; // Duplicate.
     if (entry.index <= core.acknowledged) return core.markRolledBack();

@@ -1,7 +1,7 @@
 /** The leader: replicates, commits, confirms reads, and steps down when it has lost its quorum. */
 import { assert, must } from "../../lib/assert.ts";
 import type { Core } from "./core.ts";
-import { encodeRecoveryRequest } from "./entry.ts";
+import { ENTRY_HEADER_BYTES, encodeRecoveryRequest } from "./entry.ts";
 import { membersOf } from "./membership.ts";
 import type { MessageOf, ProposalRefusal, SnapshotTransfer } from "./message.ts";
 import { Progress } from "./progress.ts";
@@ -22,7 +22,6 @@ const COMMIT_DELAY_MS = 20;
 const WATCHED_COMMIT_INTERVAL_MS = 5;
 /** How much a new leader may append to a full log: many deletes plus one large write. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024;
-const SPARE_ENTRIES_MAX = 10_000;
 
 export function becomeLeader(core: Core): void {
   assert(core.termIsDurable, "cannot lead a term that is not on disk");
@@ -57,7 +56,7 @@ export function propose(core: Core, data: readonly Uint8Array[]): Position | Pro
   const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
   for (const item of data) {
     core.appendNew("command", item);
-    core.role.proposedBytes += item.length;
+    core.role.proposedBytes += ENTRY_HEADER_BYTES + item.length;
   }
   return first;
 }
@@ -69,14 +68,13 @@ export function propose(core: Core, data: readonly Uint8Array[]): Position | Pro
  */
 function isLogFull(core: Core, leader: Leader, bytes: number): boolean {
   const { log, options } = core;
-  if (log.bytes + bytes <= options.logBytesMax && core.logMemoryShare < 1) return false;
-  if (log.termAt(log.lastIndex - SPARE_ENTRIES_MAX) === core.term) return true;
+  if (log.bytes + bytes <= options.logBytesMax) return false;
   return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, options.logBytesMax / 4);
 }
 
 function isBusy(core: Core, leader: Leader, data: readonly Uint8Array[]): boolean {
   const { log, options } = core;
-  const bytes = data.reduce((sum, item) => sum + item.length, 0);
+  const bytes = data.reduce((sum, item) => sum + ENTRY_HEADER_BYTES + item.length, 0);
   if (isLogFull(core, leader, bytes)) return true;
   if (log.unappliedBytes + bytes > options.unappliedBytesMax) return true;
   return log.lastIndex - log.applied + data.length > options.unappliedEntriesMax;

@@ -1,6 +1,7 @@
 /** The log in memory: entries since about the last snapshot. */
 import { assert, must } from "../../lib/assert.ts";
 import type { Entry } from "./entry.ts";
+import { EntryList } from "./entry-list.ts";
 import { hasProfiles } from "./membership.ts";
 import type { SavedState } from "./options.ts";
 import {
@@ -11,9 +12,6 @@ import {
   type SnapshotMeta,
   type Term,
 } from "./types.ts";
-
-/** The heap that an entry takes besides its bytes: one object and two views. */
-export const ENTRY_OVERHEAD_BYTES = 300;
 
 /** Limits of one append message. It always holds at least one entry. */
 export interface BatchLimits {
@@ -41,21 +39,15 @@ export class RaftLog {
   durable: Index;
   /** The first entry that `takeUnwritten` has not returned yet. */
   unwritten: Index;
-  /** The encoded size of all entries. */
-  bytes: number;
-  /** The encoded size of the entries after `applied`. */
-  unappliedBytes: number;
-  private entries: Entry[];
+  private readonly entries = new EntryList();
   /** Cluster time of the newest snapshot, for a log without entries. */
   private snapshotTime: ClusterTime;
 
   constructor(saved: SavedState) {
     this.base = saved.base;
-    this.entries = [...saved.entries];
-    this.bytes = sizeOf(saved.entries);
+    for (const entry of saved.entries) this.entries.push(entry);
     this.committed = saved.snapshot?.index ?? asIndex(0);
     this.applied = this.committed;
-    this.unappliedBytes = sizeOf(saved.entries.filter((entry) => entry.index > this.applied));
     this.durable = this.lastIndex;
     this.unwritten = asIndex(this.lastIndex + 1);
     this.snapshotTime = saved.snapshot?.time ?? (0 as ClusterTime);
@@ -63,9 +55,18 @@ export class RaftLog {
     assert(this.base.index <= this.committed, "the log begins after the snapshot");
   }
 
-  /** The estimated memory of all entries. For small ones, it is several times `bytes`. */
-  get memoryBytes(): number {
-    return this.bytes + this.entries.length * ENTRY_OVERHEAD_BYTES;
+  /** The encoded size of all entries, which is about their memory. */
+  get bytes(): number {
+    return this.entries.bytesFrom(0);
+  }
+
+  get unappliedBytes(): number {
+    return this.bytesAfter(this.applied);
+  }
+
+  /** The encoded size of the entries after `index`, which must not be before the base. */
+  bytesAfter(index: number): number {
+    return this.entries.bytesFrom(index - this.base.index);
   }
 
   get lastIndex(): Index {
@@ -82,8 +83,8 @@ export class RaftLog {
 
   /** Returns the term of the entry at `index`, or null if the log has no such entry. */
   termAt(index: number): Term | null {
-    if (index === this.base.index) return this.base.term;
-    return this.entries[index - this.base.index - 1]?.term ?? null;
+    if (index <= this.base.index) return index === this.base.index ? this.base.term : null;
+    return this.entries.at(index - this.base.index - 1)?.term ?? null;
   }
 
   /**
@@ -95,23 +96,20 @@ export class RaftLog {
   }
 
   entryAt(index: Index): Entry {
-    return must(this.entries[index - this.base.index - 1], `no entry ${index}`);
+    const entry = index > this.base.index ? this.entries.at(index - this.base.index - 1) : null;
+    return must(entry, `no entry ${index}`);
   }
 
   append(entry: Entry): void {
     assert(entry.index === this.lastIndex + 1, () => `entry ${entry.index} leaves a gap`);
     assert(entry.term >= this.lastTerm, () => `the term decreases at ${entry.index}`);
     this.entries.push(entry);
-    this.bytes += entry.bytes.length;
-    this.unappliedBytes += entry.bytes.length;
   }
 
   /** Removes every entry from `index` on, because they conflict with a newer leader's log. */
   truncateFrom(index: Index): void {
     assert(index > this.committed, () => `truncating committed entry ${index}`);
-    const dropped = this.entries.splice(index - this.base.index - 1);
-    this.bytes -= sizeOf(dropped);
-    this.unappliedBytes -= sizeOf(dropped);
+    this.entries.dropFrom(index - this.base.index - 1);
     this.durable = Math.min(this.durable, index - 1) as Index;
     this.unwritten = Math.min(this.unwritten, index) as Index;
   }
@@ -124,7 +122,7 @@ export class RaftLog {
 
   /** Entries to write to disk. Each is returned once. */
   takeUnwritten(): readonly Entry[] {
-    const taken = this.entries.slice(this.unwritten - this.base.index - 1);
+    const taken = this.entries.range(this.unwritten - this.base.index - 1);
     this.unwritten = asIndex(this.lastIndex + 1);
     return taken;
   }
@@ -134,42 +132,46 @@ export class RaftLog {
     return Math.min(this.committed, this.unwritten - 1) > this.applied;
   }
 
+  /** Whether a command that is not applied yet matches. */
+  hasUnappliedCommand(matches: (command: Uint8Array) => boolean): boolean {
+    for (let index = this.applied + 1; index <= this.lastIndex; index++) {
+      const { kind, data } = this.entryAt(asIndex(index));
+      if (kind === "command" && matches(data)) return true;
+    }
+    return false;
+  }
+
   /** The next committed entries to apply, at most `max`. */
   takeCommitted(max: number): readonly Entry[] {
     if (!this.hasCommitted) return [];
     const to = asIndex(Math.min(this.committed, this.unwritten - 1, this.applied + max));
     const from = this.applied - this.base.index;
     this.applied = to;
-    const taken = this.entries.slice(from, to - this.base.index);
-    this.unappliedBytes -= sizeOf(taken);
-    return taken;
+    return this.entries.range(from, to - this.base.index);
   }
 
   /** Undoes `takeCommitted` from `index` on, for entries that the driver did not apply. */
   rewindAppliedFrom(index: Index): void {
     assert(index > this.base.index && index <= this.applied, "cannot rewind unapplied entries");
-    const from = index - this.base.index - 1;
-    this.unappliedBytes += sizeOf(this.entries.slice(from, this.applied - this.base.index));
     this.applied = asIndex(index - 1);
   }
 
   /** Returns as many entries, starting at `from`, as fit the limits. The first one always fits. */
   batchFrom(from: Index, limits: BatchLimits): readonly Entry[] {
-    const first = from - this.base.index - 1;
+    const batch: Entry[] = [];
     let bytes = 0;
-    let end = first;
-    while (end < this.entries.length) {
-      const entry = must(this.entries[end], "the index is outside the log");
+    for (let index = from; index <= this.lastIndex; index++) {
+      const entry = this.entryAt(index);
       bytes += entry.bytes.length;
-      const full = bytes > limits.bytes || end - first >= limits.entries;
+      const full = bytes > limits.bytes || batch.length >= limits.entries;
       // End the batch before an entry with profiles, because older versions would reject the whole
       // batch. They need the preceding entries, one of which makes them exit with an upgrade
       // message.
       const isNewer = entry.kind === "config" && hasProfiles(entry.data);
-      if ((full || isNewer) && end > first) break;
-      end += 1;
+      if ((full || isNewer) && batch.length > 0) break;
+      batch.push(entry);
     }
-    return this.entries.slice(first, end);
+    return batch;
   }
 
   /**
@@ -193,8 +195,7 @@ export class RaftLog {
     if (index <= this.base.index) return;
     assert(index <= this.applied, () => `compacting ${index}, which is not applied`);
     const term = must(this.termAt(index), `no entry ${index}`);
-    const dropped = this.entries.splice(0, index - this.base.index);
-    this.bytes -= sizeOf(dropped);
+    this.entries.dropFirst(index - this.base.index);
     this.base = { index, term };
   }
 
@@ -202,19 +203,11 @@ export class RaftLog {
   resetTo(meta: SnapshotMeta): void {
     assert(meta.index > this.committed, () => `snapshot ${meta.index} is older than the log`);
     this.base = { index: meta.index, term: meta.term };
-    this.entries = [];
-    this.bytes = 0;
-    this.unappliedBytes = 0;
+    this.entries.dropFrom(0);
     this.committed = meta.index;
     this.applied = meta.index;
     this.durable = asIndex(0);
     this.unwritten = asIndex(meta.index + 1);
     this.snapshotTime = meta.time;
   }
-}
-
-function sizeOf(entries: readonly Entry[]): number {
-  let bytes = 0;
-  for (const entry of entries) bytes += entry.bytes.length;
-  return bytes;
 }

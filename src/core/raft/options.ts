@@ -1,6 +1,6 @@
 /** The startup inputs of a Raft node: its options, and the state recovered from disk. */
 import type { Random } from "../../lib/random.ts";
-import type { Entry } from "./entry.ts";
+import type { Entries } from "./entry-list.ts";
 import type { Configuration, HardState, NodeId, Position, SnapshotMeta } from "./types.ts";
 
 /** The options of a Raft node. There are no defaults here. */
@@ -48,10 +48,11 @@ export interface RaftOptions {
   readonly window: Window;
   /** How many entries one `drain` returns to be applied, so that a turn stays short. */
   readonly applyEntriesMax: number;
-  /** Proposals are refused as `busy` while the encoded log is larger than this. */
+  /**
+   * The limit of the encoded log. Beyond it, a leader refuses proposals as `busy`, and a follower
+   * waits for the snapshot that it is writing.
+   */
   readonly logBytesMax: number;
-  /** The same for the memory of the log, if set. It also limits a follower during a snapshot. */
-  readonly logMemoryBytesMax?: number;
   /** Proposals are also refused beyond this backlog of unapplied entries, to bound latency. */
   readonly unappliedEntriesMax: number;
   readonly unappliedBytesMax: number;
@@ -72,7 +73,7 @@ export interface SavedState {
   /** The log begins after this position. It may begin before the snapshot's end. */
   readonly base: Position;
   /** The consecutive entries that start at `base.index + 1`. All of them are on disk. */
-  readonly entries: readonly Entry[];
+  readonly entries: Entries;
   /**
    * If the log was lost or damaged, the new incarnation under which the node recovers
    * (recovering.ts). Otherwise null.

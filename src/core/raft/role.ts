@@ -46,7 +46,7 @@ export interface Leader {
   leaveJointBy: Millis | null;
   /** The last time at which this node's disk had kept up with the disks of a quorum. */
   diskKeptUpAt: Millis;
-  /** The size of the commands that this leader has appended in its term. */
+  /** The encoded size of the commands that this leader has appended in its term. */
   proposedBytes: number;
 }
 

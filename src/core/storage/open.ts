@@ -40,7 +40,10 @@ export interface OpenStorage {
 
 /** Matches temporary files left behind by an interrupted process. */
 const TEMPORARY = /\.tmp$|^incoming-/;
-/** How many entries before the snapshot are loaded. One segment can hold many times more. */
+/**
+ * How many entries before the snapshot are loaded: as many as a running node keeps by default, for
+ * followers that lag. One segment can hold many times more.
+ */
 export const COVERED_ENTRIES_MAX = 50_000;
 
 export interface OpenStorageOptions extends WalOptions {
@@ -165,7 +168,7 @@ function isOnlyVoter(configuration: Configuration, id: NodeId | undefined): bool
 /** Whether the log has the last entry of the snapshot. If not, the log is older. */
 function containsPosition({ base, entries }: RecoveredLog, { index, term }: Position): boolean {
   if (index === base.index) return term === base.term;
-  return entries[index - base.index - 1]?.term === term;
+  return index > base.index && entries.at(index - base.index - 1)?.term === term;
 }
 
 /**

@@ -9,6 +9,7 @@
 import { must } from "../../lib/assert.ts";
 import { MalformedError, catchMalformed } from "../../lib/bytes.ts";
 import type { Entry } from "../raft/entry.ts";
+import { type Entries, EntryList } from "../raft/entry-list.ts";
 import {
   asIndex,
   type HardState,
@@ -37,7 +38,7 @@ export interface RecoveredLog {
   /** The position before the first entry. */
   readonly base: Position;
   /** The consecutive entries that start at `base.index + 1`. */
-  readonly entries: readonly Entry[];
+  readonly entries: Entries;
   /** The last commit record, or null if the log has none. */
   readonly commit: CommitRecord | null;
   /** Oldest first. */
@@ -73,7 +74,7 @@ export interface LogProblem {
   /** True if the log is not damaged, but was written by a newer version. */
   readonly isNewer: boolean;
   /** The entries before the problem. */
-  readonly entries: readonly Entry[];
+  readonly entries: Entries;
 }
 
 /**
@@ -214,7 +215,7 @@ class SegmentWalker {
 class Replay {
   hardState: HardState = { term: ZERO_POSITION.term, vote: null };
   base: Position | null = null;
-  entries: Entry[] = [];
+  readonly entries = new EntryList();
   commit: CommitRecord | null = null;
   /** The index of the last reset to a snapshot. No entry up to there can be replaced. */
   private resetIndex = -1;
@@ -232,7 +233,7 @@ class Replay {
       if (batch.reset !== null) {
         this.base = batch.reset;
         this.resetIndex = batch.reset.index;
-        this.entries = [];
+        this.entries.dropFrom(0);
       }
       for (const entry of batch.entries) this.takeEntry(entry);
       this.takeCommit(batch);
@@ -282,10 +283,10 @@ class Replay {
       if (entry.index <= this.resetIndex)
         throw new MalformedError(`${show(entry)} is already in a snapshot`);
       this.base = { index: entry.index, term: entry.term };
-      this.entries = [];
+      this.entries.dropFrom(0);
       return;
     }
-    this.entries.length = entry.index - base.index - 1;
+    this.entries.dropFrom(entry.index - base.index - 1);
     const before = this.end(base);
     if (entry.term < before.term) {
       throw new MalformedError(`${show(entry)} has an older term than ${show(before)}`);

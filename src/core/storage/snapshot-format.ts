@@ -12,7 +12,7 @@
  * ```
  */
 import { assert } from "../../lib/assert.ts";
-import { ByteReader, ByteWriter, MalformedError } from "../../lib/bytes.ts";
+import { ByteReader, ByteWriter, MalformedError, putU32 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { decodeConfiguration, encodeConfiguration } from "../raft/membership.ts";
 import { asIndex, asTerm, type ClusterTime, type SnapshotMeta } from "../raft/types.ts";
@@ -274,6 +274,6 @@ function decodeMeta(bytes: Uint8Array): SnapshotMeta {
 
 function crcOfU32(value: number, seed: number): number {
   const bytes = new Uint8Array(4);
-  new DataView(bytes.buffer).setUint32(0, value);
+  putU32(bytes, 0, value);
   return crc32c(bytes, seed);
 }

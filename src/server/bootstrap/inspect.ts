@@ -101,12 +101,13 @@ export function inspectDisk(disk: ReadableDisk, path: string): DirectoryReport {
   if (identity === null && problems.length === 0) {
     throw new StorageError(`${path} is not a node's data directory${etcdHintFor(path)}`);
   }
-  const last = log.entries.findLast(({ kind }) => kind === "config");
+  const entries = [...log.entries];
+  const last = entries.findLast(({ kind }) => kind === "config");
   const configuration =
     last === undefined
       ? (snapshots.at(-1)?.meta.configuration ?? identity?.bootstrap ?? null)
       : decodeConfiguration(last.data);
-  return { identity, configuration, snapshots, entries: log.entries, problems };
+  return { identity, configuration, snapshots, entries, problems };
 }
 
 /**

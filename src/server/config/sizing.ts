@@ -47,11 +47,7 @@ const QUOTA_DISK_SHARE = 1 / 4;
 const LOG_SHARE = 1 / 16;
 /** The share of the disk for the log while a snapshot is written. */
 const LOG_DISK_SHARE_MAX = 1 / 8;
-/** Keeps the number of log entries below V8's limit on the length of an array. */
-const LOG_MEMORY_BYTES_MAX = 24 * GIB;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
-/** The memory required per log entry: about twenty times the heap size of the smallest entry. */
-const ENTRY_SHARE_BYTES = 5_000;
 
 /** How much data this node can hold, as `src/core/kv/quota.ts` counts it. */
 export function quotaBytes(config: Pick<Config, "quotaBytes" | "diskQuotaBytes">): number {
@@ -189,7 +185,6 @@ export function raftOptions(config: Config, bootstrap: Configuration): Omit<Raft
     applyEntriesMax: 1024,
     // Snapshots start much earlier, so the log reaches this size only if they cannot be written.
     logBytesMax: logBytesMax(config),
-    logMemoryBytesMax: Math.min(memoryAllowances().log, LOG_MEMORY_BYTES_MAX),
     // About a second of writes. Clients that would wait longer get an error instead.
     unappliedEntriesMax: 20_000,
     unappliedBytesMax: 64 * MIB,
@@ -206,14 +201,12 @@ function leaseMs({ electionMs, leaseDrift }: Config): number {
 }
 
 export function snapshotLimits(config: Config): SnapshotLimits {
-  const most = Math.floor(availableBytes() / ENTRY_SHARE_BYTES);
-  const entries = Math.min(config.snapshotEntries, most);
   return {
-    entries,
+    entries: config.snapshotEntries,
     logBytes: config.snapshotBytes,
     isAdaptive: !config.hasSnapshotLimits,
     // Keep recent entries, so that a briefly disconnected follower catches up without a snapshot.
-    trailingEntries: Math.floor(entries / 2),
+    trailingEntries: Math.floor(config.snapshotEntries / 2),
     liveLoadBytesMax: memoryAllowances().oldState,
   };
 }

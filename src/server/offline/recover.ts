@@ -155,7 +155,7 @@ function acceptDamage(
     );
   }
   const saved = beforeEntry === firstLost ? left.saved : truncateFrom(left.saved, beforeEntry);
-  const stranded = [...entries.slice(saved.entries.length), ...left.stranded];
+  const stranded = [...entries, ...left.stranded].slice(saved.entries.length);
   const lastKept = base.index + saved.entries.length;
   onLoss({ damage: damage.message, lastKept, reached: left.reached, entries: stranded });
   return { ...left, saved, stranded };
@@ -182,7 +182,7 @@ function truncateFrom(saved: SavedState, index: number | undefined): SavedState 
         "later entry, use another node, or restore a backup",
     );
   }
-  return { ...saved, entries: entries.slice(0, index - base.index - 1) };
+  return { ...saved, entries: [...entries].slice(0, index - base.index - 1) };
 }
 
 /**
@@ -234,7 +234,7 @@ function singleMemberIdentity(survivor: NodeIdentity, saved: SavedState, at: Ind
 
 /** The survivor's member entry in the newest configuration, or else in its initial one. */
 function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: SavedState) {
-  const entry = entries.findLast(({ kind }) => kind === "config");
+  const entry = [...entries].findLast(({ kind }) => kind === "config");
   const newest = entry === undefined ? snapshot?.configuration : decodeConfiguration(entry.data);
   const [first, last] = [bootstrap, newest ?? bootstrap].map((each) => memberOf(each, id));
   return last?.epoch === first?.epoch ? last : first;
@@ -279,7 +279,7 @@ function clampForgedValues(saved: SavedState, dataDir: string): SavedState {
   if (Math.max(term, time) === Number.MAX_SAFE_INTEGER) {
     throw new StorageError(`the term or clock in ${dataDir} is at its limit: restore a backup`);
   }
-  const lowered = entries.map((entry) =>
+  const lowered = [...entries].map((entry) =>
     entry.term > term || entry.time > time
       ? makeEntry({ ...entry, term: lower(entry.term, term), time: lower(entry.time, time) })
       : entry,

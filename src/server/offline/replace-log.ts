@@ -60,7 +60,7 @@ async function writeLog(disk: Disk, log: Replacement["log"], sequence: number): 
   const start = { hardState, end: base, reset: base, segments: [], next: { sequence, chain: 0 } };
   const options = { segmentBytesMax: SEGMENT_BYTES_MAX };
   const wal = new Wal(disk, options, { ...start, prepare: (done) => done() });
-  for (const [at, entry] of entries.entries()) {
+  for (const [at, entry] of [...entries].entries()) {
     wal.write({ ...EMPTY_WRITE, entries: [entry] }, () => {});
     if (at % BATCH_ENTRIES === 0) await waitUntilDurable((done) => wal.write(null, done));
   }

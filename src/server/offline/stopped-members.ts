@@ -146,7 +146,7 @@ function openMember(disk: Disk, dataDir: string): OpenMember {
   }
   const { saved, snapshotName } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
   const { index, term } = saved.entries.at(-1) ?? saved.base;
-  const change = saved.entries.findLast(({ kind }) => kind === "config");
+  const change = [...saved.entries].findLast(({ kind }) => kind === "config");
   const configuration =
     change === undefined
       ? (saved.snapshot?.configuration ?? identity.bootstrap)

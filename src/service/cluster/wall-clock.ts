@@ -5,8 +5,6 @@ import { CLOCK_SKEW_MS } from "../../core/kv/mvcc/wall-clocks.ts";
 import type { RaftNode } from "../../core/driver/node.ts";
 import type { KvStore } from "../../core/kv/store.ts";
 import type { Millis } from "../../lib/clock.ts";
-import type { RaftLog } from "../../core/raft/log.ts";
-import { asIndex } from "../../core/raft/types.ts";
 import type { Raft } from "../../core/raft/raft.ts";
 
 /**
@@ -34,8 +32,10 @@ export function wallClockLogger(
     const { core } = raft;
     if (core.role.kind !== "leader") return;
     // A leader that has just restarted may not have applied the raise of the format yet.
-    if (store.format < FORMAT_4 && checked.term !== core.term)
-      checked = { term: core.term, hasTimes: hasUnappliedFormat4(core.log) };
+    if (store.format < FORMAT_4 && checked.term !== core.term) {
+      const hasTimes = core.log.hasUnappliedCommand((command) => formatOf(command) >= FORMAT_4);
+      checked = { term: core.term, hasTimes };
+    }
     if (store.format < FORMAT_4 && !checked.hasTimes) return;
     core.now = now;
     const unixMs = wallClockAt(now);
@@ -44,14 +44,6 @@ export function wallClockLogger(
     const position = raft.propose([timeCommand(unixMs)], now);
     if (typeof position !== "string") logged = { term: core.term, offset };
   };
-}
-
-function hasUnappliedFormat4(log: RaftLog): boolean {
-  for (let index = log.applied + 1; index <= log.lastIndex; index++) {
-    const { kind, data } = log.entryAt(asIndex(index));
-    if (kind === "command" && formatOf(data) >= FORMAT_4) return true;
-  }
-  return false;
 }
 
 /**

@@ -19,12 +19,15 @@ class Node {
   snapshotBytesWritten = 0;
   logBytesPeak = 0;
   limits;
+  logBytesMax;
   inputs;
 
   constructor(limits = DEFAULTS, logBytesMax = 6 * GIB) {
-    const empty = { logBytes: 0, unappliedBytes: 0, entries: 0, snapshotBytes: 0, quietMs: 0 };
+    const log = { logBytes: 0, unappliedBytes: 0, isLogHalfFull: false, entries: 0, operations: 0 };
+    const state = { snapshotBytes: 0, stateBytes: 0, savedStateBytes: 0 };
     this.limits = limits;
-    this.inputs = { ...empty, stateBytes: 0, savedStateBytes: 0, logBytesMax, logMemoryShare: 0 };
+    this.logBytesMax = logBytesMax;
+    this.inputs = { ...log, ...state, quietMs: 0, isBurst: true };
   }
 
   /** Applies `count` entries of `bytes`, each of which changes the state's size by `growth`. */
@@ -34,6 +37,7 @@ class Node {
       inputs.entries += 1;
       inputs.logBytes += bytes;
       inputs.stateBytes += growth;
+      inputs.isLogHalfFull = inputs.logBytes >= this.logBytesMax / 2;
       this.logBytesPeak = Math.max(this.logBytesPeak, inputs.logBytes);
       if (!isSnapshotDue(this.limits, inputs)) continue;
       const size = inputs.stateBytes;
@@ -87,9 +91,12 @@ test("a state that consists mostly of leases does not cause back-to-back snapsho
   expect(isSnapshotDue(DEFAULTS, afterSnapshot)).toBe(false);
 });
 
-test("the replay of a log at startup causes no snapshot", () => {
+test.each([
+  { entries: 1_000, stateBytes: 15 * MIB },
+  { entries: 8, stateBytes: 15_000 },
+])("the replay of $entries entries of a long log at startup causes no snapshot", (state) => {
   const { inputs } = new Node();
-  const replayed = { entries: 1_000, stateBytes: 15 * MIB, unappliedBytes: 2 * GIB - 15 * MIB };
+  const replayed = { ...state, unappliedBytes: 2 * GIB - state.stateBytes };
   expect(isSnapshotDue(DEFAULTS, { ...inputs, ...replayed, logBytes: 2 * GIB })).toBe(false);
 });
 
@@ -138,21 +145,50 @@ test("a trickle of writes counts as quiet, and a burst does not", () => {
 
 test("a snapshot pauses for a light writer, but not on an idle or a fully loaded node", () => {
   const growth = new LogGrowth();
-  const snapshot = { fromBytes: 0, writtenBytes: 10 * MIB };
+  const snapshot = { fromBytes: 0, writtenBytes: 10 * MIB, stateBytes: GIB, roomBytes: GIB };
   growth.note(10_000, 1_000);
   expect([growth.shouldRest(snapshot, 1_005), growth.shouldRest(snapshot, 2_000)]).toEqual([
     true,
     false,
   ]);
+  expect(growth.shouldRest({ ...snapshot, roomBytes: 100 * MIB }, 1_005)).toBe(false);
   growth.note(5 * MIB, 2_000);
   expect(growth.shouldRest(snapshot, 2_005)).toBe(false);
 });
 
-test("tiny entries beside a large state cause a snapshot at half of the log's memory", () => {
+test("a half full log causes a snapshot below both thresholds", () => {
   const state = { snapshotBytes: GIB, stateBytes: GIB, savedStateBytes: GIB };
-  const inputs = { ...new Node().inputs, ...state, entries: 200_000, logBytes: 10 * MIB };
-  const isDue = (logMemoryShare: number) => isSnapshotDue(DEFAULTS, { ...inputs, logMemoryShare });
-  const high = { ...DEFAULTS, entries: 1e9 };
-  expect(isSnapshotDue(high, { ...inputs, logMemoryShare: 1 })).toBe(true);
-  expect([0.49, 0.5].map(isDue)).toEqual([false, true]);
+  const inputs = { ...new Node().inputs, ...state, entries: 1_000, logBytes: 10 * MIB };
+  const isDue = (isLogHalfFull: boolean) => isSnapshotDue(DEFAULTS, { ...inputs, isLogHalfFull });
+  expect([false, true].map(isDue)).toEqual([false, true]);
+});
+
+test("a million keys in transactions cause a snapshot after their burst, but not during it", () => {
+  const node = new Node().apply(10_000, 12_700, 25_000);
+  const inputs = { ...node.inputs, operations: 1_000_000 };
+  const isDue = (isBurst: boolean) => isSnapshotDue(DEFAULTS, { ...inputs, isBurst });
+  expect([node.snapshots, isDue(true), isDue(false)]).toEqual([0, false, true]);
+});
+
+test("a quiet node prices a short log by its operations, if entries have more than two", () => {
+  const { inputs } = new Node().apply(30_000, 100, 100);
+  const isDue = (operations: number) =>
+    isSnapshotDue(DEFAULTS, { ...inputs, operations, isBurst: false, quietMs: 60_000 });
+  expect([60_000, 90_000].map(isDue)).toEqual([false, true]);
+});
+
+test("a burst ends when writes slow down, and a steady rate is no burst for long", () => {
+  const secondsOfBurst = (rateAt: (second: number) => number) => {
+    const growth = new LogGrowth();
+    let [logBytes, second] = [0, 0];
+    do {
+      logBytes += rateAt(++second);
+      growth.note(logBytes, 1_000 * second);
+    } while (growth.isBurst(1_000 * second));
+    return second;
+  };
+  const slowing = secondsOfBurst((second) => (second <= 40 ? 3 * MIB : MIB / 3));
+  expect(slowing).toBeGreaterThan(40);
+  expect(slowing).toBeLessThanOrEqual(60);
+  expect(secondsOfBurst(() => 3 * MIB)).toBeLessThan(180);
 });

@@ -2,7 +2,11 @@
 import { beforeEach, expect, test } from "vitest";
 import { must } from "../../../src/lib/assert.ts";
 import { Prng } from "../../support/prng.ts";
-import { type ChunkResponse, Snapshots } from "../../../src/core/driver/snapshots.ts";
+import {
+  type ChunkResponse,
+  type SnapshotDeps,
+  Snapshots,
+} from "../../../src/core/driver/snapshots.ts";
 import { becomeLeader } from "../../../src/core/raft/leader.ts";
 import { configurationOf } from "../../../src/core/raft/membership.ts";
 import type { Input } from "../../../src/core/raft/message.ts";
@@ -48,6 +52,7 @@ const raftOptions = {
 
 let rig: Rig;
 let raft: Raft;
+let deps: SnapshotDeps;
 let snapshots: Snapshots;
 let inputs: Input[];
 /** Callbacks deferred to later turns. */
@@ -60,6 +65,7 @@ let headroom: { canSave: boolean; shouldSave: boolean };
 /** The state as chunks, once a snapshot was installed. */
 let state: string[];
 let heldBytes: number;
+let puts: number;
 /** The calls made to the state machine. */
 let calls: string[];
 
@@ -73,9 +79,10 @@ beforeEach(() => {
   timers = [];
   ownChunks = [text("own")];
   heldBytes = 0;
+  puts = 0;
   calls = [];
   headroom = { canSave: true, shouldSave: false };
-  snapshots = new Snapshots({
+  deps = {
     id: n1,
     disk: rig.disk,
     store: rig.storage.snapshots,
@@ -83,6 +90,9 @@ beforeEach(() => {
     machine: {
       get heldBytes() {
         return heldBytes;
+      },
+      get operations() {
+        return { put: puts, increment: 0, delete: 0, get: 0 };
       },
       clear: () => calls.push("clear"),
       settle: () => true,
@@ -108,7 +118,8 @@ beforeEach(() => {
     wal: rig.storage.wal,
     onEvent: () => {},
     onSendFailed: () => {},
-  });
+  };
+  snapshots = new Snapshots(deps);
   snapshots.attach((input) => inputs.push(input));
 });
 
@@ -326,7 +337,7 @@ test.each([
   expect(inputs.map(({ type }) => type)).toEqual(isStopped ? [] : ["snapshotSaved"]);
 });
 
-/** Starts a node whose 100 tiny entries exceed the memory of the log, but not its size. */
+/** Starts a node whose 100 tiny entries exceed the limit of the log. */
 function startWithFullLog(snapshot: SnapshotMeta | null = null): void {
   const saved = {
     ...emptySavedState,
@@ -334,7 +345,7 @@ function startWithFullLog(snapshot: SnapshotMeta | null = null): void {
     snapshot,
     entries: entriesOf(1, 100, 1),
   };
-  const limits = { logMemoryBytesMax: 20_000, unappliedEntriesMax: 1e6 };
+  const limits = { logBytesMax: 2_000, unappliedEntriesMax: 1e6 };
   raft = new Raft({ ...raftOptions, ...limits }, saved, 0 as Millis);
   raft.core.log.committed = raft.core.log.applied = asIndex(100);
 }
@@ -348,7 +359,7 @@ test("the snapshot of a full log does not pause, and Raft knows while it is writ
   expect(timers).toEqual([]);
   raft.step(inputs[0], 0 as Millis);
   snapshots.afterTurn(raft);
-  expect([raft.core.isSavingSnapshot, raft.core.log.memoryBytes]).toEqual([false, 0]);
+  expect([raft.core.isSavingSnapshot, raft.core.log.bytes]).toEqual([false, 0]);
 });
 
 test("a log that is full of tiny entries is not retained for a follower", () => {
@@ -365,5 +376,25 @@ test("a new leader whose log is full of tiny entries accepts a bounded number mo
   becomeLeader(raft.core);
   let accepted = 0;
   while (raft.propose([text("x")], 0 as Millis) !== "busy") accepted++;
-  expect(accepted).toBe(10_000);
+  // A quarter of the limit, at 34 bytes for each entry.
+  expect(accepted).toBe(14);
+});
+
+test("the operations that a snapshot includes cause no further one", () => {
+  const limits = { ...LIMITS, logBytes: 3_000, isAdaptive: true };
+  snapshots = new Snapshots({ ...deps, limits });
+  snapshots.attach((input) => inputs.push(input));
+  const saved = { ...emptySavedState, hardState: hardState(1), entries: entriesOf(1, 2, 1) };
+  raft = new Raft(raftOptions, saved, 0 as Millis);
+  const savedAfter = (index: number, now: number) => {
+    raft.core.log.committed = raft.core.log.applied = asIndex(index);
+    raft.core.now = now as Millis;
+    snapshots.afterTurn(raft);
+    rig.scheduler.settle();
+    const taken = inputs.splice(0);
+    for (const input of taken) raft.step(input, now as Millis);
+    return taken.length;
+  };
+  puts = 100;
+  expect([savedAfter(1, 0), savedAfter(1, 60_000), savedAfter(2, 120_000)]).toEqual([0, 1, 0]);
 });

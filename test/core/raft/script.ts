@@ -185,7 +185,6 @@ class Script implements ScriptContext {
       pauseMs: () => number("pause", 0),
       applyEntriesMax: number("apply", now.applyEntriesMax),
       logBytesMax: number("logBytes", now.logBytesMax),
-      logMemoryBytesMax: number("logMemory", now.logMemoryBytesMax ?? Number.POSITIVE_INFINITY),
       unappliedBytesMax: number("unappliedBytes", now.unappliedBytesMax),
       unappliedEntriesMax: number("unapplied", now.unappliedEntriesMax),
     };

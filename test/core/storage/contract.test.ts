@@ -97,7 +97,7 @@ describe.each([
   const reopen = async (): Promise<OpenStorage["saved"]> => {
     await machine.restart();
     storage = openStorage(machine.disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
-    return storage.saved;
+    return { ...storage.saved, entries: [...storage.saved.entries] };
   };
 
   /** Writes each entry separately, to create many batches and several segments. */

@@ -89,11 +89,9 @@ export const SEGMENT_BYTES_MAX = 2048;
 export function openRig(disk = new SimDisk(() => {}), options: Partial<WalOptions> = {}): Rig {
   const scheduler = new DiskScheduler();
   const copy = disk.fork(scheduler.schedule);
-  return {
-    disk: copy,
-    scheduler,
-    storage: openStorage(copy, { segmentBytesMax: SEGMENT_BYTES_MAX, ...options }),
-  };
+  const storage = openStorage(copy, { segmentBytesMax: SEGMENT_BYTES_MAX, ...options });
+  const saved = { ...storage.saved, entries: [...storage.saved.entries] };
+  return { disk: copy, scheduler, storage: { ...storage, saved } };
 }
 
 /** Writes and waits until it is durable. */
@@ -128,6 +126,6 @@ export function chunksOf(disk: SimDisk, name: string): string[] | string {
 }
 
 /** Formats positions as `index@term`. */
-export function positionsOf(list: readonly Position[]): string {
-  return list.map(({ index, term }) => `${index}@${term}`).join(" ");
+export function positionsOf(list: Iterable<Position>): string {
+  return [...list].map(({ index, term }) => `${index}@${term}`).join(" ");
 }

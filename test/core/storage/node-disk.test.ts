@@ -300,7 +300,7 @@ test("the log is read back after reopening the directory", async () => {
   const again = await open();
   const { saved } = openStorage(again, { segmentBytesMax: 4096 });
   expect(saved.hardState).toEqual(hardState(1, "n1"));
-  expect(saved.entries).toEqual(entries(1, 50, 1));
+  expect([...saved.entries]).toEqual(entries(1, 50, 1));
   await again.close();
 });
 

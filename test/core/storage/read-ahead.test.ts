@@ -42,7 +42,7 @@ function openAhead({ disk, scheduler }, bytesMax = Number.POSITIVE_INFINITY) {
   const buffers = new Set([...readSegments.values()].map(({ buffer }) => buffer));
   const storage = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, readSegments });
   scheduler.settle();
-  return { buffers, entries: storage.saved.entries };
+  return { buffers, entries: [...storage.saved.entries] };
 }
 
 const contentOf = (entries) => Buffer.concat(entries.map(({ bytes }) => bytes));

@@ -32,7 +32,7 @@ function recover(segments: readonly (readonly Partial<Batch>[])[], first = 1, dr
     return { sequence, read: () => bytes };
   });
   const log = recoverLog(files, dropTo);
-  return log.kind === "problem" ? log.line : log;
+  return log.kind === "problem" ? log.line : { ...log, entries: [...log.entries] };
 }
 
 test("a valid log is recovered", () => {

@@ -112,7 +112,7 @@ export class StorageModel {
 /** A one-line summary of a recovered state, with entries as index@term#checksum. */
 export function summary({ hardState, snapshot, base, entries }: SavedState): string {
   const { term, vote } = hardState;
-  const log = entries.map(
+  const log = [...entries].map(
     (entry) => `${showPosition(entry)}#${Buffer.from(entry.bytes).readUInt32BE()}`,
   );
   const at = snapshot === null ? "-" : showPosition(snapshot);

@@ -55,7 +55,7 @@ export async function contentsOf(path: string) {
   const identity = must(readIdentity(disk), "the identity file is missing");
   const { saved, notes, snapshotName } = openStorage(disk, { segmentBytesMax: 1e6 });
   await disk.close();
-  return { identity, saved, notes, snapshotName };
+  return { identity, saved: { ...saved, entries: [...saved.entries] }, notes, snapshotName };
 }
 
 /** The contents of all files except the identity, which differs in every directory. */

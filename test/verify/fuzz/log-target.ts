@@ -20,7 +20,7 @@ export function assertRecovers(input: Uint8Array): boolean {
     return false;
   }
   const { hardState, base, entries, next } = found;
-  assertSafeNumbers({ hardState, base, entries, next });
+  assertSafeNumbers({ hardState, base, entries: [...entries], next });
   let before: { readonly index: number; readonly term: number } = base;
   for (const entry of entries) {
     assert(entry.index === before.index + 1, "the entries have a gap");
