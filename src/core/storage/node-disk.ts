@@ -147,8 +147,10 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
     }
   }
 
-  readAt(name: string, range: Range, done: (bytes: Uint8Array) => void): void {
+  readAt(name: string, { offset, length }: Range, done: (bytes: Uint8Array) => void): void {
     const what = `read ${name}`;
+    // Allocates at once, so that reads that are requested together cause one garbage collection.
+    const target = { offset, bytes: new Uint8Array(length) };
     this.#queues.add(name, (next) => {
       // An asynchronous open would need the event loop again before the read could begin. The read
       // would then wait until the caller has processed the previous one.
@@ -158,7 +160,7 @@ export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
       } catch (error) {
         return void this.#hasFailed(error as Error, what);
       }
-      readRange(fd, range, (error, bytes) => {
+      readRange(fd, target, (error, bytes) => {
         closeSync(fd);
         if (this.#hasFailed(error, what)) return;
         next();

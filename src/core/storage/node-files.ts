@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { unlessRefused } from "../../lib/node-system.ts";
-import type { DiskSpace, Range } from "./disk.ts";
+import type { DiskSpace, FilePart, Range } from "./disk.ts";
 
 type Failure = Error | null;
 
@@ -59,17 +59,17 @@ export function readRangeSync(fd: number, { offset, length }: Range): Uint8Array
   return bytes.subarray(0, filled);
 }
 
-/** Reads a range. The result is shorter if the range extends past the end of the file. */
+/** Reads into `bytes`. The result is shorter if they extend past the end of the file. */
 export function readRange(
   fd: number,
-  { offset, length }: Range,
+  { offset, bytes }: FilePart,
   done: (error: Failure, bytes: Uint8Array) => void,
 ): void {
-  const bytes = new Uint8Array(length);
   const readFrom = (filled: number): void => {
     read(fd, bytes, { offset: filled, position: offset + filled }, (error, count) => {
       const total = filled + count;
-      if (error !== null || count === 0 || total === length) done(error, bytes.subarray(0, total));
+      if (error !== null || count === 0 || total === bytes.length)
+        done(error, bytes.subarray(0, total));
       else readFrom(total);
     });
   };

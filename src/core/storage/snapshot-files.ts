@@ -34,6 +34,12 @@ export const SLICE_BYTES = 1024 * 1024;
  * buffers is copied, which wastes its original bytes: less than 1 percent at 4 MiB.
  */
 const READ_BYTES = 4 * 1024 * 1024;
+/**
+ * The reads of a snapshot are requested in this many groups. V8 collects its whole heap whenever
+ * buffers have grown by about a tenth, but only once for a group. With fewer groups, more buffers
+ * of small values would stay in memory after they are decoded.
+ */
+const READ_WAVES = 4;
 
 /** The file name of the snapshot of a position. */
 export function snapshotName({ index, term }: Position): string {
@@ -84,23 +90,30 @@ export interface SnapshotReadEvents extends SnapshotEvents {
 /** Reads and checks a snapshot file. The disk reads each part while the one before is decoded. */
 export function readSnapshotChunks(disk: Disk, name: string, events: SnapshotReadEvents): void {
   const scanner = new SnapshotScanner(events);
-  let hasFailed = false;
-  const readFrom = (offset: number): void => {
-    disk.readAt(name, { offset, length: READ_BYTES }, (part) => {
-      if (hasFailed) return;
-      const bytes = offset + part.length;
-      const isLast = part.length < READ_BYTES;
-      if (!isLast) readFrom(bytes);
-      const problem = catchMalformed(() => {
-        scanner.push(part);
-        if (isLast) finish(scanner, name);
-      });
-      hasFailed = problem !== null;
-      if (problem !== null) events.onEnd(problem, null);
-      else if (isLast) events.onEnd(null, { name, meta: scanner.finish(), bytes });
+  const bytes = disk.size(name);
+  let problem: MalformedError | null = null;
+  let requestedBytes = 0;
+  const take = (offset: number, part: Uint8Array): void => {
+    const end = offset + READ_BYTES;
+    if (end === requestedBytes && end < bytes && problem === null) requestWave();
+    problem ??= catchMalformed(() => {
+      scanner.push(part);
+      if (end >= bytes) finish(scanner, name);
     });
+    // The caller may rename a damaged file, so no read of it may be left.
+    if (end < requestedBytes) return;
+    if (problem !== null) events.onEnd(problem, null);
+    else events.onEnd(null, { name, meta: scanner.finish(), bytes });
   };
-  readFrom(0);
+  const requestWave = (): void => {
+    const until = Math.min(requestedBytes + bytes / READ_WAVES, bytes);
+    do {
+      const offset = requestedBytes;
+      requestedBytes += READ_BYTES;
+      disk.readAt(name, { offset, length: READ_BYTES }, (part) => take(offset, part));
+    } while (requestedBytes < until);
+  };
+  requestWave();
 }
 
 /** Reads synchronously. Throws MalformedError unless the file is complete and matches its name. */

@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { asIndex, type SnapshotMeta } from "../../../src/core/raft/types.ts";
 import {
   newestSnapshot,
+  readSnapshotChunks,
   snapshotName,
   snapshotPosition,
 } from "../../../src/core/storage/snapshot-files.ts";
@@ -271,4 +272,49 @@ test("reading a damaged snapshot reports the bad chunk", () => {
   bytes[bytes.length - 14] = 0;
   disk.corrupt("bad.snap", bytes);
   expect(chunksOf(disk, "bad.snap")).toBe("the checksum of chunk 2 is wrong");
+});
+
+describe("a large snapshot is read in a few groups of reads", () => {
+  const at = meta(1, 1);
+  const name = snapshotName(at);
+  const emptyBytes = encode(at, []).length;
+
+  /** Ten chunks in a file of exactly `bytes`. */
+  function fileOf(bytes: number): Uint8Array {
+    const sizes = Array.from({ length: 9 }, () => 3 * MIB);
+    sizes.push(bytes - emptyBytes - 27 * MIB - 10 * 8);
+    return encode(
+      at,
+      sizes.map((size) => "x".repeat(size)),
+    );
+  }
+
+  function read(file: Uint8Array) {
+    const reads: (() => void)[] = [];
+    const found = { chunks: 0, ends: [] as unknown[], readsMax: 0 };
+    const disk = {
+      size: () => file.length,
+      readAt: (_name, { offset, length }, done) =>
+        reads.push(() => done(file.subarray(offset, offset + length))),
+    };
+    readSnapshotChunks(disk, name, {
+      onChunk: () => (found.chunks += 1),
+      onEnd: (problem, read) => found.ends.push([problem?.message ?? read.bytes, reads.length]),
+    });
+    while (reads.length > 0) {
+      found.readsMax = Math.max(found.readsMax, reads.length);
+      reads.shift()();
+    }
+    return found;
+  }
+
+  test.each([32 * MIB - 1, 32 * MIB])("of %i bytes", (bytes) => {
+    expect(read(fileOf(bytes))).toEqual({ chunks: 10, ends: [[bytes, 0]], readsMax: 2 });
+  });
+
+  test("damage is reported once, when no read is left", () => {
+    const file = fileOf(32 * MIB + 1);
+    file[MIB] ^= 1;
+    expect(read(file).ends).toEqual([["the checksum of chunk 1 is wrong", 0]]);
+  });
 });
