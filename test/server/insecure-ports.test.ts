@@ -3,6 +3,7 @@ import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { RaftLog } from "../../src/core/raft/log.ts";
 import { type Command, encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { withLockedDisk } from "../../src/server/bootstrap/offline-disk.ts";
@@ -24,7 +25,8 @@ async function start(dataDir: string, command: Command): Promise<string> {
   const config = configWith({ "data-dir": dataDir, "client-listen": "10.0.0.1:4001" });
   const confirm = checkInsecurePorts(config);
   const entryAt = () => ({ kind: "command", data: encodeCommand(command) });
-  const opened = { raft: { core: { log: { applied: 0, lastIndex: 1, entryAt } } } };
+  const log = Object.setPrototypeOf({ applied: 0, lastIndex: 1, entryAt }, RaftLog.prototype);
+  const opened = { raft: { core: { log } } };
   const warn = vi.fn<(line: string) => void>();
   await withLockedDisk(dataDir, (disk) => {
     const parts = { disk, opened, self: { joined: true }, store: new KvStore() };

@@ -1,5 +1,6 @@
 /** The conditions under which a starting node begins to serve clients. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { RaftLog } from "../../src/core/raft/log.ts";
 import { encodeCommand } from "../../src/core/kv/commands/command.ts";
 import { KvStore } from "../../src/core/kv/store.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
@@ -35,7 +36,7 @@ function start(options = {}) {
   const { commit = CRASHED, tail = clock, peers = "down", isNew = false } = options;
   const configuration = configurationOf({ voters: ["n1", "n2", "n3"] });
   const entryAt = () => ({ kind: "command", data: encodeCommand(tail) });
-  const log = { applied: 1, lastIndex: 2, entryAt };
+  const log = Object.setPrototypeOf({ applied: 1, lastIndex: 2, entryAt }, RaftLog.prototype);
   const core = { log, recovering: null, isRolledBack: false };
   const commitRecorder = { start: vi.fn() };
   const node = { commitRecorder, status: () => ({ id: "n1", leader: null, configuration }) };
