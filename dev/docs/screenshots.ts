@@ -46,6 +46,7 @@ async function take(page: Page, view: string): Promise<void> {
 /** Captures the dialog opened by the first button with this name inside `within`. */
 async function takeDialog(page: Page, view: string, name: string, within = "main"): Promise<void> {
   await page.locator(within).getByRole("button", { name, exact: true }).first().click();
+  await page.locator("dialog[open]").waitFor();
   await take(page, `dialog-${view}`);
   await page.keyboard.press("Escape");
 }
@@ -113,8 +114,6 @@ async function takeAll(page: Page, cluster: Cluster, revision: number): Promise<
   await takeDialog(page, "token", "New token");
   await page.evaluate('location.hash = "#/cluster"');
   await (await cluster.leader()).kill();
-  // The notice about the console's failover would cover the footer.
-  await page.addStyleTag({ content: ".notice { display: none }" });
   await show("election", "#/cluster", ".ring .vote text");
   await page.evaluate('location.hash = "#/users"');
   await takeSignIn(page);
@@ -127,11 +126,15 @@ async function run(page: Page, cluster: Cluster, signal: AbortSignal): Promise<v
     member.start();
   }
   await cluster.ready();
-  await call(`${(await cluster.leader()).url}/v1/cluster/leader`, { method: "POST", body: {} });
+  // The README kills n1.
+  const transfer = { method: "POST", body: { target: "n1" } } as const;
+  await call(`${(await cluster.leader()).url}/v1/cluster/leader`, transfer);
   const leader = await cluster.leader();
   const revision = await fill(leader.url);
-  void work((cluster.members.find((member) => member !== leader) ?? leader).url, signal);
-  await page.goto(`${leader.url}/ui`);
+  const follower = cluster.members.find((member) => member !== leader) ?? leader;
+  void work(follower.url, signal);
+  // At the leader, the console would fail over, and a notice would cover the election's footer.
+  await page.goto(`${follower.url}/ui`);
   await sleep(FILL_MS);
   await takeAll(page, cluster, revision);
 }
